@@ -30,13 +30,14 @@ from aggregator.text import one_line, plain, plural, rfc3339, truncate
 TEXT_BYTES = 300
 SERVICES = 3  # named in an event
 
-FIRST, REGRESSION, FILED, FAILURE, BREAKER, HUMAN = KINDS = (
+FIRST, REGRESSION, FILED, FAILURE, BREAKER, HUMAN, PULL = KINDS = (
     "first",
     "regression",
     "filed",
     "failure",
     "breaker",
     "human",
+    "pull",
 )
 
 

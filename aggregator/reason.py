@@ -28,7 +28,7 @@ class Reason(Enum):
     OUTCOME_UNKNOWN = "GitHub's answer was lost; waiting until it is certain that no issue was created"
     CLAIM_UNREADABLE = "another program made the git ref that reserves its issue; delete that ref"
     CLAIM_REFUSED = "GitHub refused the git ref that reserves the issue"
-    BRANCH_TAKEN = "its branch has commits that this fleet did not make; delete the branch"
+    BRANCH_TAKEN = "its branch exists already with other commits; delete the branch"
     # the result
     CREATED = "an issue was created"
     FOUND = "its issue exists already"
@@ -39,6 +39,8 @@ class Reason(Enum):
     REOPENED = "occurred again, so its issue was reopened"
     CLOSED_QUIET = "its issue is closed, and the error has not occurred since"
     FLAPPING = "its issue was reopened too often and stays closed; a person must decide"
+    PULL_READY = "a pull request is ready for review"
+    PULL_FAILED = "the checks of a pull request fail; a person must decide"
     # never again
     NOT_PLANNED = "closed as not planned by a person with write access"
     GONE = "its issue was deleted; for a new one: aggregator refile"

@@ -17,7 +17,7 @@ The facts are a cache of what GitHub knows. They may save a request, but they ne
 | `member`, `ban` | see `cluster/membership.py` | signed |
 | `machine` | peer id | the host name of the machine, written by its own node |
 | `pull` | group, repository | a `PullRecord`, written by the node that files there |
-| `approve` | group, repository | true: the pull request that waits for it may be created |
+| `approve` | group, repository | the `why` of the waiting fix that an operator has approved |
 | `breaker` | fixer | Unix seconds, whole: earlier pull requests of this fixer do not count against it |
 | `panic` | `fleet` | `stop`: no node changes anything on GitHub; `close`: and our pull requests are closed |
 
@@ -85,6 +85,8 @@ class PullRecord(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown
 
     | state | meaning |
     |---|---|
+    | none | there is none so far: `why`. The node looks again |
+    | assigned | Copilot has the issue; `number` is its pull request, once it has one |
     | refused | there is none, and none will be proposed: `why` |
     | waiting | for an operator, or for the pull request `after`, which changes the same files |
     | draft, ready | it is open |
@@ -94,6 +96,8 @@ class PullRecord(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown
     """
 
     state: Literal[
+        "none",
+        "assigned",
         "refused",
         "waiting",
         "draft",
@@ -299,7 +303,7 @@ def _is_value(decision: Decision) -> bool:
             return True
         case "mute", {"until": "environment", "environment": str()}:
             return True
-        case ("suppress", str()) | ("merge" | "approve", bool()) | ("panic", "stop" | "close"):
+        case ("suppress" | "approve", str()) | ("merge", bool()) | ("panic", "stop" | "close"):
             return True
         case "pull", value:
             return read_pull(value) is not None

@@ -96,10 +96,10 @@ async def run(
             cluster = Cluster(context, membership, network, counts, state, github)
             others = OtherNodes(cluster.election.why_not, cluster.samples.read, TICK_DELAY)
         issues = IssueService(context, known, state, others, github, issue_key)
-        workshop = Workshop(sandbox.read_checkout, find_fix, sandbox.check, sandbox.SandboxError)
-        pulls = PullService(context, known, state, issues, paths.directory, workshop)
         ingest = IngestService(config, paths, store, counts, clock, issues.url_of)
         notifier = Notifier(context, known, window, cluster)
+        workshop = Workshop(sandbox.read_checkout, find_fix, sandbox.check, sandbox.SandboxError)
+        pulls = PullService(context, known, issues, paths.directory, workshop, notifier.on_pull)
         loop = LoopDelay()
         sentry = SentryReceiver(ingest.batcher, paths.directory, issue_key)
         services = Services(context, known, state, issues, cluster, ingest, notifier, loop, sentry)
@@ -110,6 +110,7 @@ async def run(
 
         issues.on_outcomes(notifier.on_outcomes)
         issues.on_outcomes(pulls.on_outcomes)
+        state.on_commit(pulls.on_commit)
         if cluster:
             counts.on_pages(cluster.publish_pages)
             counts.on_samples(cluster.publish_samples)

@@ -26,6 +26,7 @@ from aggregator.issues.due import Knowledge, judge, known_total
 from aggregator.issues.task import Outcome
 from aggregator.notify import (
     FIRST,
+    PULL,
     Dedup,
     Event,
     Key,
@@ -212,6 +213,10 @@ class Notifier:
         """A run of filing has ended."""
         self._outcomes += outcomes
         self._wake.set()
+
+    def on_pull(self, outcome: Outcome) -> None:
+        """A pull request needs a person."""
+        self._put_news(News(PULL, outcome))
 
     async def run(self, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Gather and send until cancelled. It has started when it knows which errors are old."""

@@ -34,6 +34,7 @@ class Pull(msgspec.Struct, frozen=True, kw_only=True):
     merged: bool
     created_at: float  # Unix seconds
     closed_at: float  # 0 while open
+    copilot_fixes: tuple[int, ...] = ()  # the issues that it closes, if Copilot opened it
 
 
 class Pulls(NamedTuple):
@@ -116,3 +117,18 @@ class MarkReady(Call[None], frozen=True):
     repository: str
     number: int
     node_id: str
+
+
+class AssignCopilot(Call[bool], frozen=True):
+    """Assign GitHub's coding agent to an issue. Returns whether GitHub shows it as an assignee."""
+
+    action = "assign Copilot"
+    repository: str
+    number: int
+    instructions: str
+
+
+class UnassignCopilot(Call[None], frozen=True):
+    action = "unassign Copilot"
+    repository: str
+    number: int

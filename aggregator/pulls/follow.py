@@ -1,6 +1,6 @@
-"""What becomes of a pull request: ready for review when its checks are green, tried again, merged, or closed."""
+"""Follow a pull request to its end: mark it as ready for review, try again, or note that it was merged or closed."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from typing import Any, NamedTuple
 
 from msgspec.structs import replace
@@ -9,12 +9,12 @@ from aggregator.github import EditIssue, ReadIssue, Steps, ask, event_marker
 from aggregator.issues.listing import DAY, comment_once
 from aggregator.issues.task import FilingSettings
 from aggregator.pulls.calls import AddLabels, MarkReady, Pull, ReadChecks
-from aggregator.pulls.propose import Proposal, commit_of, save, why_wrong
+from aggregator.pulls.propose import MANUAL, Proposal, commit_of, paths_of, save, why_wrong
+from aggregator.pulls.restraint import why_ask
 from aggregator.state import PullRecord
 
 ATTEMPTS = 3
 STALE = 14 * DAY
-MANUAL = "needs-manual-fix"  # label
 GOOD = frozenset({"success", "neutral", "skipped"})
 # these need a person or more time, and say nothing about the change
 UNDECIDED = frozenset({"pending", "action_required", "cancelled", "stale"})
@@ -46,12 +46,14 @@ def follow(this: OpenPull, pull: Pull, settings: FilingSettings, now: float) -> 
     record, repository = this.record, this.repository
     untouched = pull.head == record.head
     if pull.merged:
-        state = "merged" if untouched else "merged-changed"
+        state = "merged" if untouched or record.state == "assigned" else "merged-changed"
         return Followed((yield from update(this, state=state, releases=this.releases[-10:])))
     if not pull.open:
         ignored = pull.closed_at - record.at >= STALE
         return Followed((yield from update(this, state="ignored" if ignored else "rejected")))
-    if record.state == "ready":
+    if record.state == "assigned" and now - record.at >= STALE:  # so Copilot may get the next issue
+        return Followed((yield from update(this, state="ignored")))
+    if record.state in ("ready", "assigned"):
         return Followed(record)
     verdict = judge_checks((yield from ask(ReadChecks(repository, pull.head))))
     if verdict == "green":
@@ -70,13 +72,20 @@ def follow(this: OpenPull, pull: Pull, settings: FilingSettings, now: float) -> 
     return Followed(record, failed=True)
 
 
-def try_again(this: OpenPull, proposal: Proposal | None, settings: FilingSettings) -> Steps[PullRecord]:
-    """Put another fix on the branch, if there is one. The default branch may have changed since the last attempt."""
-    if proposal is not None and not why_wrong(proposal.checked):
-        sha = yield from ask(commit_of(proposal, this.record.head))
-        if sha != this.record.head:
-            return (yield from update(this, head=sha, attempt=this.record.attempt + 1))
-    return (yield from give_up(this, settings))
+def try_again(
+    this: OpenPull, proposal: Proposal | None, protected: Iterable[str], settings: FilingSettings
+) -> Steps[PullRecord]:
+    """Put another fix on the branch, if there is one that needs no new approval."""
+    record = this.record
+    if proposal is None or why_wrong(proposal.checked):
+        return (yield from give_up(this, settings))
+    changes = proposal.checked.changes
+    if why_ask(changes, protected) and any(change.path not in record.files for change in changes):
+        return (yield from give_up(this, settings))
+    sha = yield from ask(commit_of(proposal, record.head))
+    if sha == record.head:
+        return (yield from give_up(this, settings))
+    return (yield from update(this, head=sha, attempt=record.attempt + 1, files=paths_of(proposal)))
 
 
 def give_up(this: OpenPull, settings: FilingSettings) -> Steps[PullRecord]:

@@ -12,8 +12,10 @@ import msgspec
 from msgspec.structs import replace
 
 from aggregator.github import (
+    Claim,
     Elapsed,
     Failure,
+    Issue,
     ReadClaim,
     ReadIssue,
     Rejected,
@@ -22,7 +24,7 @@ from aggregator.github import (
     ask,
     event_marker,
 )
-from aggregator.issues.create import claim_for, is_filed, put_into_claim, win
+from aggregator.issues.create import GONE, claim_for, is_filed, put_into_claim, win
 from aggregator.issues.listing import comment_once
 from aggregator.issues.render import MUTE_CHARS
 from aggregator.issues.task import OWN_LABEL, FilingSettings, FilingTask, RetryState
@@ -40,8 +42,11 @@ from aggregator.pulls.fix import Checked, Command, Fix
 from aggregator.pulls.restraint import find_conflict, records, why_ask
 from aggregator.redact import redact_text
 from aggregator.state import PullRecord, SharedState, issue_subject
-from aggregator.text import fenced, one_line, plain, prose, truncate
+from aggregator.text import brief, fenced, one_line, plain, prose, truncate, word
 
+MANUAL = "needs-manual-fix"  # label
+NO_FIXER = "no fixer is certain of the cause"
+NO_SAMPLE = "no machine has the details of the error now"
 TITLE_CHARS = 100
 OUTPUT_BYTES = 8_000
 FILES, PATH_CHARS = 10, 200  # that a record names, because other nodes refuse a large decision
@@ -67,22 +72,61 @@ def settle(
     retry: RetryState,
 ) -> Steps[PullRecord | None]:
     """Propose a fix, or record why not. None: another process does it."""
-    bundle = proposal.task.bundle
+    branch = branch_of(proposal.task.bundle.group)
+    for pull in listed.pulls:
+        if pull.branch == branch:  # the answer of an earlier run was lost, or the shared state
+            return (yield from record(proposal, pull))
     held = hold_back(proposal, shared, protected)
     if held is None:
         try:
-            return (yield from propose(proposal, listed, settings, retry))
+            return (yield from propose(proposal, settings, retry))
         except Rejected as failure:
             if failure.stops:
                 raise
-            held = refusal(proposal, str(failure))
-    if held.state == "waiting":
-        issue = yield from ask(ReadIssue(bundle.repository, proposal.task.number))
-        if issue is not None:
-            event = f"pull-waits-{held.after}"
-            text = f"{event_marker(settings.marker_key, event)}\nA fix of this error {held.why}."
-            yield from comment_once(settings, issue, event, text, retry.settled_events)
-    return (yield from save(bundle.group, bundle.repository, held))
+            held = refusal(proposal, brief(word(str(failure))))
+    return (yield from explain(proposal.task, held, settings))
+
+
+def explain(task: FilingTask, held: PullRecord, settings: FilingSettings) -> Steps[PullRecord]:
+    """Record that a fix waits or is refused, and say why in the issue, once."""
+    repository, group = task.bundle.repository, task.bundle.group
+    issue = yield from read_open_issue(task)
+    if issue is not None:
+        text = f"A fix of this error {held.why}."
+        if held.state == "refused":
+            again = f"To try again, run `aggregator pulls reset {group[:MUTE_CHARS]}`."
+            text = f"This error gets no pull request, because {held.why}.\n\n{again}"
+            yield from ask(AddLabels(repository, task.number, (MANUAL,)))
+        event = f"pull-{held.state}-{task.number}-{held.after}"
+        marked = f"{event_marker(settings.marker_key, event)}\n{text}"
+        yield from comment_once(settings, issue, event, marked, set())
+    return (yield from save(group, repository, held))
+
+
+def leave_to_people(
+    task: FilingTask, why: str, before: PullRecord | None, settings: FilingSettings
+) -> Steps[None]:
+    """Record that there is no fix. Most errors have none, so only a known cause is worth a comment."""
+    repository, group = task.bundle.repository, task.bundle.group
+    none = PullRecord("none", at=int(task.now), why=why)
+    if why not in (NO_FIXER, NO_SAMPLE):
+        yield from explain(task, replace(none, state="refused"), settings)
+    elif before is None or before.why != why:
+        if why == NO_FIXER:
+            yield from ask(AddLabels(repository, task.number, (MANUAL,)))
+        yield from save(group, repository, none)
+
+
+def read_open_issue(task: FilingTask) -> Steps[Issue | None]:
+    """The issue of a task. None: a person has closed, moved or deleted it."""
+    repository = task.bundle.repository
+    try:
+        issue = yield from ask(ReadIssue(repository, task.number))
+    except Rejected as failure:
+        if failure.reason in GONE:
+            return None
+        raise
+    return issue if issue and issue.open and issue.repository == repository else None
 
 
 def hold_back(proposal: Proposal, shared: SharedState, protected: Iterable[str]) -> PullRecord | None:
@@ -96,9 +140,10 @@ def hold_back(proposal: Proposal, shared: SharedState, protected: Iterable[str])
         why = f"waits for #{number}, which changes the same file"
         return replace(record, state="waiting", why=why, after=number)
     reason = why_ask(checked.changes, protected)
-    if reason and not shared.value("approve", issue_subject(bundle.group, bundle.repository)):
-        command = f"aggregator pulls approve {bundle.group[:MUTE_CHARS]}"
-        return replace(record, state="waiting", why=f"waits for `{command}`, because {reason}")
+    why = f"waits for `aggregator pulls approve {bundle.group[:MUTE_CHARS]}`, because {reason}"
+    # The fix is made again after the approval, and an engine may then change other files.
+    if reason and why != shared.value("approve", issue_subject(bundle.group, bundle.repository)):
+        return replace(record, state="waiting", why=why)
     return None
 
 
@@ -111,36 +156,43 @@ def why_wrong(checked: Checked) -> str:
     """Why a fix may not be proposed at all; empty: it may."""
     if not checked.failed_before:
         return "the check passes without the fix, too"
+    output = plain(checked.output[-LAST_CHARS:])
     if not checked.passed_after or not checked.changes:
-        return f"the check fails with the fix, too: {plain(checked.output[-LAST_CHARS:])}"
+        problem = "the check fails with the fix, too" if checked.changes else "the fixer changed nothing"
+        return f"{problem}: `{output}`" if output else problem
     for change in checked.changes:
         try:
             change.content.decode()
         except UnicodeDecodeError:
-            return f"it changes {plain(change.path)}, which people cannot read"
+            return f"the fix changes {brief(word(change.path))}, which people cannot read"
     return ""
 
 
-def propose(
-    proposal: Proposal, listed: Pulls, settings: FilingSettings, retry: RetryState
-) -> Steps[PullRecord | None]:
+def take_claim(task: FilingTask, settings: FilingSettings, retry: RetryState) -> Steps[Claim | None]:
+    """The claim that this process has won, or one that names a pull request. None: another process has it."""
+    head = yield from ask(ReadClaim(task.bundle.repository, task.bundle.group, "pull"))
+    if is_filed(head, task):
+        return head
+    if head is not None and head.nonce != retry.unsent:
+        elapsed = yield from ask(Elapsed())
+        retry.observe(head.sha, elapsed)
+        if elapsed - retry.since < settings.takeover_age:
+            return None
+    won = yield from win(claim_for(task, settings, head, task.number), retry)
+    return won if won is not None and won.nonce == task.nonce else None
+
+
+def propose(proposal: Proposal, settings: FilingSettings, retry: RetryState) -> Steps[PullRecord | None]:
     """Create the draft of a proposal, and record it. None: another process does, or may have done it."""
     task = proposal.task
     repository, group = task.bundle.repository, task.bundle.group
-    known = next((pull for pull in listed.pulls if pull.branch == branch_of(group)), None)
-    head = yield from ask(ReadClaim(repository, group, "pull"))
-    if is_filed(head, task):
-        known = yield from ask(ReadPull(repository, head.number))
-    if known is not None:  # the answer of an earlier run was lost, or the shared state
-        return (yield from record(proposal, known))
     started = yield from ask(Elapsed())
-    if head is not None and head.nonce != retry.unsent:
-        retry.observe(head.sha, started)
-        if started - retry.since < settings.takeover_age:
-            return None
-    won = yield from win(claim_for(task, settings, head, task.number), retry)
-    if won is None or won.nonce != task.nonce:
+    won = yield from take_claim(task, settings, retry)
+    if won is None:
         return None
+    if won.number:
+        pull = yield from ask(ReadPull(repository, won.number))
+        return (yield from record(proposal, pull))
     sha = yield from ask(commit_of(proposal))
     if (yield from ask(Elapsed())) - started > settings.create_deadline:
         return None
@@ -173,17 +225,22 @@ def commit_of(proposal: Proposal, previous: str = "") -> PushCommit:
 
 def record(proposal: Proposal, pull: Pull) -> Steps[PullRecord]:
     """Record an open pull request in the shared state. `follow` finds out what has become of it."""
-    paths = [change.path for change in proposal.checked.changes if len(change.path) < PATH_CHARS]
     made = PullRecord(
-        "draft",
+        "assigned" if pull.copilot_fixes else "draft",
         fixer=proposal.fix.fixer,
         at=int(pull.created_at),
         number=pull.number,
         attempt=1,
         head=pull.head,
-        files=tuple(paths[:FILES]),
+        files=paths_of(proposal),
     )
     return (yield from save(proposal.task.bundle.group, proposal.task.bundle.repository, made))
+
+
+def paths_of(proposal: Proposal) -> tuple[str, ...]:
+    """The changed files that a record names."""
+    paths = [change.path for change in proposal.checked.changes if len(change.path) < PATH_CHARS]
+    return tuple(paths[:FILES])
 
 
 def save(group: str, repository: str, record: PullRecord) -> Steps[PullRecord]:

@@ -5,15 +5,25 @@ from fnmatch import fnmatch
 
 from aggregator.issues.listing import DAY, HOUR
 from aggregator.pulls.calls import BRANCHES, Pulls
+from aggregator.pulls.classify import Cause
 from aggregator.pulls.fix import Change
 from aggregator.state import PullRecord, SharedState, read_pull
-from aggregator.text import plain, plural
+from aggregator.text import brief, plural, word
 
 PER_HOUR, PER_DAY = 3, 10  # new pull requests in a repository
 UNDECIDED = 3  # drafts of one fixer whose checks have not ended
 MOST_FILES = 4
 # A mistake in one of these does harm before anybody notices. `*` also matches a slash.
 PROTECTED = (".github/*", ".gitlab-ci.yml", ".circleci/*", "migrations/*", "*/migrations/*", "*.sql")
+
+SURE = 0.5  # confidence from which the cause of an error counts
+OUTSIDE = {
+    "environment_variable": "a variable or a credential is missing",
+    "permission_denied": "a permission is missing",
+    "network_timeout": "another machine does not answer",
+    "rate_limited": "a service refuses further requests",
+    "resource_exhausted": "memory, disk or another resource is used up",
+}
 
 OPEN = frozenset({"draft", "ready", "failed"})
 
@@ -37,11 +47,19 @@ def room(listed: Pulls) -> int:
 
 def why_ask(changes: Sequence[Change], protected: Iterable[str]) -> str:
     """Why an operator must approve these changes; empty: nobody must."""
-    if len(changes) > MOST_FILES:
-        return f"it changes {plural(len(changes), 'file')}"
-    for change in changes:
-        if any(fnmatch(change.path, pattern) for pattern in (*PROTECTED, *protected)):
-            return f"it changes {plain(change.path)}"
+    patterns = (*PROTECTED, *protected)
+    risky = [each.path for each in changes if any(fnmatch(each.path, pattern) for pattern in patterns)]
+    names = ", ".join(brief(word(path)) for path in risky[:MOST_FILES])
+    if len(changes) <= MOST_FILES:
+        return f"it changes {names}" if risky else ""
+    many = f"it changes {plural(len(changes), 'file')}"
+    return f"{many}, among them {names}" if risky else many
+
+
+def why_manual(cause: Cause) -> str:
+    """Why no coding agent gets an error: it could only hide the cause. Empty: an agent may try."""
+    if cause.category in OUTSIDE and cause.confidence >= SURE:
+        return f"the cause seems to lie outside of the code: {OUTSIDE[cause.category]}"
     return ""
 
 
@@ -71,14 +89,22 @@ def is_off(outcomes: Iterable[bool]) -> bool:
 
 
 def why_off(fixer: str, shared: SharedState) -> str:
-    """Why a fixer proposes nothing now; empty: it does."""
-    since = shared.value("breaker", fixer) or 0
-    own = sorted(
-        (record.at, record.number, record)
-        for record in records(shared).values()
-        if record.fixer == fixer and record.number and record.at > since
-    )
-    if is_off(record.checks == "green" for _, _, record in own if record.checks):
+    """Why the breaker has stopped a fixer; empty: it has not."""
+    if is_off(record.checks == "green" for record in _since_reset(fixer, shared) if record.checks):
         return f"too many pull requests of {fixer} failed; to try again: aggregator pulls reset {fixer}"
-    undecided = sum(not record.checks and record.state == "draft" for _, _, record in own)
-    return f"the checks of {undecided} others have not ended" if undecided >= UNDECIDED else ""
+    return ""
+
+
+def why_wait(fixer: str, shared: SharedState) -> str:
+    """Why a fixer opens no further pull request before the breaker knows more; empty: it does."""
+    undecided = sum(not each.checks and each.state == "draft" for each in _since_reset(fixer, shared))
+    if undecided >= UNDECIDED:
+        return f"the checks of {undecided} other pull requests have not ended"
+    return ""
+
+
+def _since_reset(fixer: str, shared: SharedState) -> list[PullRecord]:
+    """The pull requests that count for a fixer, the oldest first."""
+    since = shared.value("breaker", fixer) or 0
+    own = [each for each in records(shared).values() if each.fixer == fixer and each.at > since]
+    return sorted(own, key=lambda each: (each.at, each.number))

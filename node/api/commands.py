@@ -130,11 +130,11 @@ class Commands:
         """Approve the pull requests of an error that wait, or forget why it has none."""
         changes: list[Change] = []
         for subject, record in records(self._state).items():
-            if subject.startswith(f"{group} ") and not record.number:
+            if subject.startswith(f"{group} ") and record.state in ("none", "refused", "waiting"):
                 if action == "reset":
                     changes.append(("pull", subject, None))
                 elif record.state == "waiting" and not record.after:
-                    changes.append(("approve", subject, True))
+                    changes.append(("approve", subject, record.why))
         if not changes:
             raise BadRequestError(
                 f"no pull request of {group} waits for that: `aggregator pulls list` shows the state of all"

@@ -1,8 +1,8 @@
 """`aggregator pulls`: what a program can do about an error."""
 
 import sys
+from collections import Counter, defaultdict
 from collections.abc import Iterator
-from importlib.resources import files
 
 import msgspec
 
@@ -15,6 +15,13 @@ from node.cli.command import PROBLEM, Answer, Cli, Usage
 from node.cli.preview import LINE_BYTES
 from node.cli.tables import NAME, ago, fields, table
 
+OUTCOMES = {  # the columns, by state
+    "merged": "MERGED",
+    "merged-changed": "MERGED WITH CHANGES",
+    "rejected": "REJECTED",
+    "ignored": "IGNORED",
+}
+
 
 class Classified(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The cause of the error in one line."""
@@ -24,12 +31,10 @@ class Classified(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     error: str = ""  # why a line is neither a record nor a text
 
 
-def load_model() -> Model:
-    return msgspec.json.decode(files("aggregator.pulls").joinpath("model.json").read_bytes(), type=Model)
-
-
 def classify_lines(cli: Cli) -> Iterator[Answer]:
     """The cause of each error in standard input. A line is a record or a text, as JSON."""
+    from node.jobs.pulls import load_model  # slow to import, and the other commands do without
+
     model = load_model()
     for line in iter(lambda: sys.stdin.buffer.readline(LINE_BYTES), b""):
         if line.strip():
@@ -60,16 +65,28 @@ def read_text(line: bytes) -> str:
 def pulls(cli: Cli) -> Answer:
     """Runs list."""
     found = cli.node.pulls()
-    columns = ("PULL REQUEST", "STATE", "FIXER", "CREATED", "ERROR", "TITLE")
-    rows = [
-        (place(row), row.state, row.fixer, ago(row.at), row.group[:NAME], row.title or row.why)
+    return Answer(found, lambda: listed(found))
+
+
+def listed(found: list[PullRow]) -> str:
+    """The pull requests, the errors without one, and the outcomes of each fixer."""
+    made = [
+        (f"{row.repository}#{row.number}", row.state, ago(row.at), row.title)
         for row in found
+        if row.number
     ]
-    return Answer(found, lambda: table(columns, rows, "No pull requests."))
-
-
-def place(row: PullRow) -> str:
-    return f"{row.repository}#{row.number}" if row.number else row.repository
+    without = [(row.group[:NAME], row.why or "Copilot has its issue") for row in found if not row.number]
+    states = defaultdict[str, Counter[str]](Counter)
+    for row in found:
+        if row.state in OUTCOMES:
+            states[row.fixer][row.state] += 1
+    outcomes = [(fixer, *(states[fixer][each] for each in OUTCOMES)) for fixer in sorted(states)]
+    tables = (
+        table(("PULL REQUEST", "STATE", "CREATED", "ERROR"), made, "No pull requests."),
+        table(("ERROR", "WHY IT HAS NO PULL REQUEST"), without, ""),
+        table(("FIXER", *OUTCOMES.values()), outcomes, ""),
+    )
+    return "\n\n".join(filter(None, tables))
 
 
 def show(cli: Cli, name: str) -> Answer:
@@ -88,7 +105,7 @@ def shown(row: PullRow) -> str:
         ("Fixer", row.fixer),
         ("Created", ago(row.at)),
         ("Attempts", row.attempt),
-        ("Checks", row.checks or "undecided"),
+        ("Checks", row.attempt and (row.checks or "undecided")),
         ("Files", ", ".join(row.files)),
     ]
     return fields((name, value) for name, value in pairs if value)
@@ -102,8 +119,8 @@ def log(cli: Cli) -> Answer:
 
 
 EFFECTS = {
-    "approve": "The fix is proposed soon.",
-    "reset": "It may propose fixes again.",
+    "approve": "The fix will be proposed soon.",
+    "reset": "The node will look for fixes again.",
 }
 
 

@@ -38,7 +38,7 @@ Threshold = Annotated[int, Meta(ge=1, le=2**31)]
 Number = Annotated[int, Meta(ge=0, le=2**31)]
 Severity = Annotated[str, Meta(pattern=rf"^({'|'.join(limits.SEVERITIES)})\Z")]
 SENTRY_ADDRESS = "127.0.0.1:9465"  # unless the operator chooses another one
-EventKind = Literal["first", "regression", "filed", "failure", "breaker", "human"]
+EventKind = Literal["first", "regression", "filed", "failure", "breaker", "human", "pull"]
 
 
 class Node(Struct, frozen=True):
@@ -204,6 +204,10 @@ class Pulls(Struct, frozen=True):
     engine: Annotated[
         tuple[Text, ...],
         "Program and arguments that may repair what no fixer can, such as a coding agent. Needs `check`.",
+    ] = ()
+    copilot: Annotated[
+        tuple[Repository, ...],
+        "Those of `repositories` in which GitHub Copilot gets the issues that no fixer can repair.",
     ] = ()
 
 

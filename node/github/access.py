@@ -41,6 +41,7 @@ from aggregator.issues.election import Troubles
 from aggregator.issues.task import Outcome
 from aggregator.pulls.calls import (
     AddLabels,
+    AssignCopilot,
     CreatePull,
     ListPulls,
     MarkReady,
@@ -48,6 +49,7 @@ from aggregator.pulls.calls import (
     ReadChecks,
     ReadHead,
     ReadPull,
+    UnassignCopilot,
 )
 from aggregator.reason import Reason
 from node.clock import Clock
@@ -88,6 +90,8 @@ HANDLERS: dict[type[Call[Any]], Callable[[Session, Any], Awaitable[Any]]] = {
     CreatePull: pulls.create_pull,
     AddLabels: pulls.add_labels,
     MarkReady: pulls.mark_ready,
+    AssignCopilot: pulls.assign_copilot,
+    UnassignCopilot: pulls.unassign_copilot,
 }
 
 

@@ -4,6 +4,7 @@ Each function carries out the call that has its name.
 """
 
 import os
+import re
 import time
 from datetime import UTC, datetime
 from functools import partial
@@ -19,6 +20,7 @@ from github import Github, GithubException, UnknownObjectException
 from aggregator.github import NotSent, Rejected, Unsure
 from aggregator.pulls.calls import (
     AddLabels,
+    AssignCopilot,
     CreatePull,
     Head,
     ListPulls,
@@ -29,6 +31,7 @@ from aggregator.pulls.calls import (
     ReadChecks,
     ReadHead,
     ReadPull,
+    UnassignCopilot,
 )
 from aggregator.reason import Reason
 from node.github.claims import AUTHOR, create_object
@@ -40,6 +43,10 @@ from node.github.repository import Session
 ARCHIVE_BYTES = 512 * 2**20
 DOWNLOAD_SECONDS = 300.0
 EXECUTABLE, FILE = "100755", "100644"
+# GitHub takes only the first name in requests, and mostly shows the second one.
+COPILOT_BOT = "copilot-swe-agent[bot]"
+COPILOT_LOGINS = (COPILOT_BOT, "Copilot")
+CLOSES = re.compile(r"\b(?:fixes|closes|resolves) [\w./-]{0,140}#(\d{1,9})\b", re.IGNORECASE)
 
 
 class WireRepository(msgspec.Struct, frozen=True):
@@ -59,6 +66,7 @@ class WirePull(msgspec.Struct, frozen=True):
     head: WireBranch
     base: WireBranch
     created_at: datetime
+    body: str | None = None
     draft: bool = False
     user: WireUser | None = None
     closed_at: datetime | None = None
@@ -67,6 +75,7 @@ class WirePull(msgspec.Struct, frozen=True):
 
 def pull_of(wire: WirePull) -> Pull:
     here = wire.head.repo is not None and wire.head.repo == wire.base.repo
+    by_copilot = here and wire.user is not None and wire.user.login in COPILOT_LOGINS
     return Pull(
         number=wire.number,
         node_id=wire.node_id,
@@ -77,6 +86,7 @@ def pull_of(wire: WirePull) -> Pull:
         merged=wire.merged_at is not None,
         created_at=wire.created_at.timestamp(),
         closed_at=wire.closed_at.timestamp() if wire.closed_at else 0.0,
+        copilot_fixes=tuple(map(int, CLOSES.findall(wire.body or ""))) if by_copilot else (),
     )
 
 
@@ -84,7 +94,6 @@ async def read_head(session: Session, call: ReadHead) -> Head:
     repository = await session.repositories.get(call.repository)
 
     def read(_: Github) -> Head:
-        # the default branch may have changed since the repository was read
         branch = repository.default_branch
         return Head(branch, repository.get_git_ref(f"heads/{branch}").object.sha)
 
@@ -120,20 +129,21 @@ async def read_checks(session: Session, call: ReadChecks) -> tuple[str, ...]:
     """
     repository = await session.repositories.get(call.repository)
     commit = f"{repository.url}/commits/{call.sha}"
+    page = {"per_page": PER_PAGE}
 
     def read(g: Github) -> tuple[str, ...]:
         try:
-            _, data = g.requester.requestJsonAndCheck("GET", f"{commit}/check-suites")
+            _, data = g.requester.requestJsonAndCheck("GET", f"{commit}/check-suites", page)
             # Apps that never check anything have an empty suite, which stays queued for ever.
             suites = [each for each in data["check_suites"] if _reports(each)]
         except GithubException as error:
             if not says(error, 403, "not accessible"):
                 raise
-            query = {"head_sha": call.sha}
+            query = {"head_sha": call.sha, **page}
             url = f"{repository.url}/actions/runs"
             _, data = g.requester.requestJsonAndCheck("GET", url, parameters=query)
             suites = data["workflow_runs"]
-        _, status = g.requester.requestJsonAndCheck("GET", f"{commit}/status")
+        _, status = g.requester.requestJsonAndCheck("GET", f"{commit}/status", page)
         return (
             *(str(each["conclusion"] or "pending") for each in suites),
             *(str(each["state"]) for each in status["statuses"]),
@@ -241,6 +251,31 @@ async def mark_ready(session: Session, call: MarkReady) -> None:
         )
 
     await session.client.write("mark ready for review", mark)
+
+
+async def assign_copilot(session: Session, call: AssignCopilot) -> bool:
+    repository = await session.repositories.writable(call.repository)
+    url = f"{repository.url}/issues/{call.number}/assignees"
+    options = {"target_repo": repository.full_name, "custom_instructions": call.instructions}
+    content = {"assignees": [COPILOT_BOT], "agent_assignment": options}
+
+    def assign(g: Github) -> bool:
+        with about_issue(call.number):
+            _, issue = g.requester.requestJsonAndCheck("POST", url, input=content)
+        return any(user["login"] in COPILOT_LOGINS for user in issue["assignees"])
+
+    return await session.client.write(call.action, assign)
+
+
+async def unassign_copilot(session: Session, call: UnassignCopilot) -> None:
+    repository = await session.repositories.writable(call.repository)
+    url = f"{repository.url}/issues/{call.number}/assignees"
+
+    def unassign(g: Github) -> None:
+        with about_issue(call.number):
+            g.requester.requestJsonAndCheck("DELETE", url, input={"assignees": [COPILOT_BOT]})
+
+    await session.client.write(call.action, unassign)
 
 
 async def download_archive(session: Session, name: str, sha: str, path: Path) -> None:

@@ -5,34 +5,54 @@ read the files of the repository, find a fix, check it in the sandbox, and propo
 claim, so it is held for seconds.
 """
 
-import tempfile
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from functools import cache
+from importlib import resources
+from itertools import islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
+import msgspec
 import structlog
 import trio
 from msgspec.structs import replace
 
 from aggregator.github import Call, EditIssue, Failure, NotSent, Rejected, Steps, ask
-from aggregator.issues.due import Knowledge, bundle, filed_number, known_total
+from aggregator.issues.due import Knowledge, bundle, filed_number, judge, known_total
 from aggregator.issues.listing import DAY
 from aggregator.issues.schedule import Place
 from aggregator.issues.task import FilingTask, Outcome, RetryState
-from aggregator.pulls import restraint
+from aggregator.pulls import copilot, restraint
 from aggregator.pulls.calls import Head, ListPulls, Pulls, ReadHead, ReadPull
+from aggregator.pulls.classify import Model, classify, text_of
 from aggregator.pulls.fix import Checked, Checkout, Command, Fix
 from aggregator.pulls.fixers.engine import engine_fix
 from aggregator.pulls.follow import OpenPull, follow, try_again
-from aggregator.pulls.propose import Proposal, save, settle
+from aggregator.pulls.propose import (
+    NO_FIXER,
+    NO_SAMPLE,
+    Proposal,
+    leave_to_people,
+    read_open_issue,
+    save,
+    settle,
+)
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
-from aggregator.state import Decision, FactKey, generation_of, issue_subject
+from aggregator.state import (
+    Decision,
+    FactKey,
+    PullRecord,
+    generation_of,
+    is_stopped,
+    issue_subject,
+    read_pull,
+)
+from aggregator.text import brief
 from node.context import Context
 from node.jobs.issues import IssueService, draw_nonce, drive
 from node.store import StoreError
-from node.store.state import StateStore
 
 if TYPE_CHECKING:
     from node.github.access import GitHub
@@ -42,6 +62,7 @@ T = TypeVar("T")
 # The issue is open after a run with this outcome.
 OPEN = frozenset({Reason.CREATED, Reason.FOUND, Reason.UPDATED, Reason.UP_TO_DATE, Reason.REOPENED})
 AT_ONCE = 50  # errors for which a run looks for a fix
+NEWS = {"ready": Reason.PULL_READY, "failed": Reason.PULL_FAILED}  # by state
 AGAIN = DAY  # seconds before the node looks again for a fix of an error that had none
 
 log = structlog.get_logger("pulls")
@@ -61,52 +82,63 @@ class Files(NamedTuple):
     """The files of the default branch."""
 
     head: Head
-    archive: Path
     checkout: Checkout
+
+
+@cache
+def load_model() -> Model:
+    """The model that classifies the causes of errors."""
+    data = resources.files("aggregator.pulls").joinpath("model.json").read_bytes()
+    return msgspec.json.decode(data, type=Model)
 
 
 class PullService:
     """Tell it the outcomes of each run of issues, and `run` it.
 
-    `folder`: for the files of a repository, while they are needed.
+    `folder`: for the files of a repository, while they are needed. `notify`: gets pull requests that need a person.
     """
 
     def __init__(
         self,
         context: Context,
         known: Knowledge,
-        state: StateStore,
         issues: IssueService,
         folder: Path,
         workshop: Workshop,
+        notify: Callable[[Outcome], None],
     ) -> None:
         self._context, self._known, self._issues = context, known, issues
-        self._folder, self._workshop = folder, workshop
+        self._workshop, self._notify = workshop, notify
+        self._archive = folder / "repository.tar.gz"
+        self._config = context.settings.config.pulls
         self._seen: set[Place] = set()  # errors with an open issue
         self._flooded: set[str] = set()  # repositories with too many new errors: probably an outage
         self._tried: dict[Place, float] = {}  # elapsed time when no fix was found
         self._retries: defaultdict[Place, RetryState] = defaultdict(RetryState)
+        self._checking = trio.CancelScope()
         self._wake = trio.Event()
-        state.on_commit(self._on_commit)
 
     def on_outcomes(self, outcomes: Sequence[Outcome]) -> None:
         """A run of issues has ended."""
         self._flooded = {each.repository for each in outcomes if each.reason is Reason.CAP_REACHED}
-        for each in outcomes:
-            keep = self._seen.add if each.reason in OPEN else self._seen.discard
-            keep((each.repository, each.group))
+        self._seen.update((each.repository, each.group) for each in outcomes if each.reason in OPEN)
         self._wake.set()
 
-    def _on_commit(self, _facts: object, decisions: Sequence[Decision]) -> None:
-        if any(decision.kind in ("approve", "breaker", "panic") for decision in decisions):
-            self._tried.clear()
-            self._wake.set()
+    def on_commit(self, _facts: object, decisions: Sequence[Decision]) -> None:
+        """Follow the orders of operators at once."""
+        for decision in decisions:
+            is_reset = decision.kind == "pull" and decision.value is None
+            if is_reset or decision.kind in ("approve", "breaker", "panic"):
+                self._tried.clear()
+                self._wake.set()
+        if is_stopped(self._known.shared):
+            self._checking.cancel()
 
     @property
     def repositories(self) -> list[str]:
         """The repositories that may get pull requests, as the routes of errors spell them."""
         policy = self._context.settings.policy
-        allowed = {name.lower() for name in self._context.settings.config.pulls.repositories}
+        allowed = {name.lower() for name in self._config.repositories}
         return sorted(
             name for name in {policy.repository, *policy.routes.values()} if name.lower() in allowed
         )
@@ -115,140 +147,209 @@ class PullService:
         """Work after each run of issues, until cancelled."""
         while True:
             await self._wake.wait()
-            self._wake = trio.Event()
             await self.work()
 
     async def work(self) -> None:
         """Follow the open pull requests, and propose new ones. Raises nothing."""
+        self._wake = trio.Event()
+        if self._config != self._context.settings.config.pulls:
+            self._config = self._context.settings.config.pulls
+            self._tried.clear()
         for repository in self.repositories:
             try:
                 if self._known.shared.value("panic", "fleet") == "close":
                     await self._close_all(repository)
                 elif self._issues.why_not(repository) is None:
                     await self._work(repository)
-            except (Failure, StoreError, self._workshop.trouble) as error:
+            except (Failure, StoreError, OSError, self._workshop.trouble) as error:
                 log.warning("cannot propose fixes now", repository=repository, reason=str(error))
+            except Exception:  # fixers read any repository, and a bug in one must not stop the node
+                log.exception("could not look for a fix", repository=repository)
 
     async def _work(self, repository: str) -> None:
         if await self._issues.github.check_token():
             return
         listed = await self._drive(ask(ListPulls(repository)))
-        failed = await self._follow(repository, listed)
+        failed = await self._follow_all(repository, listed)
         room = restraint.room(listed) if repository not in self._flooded else 0
-        groups = [*failed, *(self._due(repository) if room > 0 else ())]
-        groups = [group for group in groups if not self._is_tried((repository, group))][:AT_ONCE]
-        if not groups:
+        due = list(islice(self._due(repository), AT_ONCE)) if room > 0 else []
+        if not failed and not due:
             return
-        with tempfile.TemporaryDirectory(dir=self._folder) as folder:
-            files = await self._download(repository, Path(folder) / "archive.tar.gz")
-            for group in groups:
-                proposal = await self._prepare(repository, group, files)
-                if group in failed:
-                    await self._drive(try_again(failed[group], proposal, self._issues.filing_settings))
-                elif proposal is not None and room > 0:
-                    room -= await self._settle(proposal, listed)
+        try:
+            files = await self._download(repository)
+            for this in failed:
+                await self._try_again(this, files)
+            for group in due:
+                room -= await self._take_up(repository, group, files, listed)
+                # Checks take long, and the open pull requests must not wait for all of them.
+                if room <= 0 or self._wake.is_set():
+                    break
+        finally:
+            self._archive.unlink(missing_ok=True)
 
-    async def _follow(self, repository: str, listed: Pulls) -> dict[str, OpenPull]:
-        """Follow the open pull requests. Returns those whose checks failed, by group."""
-        failed: dict[str, OpenPull] = {}
-        shown = {pull.number: pull for pull in listed.pulls}
+    # Open pull requests
+
+    async def _follow_all(self, repository: str, listed: Pulls) -> list[OpenPull]:
+        """Follow the open pull requests. Returns those whose checks failed."""
+        failed: list[OpenPull] = []
         for group, record in restraint.records(self._known.shared, repository).items():
-            if record.state not in restraint.OPEN:
+            if record.state not in (*restraint.OPEN, "assigned"):
                 continue
             total = known_total(group, self._known)
             this = OpenPull(repository, group, record, tuple(total.releases) if total else ())
-            about = {"repository": repository, "number": record.number}
             try:
-                pull = shown.get(record.number)
-                if pull is None:
-                    pull = await self._drive(ask(ReadPull(repository, record.number)))
-                settings = self._issues.filing_settings
-                done = await self._drive(follow(this, pull, settings, listed.at))
+                if await self._follow(this, listed):
+                    failed.append(this)
             except Rejected as failure:
                 if failure.stops:
                     raise
+                about = {"repository": repository, "number": record.number}
                 log.warning("cannot follow a pull request", reason=str(failure), **about)
-                continue
-            if done.record.state != record.state:
-                log.info("pull request changed", state=done.record.state, **about)
-            if done.failed:
-                failed[group] = this
         return failed
+
+    async def _follow(self, this: OpenPull, listed: Pulls) -> bool:
+        """Returns whether its checks failed."""
+        repository, group, record, _ = this
+        settings = self._issues.filing_settings
+        if not record.number:
+            if task := self._task(repository, group):
+                await self._drive(copilot.verify(task, record, listed, settings))
+            return False
+        pull = next((each for each in listed.pulls if each.number == record.number), None)
+        pull = pull or await self._drive(ask(ReadPull(repository, record.number)))
+        done = await self._drive(follow(this, pull, settings, listed.at))
+        self._report(this, done.record)
+        return done.failed
+
+    async def _try_again(self, this: OpenPull, files: Files) -> None:
+        task = self._task(this.repository, this.group)
+        fix, _ = await self._find_fix(task, files) if task else (None, "")
+        proposal = None
+        if task and fix and not restraint.why_off(fix.fixer, self._known.shared):
+            try:
+                proposal = await self._check(task, fix, files)
+            except self._workshop.trouble as error:
+                log.warning("could not check a fix", group=this.group, reason=str(error))
+        settings = self._issues.filing_settings
+        steps = try_again(this, proposal, self._config.protected, settings)
+        self._report(this, await self._drive(steps))
+
+    def _report(self, this: OpenPull, now: PullRecord) -> None:
+        if now.state == this.record.state:
+            return
+        log.info("pull request changed", repository=this.repository, number=now.number, state=now.state)
+        if now.state in NEWS:
+            self._notify(Outcome(this.group, this.repository, "filed", NEWS[now.state], now.number))
+
+    # New pull requests
 
     def _due(self, repository: str) -> Iterator[str]:
         """The groups that may get a pull request now."""
-        shared = self._known.shared
+        shared, elapsed = self._known.shared, self._context.clock.elapsed()
         records = restraint.records(shared, repository)
         numbers = {record.number for record in records.values() if record.state in restraint.OPEN}
-        for group, record in records.items():
-            approved = shared.value("approve", issue_subject(group, repository))
-            free = record.after not in numbers if record.after else approved
-            if record.state == "waiting" and free:
+        fixers = {record.fixer for record in records.values()}
+        paused = {fixer for fixer in fixers if self._why_paused(fixer, repository)}
+        waiting = [group for group, record in records.items() if record.state == "waiting"]
+        seen = {group for place, group in self._seen if place == repository}
+        for group in (*waiting, *sorted(seen.difference(waiting))):
+            record = records.get(group, PullRecord("none"))
+            approved = record.why == shared.value("approve", issue_subject(group, repository))
+            is_free = record.after not in numbers if record.after else approved
+            tried = self._tried.get((repository, group))
+            if record.fixer in paused or (tried is not None and elapsed - tried < AGAIN):
+                continue
+            if record.state == "none" or (record.state == "waiting" and is_free):
                 yield group
-        yield from sorted(
-            group for place, group in self._seen if place == repository and group not in records
-        )
 
-    def _is_tried(self, place: Place) -> bool:
-        at = self._tried.get(place)
-        return at is not None and self._context.clock.elapsed() - at < AGAIN
+    def _why_paused(self, fixer: str, repository: str) -> str:
+        shared = self._known.shared
+        if fixer == copilot.COPILOT:
+            records = restraint.records(shared, repository).values()
+            return copilot.why_busy(records, self._context.clock.now())
+        return restraint.why_off(fixer, shared) or restraint.why_wait(fixer, shared)
 
-    async def _download(self, repository: str, archive: Path) -> Files:
-        head = await self._drive(ask(ReadHead(repository)))
-        await self._github.download_archive(repository, head.sha, archive)
-        checkout = await trio.to_thread.run_sync(self._workshop.read_checkout, archive)
-        return Files(head, archive, checkout)
-
-    async def _prepare(self, repository: str, group: str, files: Files) -> Proposal | None:
-        """Find a fix and check it. None: there is none, and the error is not tried again for a day."""
-        settings = self._context.settings
-        pulls, environment = settings.config.pulls, settings.environment
-        self._tried[repository, group] = self._context.clock.elapsed()
+    async def _take_up(self, repository: str, group: str, files: Files, listed: Pulls) -> bool:
+        """Propose a fix, or record why there is none. Returns whether there is a new pull request."""
+        place, settings = (repository, group), self._issues.filing_settings
         task = self._task(repository, group)
-        sample = await self._issues.read_sample(task.bundle.total.samples) if task else None
-        if task is None or sample is None:
-            return None
-        fix = await trio.to_thread.run_sync(self._workshop.find_fix, sample, files.checkout)
-        if fix is None and pulls.engine and pulls.check:
-            fix = engine_fix(pulls.engine, pulls.check, sample)
-        if fix is None:
-            return None
-        reason = restraint.why_off(fix.fixer, self._known.shared)
-        if reason:
-            log.info("proposes no fix", repository=repository, group=group, reason=reason)
-            return None
-        variables = {name: environment[name] for name in pulls.environment if name in environment}
-        extra = (pulls.check,) if pulls.check else ()
-        try:
-            checked = await self._workshop.check(fix, files.archive, variables, extra, pulls.network)
-        except self._workshop.trouble as error:
-            log.warning("could not check a fix", repository=repository, group=group, reason=str(error))
-            return None
-        del self._tried[repository, group]
-        return Proposal(task, fix, checked, files.head, extra)
-
-    async def _settle(self, proposal: Proposal, listed: Pulls) -> bool:
-        """Propose a fix, unless something holds it back. Returns whether there is a new pull request."""
-        bundle = proposal.task.bundle
-        place = bundle.repository, bundle.group
-        protected = self._context.settings.config.pulls.protected
-        settings, retry = self._issues.filing_settings, self._retries[place]
-        try:
+        is_wanted = task and not self._is_muted(group) and await self._drive(read_open_issue(task))
+        self._tried[place] = self._context.clock.elapsed()
+        if not task or not is_wanted:
+            self._seen.discard(place)
+            return False
+        fix, why = await self._find_fix(task, files)
+        has_copilot = repository.lower() in map(str.lower, self._config.copilot)
+        if not fix and not (has_copilot and why == NO_FIXER):
+            await self._drive(leave_to_people(task, why, self._record(place), settings))
+            return False
+        fixer = fix.fixer if fix else copilot.COPILOT
+        none = PullRecord("none", fixer=fixer, at=int(task.now))
+        if why := self._why_paused(fixer, repository):
+            steps = save(group, repository, replace(none, why=why))
+        elif fix is None:
+            steps = copilot.hand_over(task, settings, self._retries[place])
+        else:
+            try:
+                proposal = await self._check(task, fix, files)
+            except self._workshop.trouble as error:
+                await self._drive(save(group, repository, replace(none, why=brief(error))))
+                return False
+            protected, retry = self._config.protected, self._retries[place]
             steps = settle(proposal, listed, self._known.shared, protected, settings, retry)
+        self._tried.pop(place, None)
+        try:
             record = await self._drive(steps)
-        except Rejected:  # the token may not do it, so do not check the fix again and again
+        except Rejected as failure:  # the token may not do it, so do not check the fix again and again
             self._tried[place] = self._context.clock.elapsed()
+            await self._drive(save(group, repository, replace(none, why=brief(failure))))
             raise
-        if record is not None:
-            log.info(
-                "found a fix",
-                repository=bundle.repository,
-                group=bundle.group,
-                state=record.state,
-                number=record.number,
-                reason=record.why,
-            )
-        return record is not None and record.number > 0
+        if record is None:
+            return False
+        log.info(
+            "looked for a fix", group=group, state=record.state, number=record.number, reason=record.why
+        )
+        return record.number > 0
+
+    async def _download(self, repository: str) -> Files:
+        head = await self._drive(ask(ReadHead(repository)))
+        self._archive.unlink(missing_ok=True)  # a killed node leaves it behind
+        await self._github.download_archive(repository, head.sha, self._archive)
+        return Files(head, await trio.to_thread.run_sync(self._workshop.read_checkout, self._archive))
+
+    async def _find_fix(self, task: FilingTask, files: Files) -> tuple[Fix | None, str]:
+        """A fix, or why there is none."""
+        sample = await self._issues.read_sample(task.bundle.total.samples)
+        if sample is None:
+            return None, NO_SAMPLE
+        if fix := await trio.to_thread.run_sync(self._workshop.find_fix, sample, files.checkout):
+            return fix, ""
+        cause = await trio.to_thread.run_sync(lambda: classify(text_of(sample), load_model()))
+        if why := restraint.why_manual(cause):
+            return None, why
+        if self._config.engine and self._config.check:
+            return engine_fix(self._config.engine, self._config.check, sample), ""
+        return None, NO_FIXER
+
+    async def _check(self, task: FilingTask, fix: Fix, files: Files) -> Proposal:
+        """Check a fix in the sandbox. Raises the workshop's `trouble`, and `NotSent` after `aggregator panic`."""
+        config, environment = self._config, self._context.settings.environment
+        variables = {name: environment[name] for name in config.environment if name in environment}
+        extra = (config.check,) if config.check else ()
+        if not is_stopped(self._known.shared):
+            with trio.CancelScope() as self._checking:
+                checked = await self._workshop.check(
+                    fix, self._archive, variables, extra, config.network
+                )
+                return Proposal(task, fix, checked, files.head, extra)
+        raise NotSent(Reason.STOPPED)
+
+    def _is_muted(self, group: str) -> bool:
+        return judge(group, self._known, self._context.settings.policy)[0].state == "muted"
+
+    def _record(self, place: Place) -> PullRecord | None:
+        repository, group = place
+        return read_pull(self._known.shared.value("pull", issue_subject(group, repository)))
 
     def _task(self, repository: str, group: str) -> FilingTask | None:
         """The task for which the claim is won. None: the error has no issue, or is unknown."""

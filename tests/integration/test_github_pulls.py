@@ -11,6 +11,7 @@ import pytest
 from aggregator.github import Call, Elapsed, Failure, NotSent, Rejected, SaveDecision
 from aggregator.issues.task import RetryState
 from aggregator.pulls.calls import (
+    AssignCopilot,
     Head,
     ListPulls,
     MarkReady,
@@ -18,12 +19,13 @@ from aggregator.pulls.calls import (
     ReadChecks,
     ReadHead,
     ReadPull,
+    UnassignCopilot,
     branch_of,
 )
 from aggregator.pulls.fix import Change
-from aggregator.pulls.propose import Proposal, propose
+from aggregator.pulls.propose import Proposal, settle
 from aggregator.reason import Reason
-from aggregator.state import PullRecord, read_pull
+from aggregator.state import PullRecord, SharedState, read_pull
 from node.github import pulls
 from node.github.access import GitHub
 from node.jobs.issues import drive
@@ -73,7 +75,7 @@ async def propose_once(
         head = await github.perform(ReadHead(SHOP))
         proposal = Proposal(task, FIX, CHECKED, head)
         listed = await github.perform(ListPulls(SHOP))
-        await drive(propose(proposal, listed, process.settings, retry), perform)
+        await drive(settle(proposal, listed, SharedState(), (), process.settings, retry), perform)
     except Failure:
         pass
     return saved[-1] if saved else None
@@ -163,3 +165,26 @@ async def test_files_of_a_commit_are_downloaded_without_the_token(
     await world.fault("FLT-01", "GET", "*/tarball/*", times=9)
     with pytest.raises(NotSent):
         await github.download_archive(SHOP, head.sha, tmp_path / "lost")
+
+
+async def test_copilot_counts_as_assigned_only_if_github_shows_it(world: World) -> None:
+    number = (await world.person("open"))["number"]
+    assign = AssignCopilot(SHOP, number, "Be careful.")
+    app = world.github(await world.token(kind="installation"))
+    assert not await app.perform(assign)  # GitHub answers 201, and does nothing
+    assert await world.github().perform(assign)
+    await world.github().perform(UnassignCopilot(SHOP, number))
+    assert (await world.issues())[0]["assignees"] == []
+
+
+async def test_pull_request_of_copilot_is_known_by_its_author_and_its_issue(world: World) -> None:
+    github = world.github()
+    await push(github, await github.perform(ReadHead(SHOP)))
+    for login, body, fixes in (
+        ("Copilot", "Like #3.\n\nFixes #12.", (12,)),
+        ("Copilot", "- Fixes acme/shop#7", (7,)),
+        ("mallory", "Fixes #12", ()),
+    ):
+        made = await world.person("open_pull", login=login, head="error-aggregator/fix/x", body=body)
+        assert (await github.perform(ListPulls(SHOP))).pulls[0].copilot_fixes == fixes
+        await world.person("close", number=made["number"])

@@ -1,6 +1,6 @@
 """The service for pull requests: when it looks for a fix, and when it does not. The sandbox is a stand-in."""
 
-from collections.abc import AsyncGenerator, Callable
+from collections.abc import AsyncGenerator, Awaitable, Callable
 from pathlib import Path
 from typing import Any, cast
 
@@ -9,8 +9,10 @@ import trio
 from msgspec.structs import replace
 
 from aggregator.github import Call
+from aggregator.issues.task import Outcome
 from aggregator.pulls.calls import Head, ReadHead
 from aggregator.pulls.fix import Change, Checked, Checkout, Fix
+from aggregator.pulls.propose import MANUAL
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.state import PullRecord, issue_subject, read_pull
@@ -39,20 +41,26 @@ class Repairing(Node):
     def __init__(self, *parts: Any, folder: Path) -> None:
         super().__init__(*parts)
         self.checked, self.checks = CHECKED, 0
-        self.github.virtual = GitHubWithPulls()
+        self.fix: Fix | None = FIX
+        self.sample = ErrorRecord(type="ZeroDivisionError", message="division by zero")
+        self.news: list[Outcome] = []
+        self.in_sandbox: Callable[[], Awaitable[None]] = trio.lowlevel.checkpoint
+        self.github.virtual = self.hub = GitHubWithPulls()
         cast("Any", self.github).download_archive = self.download
         context: Context = self.service._context  # pyright: ignore[reportPrivateUsage]
         self.settings = context.settings
         self.allow(PLACE)
         workshop = Workshop(self.read_checkout, self.find_fix, self.check, Trouble)
-        self.pulls = PullService(context, self.known, self.state, self.service, folder, workshop)
+        self.pulls = PullService(context, self.known, self.service, folder, workshop, self.news.append)
+        self.state.on_commit(self.pulls.on_commit)
         self.service.on_outcomes(self.pulls.on_outcomes)
         cast("Any", self.service).read_sample = self.read_sample
 
-    def allow(self, *repositories: str) -> None:
+    def allow(self, *repositories: str, copilot: str = "") -> None:
         environment = {
             **self.settings.environment,
             "AGGREGATOR_PULLS_REPOSITORIES": ",".join(repositories),
+            "AGGREGATOR_PULLS_COPILOT": copilot,
         }
         self.settings._replace(load(None, {"HOME": "/nonexistent", **environment}))  # pyright: ignore[reportPrivateUsage]
 
@@ -61,21 +69,27 @@ class Repairing(Node):
 
     async def read_sample(self, _: object) -> ErrorRecord:
         await trio.lowlevel.checkpoint()
-        return ErrorRecord(message="No module named 'yaml'")
+        return self.sample
 
     def find_fix(self, _record: ErrorRecord, _checkout: Checkout) -> Fix | None:
-        return FIX
+        return self.fix
 
     def read_checkout(self, _path: Path) -> Checkout:
         return Checkout({})
 
     async def check(self, *_: object) -> Checked:
-        await trio.lowlevel.checkpoint()
         self.checks += 1
+        await self.in_sandbox()
         return self.checked
 
     def record(self, number: int = 1) -> PullRecord | None:
         return read_pull(self.state.shared.value("pull", issue_subject(name(number), PLACE)))
+
+    def states(self, *numbers: int) -> list[str]:
+        return [record.state if record else "" for record in map(self.record, numbers)]
+
+    def comments(self, issue: int) -> list[str]:
+        return [comment.body for comment in self.hub.issues[issue].comments]
 
     async def work(self, *numbers: int) -> None:
         """See errors, create their issues, and then do what the service does after that."""
@@ -148,7 +162,7 @@ async def test_protected_file_needs_an_approval(node: Repairing) -> None:
     record = node.record()
     assert record
     assert record.state == "waiting"
-    await node.state.decide("approve", issue_subject(name(1), PLACE), True)
+    await node.state.decide("approve", issue_subject(name(1), PLACE), record.why)
     await node.pulls.work()
     record = node.record()
     assert record
@@ -169,3 +183,120 @@ async def test_panic_stops_issues_and_pull_requests_and_closes_them(node: Repair
     await node.state.decide("panic", "fleet", None)
     await node.work()
     assert node.record(2)
+
+
+async def test_panic_ends_a_running_check(node: Repairing) -> None:
+    async def panic_and_hang() -> None:
+        await node.state.decide("panic", "fleet", "stop")
+        await trio.sleep_forever()
+
+    node.in_sandbox = panic_and_hang
+    with trio.fail_after(60):
+        await node.work(1, 2)
+    assert (node.checks, node.hub.pulls) == (1, {})
+
+
+async def test_no_fix_is_checked_beyond_the_limit_of_an_hour(node: Repairing) -> None:
+    async def vary() -> None:
+        node.checked = replace(CHECKED, changes=(Change(f"{node.checks}.txt", b""),))
+        node.fix = replace(FIX, fixer=f"fixer-{node.checks}")
+        await trio.lowlevel.checkpoint()
+
+    node.in_sandbox = vary
+    await node.work(1, 2, 3, 4, 5)
+    await node.work()
+    assert (node.checks, len(node.hub.pulls)) == (3, 3)
+
+
+async def test_closed_and_muted_errors_get_no_pull_request(node: Repairing) -> None:
+    node.allow()
+    await node.work(1, 2, 3)
+    node.hub.close(1, "completed")
+    await node.state.decide("mute", name(2), {"until": "forever"})
+    node.allow(PLACE)
+    await node.work()
+    assert node.states(1, 2, 3) == ["", "", "draft"]
+
+
+@pytest.mark.parametrize("error", [Trouble("no sandbox"), OSError("disk full"), KeyError("bug")])
+async def test_node_survives_a_broken_check_and_tries_again_after_a_reset(
+    node: Repairing, error: Exception
+) -> None:
+    async def fail() -> None:
+        await trio.lowlevel.checkpoint()
+        raise error
+
+    node.in_sandbox = fail
+    await node.work(1)
+    await node.work()
+    assert node.checks == 1
+    node.in_sandbox = trio.lowlevel.checkpoint
+    await node.state.decide("pull", issue_subject(name(1), PLACE), None)
+    await node.work()
+    assert node.states(1) == ["draft"]
+
+
+@pytest.mark.parametrize(
+    ("result", "reason"), [("success", Reason.PULL_READY), ("failure", Reason.PULL_FAILED)]
+)
+async def test_people_hear_once_how_the_checks_ended(
+    node: Repairing, result: str, reason: Reason
+) -> None:
+    await node.work(1)
+    (pull,) = node.hub.pulls.values()
+    node.hub.checks[pull.head] = (result,)
+    await node.work()
+    await node.work()
+    assert [(each.reason, each.number) for each in node.news] == [(reason, pull.number)]
+
+
+async def test_error_without_a_fix_gets_a_label_and_no_comment(node: Repairing) -> None:
+    node.fix = None
+    await node.work(1)
+    assert (node.states(1), node.hub.labels[1], node.comments(1)) == (["none"], (MANUAL,), [])
+    assert not node.hub.assigned
+    node.allow(PLACE, copilot=PLACE)
+    await node.work()
+    assert node.hub.assigned == {1}
+
+
+async def test_copilot_gets_neither_what_a_fixer_repairs_nor_an_outage(node: Repairing) -> None:
+    node.allow(PLACE, copilot=PLACE)
+    node.fix = None
+    node.sample = ErrorRecord(type="OSError", message="[Errno 28] No space left on device")
+    await node.work(1)
+    assert "outside of the code" in node.comments(1)[0]
+    node.fix = FIX
+    await node.work(2)
+    assert (node.states(1, 2), node.hub.assigned) == (["refused", "draft"], set())
+
+
+async def test_copilot_gets_one_issue_at_a_time(node: Repairing) -> None:
+    node.allow(PLACE, copilot=PLACE)
+    node.fix = None
+    await node.work(1, 2)
+    number = node.hub.let_copilot_start(1)
+    node.hub.checks[node.hub.pulls[number].head] = ("success",)
+    node.clock.ahead += 7200
+    await node.work()
+    await node.work()
+    assert (node.hub.assigned, node.hub.pulls[number].draft) == ({1}, True)
+    node.hub.change(number, merged=True, open=False)
+    await node.work()
+    assert (node.states(1, 2), node.hub.assigned) == (["merged", "assigned"], {1, 2})
+
+
+@pytest.mark.parametrize(("accepted", "says"), [(True, "within an hour"), (False, "did not assign")])
+async def test_issue_says_so_if_copilot_does_not_start(
+    node: Repairing, accepted: bool, says: str
+) -> None:
+    node.allow(PLACE, copilot=PLACE)
+    node.fix, node.hub.has_copilot = None, accepted
+    await node.work(1, 2)
+    await node.work()
+    assert bool(node.hub.assigned) == accepted
+    node.clock.ahead += 3601
+    await node.work()
+    await node.work()
+    assert [says in comment for comment in node.comments(1)] == [True]
+    assert (node.states(1, 2), node.hub.assigned) == (["refused", "none"], set())

@@ -13,6 +13,7 @@ from aggregator.issues.due import Bundle
 from aggregator.issues.task import FilingTask, RetryState
 from aggregator.pulls.calls import (
     AddLabels,
+    AssignCopilot,
     CreatePull,
     Head,
     ListPulls,
@@ -22,6 +23,7 @@ from aggregator.pulls.calls import (
     PushCommit,
     ReadChecks,
     ReadPull,
+    UnassignCopilot,
 )
 from aggregator.pulls.fix import Change, Checked, Fix
 from aggregator.pulls.follow import Followed, OpenPull, follow
@@ -56,10 +58,19 @@ class PullGitHub(VirtualGitHub):
         self.pulls: dict[int, Pull] = {}
         self.checks: dict[str, tuple[str, ...]] = {}
         self.labels: dict[int, tuple[str, ...]] = {}
+        self.has_copilot = True
+        self.assigned: set[int] = set()  # issues of Copilot
 
     def change(self, number: int, **changes: Any) -> None:
         """A person changes a pull request."""
         self.pulls[number] = replace(self.pulls[number], **changes)
+
+    def let_copilot_start(self, issue: int) -> int:
+        """Returns the number of its pull request."""
+        self.branches[f"copilot/{issue}"] = "c" * 40
+        number = self._open(f"copilot/{issue}").number
+        self.change(number, copilot_fixes=(issue,))
+        return number
 
     def _do(self, call: Call[Any]) -> Any:
         match call:
@@ -81,6 +92,12 @@ class PullGitHub(VirtualGitHub):
                 return self._open(branch)
             case AddLabels(number=number, labels=labels):
                 self.labels[number] = self.labels.get(number, ()) + labels
+            case AssignCopilot(number=number):
+                if self.has_copilot:
+                    self.assigned.add(number)
+                return self.has_copilot
+            case UnassignCopilot(number=number):
+                self.assigned.discard(number)
             case MarkReady(number=number):
                 self.change(number, draft=False)
             case EditIssue(number=number, open=False) if number in self.pulls:

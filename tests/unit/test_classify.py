@@ -7,7 +7,7 @@ import msgspec
 from aggregator.pulls.classify import Model, classify, text_of
 from aggregator.pulls.rules import CATEGORIES
 from aggregator.records.record import decode
-from node.cli.pulls import load_model
+from node.jobs.pulls import load_model
 from tests.causes.__main__ import BLIND, MODEL, learn, measure, read_texts
 
 

@@ -1,10 +1,11 @@
-"""What becomes of a pull request after it was proposed."""
+"""The node follows a pull request to its end."""
 
 import pytest
 from msgspec.structs import replace
 
 from aggregator.issues.listing import DAY
-from aggregator.pulls.follow import ATTEMPTS, MANUAL, judge_checks, try_again
+from aggregator.pulls.follow import ATTEMPTS, judge_checks, try_again
+from aggregator.pulls.propose import MANUAL
 from aggregator.state import PullRecord
 from tests.unit.desk import Desk
 from tests.unit.factories import name
@@ -77,7 +78,7 @@ def drive_again(desk: PullDesk, content: bytes) -> None:
     if not done.failed:
         return
     proposal = desk.proposal(replace(CHECKED, changes=(replace(CHANGE, content=content),)))
-    desk.run(try_again(desk.open_pull(), proposal, desk.settings))
+    desk.run(try_again(desk.open_pull(), proposal, (), desk.settings))
 
 
 def test_red_checks_lead_to_three_attempts_and_one_comment() -> None:
@@ -100,6 +101,14 @@ def test_no_attempt_is_made_with_the_same_files() -> None:
     drive_again(desk, CHANGE.content)
     assert desk.record
     assert (desk.record.state, desk.record.attempt) == ("failed", 1)
+
+
+def test_further_attempt_cannot_bring_in_a_protected_file() -> None:
+    desk, record = proposed()
+    workflow = replace(CHANGE, path=".github/workflows/ci.yml")
+    proposal = desk.proposal(replace(CHECKED, changes=(CHANGE, workflow)))
+    assert desk.run(try_again(desk.open_pull(), proposal, (), desk.settings)).state == "failed"
+    assert desk.github.pulls[record.number].head == record.head
 
 
 def test_error_of_an_old_release_does_not_reopen_an_issue_whose_fix_was_merged() -> None:

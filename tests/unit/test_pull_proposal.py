@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from aggregator.github import Failure
 from aggregator.pulls.fix import Change
-from aggregator.pulls.propose import body, title
+from aggregator.pulls.propose import MANUAL, body, title
 from aggregator.state import PullRecord, issue_subject
 from tests.unit.desk import Killed
 from tests.unit.factories import name
@@ -93,14 +93,19 @@ def test_fix_is_held_back_and_its_issue_says_why() -> None:
         assert desk.record
         assert (desk.record.state, why in desk.record.why, desk.github.pulls) == (state, True, {})
         comments = [comment.body for comment in desk.github.issues[1].comments]
-        assert [why in comment for comment in comments] == [True] * (state == "waiting")
+        assert [why in comment for comment in comments] == [True]
+        assert (MANUAL in desk.github.labels.get(1, ())) == (state == "refused")
 
 
-def test_approved_fix_is_proposed() -> None:
+def test_approval_holds_only_for_the_files_that_the_operator_saw() -> None:
     desk = PullDesk(PullGitHub())
-    desk.rule("approve", issue_subject(name(1), "acme/app"), True)
-    workflow = replace(CHECKED, changes=(Change(".github/workflows/ci.yml", b"on: push\n"),))
-    desk.propose(proposal=desk.proposal(workflow))
+    tests, release = (Change(f".github/workflows/{each}.yml", b"") for each in ("tests", "release"))
+    desk.propose(proposal=desk.proposal(replace(CHECKED, changes=(tests,))))
+    assert desk.record
+    desk.rule("approve", issue_subject(name(1), "acme/app"), desk.record.why)
+    desk.propose(proposal=desk.proposal(replace(CHECKED, changes=(tests, release))))
+    assert not desk.github.pulls
+    desk.propose(proposal=desk.proposal(replace(CHECKED, changes=(tests,))))
     assert desk.github.pulls
 
 

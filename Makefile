@@ -25,6 +25,7 @@ help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 14
 
 demo: $(STAMP) ## show with three local nodes that each bug gets exactly one issue (about two minutes)
+	@sh tools/check_namespaces.sh
 	@$(BIN)/python -m tests.demo $(DEMO_ARGS)
 
 test: check ## style, types and every test (under 15 minutes)

@@ -15,7 +15,7 @@ from tests.demo.hub import Issue
 from tests.demo.play import Result, play
 from tests.demo.verdict import BugRow
 
-COMMENT = re.compile(r"<!--.*?-->\s*", re.DOTALL)
+COMMENT = re.compile(r"<!--.*?-->", re.DOTALL)
 COLUMNS = ("", "REPORTED ON", "COUNT", "ISSUE: COUNT", "CREATED BY", "BUG")
 
 
@@ -68,7 +68,7 @@ def show(result: Result, as_json: bool) -> int:
 
 
 def issue_text(issue: Issue) -> str:
-    lines = (f"  {safe(line) if line else ''}" for line in COMMENT.sub("", issue.body).splitlines())
+    lines = (f"  {safe(line) if line else ''}" for line in COMMENT.sub("", issue.body).strip().splitlines())
     return "\n".join([f"Issue #{issue.number}: {safe(issue.title)}", *lines])
 
 

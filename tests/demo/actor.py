@@ -37,6 +37,9 @@ write_interval = "10ms"
 [github.routes]
 greeting = "{repository}"
 
+[pulls]
+environment = ["PIP_INDEX_URL"]
+
 [network]
 listen = ["{address}"]
 """

@@ -50,7 +50,6 @@ BUGS = (
 DAY: Mapping[str, tuple[str, ...]] = {
     "search": ("carol",),
     "checkout": NODES,
-    "thumbnails": ("alice", "alice", "bob"),
     "pricing": ("bob", "carol", "carol"),
     "backup": NODES,
     "mailer": ("alice",),
@@ -93,3 +92,8 @@ def _failure(name: str, node: str, n: int, secrets: Secrets) -> Program:
 
 def storm() -> list[Program]:
     return [python("worker", node, str(STORM_EACH)) for node in NODES] * STORM_PROCESSES
+
+
+def without_yaml() -> list[Program]:
+    """The same worker on each machine. With `-S`, Python finds no installed package."""
+    return [Program("thumbnails", node, (sys.executable, "-S", "thumbnails.py")) for node in NODES]

@@ -54,7 +54,22 @@ class Hub:
                 each["state"],
             )
             for each in self._ask("GET", "issues")
+            if "pull_request" not in each
         ]
+
+    def pulls(self) -> list[dict[str, Any]]:
+        """All pull requests, open and closed."""
+        return self.read("pulls?state=all")
+
+    def read(self, path: str) -> Any:
+        """Ask the API about the repository."""
+        return self._ask("GET", f"{self.url}/repos/{self.repository}/{path}")
+
+    def commit(self, files: Mapping[str, str]) -> None:
+        self._ask("POST", "commits", {"files": files})
+
+    def pass_checks(self, sha: str) -> None:
+        self._ask("POST", "checks", {"sha": sha, "conclusion": "success"})
 
     def claims(self) -> list[Claim]:
         """The newest state of every claim."""
@@ -82,13 +97,13 @@ class Hub:
         )
         return sum(asked)
 
-    def break_next_issue(self, switch: str, seconds: float) -> None:
-        """Lose the next request for an issue (FLT-02) or the answer to it (FLT-01). Its sender waits `seconds`."""
+    def break_next(self, kind: str, switch: str, seconds: float) -> None:
+        """Lose the next POST to `issues` or `pulls` (FLT-02), or its answer (FLT-01). Its sender waits `seconds`."""
         self._ask("DELETE", "faults")
         self._ask(
             "POST",
             "faults",
-            {"id": switch, "method": "POST", "path": "*/issues", "times": 1, "seconds": seconds},
+            {"id": switch, "method": "POST", "path": f"*/{kind}", "times": 1, "seconds": seconds},
         )
 
     def broke(self) -> bool:

@@ -18,7 +18,9 @@ from tests.demo.cast import NODES, Program
 from tests.demo.hub import Hub
 from tests.demo.planted import Secrets
 from tests.demo.process import Broken, Process, Processes, handle_signals
+from tests.fleet.package_index import package_index
 
+INDEX = {"Flask": ("3.1.0", "flask"), "PyYAML": ("6.0.3", "yaml")}
 PACKAGES = Path(node.__file__).resolve().parents[1]
 SHOP = Path(__file__).parent / "shop"
 SHORT = 60  # longest directory, in characters, in which the path of a Unix socket still fits
@@ -37,6 +39,8 @@ class Stage:
         self.order: list[str] = []  # names by rank, the filer first; empty: no election yet
         self.kills = 0  # number of killed nodes
         self.lost = 0  # requests for an issue that never reached GitHub
+        self.no_sandbox = ""  # why this machine cannot check fixes
+        self._index = held.enter_context(package_index(INDEX))
         self._processes = processes
         self._ports = free_ports(held)
         self._did = directory / "did"  # one file per node: what really happened on its machine
@@ -60,7 +64,13 @@ class Stage:
         """The environment of all processes. It contains nothing of the user's own environment except PATH."""
         path = os.pathsep.join((str(Path(sys.executable).parent), os.environ.get("PATH", os.defpath)))
         places = {"HOME": str(self.directory / "home"), "TMPDIR": str(self.directory / "tmp")}
-        return {"PATH": path, "PYTHONPATH": str(PACKAGES), "LC_ALL": "C.UTF-8", **places}
+        return {
+            "PATH": path,
+            "PYTHONPATH": str(PACKAGES),
+            "LC_ALL": "C.UTF-8",
+            "PIP_INDEX_URL": self._index,
+            **places,
+        }
 
     def actor(self, name: str) -> Actor:
         """The node with this name. The first call creates it, but does not start it."""

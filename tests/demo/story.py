@@ -1,15 +1,21 @@
 """The steps of the demo, in order. Each step is a function that returns its result in a few words."""
 
+import base64
 import json
 from collections.abc import Callable
 
+import trio
+
 from aggregator.text import plural
+from node import sandbox
 from tests.demo import cast, planted, watch
 from tests.demo.cast import NODES
 from tests.demo.process import Broken, wait_until
-from tests.demo.stage import Stage
+from tests.demo.stage import SHOP, Stage
 
 HANG = 40.0  # seconds that a broken request hangs; long enough to kill its sender
+REQUIREMENTS = "Flask==3.1.0\n"
+CHECKING = 180.0  # seconds that the demo waits for a check, which installs packages twice
 QUIET_TICKS = 2  # bundles after the last issue; a duplicate would appear in them
 
 
@@ -87,7 +93,7 @@ def file_issues(stage: Stage) -> str:
 
 def kill_before(stage: Stage) -> str:
     """A rare bug occurs for the third time. The request for its issue gets lost, and the node cannot know that."""
-    stage.hub.break_next_issue("FLT-02", HANG)
+    stage.hub.break_next("issues", "FLT-02", HANG)
     kill_filer(stage, cast.python("reports", stage.order[0]))
     stage.lost += 1
     return f"killed {stage.order[0]}; its request for an issue never reached GitHub"
@@ -129,7 +135,7 @@ def kill_after(stage: Stage) -> str:
     watch.wait_filed(stage)  # wait for the lost request first: one broken request at a time
     if watch.wait_elected(stage) != stage.order:
         raise Broken("the nodes should be elected in the same order as before")
-    stage.hub.break_next_issue("FLT-01", HANG)
+    stage.hub.break_next("issues", "FLT-01", HANG)
     kill_filer(stage, cast.python("invoices", stage.order[0], "3"))
     return f"killed {stage.order[0]}; GitHub created #{stage.hub.issues()[-1].number}, but its answer was lost"
 
@@ -154,6 +160,51 @@ def file_rest(stage: Stage) -> str:
     return f"{len(stage.hub.issues())} issues exist, after {stage.hub.issues_asked_for()} requests"
 
 
+def miss_package(stage: Stage) -> str:
+    worker = (SHOP / "thumbnails.py").read_text()
+    stage.hub.commit({"thumbnails.py": worker, "requirements.txt": REQUIREMENTS})
+    stage.run(cast.without_yaml())
+    watch.wait_filed(stage, "thumbnails")
+    return f"No module named 'yaml' on {len(NODES)} machines; {watch.filed_by(stage, 'thumbnails')}"
+
+
+def kill_proposing(stage: Stage) -> str:
+    """The node checks a fix in its sandbox. GitHub creates the draft, but the answer gets lost."""
+    stage.no_sandbox = trio.run(sandbox.why_not)
+    if stage.no_sandbox:
+        return f"skipped, because {stage.no_sandbox}"
+    stage.hub.break_next("pulls", "FLT-01", HANG)
+    stage.command(NODES, "config", "set", "pulls.repositories", stage.hub.repository)
+    wait_until(lambda: bool(stage.hub.pulls()), "the elected node creates a draft", CHECKING)
+    stage.kill(stage.order[0])
+    pull = stage.hub.pulls()[0]
+    return (
+        f"killed {stage.order[0]}; GitHub created the draft #{pull['number']}, but its answer was lost"
+    )
+
+
+def finish_pull(stage: Stage) -> str:
+    """The next node finds the draft, and marks it as ready when its checks are green."""
+    if stage.no_sandbox:
+        return "skipped"
+    hub, second = stage.hub, stage.actor(stage.order[1])
+    wait_until(
+        lambda: any(row.number for row in second.node.pulls()), "the next node finds the draft", CHECKING
+    )
+    pull = hub.pulls()[0]
+    if not pull["draft"]:
+        raise Broken("the pull request is ready before its checks are green")
+    hub.pass_checks(pull["head"]["sha"])
+    wait_until(lambda: not hub.pulls()[0]["draft"], "the pull request is ready for review")
+    restart_killed(stage)
+    files = [each["filename"] for each in hub.read(f"pulls/{pull['number']}/files")]
+    content = hub.read(f"contents/requirements.txt?ref={pull['head']['sha']}")["content"]
+    changed = set(base64.b64decode(content).decode().split()) ^ set(REQUIREMENTS.split())
+    if files != ["requirements.txt"] or [line.partition("==")[0] for line in changed] != ["PyYAML"]:
+        raise Broken(f"the pull request should only add PyYAML, but changes {changed} in {files}")
+    return f'{second.name} marked #{pull["number"]} "{pull["title"]}" as ready for review'
+
+
 def repeat_bundles(stage: Stage) -> str:
     """Further bundles find nothing to file."""
     before = stage.hub.issues_asked_for()
@@ -161,7 +212,9 @@ def repeat_bundles(stage: Stage) -> str:
         stage.actor(stage.order[0]).node.bundle(dry_run=False)
     if stage.hub.issues_asked_for() != before:
         raise Broken("another bundle created a duplicate issue")
-    return f"{QUIET_TICKS} more runs created no issue"
+    if len(stage.hub.pulls()) > 1:
+        raise Broken("there is a second pull request")
+    return f"{QUIET_TICKS} more runs created nothing"
 
 
 def search_secrets(stage: Stage) -> str:
@@ -192,6 +245,9 @@ STORY: tuple[tuple[str, Callable[[Stage], str]], ...] = (
     ("Kill it while it creates an issue", kill_after),
     ("Restart the killed node", restart_killed),
     ("Create the missing issues", file_rest),
+    ("Crash a worker that lacks a package", miss_package),
+    ("Kill the node while it proposes a fix", kill_proposing),
+    ("Let the checks turn green", finish_pull),
     ("Look for duplicates", repeat_bundles),
     ("Search for leaked secrets", search_secrets),
 )

@@ -5,6 +5,7 @@ A second demo expects wrong results on purpose. It is slow, so only `make slow` 
 
 import json
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -120,7 +121,7 @@ def test_every_node_counts_the_errors_of_all_nodes(demo: Demo) -> None:
 def test_next_node_files_after_the_filer_is_killed(demo: Demo) -> None:
     elected, second, _ = demo.played["elected"]
     filed_by = {row["service"]: row["filed_by"] for row in demo.played["bugs"]}
-    assert demo.played["kills"] == 2
+    assert demo.played["kills"] == (2 if "skipped" in demo.stderr else 3)
     assert demo.played["asked_for"] == demo.played["issues"] + 1
     assert (filed_by["checkout"], filed_by["coupons"], filed_by["invoices"]) == (
         elected,
@@ -128,6 +129,11 @@ def test_next_node_files_after_the_filer_is_killed(demo: Demo) -> None:
         elected,
     )
     assert filed_by["greeting"] == ""
+
+
+@pytest.mark.skipif(not shutil.which("bwrap"), reason="needs bubblewrap")
+def test_missing_package_gets_a_pull_request_although_its_node_is_killed(demo: Demo) -> None:
+    assert '"Add PyYAML to the dependencies" as ready for review' in demo.stderr
 
 
 def test_demo_prints_each_step_and_shows_one_issue(demo: Demo) -> None:

@@ -1,4 +1,4 @@
-"""A missing module."""
+"""A worker that imports a package which the shop does not list."""
 
 from did import did
 
@@ -6,4 +6,4 @@ import aggregator
 
 aggregator.install(service="thumbnails")
 did("thumbnails")
-import pixelwizard  # noqa: E402, F401  # pyright: ignore[reportMissingImports, reportUnusedImport]  # this is the bug
+import yaml  # noqa: E402, F401  # pyright: ignore[reportMissingModuleSource, reportUnusedImport]  # this is the bug

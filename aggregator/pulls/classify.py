@@ -11,7 +11,7 @@ from itertools import pairwise
 
 import msgspec
 
-from aggregator.pulls.rules import CATEGORIES, Category, match_rule
+from aggregator.pulls.rules import CATEGORIES, Category, match_rule, normalize
 from aggregator.records.record import ErrorRecord, ExceptionInfo
 
 START_CHARS, END_CHARS = 1_000, 3_000  # of a text; the middle is left out
@@ -85,13 +85,13 @@ def score(text: str, model: Model) -> list[int]:
 
 # Places and lines of code say where, not why.
 _PLACE = re.compile(r"^[ \t]{0,40}(?:File \".*\n.*|(?:at |from |[\^~]).*)$", re.MULTILINE)
-_WORD = re.compile(r"[A-Za-z_]{3,30}|\b[1-5]\d\d\b")
+_WORD = re.compile(r"[a-z_]{2,30}|\$(?=\w)|\b[1-5]\d\d\b")
 _PARTS = re.compile(r"[A-Z]?[a-z]{2,30}|[A-Z]{3,30}")
 
 
 def words_of(text: str) -> set[str]:
     """The words of `text` without the lines that name places, and each pair of neighbours."""
-    words = _WORD.findall(_PLACE.sub("", text))
-    lower = [word.lower() for word in words]
-    pairs = {f"{first} {second}" for first, second in pairwise(lower)}
-    return pairs.union(lower, (part.lower() for word in words for part in _PARTS.findall(word)))
+    text = _PLACE.sub("", text)
+    words = _WORD.findall(normalize(text))
+    pairs = {f"{first} {second}" for first, second in pairwise(words)}
+    return pairs.union(words, (part.lower() for part in _PARTS.findall(text)))

@@ -68,7 +68,9 @@ def show(result: Result, as_json: bool) -> int:
 
 
 def issue_text(issue: Issue) -> str:
-    lines = (f"  {safe(line) if line else ''}" for line in COMMENT.sub("", issue.body).strip().splitlines())
+    lines = (
+        f"  {safe(line) if line else ''}" for line in COMMENT.sub("", issue.body).strip().splitlines()
+    )
     return "\n".join([f"Issue #{issue.number}: {safe(issue.title)}", *lines])
 
 

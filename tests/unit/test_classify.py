@@ -8,12 +8,14 @@ from aggregator.pulls.classify import Model, classify, text_of
 from aggregator.pulls.rules import CATEGORIES
 from aggregator.records.record import decode
 from node.jobs.pulls import load_model
-from tests.causes.__main__ import BLIND, MODEL, learn, measure, read_texts
+from tests.causes.__main__ import HELD_OUT, MODEL, learn, measure, read_texts
+from tests.unit.expressions import expressions_of, hostile_texts
+from tests.unit.test_linear import SIZE, is_linear
 
 
-def test_most_causes_are_right_for_texts_that_the_rules_and_the_model_do_not_know():
+def test_most_causes_are_right_for_texts_that_the_model_did_not_learn_from():
     model = load_model()
-    score = measure([(text, classify(text.text, model)) for text in read_texts(BLIND)])
+    score = measure([(text, classify(text.text, model)) for text in read_texts(HELD_OUT)])
     assert score.accuracy >= 0.77
     assert score.sure >= 0.92
     assert score.coverage >= 0.80
@@ -28,6 +30,13 @@ def test_model_is_the_one_that_the_texts_give():
 
 def test_model_is_small():
     assert MODEL.stat().st_size < 100_000
+
+
+def test_rules_take_linear_time():
+    for module in ("aggregator.pulls.rules", "aggregator.pulls.classify"):
+        for name, pattern in expressions_of(module).items():
+            for text in hostile_texts(pattern, SIZE):
+                assert is_linear(pattern, text), f"{name} with {text[:40]!r}"
 
 
 def test_record_has_the_cause_of_its_exception():

@@ -70,7 +70,8 @@ files() {
     fill systemd/error-aggregator.service "$units/error-aggregator.service"
     put systemd/error-aggregator.socket "$units/error-aggregator.socket"
     put systemd/error-aggregator-datagram.socket "$units/error-aggregator-datagram.socket"
-    for each in $SANDBOX; do fill "systemd/$each" "$units/$each"; done
+    fill systemd/error-aggregator-sandbox.socket "$units/error-aggregator-sandbox.socket"
+    fill systemd/error-aggregator-sandbox@.service "$units/error-aggregator-sandbox@.service"
     fill systemd/user/error-aggregator.service "$user_units/error-aggregator.service"
     put systemd/user/error-aggregator.socket "$user_units/error-aggregator.socket"
     put systemd/sysusers.conf "$lib/sysusers.d/error-aggregator.conf"

@@ -7,9 +7,9 @@ class Reason(Enum):
     """`name` is stable and goes into JSON and metrics; `value` is what a person reads."""
 
     # whether an error is due
-    BELOW_THRESHOLD = "has not occurred often enough yet"
+    BELOW_THRESHOLD = "has not reached its threshold yet"
     DUE = "occurred often enough; its issue will be created soon"
-    OVERFLOW = "stands for all errors that found no room; gets no issue"
+    OVERFLOW = "combines all errors beyond the limit of different errors; gets no issue"
     MUTED = "muted; to undo this: aggregator unmute"
     DROPPED = "forgotten; its count began again from zero"
     NO_ROUTE = "no repository is configured for its service"
@@ -69,5 +69,5 @@ class Reason(Enum):
     # pages
     BELOW_HORIZON = "is older than what this node still counts"
     IN_THE_FUTURE = "is more than an hour ahead of this node's clock"
-    BAD_PAGE = "is malformed, or its signature is wrong"
+    BAD_PAGE = "is malformed, or is not correctly signed"
     BAD_MESSAGE = "is malformed, or comes from a newer version"

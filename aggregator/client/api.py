@@ -109,10 +109,10 @@ def capture(
     last log lines.
 
     An exception counts once, even if it is also logged or ends the program. Then this returns the id of that record.
-    Only if the program reports the same exception again at the same place, as in a loop, it counts again.
+    It counts again only if the program reports it again at the same place, as in a loop.
 
-    In a burst, an error from the same lines of code with the same message as one that still waits to be sent is added
-    to the record of that one. The record keeps the context and log lines of the first error, and its id is returned.
+    In a burst, errors with the same message from the same lines of code share one record until it is sent.
+    The record keeps the context and log lines of the first error, and its id is returned.
     While more than 128 records wait, errors from the same lines are added up even if their messages differ.
     """
     client = _client

@@ -20,7 +20,7 @@ GUESS = 0.3  # a category that is less likely is not named
 
 
 class Model(msgspec.Struct, frozen=True):
-    """What was learned from texts. Each list has one number for each of `CATEGORIES`."""
+    """The weights learned from example texts. Each list has one number for each of `CATEGORIES`."""
 
     words: dict[str, list[int]]  # how much a word speaks for each category
     priors: list[int]

@@ -263,7 +263,7 @@ def readable(command: Command) -> str:
 
 
 def body(proposal: Proposal) -> str:
-    """What is changed and why, what was run, and how to reject it."""
+    """The description of a pull request: the change, its reason, its checks, and how to reject it."""
     fix, checked = proposal.fix, proposal.checked
     files = [f"`{plain(change.path)}`" for change in checked.changes]
     where = " and ".join(filter(None, (", ".join(files[:-1]), files[-1])))

@@ -29,7 +29,7 @@ OPEN = frozenset({"draft", "ready", "failed"})
 
 
 def records(shared: SharedState, repository: str = "") -> dict[str, PullRecord]:
-    """What is known about pull requests, by group; of all repositories by `group repository`."""
+    """The pull requests of `repository`, by group. Without a repository: all of them, by `group repository`."""
     found: dict[str, PullRecord] = {}
     for decision in shared.decisions("pull"):
         group, _, place = decision.subject.partition(" ")

@@ -61,7 +61,7 @@ METRICS: Mapping[str, Kind] = {
     "github_remaining": Kind("gauge", "Calls that GitHub's limit still allows.", ("resource",)),
     "github_limit": Kind("gauge", "GitHub's limit.", ("resource",)),
     # notifications
-    "events_dropped": Kind("counter", "Events that found no room in a notification."),
+    "events_dropped": Kind("counter", "Events left out of a full notification."),
     "notifications": Kind("counter", "Notifications by result.", ("target", "outcome")),
     # this node
     "queue_length": Kind("gauge", "Length of each queue.", ("queue",)),

@@ -160,7 +160,7 @@ def add_pulls(verbs: Verbs) -> None:
     verbs.title("Repair an error")
     verb = verbs.add("panic", "pulls.panic", "stop everything on GitHub, on all machines at once")
     verb.flag("--close", "also close the pull requests of this fleet")
-    verb.flag("--end", "continue")
+    verb.flag("--end", "let all machines write to GitHub again")
     verbs = Verbs(verbs.add_bare("pulls", "", "see and control the pull requests that repair errors"))
     verbs.add_query("list", "pulls.pulls", "list the pull requests, and why an error has none")
     verb = verbs.add("show", "pulls.show", "show one pull request")
@@ -233,7 +233,9 @@ def add_fleet(verbs: Verbs) -> None:
         "leader", "queries.leader", "show which machine creates the issues, and why not the others"
     )
     verb = verbs.add("ban", "decisions.ban", "exclude a machine from the fleet")
-    verb.text("name", "its ID in `aggregator machines`, or the beginning of an invitation", metavar="ID")
+    verb.text(
+        "name", "its ID in `aggregator machines`, or the beginning of an invitation's id", metavar="ID"
+    )
     verb.flag("--lift", "end the ban")
     verb = verbs.add(
         "rotate-key", "decisions.rotate_key", "replace the network key of the fleet in one hour"

@@ -68,6 +68,6 @@ def rotated_text(rotated: Rotated, now: bool) -> str:
             lines.append("Those that are not connected need a new invitation (aggregator invite).")
         else:
             lines.append(
-                "Start them before that time. Later they need a new invitation (aggregator invite)."
+                "Start them before that time. Otherwise they need a new invitation (aggregator invite)."
             )
     return "\n".join(lines)

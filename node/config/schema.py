@@ -113,9 +113,9 @@ class Bundle(Struct, frozen=True):
     ] = Lookback("24h")
     thresholds: Annotated[
         Mapping[Severity, Threshold],
-        f"Thresholds of single severities ({', '.join(limits.SEVERITIES)}).",
+        f"Thresholds for individual severities ({', '.join(limits.SEVERITIES)}).",
     ] = field(default_factory=lambda: {"critical": 1})
-    services: Annotated[Mapping[Text, Threshold], "Thresholds of single services."] = {}
+    services: Annotated[Mapping[Text, Threshold], "Thresholds for individual services."] = {}
 
 
 class Filing(Struct, frozen=True):
@@ -167,7 +167,7 @@ class Github(Struct, frozen=True):
         RepositoryOrNone,
         '"owner/repository" of all services without a route. Empty: they get no issues.',
     ] = ""
-    routes: Annotated[Mapping[Text, Repository], '"owner/repository" of single services.'] = {}
+    routes: Annotated[Mapping[Text, Repository], '"owner/repository" for individual services.'] = {}
     app_id: Annotated[
         Number, "Id of a GitHub App that creates the issues, instead of a token. 0: none."
     ] = 0
@@ -207,7 +207,7 @@ class Pulls(Struct, frozen=True):
     ] = ()
     copilot: Annotated[
         tuple[Repository, ...],
-        "Those of `repositories` in which GitHub Copilot gets the issues that no fixer can repair.",
+        "Repositories in which Copilot gets the issues that no fixer can repair. List them in `repositories`, too.",
     ] = ()
 
 
@@ -220,8 +220,8 @@ class Notify(Struct, frozen=True):
     ] = ()
     webhook: Annotated[
         Webhook,
-        "An https address that gets each notification as JSON. It is a secret, so better use the systemd credential "
-        "notify-webhook, which wins, or AGGREGATOR_NOTIFY_WEBHOOK.",
+        "An https address that gets each notification as JSON. It is a secret, so prefer the systemd credential "
+        "notify-webhook, which takes precedence, or AGGREGATOR_NOTIFY_WEBHOOK.",
     ] = Webhook("")
     events: Annotated[
         tuple[EventKind, ...], f"Events that cause a notification: {', '.join(get_args(EventKind))}."

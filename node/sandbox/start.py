@@ -44,7 +44,7 @@ class NoSandbox(SandboxError):
 
 
 class Limits(NamedTuple):
-    """Of one check. The unit of systemd has the same limits."""
+    """The limits of one check. The systemd unit has the same ones."""
 
     seconds: float = 1800
     memory: int = 4 * GIB  # bytes of all programs together, besides the files

@@ -21,7 +21,7 @@ ELSEWHERE = {
     "mkdir -p ~/.config/systemd": "needs systemd; tests/integration/test_units.py looks at the units",
     "cp systemd/user/": "needs systemd; tests/integration/test_units.py looks at the units",
     "sed -i ": "needs systemd; tests/integration/test_units.py looks at the units",
-    "aggregator ban": "needs another member; tests/integration/test_roll.py bans one",
+    "aggregator ban": "needs another member; tests/integration/test_members.py bans one",
     "aggregator node": "runs for ever; the test starts it",
 }
 

@@ -92,7 +92,9 @@ def notification(events: list[Event], omitted: int, node: str, fleet: str, now: 
 def new_error(group: str, known: Knowledge, repository: str, now: float) -> Event:
     """The first occurrence of an error."""
     if group.startswith(OVERFLOW):
-        text = f"too many different errors: further ones are only counted: {repository}"
+        text = "too many different errors: further ones are only counted"
+        if repository:
+            text += f": {repository}"
         return Event(
             kind=BREAKER, at=rfc3339(now), text=text, reason=Reason.OVERFLOW.name, repository=repository
         )

@@ -21,7 +21,7 @@ LATER_LINES = 10  # after a shell has named the program that was killed
 MESSAGE_LINES = 20  # before the first frame of JavaScript and Java
 TIMED_OUT = 124  # exit status of `timeout`
 OFTEN_TIMEOUT = "often it took too long"
-OFTEN_MEMORY = "often the machine had no memory left"
+PERHAPS_MEMORY = "the machine may have run out of memory"
 
 # Commands that run another one, and those that run a script.
 _STARTERS = re.compile(
@@ -160,10 +160,10 @@ def _describe_killed(name: str, inner: str, ran_out_of_memory: bool) -> tuple[st
     if inner and ran_out_of_memory:
         return f"{name} failed", f"{inner} ran out of memory and was killed (SIGKILL)"
     if inner:
-        return f"{name} failed", f"{inner} was killed (SIGKILL); {OFTEN_MEMORY}"
+        return f"{name} failed", f"{inner} was killed (SIGKILL); {PERHAPS_MEMORY}"
     if ran_out_of_memory:
         return f"{name} ran out of memory", "it was killed (SIGKILL)"
-    return f"{name} was killed (SIGKILL)", OFTEN_MEMORY
+    return f"{name} was killed (SIGKILL)", PERHAPS_MEMORY
 
 
 def _find_killed(lines: Sequence[str]) -> str:

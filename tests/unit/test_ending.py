@@ -73,9 +73,9 @@ TITLES = {  # the end of standard error, exit status -> title
     ("reading\nrun.c:7: main: Assertion 'x' failed.", -6): "backup.sh crashed: run.c:<n>: main: Assertion 'x' failed",
     ("./backup.sh: line 2: 123 Segmentation fault      (core dumped) ./resize 7", 139):
         "backup.sh failed: resize: Segmentation fault",
-    ("", -9): "backup.sh was killed (SIGKILL): often the machine had no memory left",
+    ("", -9): "backup.sh was killed (SIGKILL): the machine may have run out of memory",
     ("./backup.sh: line 2: 123 Killed                  python3 -u job.py 7", 137):
-        "backup.sh failed: job.py was killed (SIGKILL); often the machine had no memory left",
+        "backup.sh failed: job.py was killed (SIGKILL); the machine may have run out of memory",
     ("", -64): "backup.sh was killed: signal 64",
 }  # fmt: skip
 

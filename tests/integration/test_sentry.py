@@ -302,6 +302,16 @@ async def test_nobody_gets_http_2(tmp_path: Path, request_for_http_2: bytes) -> 
                 assert (await stream.receive_some(12)).startswith(b"HTTP/1.1 4")
 
 
+async def test_a_connection_gets_at_most_two_answers(tmp_path: Path) -> None:
+    async with receiving(tmp_path) as shop:
+        port = cast("int", shop.http.base_url.port)
+        with trio.fail_after(PATIENCE):
+            async with await trio.open_tcp_stream("127.0.0.1", port) as stream:
+                await stream.send_all(b"GET / HTTP/1.1\r\nHost: a\r\n\r\n" * 10)
+                answers = b"".join([data async for data in stream])
+        assert answers.count(b"HTTP/1.1 404") in (1, 2)
+
+
 async def test_an_envelope_with_many_lines_is_refused(tmp_path: Path) -> None:
     async with receiving(tmp_path) as shop:
         answer = await shop.send(b"{}\n" + b"\n" * (envelope.LINES + 1))

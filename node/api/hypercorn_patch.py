@@ -17,21 +17,26 @@ from hypercorn.trio.tcp_server import TCPServer
 
 _log = structlog.get_logger("control")
 _run = TCPServer.run
-open_connections: dict[TCPServer, None] = {}  # the oldest first
+open_connections: dict[TCPServer, trio.CancelScope] = {}  # the oldest first
 
 # Over TCP, where all users can connect. Beyond that, the oldest one is closed, so nobody can occupy all places.
 CONNECTIONS = 256
+# Seconds in which its event may still be counted. Then its tasks are cancelled: hypercorn would wait for ever to hand
+# over a body that the application does not read.
+LAST_SECONDS = 10.0
 
 
 async def _run_alone(connection: TCPServer) -> None:
+    scope = trio.CancelScope()
     if cast("trio.SocketStream", connection.stream).socket.family != socket.AF_UNIX:
         if len(open_connections) >= CONNECTIONS:
             oldest = next(iter(open_connections))
-            del open_connections[oldest]
+            open_connections.pop(oldest).deadline = trio.current_time() + LAST_SECONDS
             await oldest.stream.aclose()
-        open_connections[connection] = None
+        open_connections[connection] = scope
     try:
-        await _run(connection)
+        with scope:
+            await _run(connection)
     except* trio.BusyResourceError:
         _log.debug("client disconnected in the middle of a request")
     except* Exception as errors:

@@ -16,6 +16,7 @@ import brotli as untyped
 import httpx
 import pytest
 import trio
+from starlette.applications import Starlette
 
 from aggregator.records.record import ErrorRecord, decode
 from node import app
@@ -310,6 +311,29 @@ async def test_a_connection_gets_at_most_two_answers(tmp_path: Path) -> None:
                 await stream.send_all(b"GET / HTTP/1.1\r\nHost: a\r\n\r\n" * 10)
                 answers = b"".join([data async for data in stream])
         assert answers.count(b"HTTP/1.1 404") in (1, 2)
+
+
+async def test_displaced_connection_leaves_no_task_behind(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(hypercorn_patch, "CONNECTIONS", 1)
+    monkeypatch.setattr(hypercorn_patch, "LAST_SECONDS", 0, raising=False)
+    started, ended = trio.Event(), trio.Event()
+
+    async def hang(_connection: object) -> None:
+        started.set()
+        try:
+            await trio.sleep_forever()
+        finally:
+            ended.set()
+
+    monkeypatch.setattr(hypercorn_patch, "_run", hang)
+    with bind_loopback("127.0.0.1:0") as bound, trio.fail_after(PATIENCE):
+        async with trio.open_nursery() as nursery:
+            await nursery.start(serve, bound, Starlette())
+            async with await trio.open_tcp_stream(*bound.getsockname()):
+                await started.wait()
+                async with await trio.open_tcp_stream(*bound.getsockname()):
+                    await ended.wait()
+            nursery.cancel_scope.cancel()
 
 
 async def test_an_envelope_with_many_lines_is_refused(tmp_path: Path) -> None:

@@ -36,7 +36,10 @@ async def _run_alone(connection: TCPServer) -> None:
         open_connections[connection] = scope
     try:
         with scope:
-            await _run(connection)
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(_close_when_cancelled, connection)
+                await _run(connection)
+                nursery.cancel_scope.cancel()
     except* trio.BusyResourceError:
         _log.debug("client disconnected in the middle of a request")
     except* Exception as errors:
@@ -44,6 +47,12 @@ async def _run_alone(connection: TCPServer) -> None:
         _log.error("connection failed", reason=reason, exc_info=True)
     finally:
         open_connections.pop(connection, None)
+
+
+async def _close_when_cancelled(connection: TCPServer) -> None:
+    """hypercorn shields its writes, so a client that reads nothing could keep the node from stopping."""
+    async with connection.stream:
+        await trio.sleep_forever()
 
 
 async def _stay_with_http_1(_protocol: H11Protocol, _request: object) -> None:

@@ -17,6 +17,8 @@ import httpx
 import pytest
 import trio
 from starlette.applications import Starlette
+from starlette.responses import Response
+from starlette.routing import Route
 
 from aggregator.records.record import ErrorRecord, decode
 from node import app
@@ -334,6 +336,27 @@ async def test_displaced_connection_leaves_no_task_behind(monkeypatch: pytest.Mo
                 async with await trio.open_tcp_stream(*bound.getsockname()):
                     await ended.wait()
             nursery.cancel_scope.cancel()
+
+
+async def test_client_that_reads_nothing_does_not_keep_the_node_from_stopping() -> None:
+    large = Starlette(routes=[Route("/", Response(bytes(32 * 1024 * 1024)))])
+    stop, stopped = trio.CancelScope(), trio.Event()
+
+    async def serve_until_stopped() -> None:
+        with stop:
+            await serve(bound, large)
+        stopped.set()
+
+    with bind_loopback("127.0.0.1:0") as bound, trio.fail_after(PATIENCE):
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(serve_until_stopped)
+            async with await trio.open_tcp_stream(*bound.getsockname()) as stream:
+                await stream.send_all(b"GET / HTTP/1.1\r\nHost: a\r\n\r\n")
+                async for data in stream:
+                    if b"\0" in data:  # the body has begun
+                        break
+                stop.cancel()
+                await stopped.wait()
 
 
 async def test_an_envelope_with_many_lines_is_refused(tmp_path: Path) -> None:

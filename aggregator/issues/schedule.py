@@ -15,6 +15,7 @@ from collections import Counter
 from collections.abc import Callable, Container, Iterable
 from typing import NamedTuple
 
+from aggregator.counts.history import DAY
 from aggregator.counts.tally import Total
 from aggregator.github import STOP
 from aggregator.issues.due import Knowledge, Policy, Verdict, bundle, filed_number, judge, known_total
@@ -289,9 +290,13 @@ def filing_tasks(
         if verdict.state == "due" and total:
             due.setdefault(key.repository, []).append(waiting(key.group, verdict, total))
     for repository, some in sorted(due.items()):
-        # One user may have used up the cap. So one error of each user with a shorter backlog may exceed it.
-        backlog = Counter(user for each in some for user in each.users)
-        entitled = {user for user, count in backlog.items() if count < max(backlog.values())}
+        # One user may have used up the cap. So one error of each user who asks for less may exceed it.
+        demand = Counter(user for each in some for user in each.users)
+        for key, fact in list(known.shared.facts()):
+            if key.repository == repository and not is_open(fact) and tick.now - fact.since < DAY:
+                yield
+                demand.update(_users_of(known, tick.policy, key.group, repository))
+        entitled = {user for user, count in demand.items() if count < max(demand.values())}
         last = {each.group for each in some if (repository, each.group) in refused}
         for each in in_turns(some, last)[: tick.most]:
             yield

@@ -148,6 +148,17 @@ def test_one_error_of_a_user_is_filed_at_each_run_although_another_user_used_up_
     assert reserved() == {name(2)}
 
 
+def test_user_who_used_up_the_cap_and_has_no_backlog_does_not_block_others() -> None:
+    desk = Desk(github(), caps=Caps(5, 5))
+    for number in range(100, 105):
+        desk.see(number, user=NEIGHBOUR)
+    desk.tick()
+    desk.see(1, user=VICTIM)
+    assert desk.file(1).reason is Reason.CREATED
+    desk.see(105, user=NEIGHBOUR)
+    assert desk.file(105).reason is Reason.CAP_REACHED
+
+
 def test_user_with_a_full_backlog_does_not_block_others(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("aggregator.issues.schedule.WAITING", 5)
     desk = Desk(github())

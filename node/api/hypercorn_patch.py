@@ -12,11 +12,14 @@ from typing import Any, cast
 
 import structlog
 import trio
+from hypercorn.protocol.events import Body, Event
 from hypercorn.protocol.h11 import H11Protocol
+from hypercorn.protocol.http_stream import HTTPStream
 from hypercorn.trio.tcp_server import TCPServer
 
 _log = structlog.get_logger("control")
 _run = TCPServer.run
+_handle = HTTPStream.handle
 open_connections: dict[TCPServer, trio.CancelScope] = {}  # the oldest first
 
 # Over TCP, where all users can connect. Beyond that, the oldest one is closed, so nobody can occupy all places.
@@ -55,6 +58,13 @@ async def _close_when_cancelled(connection: TCPServer) -> None:
         await trio.sleep_forever()
 
 
+async def _handle_in_turn(stream: HTTPStream, event: Event) -> None:
+    """After an early answer, hypercorn skips thousands of tiny chunks without a pause for other tasks."""
+    if stream.closed and isinstance(event, Body):
+        await trio.lowlevel.checkpoint()
+    await _handle(stream, event)
+
+
 async def _stay_with_http_1(_protocol: H11Protocol, _request: object) -> None:
     """In place of the method that changes to HTTP/2."""
 
@@ -62,4 +72,5 @@ async def _stay_with_http_1(_protocol: H11Protocol, _request: object) -> None:
 def isolate_connections() -> None:
     """Change the classes for the whole process. A second call changes nothing."""
     cast("Any", TCPServer).run = _run_alone
+    cast("Any", HTTPStream).handle = _handle_in_turn
     cast("Any", H11Protocol)._check_protocol = _stay_with_http_1

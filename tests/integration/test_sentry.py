@@ -16,6 +16,9 @@ import brotli as untyped
 import httpx
 import pytest
 import trio
+import trio.testing
+from hypercorn.protocol.events import Body
+from hypercorn.protocol.http_stream import HTTPStream
 from starlette.applications import Starlette
 from starlette.responses import Response
 from starlette.routing import Route
@@ -357,6 +360,12 @@ async def test_client_that_reads_nothing_does_not_keep_the_node_from_stopping() 
                         break
                 stop.cancel()
                 await stopped.wait()
+
+
+async def test_other_tasks_run_between_the_chunks_of_a_refused_request() -> None:
+    hypercorn_patch.isolate_connections()
+    with trio.testing.assert_checkpoints():
+        await HTTPStream.handle(Mock(closed=True), Body(stream_id=1, data=b"a"))
 
 
 async def test_an_envelope_with_many_lines_is_refused(tmp_path: Path) -> None:

@@ -12,26 +12,37 @@ from typing import Any, cast
 
 import structlog
 import trio
+from hypercorn.protocol.events import Body, Event
 from hypercorn.protocol.h11 import H11Protocol
+from hypercorn.protocol.http_stream import HTTPStream
 from hypercorn.trio.tcp_server import TCPServer
 
 _log = structlog.get_logger("control")
 _run = TCPServer.run
-open_connections: dict[TCPServer, None] = {}  # the oldest first
+_handle = HTTPStream.handle
+open_connections: dict[TCPServer, trio.CancelScope] = {}  # the oldest first
 
 # Over TCP, where all users can connect. Beyond that, the oldest one is closed, so nobody can occupy all places.
 CONNECTIONS = 256
+# Seconds in which its event may still be counted. Then its tasks are cancelled: hypercorn would wait for ever to hand
+# over a body that the application does not read.
+LAST_SECONDS = 10.0
 
 
 async def _run_alone(connection: TCPServer) -> None:
+    scope = trio.CancelScope()
     if cast("trio.SocketStream", connection.stream).socket.family != socket.AF_UNIX:
         if len(open_connections) >= CONNECTIONS:
             oldest = next(iter(open_connections))
-            del open_connections[oldest]
+            open_connections.pop(oldest).deadline = trio.current_time() + LAST_SECONDS
             await oldest.stream.aclose()
-        open_connections[connection] = None
+        open_connections[connection] = scope
     try:
-        await _run(connection)
+        with scope:
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(_close_when_cancelled, connection)
+                await _run(connection)
+                nursery.cancel_scope.cancel()
     except* trio.BusyResourceError:
         _log.debug("client disconnected in the middle of a request")
     except* Exception as errors:
@@ -41,6 +52,19 @@ async def _run_alone(connection: TCPServer) -> None:
         open_connections.pop(connection, None)
 
 
+async def _close_when_cancelled(connection: TCPServer) -> None:
+    """hypercorn shields its writes, so a client that reads nothing could keep the node from stopping."""
+    async with connection.stream:
+        await trio.sleep_forever()
+
+
+async def _handle_in_turn(stream: HTTPStream, event: Event) -> None:
+    """After an early answer, hypercorn skips thousands of tiny chunks without a pause for other tasks."""
+    if stream.closed and isinstance(event, Body):
+        await trio.lowlevel.checkpoint()
+    await _handle(stream, event)
+
+
 async def _stay_with_http_1(_protocol: H11Protocol, _request: object) -> None:
     """In place of the method that changes to HTTP/2."""
 
@@ -48,4 +72,5 @@ async def _stay_with_http_1(_protocol: H11Protocol, _request: object) -> None:
 def isolate_connections() -> None:
     """Change the classes for the whole process. A second call changes nothing."""
     cast("Any", TCPServer).run = _run_alone
+    cast("Any", HTTPStream).handle = _handle_in_turn
     cast("Any", H11Protocol)._check_protocol = _stay_with_http_1

@@ -16,6 +16,12 @@ import brotli as untyped
 import httpx
 import pytest
 import trio
+import trio.testing
+from hypercorn.protocol.events import Body
+from hypercorn.protocol.http_stream import HTTPStream
+from starlette.applications import Starlette
+from starlette.responses import Response
+from starlette.routing import Route
 
 from aggregator.records.record import ErrorRecord, decode
 from node import app
@@ -300,6 +306,66 @@ async def test_nobody_gets_http_2(tmp_path: Path, request_for_http_2: bytes) -> 
             async with await trio.open_tcp_stream("127.0.0.1", port) as stream:
                 await stream.send_all(request_for_http_2)
                 assert (await stream.receive_some(12)).startswith(b"HTTP/1.1 4")
+
+
+async def test_a_connection_gets_at_most_two_answers(tmp_path: Path) -> None:
+    async with receiving(tmp_path) as shop:
+        port = cast("int", shop.http.base_url.port)
+        with trio.fail_after(PATIENCE):
+            async with await trio.open_tcp_stream("127.0.0.1", port) as stream:
+                await stream.send_all(b"GET / HTTP/1.1\r\nHost: a\r\n\r\n" * 10)
+                answers = b"".join([data async for data in stream])
+        assert answers.count(b"HTTP/1.1 404") in (1, 2)
+
+
+async def test_displaced_connection_leaves_no_task_behind(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(hypercorn_patch, "CONNECTIONS", 1)
+    monkeypatch.setattr(hypercorn_patch, "LAST_SECONDS", 0, raising=False)
+    started, ended = trio.Event(), trio.Event()
+
+    async def hang(_connection: object) -> None:
+        started.set()
+        try:
+            await trio.sleep_forever()
+        finally:
+            ended.set()
+
+    monkeypatch.setattr(hypercorn_patch, "_run", hang)
+    with bind_loopback("127.0.0.1:0") as bound, trio.fail_after(PATIENCE):
+        async with trio.open_nursery() as nursery:
+            await nursery.start(serve, bound, Starlette())
+            async with await trio.open_tcp_stream(*bound.getsockname()):
+                await started.wait()
+                async with await trio.open_tcp_stream(*bound.getsockname()):
+                    await ended.wait()
+            nursery.cancel_scope.cancel()
+
+
+async def test_client_that_reads_nothing_does_not_keep_the_node_from_stopping() -> None:
+    large = Starlette(routes=[Route("/", Response(bytes(32 * 1024 * 1024)))])
+    stop, stopped = trio.CancelScope(), trio.Event()
+
+    async def serve_until_stopped() -> None:
+        with stop:
+            await serve(bound, large)
+        stopped.set()
+
+    with bind_loopback("127.0.0.1:0") as bound, trio.fail_after(PATIENCE):
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(serve_until_stopped)
+            async with await trio.open_tcp_stream(*bound.getsockname()) as stream:
+                await stream.send_all(b"GET / HTTP/1.1\r\nHost: a\r\n\r\n")
+                async for data in stream:
+                    if b"\0" in data:  # the body has begun
+                        break
+                stop.cancel()
+                await stopped.wait()
+
+
+async def test_other_tasks_run_between_the_chunks_of_a_refused_request() -> None:
+    hypercorn_patch.isolate_connections()
+    with trio.testing.assert_checkpoints():
+        await HTTPStream.handle(Mock(closed=True), Body(stream_id=1, data=b"a"))
 
 
 async def test_an_envelope_with_many_lines_is_refused(tmp_path: Path) -> None:

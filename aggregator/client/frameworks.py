@@ -113,8 +113,10 @@ class Frameworks:
                 return
             is_new = REPORTED not in record  # each sink has its own handler
             record[REPORTED] = True
-            message, template, exception = record["message"], record["template"], record["exception"]
-            with self._hooks.log_error(message, template, exception, is_new=is_new):
+            # before version 0.8, only the caller has the template
+            given = record.get("template") or sys._getframe(1).f_locals.get("message")  # pyright: ignore[reportPrivateUsage]
+            template = given if isinstance(given, str) else ""
+            with self._hooks.log_error(record["message"], template, record["exception"], is_new=is_new):
                 emit(handler, record, *args)
 
         module.Handler.emit = emit_record

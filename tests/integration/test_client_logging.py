@@ -284,3 +284,24 @@ def test_the_plugin_for_pytest_reports_failed_tests(tmp_path: Path, node: FakeNo
     """)  # fmt: skip
     (record,) = node.wait_records(1)
     assert (record["type"], record["context"]["test"]) == ("AssertionError", "test_it.py::test_broken")
+
+
+def test_loguru_before_version_0_8_logs_and_reports_errors(tmp_path: Path, node: FakeNode) -> None:
+    """Its records have no template. `make compatibility` has only the newest version."""
+    (tmp_path / "loguru").mkdir()
+    (tmp_path / "loguru" / "__init__.py").touch()
+    (tmp_path / "loguru" / "_handler.py").write_text(
+        "class Handler:\n    def emit(self, record): print(record['message'])\n"
+    )
+    ran = run(tmp_path, """
+        import types, aggregator
+        from loguru._handler import Handler
+        def _log(message, *args):
+            level = types.SimpleNamespace(no=40)
+            Handler().emit({"level": level, "message": message.format(*args), "exception": None})
+        aggregator.install()
+        _log("{} has not paid", "Ann")
+    """)  # fmt: skip
+    assert (ran.stdout, ran.stderr) == ("Ann has not paid\n", "")
+    (record,) = node.wait_records(1)
+    assert (record["message"], record["fingerprint"][0]) == ("Ann has not paid", "{} has not paid")

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import linecache
 import os
-import re
 import sys
 import time
 from shlex import quote
@@ -19,6 +18,7 @@ from aggregator.client.capture import is_library
 from aggregator.redact import (
     ALLOWED,
     hide_keys,
+    hide_queries,
     home_to_tilde,
     make_private,
     redact_command,
@@ -42,7 +42,6 @@ SOURCE_CHARS = 200
 OWN_FILES = os.path.dirname(__file__) + os.sep
 VARIABLE_CHARS = 200
 USER_CHARS = 16  # hex digits of a hash
-QUERY = re.compile(r"(?<=[\w/.\-])\?[^\s\"'<>]+=[^\s\"'<>]*")  # of an address, as servers log it
 
 
 class Builder:
@@ -171,8 +170,7 @@ def redact_log(lines: Sequence[LogLine | str]) -> list[str]:
 def _format_line(line: LogLine) -> str:
     clock = time.strftime("%H:%M:%S", time.gmtime(line.time))
     milliseconds = int(line.time * 1000) % 1000
-    text = QUERY.sub("?…", line.text) if "?" in line.text else line.text
-    return f"{clock}.{milliseconds:03d} {line.level} {line.logger}: {text}"
+    return f"{clock}.{milliseconds:03d} {line.level} {line.logger}: {hide_queries(line.text)}"
 
 
 def describe_process(settings: Settings) -> Map:

@@ -19,6 +19,7 @@ from msgspec.structs import replace
 
 from aggregator import limits
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, Link
+from aggregator.redact import hide_queries
 
 Map = Mapping[str, Any]
 
@@ -290,7 +291,7 @@ def _format_breadcrumb(crumb: Map) -> str:
         method = _text(data.get("method") or data.get("http.request.method"))
         message = " ".join(filter(None, (method, address, _text(data.get("status_code")))))
     clock, level = _format_clock(_read_time(crumb.get("timestamp"))), _text(crumb.get("level")).upper()
-    text = _long_text(message, limits.LOG_LINE_CHARS - LINE_HEAD_CHARS)
+    text = hide_queries(_long_text(message, limits.LOG_LINE_CHARS - LINE_HEAD_CHARS))
     return f"{clock} {level or 'INFO'} {_text(crumb.get('category'))}: {text}"
 
 

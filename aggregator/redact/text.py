@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 
 from aggregator.redact.assignments import hide_assigned, may_name_secret
@@ -10,6 +11,7 @@ from aggregator.redact.shapes import REDACTED, find_shapes, hide_shapes
 
 ROUNDS = 5  # two are nearly always enough; the bound keeps hostile text from costing more
 KEY_HEADERS = ("Proc-Type:", "DEK-Info:", "Comment:")
+QUERY = re.compile(r"(?<=[\w/.\-])\?[^\s\"'<>?=]*=[^\s\"'<>]*")
 
 
 def redact_text(text: str) -> str:
@@ -36,6 +38,11 @@ def redact_text(text: str) -> str:
 def redact_lines(lines: Sequence[str]) -> list[str]:
     """`lines` without their secrets, including keys that run over several lines."""
     return [redact_text(line) for line in hide_keys(lines)]
+
+
+def hide_queries(line: str) -> str:
+    """`line` without the query values of addresses, which web servers log."""
+    return QUERY.sub("?…", line) if "?" in line else line
 
 
 def hide_keys(lines: Sequence[str]) -> list[str]:

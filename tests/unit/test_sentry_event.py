@@ -178,6 +178,13 @@ def test_secrets_of_a_request_and_the_name_of_a_user_are_left_out() -> None:
     assert read_event({"message": "x", "user": {"ip_address": "192.0.2.1"}}).user == ""
 
 
+def test_breadcrumbs_of_an_access_log_lose_their_query_values() -> None:
+    crumb = {"category": "uvicorn.access", "message": '"GET /orders/7?card=4711 HTTP/1.1" 500'}
+    assert read_event({"message": "x", "breadcrumbs": [crumb]}).logs == [
+        ' INFO uvicorn.access: "GET /orders/7?… HTTP/1.1" 500'
+    ]
+
+
 def test_breadcrumbs_become_log_lines() -> None:
     crumbs = [
         {

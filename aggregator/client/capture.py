@@ -175,7 +175,10 @@ def hash_places(chain: list[Linked]) -> int:
 def read_message(exception: BaseException) -> str:
     """The text of `exception`, or a note if its `__str__` fails."""
     try:
-        return str(exception)[:MESSAGE_CHARS]
+        text, fields = str(exception), vars(exception)
+        if "detail" in fields:  # Starlette writes "503: busy", and sentry-sdk sends "busy"
+            text = text.removeprefix(f"{fields.get('status_code')}: ")
+        return text[:MESSAGE_CHARS]
     except Exception:
         return f"<{type(exception).__name__} whose text cannot be shown>"
 

@@ -12,6 +12,7 @@ import pytest
 import sentry_sdk
 from sentry_sdk.envelope import Envelope
 from sentry_sdk.transport import Transport
+from starlette.exceptions import HTTPException
 
 from aggregator.records.record import ErrorRecord
 from aggregator.records.sentry import read_event
@@ -148,6 +149,10 @@ def own_type() -> None:
     raise ShopError("order 17")
 
 
+def answer_of_starlette() -> None:
+    raise HTTPException(503, "the shop is busy")
+
+
 CASES: tuple[Callable[[], object], ...] = (
     plain,
     without_message,
@@ -171,6 +176,7 @@ CASES: tuple[Callable[[], object], ...] = (
     generator,
     inner_function,
     own_type,
+    answer_of_starlette,
 )
 
 

@@ -34,6 +34,9 @@ class Frameworks:
             "flask.signals": self._connect,  # in debug mode, Flask does not log
             "django.core.signals": self._connect,  # settings may switch off the logger of Django
             "starlette._exception_handler": self._hook_starlette,
+            # `logging.config.dictConfig` disables the loggers of the server and of the worker
+            "starlette.middleware.errors": self._hook_failures_of_starlette,
+            "celery.signals": self._hook_celery,
             "loguru._handler": self._hook_loguru,
             "structlog._output": self._hook_structlog,
             "multiprocessing.util": self._hook_end_of_children,
@@ -102,6 +105,25 @@ class Frameworks:
             return look_up(handlers, exception)
 
         module._lookup_exception_handler = look_up_handler
+
+    def _hook_failures_of_starlette(self, module: Any) -> None:
+        """This module makes a `Request` only while it handles an exception that nobody else has caught."""
+        make_request = module.Request
+
+        def make_failed_request(*args: Any, **kwargs: Any) -> Any:
+            self._on_failed_request()
+            return make_request(*args, **kwargs)
+
+        module.Request = make_failed_request
+
+    def _hook_celery(self, signals: Any) -> None:
+        signals.task_failure.connect(self._on_failed_task, weak=False)
+
+    def _on_failed_task(self, sender: Any = None, **_: Any) -> None:
+        exception = sys.exc_info()[1]  # the signal has a substitute if Celery cannot pickle it
+        expected: Any = tuple(getattr(sender, "throws", ()))
+        if not isinstance(exception, expected):
+            self._hooks.capture("logging", exception)
 
     def _hook_loguru(self, module: Any) -> None:
         emit = module.Handler.emit

@@ -158,7 +158,10 @@ class Hooks:
             handle(logger, record)
             return
         template = record.msg if record.args and isinstance(record.msg, str) else ""
-        with self.log_error(error.text, template, record.exc_info, vars(record)):
+        exc_info = record.exc_info
+        if exc_info and record.name == "celery.app.trace":
+            exc_info = sys.exc_info()[1] or exc_info  # Celery logs a substitute if it cannot pickle it
+        with self.log_error(error.text, template, exc_info, vars(record)):
             handle(logger, record)
 
     @contextlib.contextmanager

@@ -100,6 +100,11 @@ WEB = (
         requests=(*BUSY, "/sync/7"),
     ),
     Situation(
+        "FastAPI, and `dictConfig` disables the log of uvicorn",
+        "-m uvicorn --port {port} fastapi_quiet:app",
+        requests=ORDER,
+    ),
+    Situation(
         "FastAPI with hypercorn",
         "-m hypercorn -b 127.0.0.1:{port} fastapi_app:app",
         errors=3,
@@ -117,6 +122,12 @@ WEB = (
 TASKS = (
     Situation("Celery", "celery_app.py prefork", serves=True),
     Situation("Celery with threads", "celery_app.py threads", serves=True),
+    Situation("Celery, and `dictConfig` disables its log", "celery_app.py prefork quiet", serves=True),
+    Situation(
+        "Celery cannot pickle an exception that the task has logged",
+        "celery_app.py prefork refund",
+        serves=True,
+    ),
     Situation("RQ", "rq_worker.py fork"),
     Situation("RQ without child processes", "rq_worker.py simple"),
 )

@@ -1,7 +1,8 @@
+import logging.config
 import os
 
 import reporter
-from celery import Celery
+from celery import Celery, signals
 
 folder = os.environ["FOLDER"]
 app = Celery("shop", broker="filesystem://")
@@ -20,9 +21,29 @@ def expected(self):
     raise KeyError("this is normal")
 
 
+class Refused(Exception):
+    def __init__(self, order, reason):
+        super().__init__(f"order {order}: {reason}")
+
+
+@app.task
+def refund(order):
+    try:
+        raise Refused(order, "too late")
+    except Refused:
+        logging.exception("no refund")
+        raise
+
+
+def set_up_logging(**_):
+    logging.config.dictConfig({"version": 1})  # this disables the loggers that exist
+
+
 if __name__ == "__main__":
     import sys
 
     expected.delay()
-    pay.delay(7)
+    (refund if "refund" in sys.argv else pay).delay(7)
+    if "quiet" in sys.argv:
+        signals.setup_logging.connect(set_up_logging)
     app.worker_main(["worker", "-c1", f"--pool={sys.argv[1]}", "--without-mingle", "--without-gossip"])

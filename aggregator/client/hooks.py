@@ -35,6 +35,8 @@ PLACES: dict[str, tuple[Any, str]] = {
     "logging": (logging.Logger, "callHandlers"),
 }
 REPEATED = ("django.server", "celery.redirected")  # these loggers repeat what others have said
+# these loggers may get a substitute for the exception, which Celery can pickle
+SUBSTITUTING = ("celery.app.trace", "celery.worker.request")
 VALUES = r"%(?:\(\w+\))?[^a-zA-Z%]*[a-zA-Z]|\{[^{}]*\}"  # in the template of a message
 FRAMES_OF_STRUCTLOG = 12  # between the program and `logging`
 TRACEBACK = "Traceback (most recent call last)"
@@ -159,8 +161,8 @@ class Hooks:
             return
         template = record.msg if record.args and isinstance(record.msg, str) else ""
         exc_info = record.exc_info
-        if exc_info and record.name == "celery.app.trace":
-            exc_info = sys.exc_info()[1] or exc_info  # Celery logs a substitute if it cannot pickle it
+        if exc_info and record.name in SUBSTITUTING:
+            exc_info = sys.exc_info()[1] or exc_info
         with self.log_error(error.text, template, exc_info, vars(record)):
             handle(logger, record)
 

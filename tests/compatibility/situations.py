@@ -128,6 +128,13 @@ TASKS = (
         "celery_app.py prefork refund",
         serves=True,
     ),
+    Situation(
+        "Celery loses a process",
+        "celery_app.py prefork die",
+        errors=2,
+        serves=True,
+        note="The pool and the task each fail.",
+    ),
     Situation("RQ", "rq_worker.py fork"),
     Situation("RQ without child processes", "rq_worker.py simple"),
 )

@@ -35,6 +35,11 @@ def refund(order):
         raise
 
 
+@app.task
+def die(order):
+    os.kill(os.getpid(), 9)
+
+
 def set_up_logging(**_):
     logging.config.dictConfig({"version": 1})  # this disables the loggers that exist
 
@@ -43,7 +48,7 @@ if __name__ == "__main__":
     import sys
 
     expected.delay()
-    (refund if "refund" in sys.argv else pay).delay(7)
+    {"refund": refund, "die": die}.get(sys.argv[-1], pay).delay(7)
     if "quiet" in sys.argv:
         signals.setup_logging.connect(set_up_logging)
     app.worker_main(["worker", "-c1", f"--pool={sys.argv[1]}", "--without-mingle", "--without-gossip"])

@@ -100,7 +100,9 @@ def _read_map(request: Map) -> tuple[Map, object]:
         return _read_request(request["werkzeug.request"])
     if "REQUEST_METHOD" in request:
         return _describe(request["REQUEST_METHOD"]), None
-    route = getattr(request.get("route"), "path", None)
+    # since FastAPI 0.137, the route itself lacks the prefix of its router
+    whole = request.get("fastapi", {}).get("effective_route_context")
+    route = getattr(whole, "path", None) or getattr(request.get("route"), "path", None)
     return _describe(request["method"], route), _read_id(request.get("user"))
 
 

@@ -4,6 +4,7 @@ import logging
 import sys
 from collections.abc import Callable, Generator
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import flask
@@ -224,6 +225,16 @@ def test_an_error_that_is_logged_in_a_request_names_it(node: FakeNode) -> None:
     shop().test_client().get("/orders/9")
     (record,) = counted(node)
     assert record["context"]["request"] == {"method": "GET", "route": "/orders/<int:number>"}
+
+
+def test_the_route_of_fastapi_includes_the_prefix_of_its_router(node: FakeNode) -> None:
+    def handle(scope: dict[str, object]) -> None:
+        logger.error("no such order")
+
+    aggregator.install("shop")
+    whole = {"effective_route_context": SimpleNamespace(path="/orders/{number}")}
+    handle({"method": "GET", "route": SimpleNamespace(path="/{number}"), "fastapi": whole})
+    assert counted(node)[0]["context"]["request"]["route"] == "/orders/{number}"
 
 
 def test_a_successful_request_of_flask_calls_nothing_of_the_library(node: FakeNode) -> None:

@@ -44,9 +44,10 @@ simulate: $(STAMP) ## many seeds of the simulator: make simulate SEEDS=200 SEED_
 soak: $(STAMP) ## good, bad and stopped clients at two nodes, for as long as you like: make soak MINUTES=60
 	@$(BIN)/python -m tests.soak $(MINUTES)
 
-compatibility: $(FRAMEWORKS) ## count the errors of real frameworks and Sentry SDKs (10 minutes)
+compatibility: $(FRAMEWORKS) ## count the errors of real frameworks and Sentry SDKs (15 minutes)
 	@$(BIN)/python -m tests.compatibility $(SITUATION)
 	@$(if $(SITUATION),,$(BIN)/python -m tests.compatibility.sentry)
+	@$(if $(SITUATION),,$(BIN)/python -m tests.compatibility.issues)
 
 # They have an environment of their own, and each version of sentry-sdk has a folder.
 $(FRAMEWORKS): $(STAMP) $(wildcard $(REQUIREMENTS)/*.lock)

@@ -133,7 +133,7 @@ TASKS = (
         "celery_app.py prefork die",
         errors=2,
         serves=True,
-        note="The pool and the task each fail.",
+        note="The pool and the task fail. sentry-sdk sends the first error twice.",
     ),
     Situation("RQ", "rq_worker.py fork"),
     Situation("RQ without child processes", "rq_worker.py simple"),

@@ -58,11 +58,16 @@ class Sender:
         if flushes:
             self._flushes += flushes
             self._transport.retry_now()
-        if self._take_records(now):
+        has_all = self._take_records(now)
+        self._transport.exchange(now)
+        if not has_all and not self._transport.is_connected():
+            has_all = self._take_records(
+                now
+            )  # the connection may just have ended, so the disk takes them
+        if has_all:
             for flush in self._flushes:
                 if flush.target is None:
                     flush.target = self._outbox.added
-        self._transport.exchange(now)
         self._flushes = [flush for flush in self._flushes if not self._finish(flush, now)]
 
     def _take_records(self, now: float) -> bool:

@@ -1,6 +1,7 @@
 """The node hangs, is down, or loses its database. No error is lost or counted twice."""
 
 import os
+import socket
 import threading
 import time
 from collections.abc import Callable, Generator
@@ -297,6 +298,27 @@ def test_a_flush_tries_a_full_disk_again(tmp_path: Path, monkeypatch: pytest.Mon
     assert not aggregator.flush(PATIENCE)
     in_the_way.unlink()
     assert aggregator.flush(PATIENCE)
+    assert len(read_spool(spools(tmp_path)[0])[1]) == 100
+
+
+@pytest.mark.usefixtures("client")
+def test_a_flush_writes_everything_to_disk_if_the_connection_ends_meanwhile(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(outbox, "MEMORY_RECORDS", 5)
+    monkeypatch.setattr(transport, "ANSWER_SECONDS", 3_600)
+
+    def end_patience(_: object) -> None:
+        monkeypatch.setattr(transport, "ANSWER_SECONDS", 0)
+
+    monkeypatch.setattr(transport.Transport, "retry_now", end_patience)  # a flush calls it first
+    with socket.create_server(str(tmp_path / "silent.sock"), family=socket.AF_UNIX) as silent:
+        silent.settimeout(PATIENCE)
+        install(tmp_path, socket=silent.getsockname())
+        report(0, 1)
+        with silent.accept()[0]:
+            report(1, 100)
+            assert aggregator.flush(PATIENCE)
     assert len(read_spool(spools(tmp_path)[0])[1]) == 100
 
 

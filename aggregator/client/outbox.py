@@ -48,6 +48,7 @@ class Outbox:
         directory: Callable[[], str],
     ) -> None:
         self.added = 0  # records, in all sessions
+        self.is_ending = False  # the program ends
         self._codec = codec
         self._counters = counters
         self._make_session = make_session
@@ -107,7 +108,7 @@ class Outbox:
             if self.spool is None:
                 self.spool = Spool(directory, self.session, self.hello(), self.settled + 1)
             for record in islice(self._records, self._on_disk(), None):
-                self.spool.append(record.frame)
+                self.spool.append(record.frame, self.is_ending)
                 self._counters.spooled += record.count
                 self._bytes -= len(record.frame)
                 record.frame = b""

@@ -57,6 +57,7 @@ class Sender:
         """Number the errors that wait, and exchange messages with the node."""
         if flushes:
             self._flushes += flushes
+            self._outbox.is_ending |= any(flush.closing for flush in flushes)
             self._transport.retry_now()
         has_all = self._take_records(now)
         self._transport.exchange(now)

@@ -16,6 +16,7 @@ import os
 import stat
 
 FILE_BYTES = 16 * 1024 * 1024
+END_BYTES = 48 * 1024 * 1024  # when the program ends, because its errors cannot wait in memory any more
 DIRECTORY_FILES = 4_096  # of all processes
 DIRECTORY_BYTES = 512 * 1024 * 1024
 NODE_MAY_READ = 0o640
@@ -36,7 +37,7 @@ class Spool:
         try:
             fcntl.flock(self._fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
             _let_node_read(self._fd, directory)
-            self._write(hello)
+            self._write(hello, FILE_BYTES)
             os.rename(hidden, self.path)
         except OSError:
             os.close(self._fd)
@@ -49,9 +50,9 @@ class Spool:
         """The highest number in the file, or `first - 1` if it is empty."""
         return self.first + len(self._ends) - 2
 
-    def append(self, frame: bytes) -> None:
+    def append(self, frame: bytes, is_ending: bool = False) -> None:
         """Add the record `last + 1`."""
-        self._write(frame)
+        self._write(frame, END_BYTES if is_ending else FILE_BYTES)
         self._ends.append(self._ends[-1] + len(frame))
 
     def read(self, number: int) -> bytes:
@@ -73,10 +74,10 @@ class Spool:
         """Leave the file to the node."""
         os.close(self._fd)
 
-    def _write(self, data: bytes) -> None:
+    def _write(self, data: bytes, limit: int) -> None:
         """Write all of `data` or nothing, because half a record would end the file for the node."""
         end = self._ends[-1]
-        if end + len(data) > FILE_BYTES:
+        if end + len(data) > limit:
             raise OSError(errno.EFBIG, "the spool is full")
         try:
             written = os.write(self._fd, data)

@@ -322,6 +322,21 @@ def test_a_flush_writes_everything_to_disk_if_the_connection_ends_meanwhile(
     assert len(read_spool(spools(tmp_path)[0])[1]) == 100
 
 
+def test_a_program_that_ends_with_a_full_spool_loses_nothing(tmp_path: Path) -> None:
+    """A program that fails once a minute fills its spool within a day."""
+    done = run(tmp_path, """
+        import aggregator
+        from aggregator.client import outbox, spool, worker
+        outbox.MEMORY_RECORDS, spool.FILE_BYTES, worker.END_SECONDS = 5, 20_000, 100
+        aggregator.install()
+        for number in range(100):
+            aggregator.report("failed", fingerprint=[str(number)])
+        print(aggregator.flush(60))
+    """)  # fmt: skip
+    assert done.stdout == "False\n"
+    assert len(read_spool(spools(tmp_path)[0])[1]) == 100
+
+
 def test_a_failing_program_leaves_its_errors_on_disk(tmp_path: Path) -> None:
     code = """
         import aggregator

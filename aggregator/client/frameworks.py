@@ -34,6 +34,9 @@ class Frameworks:
             "flask.signals": self._connect,  # in debug mode, Flask does not log
             "django.core.signals": self._connect,  # settings may switch off the logger of Django
             "starlette._exception_handler": self._hook_starlette,
+            # `logging.config.dictConfig` disables the loggers of the server and of the worker
+            "starlette.middleware.errors": self._hook_failures_of_starlette,
+            "celery.signals": self._hook_celery,
             "loguru._handler": self._hook_loguru,
             "structlog._output": self._hook_structlog,
             "multiprocessing.util": self._hook_end_of_children,
@@ -103,6 +106,25 @@ class Frameworks:
 
         module._lookup_exception_handler = look_up_handler
 
+    def _hook_failures_of_starlette(self, module: Any) -> None:
+        """This module makes a `Request` only while it handles an exception that nobody else has caught."""
+        make_request = module.Request
+
+        def make_failed_request(*args: Any, **kwargs: Any) -> Any:
+            self._on_failed_request()
+            return make_request(*args, **kwargs)
+
+        module.Request = make_failed_request
+
+    def _hook_celery(self, signals: Any) -> None:
+        signals.task_failure.connect(self._on_failed_task, weak=False)
+
+    def _on_failed_task(self, sender: Any = None, **_: Any) -> None:
+        exception = sys.exc_info()[1]  # the signal has a substitute if Celery cannot pickle it
+        expected: Any = tuple(getattr(sender, "throws", ()))
+        if not isinstance(exception, expected):
+            self._hooks.capture("logging", exception)
+
     def _hook_loguru(self, module: Any) -> None:
         emit = module.Handler.emit
 
@@ -113,8 +135,10 @@ class Frameworks:
                 return
             is_new = REPORTED not in record  # each sink has its own handler
             record[REPORTED] = True
-            message, template, exception = record["message"], record["template"], record["exception"]
-            with self._hooks.log_error(message, template, exception, is_new=is_new):
+            # before version 0.8, only the caller has the template
+            given = record.get("template") or sys._getframe(1).f_locals.get("message")  # pyright: ignore[reportPrivateUsage]
+            template = given if isinstance(given, str) else ""
+            with self._hooks.log_error(record["message"], template, record["exception"], is_new=is_new):
                 emit(handler, record, *args)
 
         module.Handler.emit = emit_record

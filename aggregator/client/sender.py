@@ -62,9 +62,8 @@ class Sender:
         has_all = self._take_records(now)
         self._transport.exchange(now)
         if not has_all and not self._transport.is_connected():
-            has_all = self._take_records(
-                now
-            )  # the connection may just have ended, so the disk takes them
+            # the connection may just have ended, so the disk takes them
+            has_all = self._take_records(now)
         if has_all:
             for flush in self._flushes:
                 if flush.target is None:

@@ -313,7 +313,7 @@ class IssueService:
             )
             taken = [each for each in self._schedule.left() if self.why_not(each) is None]
             if taken:
-                log.info("creates issues instead of another node that is gone", repositories=taken)
+                log.info("this node creates the issues from now on", repositories=taken)
                 return
 
 

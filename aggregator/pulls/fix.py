@@ -36,8 +36,8 @@ class Change(msgspec.Struct, frozen=True):
 class Fix(msgspec.Struct, frozen=True, kw_only=True):
     """A proposal that is not checked yet.
 
-    The sandbox unpacks the repository twice. In the first copy, `check` must fail. In the second one it writes
-    `changes`, runs `edit`, and notes which files differ now. Then `check` must pass. Each copy has its own `$TMPDIR`.
+    The sandbox writes `changes` into a copy of the repository, runs `edit`, and notes which files differ now. Then
+    `check` must fail in a new copy without these files, and pass in one with them. Each copy has its own `$TMPDIR`.
     """
 
     fixer: str  # its name, such as `python-package`
@@ -47,6 +47,9 @@ class Fix(msgspec.Struct, frozen=True, kw_only=True):
     edit: tuple[Command, ...] = ()  # commands that change further files, such as a lock file
     check: tuple[Command, ...]  # commands without side effects outside of the sandbox
     network: bool = False  # whether `edit` or `check` need the package index
+    tests: str = (
+        ""  # an expression that finds the paths of tests; the check that must fail gets them, too
+    )
 
 
 class Checked(msgspec.Struct, frozen=True):
@@ -56,6 +59,8 @@ class Checked(msgspec.Struct, frozen=True):
     passed_after: bool
     changes: tuple[Change, ...]  # all files that differ from the repository
     output: str  # the last lines of the check with the change, redacted
+    output_before: str = ""  # the same without the change
+    explanation: str = ""  # the text that `edit` wrote to `$TMPDIR/explanation`, redacted
 
 
 Fixer = Callable[[ErrorRecord, Checkout], Fix | None]  # None: it is not certain

@@ -5,7 +5,6 @@ may be repeated: the same fix makes the same commit, and GitHub refuses a second
 an answer is lost, the next run does all of it again.
 """
 
-import shlex
 from collections.abc import Iterable
 
 import msgspec
@@ -36,14 +35,14 @@ from aggregator.pulls.calls import (
     ReadPull,
     branch_of,
 )
-from aggregator.pulls.fix import Checked, Command, Fix
+from aggregator.pulls.fix import Checked, Command, Fix, show
 from aggregator.pulls.restraint import find_conflict, records, why_ask
 from aggregator.redact import redact_text
 from aggregator.state import PullRecord, SharedState, issue_subject
 from aggregator.text import fenced, one_line, plain, prose, truncate
 
 TITLE_CHARS = 100
-OUTPUT_BYTES = 8_000
+OUTPUT_BYTES, OUTPUT_LINES, EXPLANATION_BYTES = 8_000, 25, 1_000
 FILES, PATH_CHARS = 10, 200  # that a record names, because other nodes refuse a large decision
 LAST_CHARS = 300  # of the output of a failed check that are kept
 
@@ -200,26 +199,29 @@ def title(proposal: Proposal) -> str:
     return truncate(one_line(redact_text(proposal.fix.title)), TITLE_CHARS)
 
 
-def readable(command: Command) -> str:
-    """A command as people type it."""
-    return command[2] if command[:2] == ("sh", "-ec") and len(command) == 3 else shlex.join(command)
-
-
 def body(proposal: Proposal) -> str:
     """What is changed and why, what was run, and how to reject it."""
     fix, checked = proposal.fix, proposal.checked
     files = [f"`{plain(change.path)}`" for change in checked.changes]
     where = " and ".join(filter(None, (", ".join(files[:-1]), files[-1])))
-    ran = "\n".join(map(readable, fix.check))
-    output = truncate(checked.output, OUTPUT_BYTES)
-    also = [f"`{plain(shlex.join(command))}` passes with it, too." for command in proposal.extra]
+    explanation = truncate(redact_text(checked.explanation), EXPLANATION_BYTES)
+    without = "With the tests of this branch and the old code" if fix.tests else "Without the change"
+    extra = [command for command in proposal.extra if command not in fix.check]
     parts = [
         f"Fixes #{proposal.task.number}",
         f"{prose(redact_text(fix.reason))} This changes {where}, and nothing else.",
-        "This check failed without the change, and passes with it:",
-        fenced(redact_text(f"{ran}\n{output}")),
-        *also,
+        explanation and f"The tool explains its change:\n\n> {prose(explanation)}",
+        "This check ran in a new copy of the repository:",
+        fenced(redact_text("\n".join(map(show, fix.check)))),
+        _with_output(f"{without}, it **fails**", checked.output_before),
+        _with_output("With the change, it **passes**", checked.output),
+        *(f"`{plain(redact_text(show(command)))}` passes with it, too." for command in extra),
         "---\nerror-aggregator proposes this change. It stays a draft until all checks are green, and only people "
         "merge it. To reject it, close it: it will not come back. To change it, push to its branch.",
     ]
-    return "\n\n".join(parts)
+    return "\n\n".join(filter(None, parts))
+
+
+def _with_output(sentence: str, output: str) -> str:
+    end = "\n".join(redact_text(output).strip().splitlines()[-OUTPUT_LINES:])
+    return f"{sentence}:\n\n{fenced(truncate(end, OUTPUT_BYTES))}" if end else f"{sentence}."

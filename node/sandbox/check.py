@@ -98,15 +98,24 @@ def read_answer(line: bytes) -> Checked:
 
 
 def private(checked: Checked, environment: Mapping[str, str]) -> Checked:
-    """`checked` with a short output without secrets. Raises `SandboxError` if a changed file contains one."""
-    output = checked.output
-    for name, value in find_secrets(environment):
-        output = output.replace(value, REDACTED)
+    """`checked` with short texts without secrets. Raises `SandboxError` if a changed file contains one."""
+    secrets = list(find_secrets(environment))
+    for name, value in secrets:
         for change in checked.changes:
             if value.encode() in change.content:
                 raise SandboxError(f"the fix writes the value of {name} into {change.path}")
-    output = "\n".join(redact_lines(output.splitlines()))[-OUTPUT_CHARS:]
-    return msgspec.structs.replace(checked, output=output)
+
+    def redact(text: str) -> str:
+        for _, value in secrets:
+            text = text.replace(value, REDACTED)
+        return "\n".join(redact_lines(text.splitlines()))[-OUTPUT_CHARS:]
+
+    return msgspec.structs.replace(
+        checked,
+        output=redact(checked.output),
+        output_before=redact(checked.output_before),
+        explanation=redact(checked.explanation),
+    )
 
 
 def find_secrets(environment: Mapping[str, str]) -> Iterator[tuple[str, str]]:
@@ -126,7 +135,7 @@ async def why_not(network: bool = True) -> str:
     with tempfile.TemporaryDirectory() as folder:
         archive = Path(folder, "empty")
         tarfile.open(archive, "w:gz").close()
-        # It must fail in the first copy, and pass in the second one.
+        # It must fail without the change, and pass with it.
         test = ("sh", "-c", "test -e tested && python3 -c 'import ensurepip, venv'")
         fix = Fix(fixer="test", title="", reason="", changes=(Change("tested", b""),), check=(test,))
         try:

@@ -11,6 +11,7 @@ import contextlib
 import hashlib
 import json
 import os
+import re
 import resource
 import shutil
 import signal
@@ -93,21 +94,31 @@ def limit(memory: int, processes: int) -> None:
 def check(job: dict[str, Any], room: str, archive: str) -> dict[str, Any]:
     """Do what the docstring of `Fix` says."""
     fix = job["fix"]
-    before = Copy(job, room, "before", archive)
-    passed, output = before.run(fix["check"])
+    with Copy(job, room, "edit", archive) as copy:
+        original = copy.files()
+        copy.write(fix["changes"])
+        edited, output = copy.run(fix["edit"])
+        changes = copy.changes(original)
+        explained, explanation = copy.run([["sh", "-c", 'cat "$TMPDIR/explanation"']])
+    if not edited:
+        return {"failed_before": True, "passed_after": False, "changes": changes, "output": output}
+    with Copy(job, room, "before", archive) as copy:
+        copy.write([each for each in changes if fix["tests"] and re.search(fix["tests"], each["path"])])
+        passed, before = copy.run(fix["check"])
     if passed:
-        return {"failed_before": False, "passed_after": False, "changes": [], "output": output}
-    # Large packages do not fit twice.
-    shutil.rmtree(os.path.join(room, "before"), ignore_errors=True)
-    after = Copy(job, room, "after", archive)
-    original = after.files()
-    for change in fix["changes"]:
-        after.write(change)
-    edited, output = after.run(fix["edit"])
-    changes = after.changes(original)
-    if edited:
-        passed, output = after.run(fix["check"] + job["extra"])
-    return {"failed_before": True, "passed_after": passed, "changes": changes, "output": output}
+        return {"failed_before": False, "passed_after": False, "changes": [], "output": before}
+    with Copy(job, room, "after", archive) as copy:
+        copy.write(changes)
+        extra = [each for each in job["extra"] if each not in fix["check"]]
+        passed, output = copy.run(fix["check"] + extra)
+    return {
+        "failed_before": True,
+        "passed_after": passed,
+        "changes": changes,
+        "output": output,
+        "output_before": before,
+        "explanation": explanation if explained else "",
+    }
 
 
 class Copy:
@@ -131,7 +142,7 @@ class Copy:
             "LOGNAME": "sandbox",
             "HOME": home,
             "TMPDIR": temporary,
-            # Both copies use what the first one has downloaded.
+            # All copies use what the first one has downloaded.
             "XDG_CACHE_HOME": os.path.join(room, "cache"),
             "npm_config_cache": os.path.join(room, "cache", "npm"),
             "PIP_DISABLE_PIP_VERSION_CHECK": "1",
@@ -140,6 +151,13 @@ class Copy:
             **{name: path for path in filter(os.path.exists, TRUSTED) for name in TRUST_VARIABLES},
             **job["environment"],
         }
+
+    def __enter__(self) -> "Copy":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        # Large packages do not fit twice.
+        shutil.rmtree(os.path.dirname(self.code), ignore_errors=True)
 
     def run(self, commands: list[list[str]]) -> tuple[bool, str]:
         """Run `commands` until one fails. Returns whether all passed, and the end of their output."""
@@ -174,12 +192,13 @@ class Copy:
             os.killpg(process.pid, signal.SIGKILL)
         return process.returncode == 0
 
-    def write(self, change: dict[str, Any]) -> None:
-        path = os.path.join(self.code, change["path"])
-        os.makedirs(os.path.dirname(path), exist_ok=True)
-        with open(path, "wb") as file:
-            file.write(base64.b64decode(change["content"]))
-        os.chmod(path, 0o755 if change["executable"] else 0o644)
+    def write(self, changes: list[dict[str, Any]]) -> None:
+        for change in changes:
+            path = os.path.join(self.code, change["path"])
+            os.makedirs(os.path.dirname(path), exist_ok=True)
+            with open(path, "wb") as file:
+                file.write(base64.b64decode(change["content"]))
+            os.chmod(path, 0o755 if change["executable"] else 0o644)
 
     def files(self) -> dict[str, tuple[bytes, bool]]:
         """The hash of each file, and whether it is executable."""

@@ -186,7 +186,7 @@ async def test_check_must_fail_without_the_change_and_pass_with_it(tmp_path: Pat
         'test ! -e "$TMPDIR/seen"', 'touch "$TMPDIR/seen"', "cat needs.txt", "grep -q b needs.txt"
     )
     checked = await sandbox.check(fix_of(lists_b, changes=[change]), archive, NOTHING, (), False)
-    assert checked == Checked(True, True, (change,), "a\nb")
+    assert checked == Checked(True, True, (change,), "a\nb", output_before="a")
     # It passes without the change, so it proves nothing.
     checked = await sandbox.check(fix_of(sh("true"), changes=[change]), archive, NOTHING, (), False)
     assert not checked.failed_before
@@ -194,7 +194,7 @@ async def test_check_must_fail_without_the_change_and_pass_with_it(tmp_path: Pat
     checked = await sandbox.check(
         fix_of(sh("echo no; false"), changes=[change]), archive, NOTHING, (), False
     )
-    assert checked == Checked(True, False, (change,), "no")
+    assert checked == Checked(True, False, (change,), "no", output_before="no")
 
 
 async def test_commands_of_the_operator_run_after_the_check(tmp_path: Path) -> None:

@@ -116,7 +116,10 @@ def test_hostile_text_is_inert_in_branch_commit_and_pull_request() -> None:
         check=(("echo", evil, "```"),),
     )
     desk = PullDesk(PullGitHub())
-    proposal = desk.proposal(replace(CHECKED, output=f"```\n{evil}\n"), fix)
+    output = f"```\n{evil}\n"
+    proposal = desk.proposal(
+        replace(CHECKED, output=output, output_before=output, explanation=output), fix
+    )
     seen = list[str]()
     desk.propose(lambda event: seen.append(str(event.call)), proposal)
     text = body(proposal).removeprefix("Fixes #1\n")

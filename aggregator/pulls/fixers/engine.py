@@ -5,7 +5,7 @@ It has to write a test too. The test must fail without the rest of the change, s
 
 import json
 
-from aggregator.pulls.fix import Command, Fix
+from aggregator.pulls.fix import Command, Fix, show
 from aggregator.records.record import ErrorRecord
 from aggregator.signature import sign
 from aggregator.text import truncate
@@ -17,7 +17,10 @@ A program of this repository has failed. The current folder contains the reposit
 
 1. Find the cause in the code.
 2. Repair it with the smallest change that fits the style of the project.
-3. Add a test that fails without your change.
+3. Add a test that fails without your change. This command runs the tests: {test}
+4. Explain the cause and your change in two sentences. Write them to the file `$TMPDIR/explanation`.
+
+Every file that you change or add here becomes part of a pull request. Keep other files in `$TMPDIR`. Remove no file.
 
 If you are not certain of the cause, change nothing.
 
@@ -34,49 +37,33 @@ _LOG_CHARS = 20_000
 
 # The arguments are the description and the command of the engine.
 _RUN_ENGINE = """
-cp -R . "$TMPDIR/original"
 printf %s "$1" >"$TMPDIR/error.md"
 shift
 "$@" "$TMPDIR/error.md"
 """
-# The arguments are the command that runs the tests. If it passes in the original, it must fail with the new tests.
-_PROVE = """
-changed="$PWD"
-cd "$TMPDIR/original"
-if "$@"; then
-    cd "$changed"
-    find . -type f ! -path '*/node_modules/*' ! -path '*/__pycache__/*' ! -path '*/.*/*' |
-        grep -Ei '/(tests?|specs?|__tests__)/|/test_[^/]*$|[_.-](test|spec)\\.[^/]*$' >"$TMPDIR/tests"
-    tar -cf - -T "$TMPDIR/tests" | tar -xf - -C "$TMPDIR/original"
-    cd "$TMPDIR/original"
-    if "$@"; then
-        echo "no test fails without the change"
-        exit 1
-    fi
-fi
-touch "$TMPDIR/tests-fail-without-the-change"
-"""
+_TESTS = (
+    r"(?i)(?:^|/)(?:tests?|specs?|__tests__)/"
+    r"|(?:^|/)(?:test_[^/]*|tests?\.\w+|conftest\.py)$|[_.-](?:test|spec)\.[^/]*$"
+)
 
 
 def engine_fix(command: Command, test: Command, record: ErrorRecord) -> Fix:
     """A fix that `command` will make. It gets the path of a description of the error as its last argument.
 
-    `test` runs the tests of the project. The sandbox has to run it after `check`, as it does with `pulls.check`.
+    `test` runs the tests of the project.
     """
     return Fix(
         fixer="engine",
         title=f"Fix {sign(record).title}",
-        reason="An automatic tool wrote this change and a test. The test fails without the rest of the change.",
-        edit=(
-            ("sh", "-ec", _RUN_ENGINE, "sh", describe(record), *command),
-            ("sh", "-ec", _PROVE, "sh", *test),
-        ),
-        check=(("sh", "-ec", 'test -e "$TMPDIR/tests-fail-without-the-change"'),),
+        reason="A coding agent or a script wrote this change, and no person has reviewed it.",
+        edit=(("sh", "-ec", _RUN_ENGINE, "sh", describe(record, test), *command),),
+        check=(test,),
+        tests=_TESTS,
         network=True,
     )
 
 
-def describe(record: ErrorRecord) -> str:
+def describe(record: ErrorRecord, test: Command) -> str:
     """The task for the engine. JSON escapes line ends and invisible characters, so no text can look like the task."""
     exceptions = [
         {
@@ -97,4 +84,4 @@ def describe(record: ErrorRecord) -> str:
         "logs": "\n".join(record.logs)[-_LOG_CHARS:].splitlines(),
     }
     text = json.dumps(error, indent=2)
-    return _TASK.replace("{error}", truncate(text, _BYTES))
+    return _TASK.format(test=show(test), error=truncate(text, _BYTES))

@@ -1,0 +1,59 @@
+"""Small projects for the tests of fixers: let one crash, and check a fix of it in the real sandbox."""
+
+import os
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+import msgspec
+
+from aggregator.pulls.fix import Checked, Command, Fix
+from aggregator.records.record import ErrorRecord, decode
+from aggregator.records.sample import redact_in_steps
+from aggregator.steps import finish
+from node import sandbox
+from tests.integration.fake_node import FakeNode
+from tests.integration.programs import PATIENT, ROOT, environment
+from tests.integration.test_sandbox import TOP, entry, pack
+from tests.unit.test_python_package import Files
+
+EXEC = (sys.executable, "-m", "aggregator", "exec", "--")
+# This machine may need them to reach PyPI and npm.
+INDEX = {
+    name: os.environ[name]
+    for name in (
+        "PIP_INDEX_URL",
+        "PIP_CERT",
+        "UV_DEFAULT_INDEX",
+        "npm_config_registry",
+        "NODE_EXTRA_CA_CERTS",
+    )
+    if name in os.environ
+}
+
+
+def record_crash(files: Files, *command: str) -> ErrorRecord:
+    """Run `command` in a project. Returns the reported error, as a node keeps it."""
+    with tempfile.TemporaryDirectory() as name, FakeNode(Path(name, "ingest.sock")) as node:
+        project = Path(name, "shop")
+        for path, text in files.items():
+            (project / path).parent.mkdir(parents=True, exist_ok=True)
+            (project / path).write_text(text)
+        variables = environment(Path(name), PYTHONPATH=f"{PATIENT}:{ROOT}", TMPDIR=name, **INDEX)
+        assert subprocess.run(command, cwd=project, env=variables, check=False).returncode
+        record = decode(msgspec.msgpack.encode(node.wait_records(1)[0]))
+    return finish(redact_in_steps(record, {}))
+
+
+async def check_fix(fix: Fix, files: Files, *extra: Command, **variables: str) -> Checked:
+    with tempfile.TemporaryDirectory() as folder:
+        entries = (entry(f"{TOP}/{path}", text.encode()) for path, text in files.items())
+        return await sandbox.check(fix, pack(Path(folder), *entries), INDEX | variables, extra, True)
+
+
+def changed_files(checked: Checked) -> Files:
+    """The new texts of a fix that must have passed its check."""
+    assert checked.failed_before, checked.output
+    assert checked.passed_after, checked.output
+    return {change.path: change.content.decode() for change in checked.changes}

@@ -95,18 +95,17 @@ SUBPROCESS = ("/usr/lib/python3.12/subprocess.py", "_execute_child")
 SCRIPT = {"scripts/backup.sh": "#!/bin/sh\necho done\n", "scripts/restore.sh": "#!/bin/sh\n"}
 
 
+NOT_STARTED = [
+    crash("PermissionError", "[Errno 13] Permission denied: './scripts/backup.sh'", MAIN, SUBPROCESS),
+    crash("PermissionError", "[Errno 13] Permission denied: '/app/scripts/backup.sh'", MAIN, SUBPROCESS),
+    crash("Error", "spawn /app/scripts/backup.sh EACCES"),
+    crash("cron.sh", "/etc/cron.daily/cron.sh: line 3: ./scripts/backup.sh: Permission denied"),
+    crash("cron.sh", "cron.sh: 12: scripts/backup.sh: Permission denied"),  # dash
+]
+
+
 def test_script_is_made_executable() -> None:
-    for record in [
-        crash(
-            "PermissionError", "[Errno 13] Permission denied: './scripts/backup.sh'", MAIN, SUBPROCESS
-        ),
-        crash(
-            "PermissionError", "[Errno 13] Permission denied: '/app/scripts/backup.sh'", MAIN, SUBPROCESS
-        ),
-        crash("Error", "spawn /app/scripts/backup.sh EACCES"),
-        crash("cron.sh", "/etc/cron.daily/cron.sh: line 3: ./scripts/backup.sh: Permission denied"),
-        crash("cron.sh", "cron.sh: 12: scripts/backup.sh: Permission denied"),  # dash
-    ]:
+    for record in NOT_STARTED:
         fix = find_fix(record, Checkout(SCRIPT))
         assert fix is not None
         (change,) = fix.changes
@@ -139,18 +138,19 @@ SCANNER = (
     "while scanning for the next token\nfound character '\\t' that cannot start any token\n"
     '  in "/app/config/app.yml", line 3, column 1'
 )
+GO = "yaml: line 2: found character that cannot start any token"
+JAVASCRIPT = "tab characters must not be used in indentation (2:1)"
+TABS = [
+    (SCANNER, "mail:\n\thost: a\n\tport: 25\n", "mail:\n  host: a\n  port: 25\n"),
+    (SCANNER, "a:\n    b: 1\nc:\n\td:\n\t\te: 1\n", "a:\n    b: 1\nc:\n    d:\n        e: 1\n"),
+    (GO, "a:\r\n\tb: 1\r\n", "a:\r\n  b: 1\r\n"),
+    (JAVASCRIPT, "jobs:\n  - name: a\n\t- name: 'b\tc'\n", "jobs:\n  - name: a\n  - name: 'b\tc'\n"),
+    (SCANNER, "a:\n\tb: 1\n\t\nc: 2\n", "a:\n  b: 1\n\nc: 2\n"),
+]
 
 
 def test_tabs_in_yaml_become_spaces_of_the_same_depth() -> None:
-    go = "yaml: line 2: found character that cannot start any token"
-    javascript = "tab characters must not be used in indentation (2:1)"
-    for message, text, expected in [
-        (SCANNER, "mail:\n\thost: a\n\tport: 25\n", "mail:\n  host: a\n  port: 25\n"),
-        (SCANNER, "a:\n    b: 1\nc:\n\td:\n\t\te: 1\n", "a:\n    b: 1\nc:\n    d:\n        e: 1\n"),
-        (go, "a:\r\n\tb: 1\r\n", "a:\r\n  b: 1\r\n"),
-        (javascript, "jobs:\n  - name: a\n\t- name: b\tc\n", "jobs:\n  - name: a\n  - name: b\tc\n"),
-        (SCANNER, "a:\n\tb: 1\n\t\nc: 2\n", "a:\n  b: 1\n\nc: 2\n"),
-    ]:
+    for message, text, expected in TABS:
         fix = find_fix(
             crash("ScannerError", message), Checkout({"config/app.yml": text, "b.yml": "a: 1\n"})
         )
@@ -161,10 +161,11 @@ def test_tabs_in_yaml_become_spaces_of_the_same_depth() -> None:
 def test_yaml_is_left_alone_if_the_cause_is_not_certain() -> None:
     tabs = "a:\n\tb: 1\n"
     for message, files in [
-        (SCANNER, {"a.yml": "a:\n  b: 1\n"}),  # it is a file of the machine
-        (SCANNER, {"a.yml": tabs, "b.yml": tabs}),
-        (SCANNER, {"a.yml": "a:\n \tb: 1\n"}),  # spaces and tabs
-        (SCANNER, {"a.yml": "run: |\n  cat <<E\n\ttext\n"}),  # the tab may belong to the text
+        (SCANNER, {"app.yml": "a:\n  b: 1\n"}),  # it is a file of the machine
+        (SCANNER, {"other.yml": tabs}),  # the error names another file
+        (SCANNER, {"app.yml": tabs, "b.yml": tabs}),
+        (SCANNER, {"app.yml": "a:\n \tb: 1\n"}),  # spaces and tabs
+        (SCANNER, {"app.yml": "run: |\n  cat <<E\n\ttext\n"}),  # the tab may belong to the text
         ("could not find expected ':'", {"a.yml": tabs}),
     ]:
         assert find_fix(crash("ScannerError", message), Checkout(files)) is None

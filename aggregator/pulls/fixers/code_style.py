@@ -27,12 +27,12 @@ _FOR_PYTHON = (
         ("ruff", "format", "--check"),
         ("ruff", "format"),
         "would be reformatted",
-        r"^Would reformat: (.+)$",
+        r"^(?:Would reformat: |unformatted: .*\n *--> )([^:\n]+)",
     ),
     _Tool(
         ("ruff", "check", "--no-fix"),
         ("ruff", "check", "--fix", "--no-unsafe-fixes"),
-        "with the `--fix` option",
+        "`--fix`",
         r"^(?:\s*--> )?([^\s:]+\.\w+):\d+:\d+",
     ),
     _Tool(("black", "--check"), ("black",), "would be reformatted", r"^would reformat (.+)$"),
@@ -87,7 +87,7 @@ def repair_style(record: ErrorRecord, checkout: Checkout) -> Fix | None:
         return Fix(
             fixer="code-style",
             title=f"Repair the style of {what} with {name}",
-            reason=f"`{' '.join(tool.check)}` fails. This is what `{' '.join(tool.repair)}` changes in the reported "
+            reason=f"`{' '.join(tool.check)}` fails. `{' '.join(tool.repair)}` repaired the reported "
             "files, with the version and the settings of the project.",
             edit=(launcher.run(tool.repair, paths),),
             check=(launcher.run(tool.check, paths),),

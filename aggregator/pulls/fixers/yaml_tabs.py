@@ -4,6 +4,7 @@ import re
 from shlex import quote
 
 from aggregator.pulls.fix import Change, Checkout, Fix
+from aggregator.pulls.fixers.own_code import find_file
 from aggregator.pulls.fixers.shell import script, use_environment
 from aggregator.records.record import ErrorRecord
 
@@ -28,13 +29,16 @@ def replace_yaml_tabs(record: ErrorRecord, checkout: Checkout) -> Fix | None:
     if len(paths) != 1:
         return None
     path = paths[0]
+    named = re.search(r'in "([^"]+\.ya?ml)"', record.message)
+    if named and find_file(named[1], files) != path:
+        return None
     text = _EMPTY.sub("", files[path])
     is_mixed = any(indent.strip("\t") for indent in _INDENT.findall(text))
     if _TEXT.search(text) or is_mixed:  # it can mean several things
         return None
     width = min((len(spaces) for spaces in _SPACES.findall(text)), default=2)
     content = _INDENT.sub(lambda tabs: " " * width * len(tabs[0]), text)
-    parse = "'import sys, yaml; list(yaml.parse(open(sys.argv[1])))'"
+    parse = "'import sys, yaml; sys.tracebacklimit = 0; list(yaml.parse(open(sys.argv[1])))'"
     return Fix(
         fixer="yaml-tabs",
         title=f"Indent {path} with spaces",

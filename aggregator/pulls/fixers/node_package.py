@@ -112,8 +112,8 @@ _OTHER_LOCKS = ("npm-shrinkwrap.json", "bun.lock", "bun.lockb")
 _PNPM = {"5": "pnpm@7", "6": "pnpm@8", "9": "pnpm@9"}  # by the version of the lock file
 _QUIET = ("--silent", "--no-audit", "--no-fund")
 _LOAD = {
-    "module": ("node", "-e", "require('NAME')"),
-    "package": ("node", "--input-type=module", "-e", "import 'NAME'"),
+    "module": ("node", "-e", 'require("NAME")'),
+    "package": ("node", "--input-type=module", "-e", 'import "NAME"'),
 }
 
 
@@ -151,10 +151,11 @@ def add_node_package(record: ErrorRecord, checkout: Checkout) -> Fix | None:
     installation = plan_installation(folder, files)
     if content is None or installation is None:
         return None
+    renewed = " The package manager of the project renewed the lock file." if installation.renew else ""
     return Fix(
         fixer="node-package",
         title=f"Add {name} to the dependencies",
-        reason=f"`{loading}` loads `{name}`, but `{manifests[0]}` does not list it.",
+        reason=f"`{loading}` loads `{name}`, but `{manifests[0]}` does not list it.{renewed}",
         changes=(Change(manifests[0], content.encode(), manifests[0] in checkout.executable),),
         edit=(installation.renew,) if installation.renew else (),
         check=(

@@ -10,7 +10,9 @@ import tomllib
 from bisect import bisect
 from collections import Counter
 from collections.abc import Callable, Sequence
-from typing import Any, Literal, NamedTuple
+from typing import Any, Literal, NamedTuple, TypedDict
+
+import msgspec
 
 from aggregator.pulls.fixers.distributions import Distribution
 from aggregator.pulls.fixers.insert import insert_item, insert_line
@@ -52,7 +54,7 @@ def read_dependencies(kind: Kind, text: str) -> list[Dependency]:
 
 
 def add_dependency(kind: Kind, text: str, new: Distribution) -> str | None:
-    """`text` with one dependency more, written like the others. None: there is no safe way."""
+    """`text` with one dependency more, written like the others. None: there is no safe way. Raises `Unreadable`."""
     old, rest = _READ[kind](text)
     if not old:
         return None
@@ -97,12 +99,31 @@ def parse_requirement(text: str) -> Dependency | None:
     return match and Dependency(match["name"], match["specifier"].rstrip(), text)
 
 
+class _Project(TypedDict, total=False):
+    dependencies: list[str]
+
+
+class _Poetry(TypedDict, total=False):
+    dependencies: dict[str, Any]
+
+
+class _Tools(TypedDict, total=False):
+    poetry: _Poetry
+
+
+class _PyProject(TypedDict, total=False):
+    project: _Project
+    tool: _Tools
+
+
 def read_toml(text: str) -> dict[str, Any]:
-    """Raises `Unreadable`."""
+    """A pyproject.toml whose lists of dependencies have the right types. Raises `Unreadable`."""
     try:
-        return tomllib.loads(text)
-    except (tomllib.TOMLDecodeError, RecursionError) as error:
+        document = tomllib.loads(text)
+        msgspec.convert(document, _PyProject)
+    except (ValueError, msgspec.ValidationError, RecursionError) as error:
         raise Unreadable(str(error)) from None
+    return document
 
 
 def read_ini(text: str) -> dict[str, dict[str, str]]:

@@ -55,16 +55,20 @@ def add_python_package(record: ErrorRecord, checkout: Checkout) -> Fix | None:
         return None
     module, distribution = found
     path, kind = manifest
-    if _is_mentioned(distribution.name, path, files):
+    try:
+        if _is_mentioned(distribution.name, path, files):
+            return None
+        content = add_dependency(kind, files[path], distribution)
+    except Unreadable:
         return None
-    content = add_dependency(kind, files[path], distribution)
     plan = plan_check(path, kind, module, files)
     if content is None or plan is None:
         return None
+    renewed = " The package manager of the project renewed the lock file." if plan.edit else ""
     return Fix(
         fixer="python-package",
         title=f"Add {distribution.name} to the dependencies",
-        reason=f"`{importing}` imports `{module}`, but `{path}` does not list {distribution.name}.",
+        reason=f"`{importing}` imports `{module}`, but `{path}` does not list {distribution.name}.{renewed}",
         changes=(Change(path, content.encode(), path in checkout.executable),),
         edit=plan.edit,
         check=(plan.check,),

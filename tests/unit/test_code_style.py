@@ -56,6 +56,7 @@ repos:
 NODE = {
     "package.json": '{"devDependencies": {"prettier": "^3.3.0", "eslint": "^9.0.0"}}',
     "package-lock.json": "{}",
+    "eslint.config.mjs": 'export default [{ files: ["**/*.ts"], rules: { "prefer-const": "error" } }];\n',
 }
 
 REPAIRED: dict[str, tuple[str, Files, str]] = {

@@ -66,7 +66,8 @@ REPAIRED: dict[str, tuple[ErrorRecord, Files, str, str]] = {
         not_required("/app/packages/mailer/index.js"),
         {
             "packages/mailer/index.js": REQUIRES,
-            "packages/mailer/package.json": '{\r\n  "dependencies": {\r\n    "zod": "~3.23.8"\r\n  }\r\n}\r\n',
+            "packages/mailer/package.json": '{\r\n  "name": "mailer",\r\n  "version": "1.0.0",\r\n'
+            '  "dependencies": {\r\n    "zod": "~3.23.8"\r\n  }\r\n}\r\n',
             "packages/api/package.json": EXPRESS,
             "package.json": '{"private": true, "workspaces": ["packages/*"]}',
             "yarn.lock": "# yarn lockfile v1\n",

@@ -85,6 +85,7 @@ pytest = "^8.0"
 POETRY_2_PROJECT = """\
 [project]
 name = "report"
+version = "0.1.0"
 requires-python = ">=3.11"
 dependencies = [
     "rich (>=13.9.4,<14.0.0)",
@@ -120,6 +121,9 @@ install_requires =
     click >= 8.0
     requests >= 2.28
     urllib3 >= 1.26, < 3
+
+[options.packages.find]
+where = src
 
 [options.extras_require]
 test =
@@ -181,6 +185,7 @@ REPAIRED: dict[str, tuple[ErrorRecord, Files, dict[str, str]]] = {
     "setup.cfg, installed on the machine": (
         crash("/opt/venv/lib/python3.12/site-packages/probe/config.py"),
         {
+            "src/probe/__init__.py": '__version__ = "1.0"\n',
             "src/probe/config.py": IMPORTS,
             "setup.cfg": SETUP_CFG,
             "setup.py": "import setuptools\nsetuptools.setup()\n",
@@ -305,7 +310,7 @@ def test_project_is_left_alone_if_the_cause_is_not_certain(layout: str) -> None:
 
 def test_lock_file_is_renewed_with_the_version_that_wrote_it() -> None:
     for layout, command in {
-        "uv, sorted": "uv\nuv lock --quiet",
+        "uv, sorted": "'uv<0.6'\nuv lock --quiet",
         "Poetry, a program without a package": "poetry==1.8.3\npoetry lock --quiet --no-update",
         "pip-tools": "--no-emit-find-links --output-file=requirements/main.txt requirements/main.in",
     }.items():

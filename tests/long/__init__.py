@@ -1,0 +1,1 @@
+"""Tests that need PyPI and npm. `make slow` runs them."""

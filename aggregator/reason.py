@@ -7,9 +7,9 @@ class Reason(Enum):
     """`name` is stable and goes into JSON and metrics; `value` is what a person reads."""
 
     # whether an error is due
-    BELOW_THRESHOLD = "has not occurred often enough yet"
+    BELOW_THRESHOLD = "has not reached its threshold yet"
     DUE = "occurred often enough; its issue will be created soon"
-    OVERFLOW = "stands for all errors that found no room; gets no issue"
+    OVERFLOW = "combines all errors beyond the limit of different errors; gets no issue"
     MUTED = "muted; to undo this: aggregator unmute"
     DROPPED = "forgotten; its count began again from zero"
     NO_ROUTE = "no repository is configured for its service"
@@ -28,7 +28,7 @@ class Reason(Enum):
     OUTCOME_UNKNOWN = "GitHub's answer was lost; waiting until it is certain that no issue was created"
     CLAIM_UNREADABLE = "another program made the git ref that reserves its issue; delete that ref"
     CLAIM_REFUSED = "GitHub refused the git ref that reserves the issue"
-    BRANCH_TAKEN = "its branch has commits that this fleet did not make; delete the branch"
+    BRANCH_TAKEN = "its branch exists already with other commits; delete the branch"
     # the result
     CREATED = "an issue was created"
     FOUND = "its issue exists already"
@@ -39,6 +39,8 @@ class Reason(Enum):
     REOPENED = "occurred again, so its issue was reopened"
     CLOSED_QUIET = "its issue is closed, and the error has not occurred since"
     FLAPPING = "its issue was reopened too often and stays closed; a person must decide"
+    PULL_READY = "a pull request is ready for review"
+    PULL_FAILED = "the checks of a pull request fail; a person must decide"
     # never again
     NOT_PLANNED = "closed as not planned by a person with write access"
     GONE = "its issue was deleted; for a new one: aggregator refile"
@@ -67,5 +69,5 @@ class Reason(Enum):
     # pages
     BELOW_HORIZON = "is older than what this node still counts"
     IN_THE_FUTURE = "is more than an hour ahead of this node's clock"
-    BAD_PAGE = "is malformed, or its signature is wrong"
+    BAD_PAGE = "is malformed, or is not correctly signed"
     BAD_MESSAGE = "is malformed, or comes from a newer version"

@@ -38,7 +38,7 @@ Threshold = Annotated[int, Meta(ge=1, le=2**31)]
 Number = Annotated[int, Meta(ge=0, le=2**31)]
 Severity = Annotated[str, Meta(pattern=rf"^({'|'.join(limits.SEVERITIES)})\Z")]
 SENTRY_ADDRESS = "127.0.0.1:9465"  # unless the operator chooses another one
-EventKind = Literal["first", "regression", "filed", "failure", "breaker", "human"]
+EventKind = Literal["first", "regression", "filed", "failure", "breaker", "human", "pull"]
 
 
 class Node(Struct, frozen=True):
@@ -113,9 +113,9 @@ class Bundle(Struct, frozen=True):
     ] = Lookback("24h")
     thresholds: Annotated[
         Mapping[Severity, Threshold],
-        f"Thresholds of single severities ({', '.join(limits.SEVERITIES)}).",
+        f"Thresholds for individual severities ({', '.join(limits.SEVERITIES)}).",
     ] = field(default_factory=lambda: {"critical": 1})
-    services: Annotated[Mapping[Text, Threshold], "Thresholds of single services."] = {}
+    services: Annotated[Mapping[Text, Threshold], "Thresholds for individual services."] = {}
 
 
 class Filing(Struct, frozen=True):
@@ -167,7 +167,7 @@ class Github(Struct, frozen=True):
         RepositoryOrNone,
         '"owner/repository" of all services without a route. Empty: they get no issues.',
     ] = ""
-    routes: Annotated[Mapping[Text, Repository], '"owner/repository" of single services.'] = {}
+    routes: Annotated[Mapping[Text, Repository], '"owner/repository" for individual services.'] = {}
     app_id: Annotated[
         Number, "Id of a GitHub App that creates the issues, instead of a token. 0: none."
     ] = 0
@@ -205,6 +205,10 @@ class Pulls(Struct, frozen=True):
         tuple[Text, ...],
         "Program and arguments that may repair what no fixer can, such as a coding agent. Needs `check`.",
     ] = ()
+    copilot: Annotated[
+        tuple[Repository, ...],
+        "Repositories in which Copilot gets the issues that no fixer can repair. List them in `repositories`, too.",
+    ] = ()
 
 
 class Notify(Struct, frozen=True):
@@ -216,8 +220,8 @@ class Notify(Struct, frozen=True):
     ] = ()
     webhook: Annotated[
         Webhook,
-        "An https address that gets each notification as JSON. It is a secret, so better use the systemd credential "
-        "notify-webhook, which wins, or AGGREGATOR_NOTIFY_WEBHOOK.",
+        "An https address that gets each notification as JSON. It is a secret, so prefer the systemd credential "
+        "notify-webhook, which takes precedence, or AGGREGATOR_NOTIFY_WEBHOOK.",
     ] = Webhook("")
     events: Annotated[
         tuple[EventKind, ...], f"Events that cause a notification: {', '.join(get_args(EventKind))}."

@@ -36,7 +36,7 @@ faults: $(STAMP) ## kill, freeze and disconnect real nodes (under an hour): make
 	@sh tools/check_namespaces.sh
 	@$(BIN)/python -m tests.faults --faults "$(FAULTS)" --rounds $(ROUNDS) --jobs $(JOBS) --seed $(SEED_START) --log "$(LOG)" $(FAULT_ARGS)
 
-slow: $(STAMP) ## the long forms of tests: more kills, more errors (about 15 minutes)
+slow: $(STAMP) ## the long forms of tests: more kills, more errors, fixers with real packages (under an hour)
 	@$(BIN)/python -m pytest -m slow $(TEST_ARGS)
 
 simulate: $(STAMP) ## many seeds of the simulator: make simulate SEEDS=200 SEED_START=1

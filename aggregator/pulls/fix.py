@@ -19,9 +19,7 @@ def show(command: Command) -> str:
 class Checkout(NamedTuple):
     """The repository at one commit."""
 
-    files: Mapping[
-        str, str
-    ]  # by path; a file that is not UTF-8, or is larger than 1 MiB, has no text: ""
+    files: Mapping[str, str]  # by path; empty for a file that is not UTF-8, or is larger than 1 MiB
     executable: frozenset[str] = frozenset()  # paths
 
 
@@ -47,9 +45,8 @@ class Fix(msgspec.Struct, frozen=True, kw_only=True):
     edit: tuple[Command, ...] = ()  # commands that change further files, such as a lock file
     check: tuple[Command, ...]  # commands without side effects outside of the sandbox
     network: bool = False  # whether `edit` or `check` need the package index
-    tests: str = (
-        ""  # an expression that finds the paths of tests; the check that must fail gets them, too
-    )
+    # an expression that finds the paths of tests; the check that must fail gets them, too
+    tests: str = ""
 
 
 class Checked(msgspec.Struct, frozen=True):

@@ -90,7 +90,7 @@ await 'ls /var/spool/error-aggregator | wc -l' 0
 say "five restarts under load"
 load 'for each in 1 2 3 4 5; do systemctl restart error-aggregator.service; done' 2
 
-say "stopped and started under load: who connects starts it again"
+say "stopped and started under load: a connection starts it again"
 load 'systemctl stop error-aggregator.service 2>&1 | head -2; await "property ActiveState" active' 2
 
 say "killed under load: systemd starts it again (a shell would not know what became of its record; a worker asks)"
@@ -103,12 +103,12 @@ await 'property NRestarts' $((before + 1))
 await 'property ActiveState' active
 journalctl --no-pager -u error-aggregator.service -o cat | grep -m1 -i 'watchdog timeout'
 
-say "reload: what is wrong is refused, with the reason"
+say "reload: a wrong setting is refused, with the reason"
 systemctl reload error-aggregator.service
 cp /etc/error-aggregator/config.toml /root/config.toml
 echo 'nonsense = 1' >>/etc/error-aggregator/config.toml
 systemctl reload error-aggregator.service 2>/dev/null && fail "nonsense was taken over"
-journalctl --no-pager -u error-aggregator.service -o cat | grep -m1 'nonsense is no setting'
+journalctl --no-pager -u error-aggregator.service -o cat | grep -m1 'nonsense is not a setting'
 [ "$(property ActiveState)" = active ] || fail "a refused reload ended it"
 
 say "a start with a wrong configuration is not tried again"
@@ -119,7 +119,7 @@ cp /root/config.toml /etc/error-aggregator/config.toml
 systemctl restart error-aggregator.service
 [ "$(property ActiveState)" = active ] || fail "it does not come back"
 
-say "mended under load: senders wait until it is"
+say "wrong settings under load: senders wait until they are corrected"
 load 'echo nonsense = 1 >>/etc/error-aggregator/config.toml
     systemctl restart error-aggregator.service 2>/dev/null && fail "nonsense was accepted"
     sleep 8
@@ -130,8 +130,7 @@ say "a token, as a credential"
 mkdir -p -m 700 /etc/credstore
 (umask 077 && echo ghp_0123456789abcdefghijABCDEFGHIJ012345 >/etc/credstore/error-aggregator.github-token)
 systemctl restart error-aggregator.service
-aggregator status | grep 'GitHub Token'
-aggregator status | grep -q 'systemd credential github-token' || fail "the token was not found"
+aggregator status --json | grep -q 'systemd credential github-token' || fail "the token was not found"
 
 say "the sandbox for fixes: no secret is in it, and nothing is left of a program without end"
 systemctl enable --quiet --now error-aggregator-sandbox.socket

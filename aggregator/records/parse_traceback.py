@@ -32,8 +32,11 @@ _RUBY = re.compile(r"^<internal:|/(?:gems|lib/ruby)/")
 _AT = re.compile(r"^\s{1,40}at (?=\S)")
 _HEAD = re.compile(
     r"^(?P<before>Exception in thread \"[^\"]{0,256}\" |Uncaught |Caused by: |\s{1,16}\[cause\]: )?"
+    r"(?:<ref \*\d{1,9}> )?"  # Node marks an error that refers to itself
     r"(?P<type>[A-Za-z_$][\w.$]{0,255})(?: \[\w{1,99}\])?(?::(?: (?P<message>.*)|$)|$)"
 )
+# Node prints this between the frames of an error and those of the code that passed it on.
+_EMITTED = "Emitted 'error' event "
 _IN_JAVA = re.compile(
     r"^\s{1,40}at (?:[\w.@\-]{0,200}/){0,2}(?P<module>[\w.$]{1,512})\.(?P<function>[\w$<>]{1,256})"
     r"\((?P<file>[^():]{0,256})(?::(?P<line>\d{1,9}))?\)$"
@@ -87,7 +90,7 @@ Reader = Callable[[list[str], int], Read]
 
 def parse_traceback(text: str) -> StackTrace | None:
     """The last stack trace in `text`, or None if there is none near its end."""
-    lines = [line.rstrip("\r") for line in text.split("\n")[-LINES:]]
+    lines = [line.rstrip("\r") for line in text.split("\n")[-LINES:] if not line.startswith(_EMITTED)]
     last: Raised | None = None
     index = end = 0
     while index < len(lines):

@@ -105,3 +105,15 @@ def test_any_text_can_be_read(lines: list[str]):
         assert 0 < len(trace.exceptions) == len(trace.messages) <= limits.EXCEPTIONS
         assert all(exception.type for exception in trace.exceptions)
         assert sign(read("\n".join(lines))).title
+
+
+def test_notes_of_node_are_not_part_of_the_error():
+    head, frame = "TypeError: no port\n", "    at start (/srv/shop/server.js:3:8)\n"
+    emitted = "Emitted 'error' event on Server instance at:\n"
+    emitter = "    at emitErrorNT (node:net:1944:8) {\n  code: 'EADDRINUSE'\n}\n"
+    for text in (head + frame + emitted + emitter, head + emitted + frame, f"<ref *1> {head}{frame}"):
+        record = read(text)
+        assert (record.type, record.message) == ("TypeError", "no port"), text
+        assert record.exceptions[0].frames[-1].function == "start"
+    record = read(f"Error: outer\n{frame.rstrip()} {{\n  [cause]: <ref *1> {head}  {frame}}}\n")
+    assert [each.type for each in record.exceptions] == ["Error", "TypeError"]

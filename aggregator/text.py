@@ -126,12 +126,18 @@ def word(text: str) -> str:
     return _MARK.sub(r"\\\g<0>", plain(text))
 
 
+def code_span(text: str) -> str:
+    """`text` as `code` in a line of Markdown."""
+    # A backtick follows, so the end needs no break. The semicolon stands in for it.
+    return f"`{plain(text + ';')[:-1]}`"
+
+
 def prose(text: str) -> str:
     """`text` as a line of Markdown in which nothing but `code` keeps its meaning."""
     made = ""
     for part in _CODE.split(" ".join(text.split())):
         if _CODE.fullmatch(part):
-            made += f"`{plain(part[1:-1])}`"
+            made += code_span(part[1:-1])
         else:
             start, end = (" " * each.isspace() for each in (part[:1], part[-1:]))
             made += start + (word(part) if made else inline(part)) + end
@@ -165,7 +171,8 @@ def fenced(text: str) -> str:
     text = _CONTROL.sub(_show_control, _SURROGATE.sub("\ufffd", text))
     text = _UNSEEN.sub(_show_number, text)
     text = _LONG_TICKS.sub(rf"\1{BREAK}", text)
-    text = _LIVE_IN_CODE.sub(BREAK, _CLOSES.sub(rf"\1{BREAK}", text)).rstrip()
+    text = _CLOSES.sub(rf"\1{BREAK}", text + ";")[:-1]  # see `code_span`
+    text = _LIVE_IN_CODE.sub(BREAK, text).rstrip()
     longest = max(map(len, _TICKS.findall(text)), default=0)
     ticks = "`" * max(3, longest + 1)
     return f"{ticks}text\n{text}\n{ticks}"

@@ -41,7 +41,7 @@ from aggregator.pulls.fix import Checked, Command, Fix, show
 from aggregator.pulls.restraint import find_conflict, records, why_ask
 from aggregator.redact import redact_text
 from aggregator.state import PullRecord, SharedState, issue_subject
-from aggregator.text import brief, fenced, one_line, plain, prose, truncate, word
+from aggregator.text import brief, code_span, fenced, one_line, plain, prose, truncate, word
 
 MANUAL = "needs-manual-fix"  # label
 NO_FIXER = "no fixer is certain of the cause"
@@ -259,7 +259,7 @@ def title(proposal: Proposal) -> str:
 def body(proposal: Proposal) -> str:
     """The description of a pull request: the change, its reason, its checks, and how to reject it."""
     fix, checked = proposal.fix, proposal.checked
-    files = [f"`{plain(change.path)}`" for change in checked.changes]
+    files = [code_span(change.path) for change in checked.changes]
     where = " and ".join(filter(None, (", ".join(files[:-1]), files[-1])))
     explanation = truncate(redact_text(checked.explanation), EXPLANATION_BYTES)
     without = "With the tests of this branch and the old code" if fix.tests else "Without the change"
@@ -272,7 +272,7 @@ def body(proposal: Proposal) -> str:
         fenced(redact_text("\n".join(map(show, fix.check)))),
         _with_output(f"{without}, it **fails**", checked.output_before),
         _with_output("With the change, it **passes**", checked.output),
-        *(f"`{plain(redact_text(show(command)))}` passes with it, too." for command in extra),
+        *(f"{code_span(redact_text(show(command)))} passes with it, too." for command in extra),
         "---\nerror-aggregator proposes this change. It stays a draft until all checks are green, and only people "
         "merge it. To reject it, close it: it will not come back. To change it, push to its branch.",
     ]

@@ -135,3 +135,10 @@ def test_hostile_text_is_inert_in_branch_commit_and_pull_request() -> None:
     for shown in (title(proposal), text.partition("```")[0]):  # no link outside of the block of code
         assert "](" not in shown
     assert "\n" not in title(proposal)
+
+
+def test_command_that_ends_in_fix_can_be_copied() -> None:
+    fix = replace(FIX, reason="`ruff check --no-fix` fails.", check=(("ruff", "check", "--no-fix"),))
+    proposal = PullDesk(PullGitHub()).proposal(fix=fix)
+    assert "\u200b" not in body(replace(proposal, extra=(("make", "fix"),)))
+    assert "#2" not in body(replace(proposal, fix=replace(fix, reason="`fixes` #2, `fixes #2`")))

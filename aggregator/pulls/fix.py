@@ -46,6 +46,7 @@ class Fix(msgspec.Struct, frozen=True, kw_only=True):
     changes: tuple[Change, ...] = ()
     edit: tuple[Command, ...] = ()  # commands that change further files, such as a lock file
     check: tuple[Command, ...]  # commands without side effects outside of the sandbox
+    closes: bool = True  # False: the error goes on after the merge, so its issue stays open
     network: bool = False  # whether `edit` or `check` need the package index
     tests: str = (
         ""  # an expression that finds the paths of tests; the check that must fail gets them, too

@@ -265,7 +265,7 @@ def body(proposal: Proposal) -> str:
     without = "With the tests of this branch and the old code" if fix.tests else "Without the change"
     extra = [command for command in proposal.extra if command not in fix.check]
     parts = [
-        f"Fixes #{proposal.task.number}",
+        f"{'Fixes' if fix.closes else 'Related to'} #{proposal.task.number}",
         f"{prose(redact_text(fix.reason))} This changes {where}, and nothing else.",
         explanation and f"The tool explains its change:\n\n> {prose(explanation)}",
         "This check ran in a new copy of the repository:",

@@ -7,8 +7,10 @@ import pytest
 from msgspec.structs import replace
 
 from aggregator.github import Failure
-from aggregator.pulls.fix import Change
+from aggregator.pulls.fix import Change, Checkout
+from aggregator.pulls.fixers.environment_example import add_to_environment_example
 from aggregator.pulls.propose import MANUAL, body, title
+from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.state import PullRecord, issue_subject
 from tests.unit.desk import Killed
 from tests.unit.factories import name
@@ -142,3 +144,12 @@ def test_command_that_ends_in_fix_can_be_copied() -> None:
     proposal = PullDesk(PullGitHub()).proposal(fix=fix)
     assert "\u200b" not in body(replace(proposal, extra=(("make", "fix"),)))
     assert "#2" not in body(replace(proposal, fix=replace(fix, reason="`fixes` #2, `fixes #2`")))
+
+
+def test_entry_in_an_example_file_does_not_close_the_issue() -> None:
+    raised = ExceptionInfo("KeyError", frames=[Frame("<module>", "__main__", "/srv/shop/main.py", 1)])
+    error = ErrorRecord(type="KeyError", message="'S3_BUCKET'", exceptions=[raised])
+    files = {"main.py": "os.environ['S3_BUCKET']\n", ".env.example": "S3_KEY=\n"}
+    fix = add_to_environment_example(error, Checkout(files))
+    assert fix
+    assert body(PullDesk(PullGitHub()).proposal(fix=fix)).startswith("Related to #1\n")

@@ -52,6 +52,7 @@ def add_to_environment_example(record: ErrorRecord, checkout: Checkout) -> Fix |
         "You still have to set its value where the program runs.",
         changes=(Change(example, content.encode(), example in checkout.executable),),
         check=(("grep", "-Eq", f"^(export )?{name}=", example),),
+        closes=False,
     )
 
 

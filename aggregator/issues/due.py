@@ -252,7 +252,7 @@ def bundle(group: str, repository: str, since: float, known: Knowledge, policy: 
         return None
     shared = known.shared
     generations = {each: generation_of(shared, each, repository) for each in joined(shared, group)}
-    pull = read_pull(shared.value("pull", issue_subject(group, repository)))
+    pulls = [read_pull(shared.value("pull", issue_subject(each, repository))) for each in generations]
     return Bundle(
         group=group,
         groups=frozenset(generations),
@@ -263,7 +263,7 @@ def bundle(group: str, repository: str, since: float, known: Knowledge, policy: 
         related=related_to(group, repository, known, services),
         machines=machines_of(total, signatures_of(group, known), known, services),
         generations={each: number for each, number in generations.items() if number},
-        unfixed=frozenset(pull.releases if pull else ()),
+        unfixed=frozenset(release for pull in pulls if pull for release in pull.releases),
     )
 
 

@@ -44,9 +44,11 @@ from aggregator.state import (
     Decision,
     FactKey,
     PullRecord,
+    canonical,
     generation_of,
     is_stopped,
     issue_subject,
+    joined,
     read_pull,
 )
 from aggregator.text import brief
@@ -252,7 +254,10 @@ class PullService:
         paused = {fixer for fixer in fixers if self._why_paused(fixer, repository)}
         waiting = [group for group, record in records.items() if record.state == "waiting"]
         seen = {group for place, group in self._seen if place == repository}
+        taken = {group for group, each in records.items() if each.number or each.state == "assigned"}
         for group in (*waiting, *sorted(seen.difference(waiting))):
+            if group != canonical(shared, group) or taken & joined(shared, group):
+                continue  # merged errors are one bug, which gets one pull request
             record = records.get(group, PullRecord("none"))
             approved = record.why == shared.value("approve", issue_subject(group, repository))
             is_free = record.after not in numbers if record.after else approved

@@ -9,13 +9,14 @@ import trio
 from msgspec.structs import replace
 
 from aggregator.github import Call
+from aggregator.issues.due import bundle
 from aggregator.issues.task import Outcome
 from aggregator.pulls.calls import Head, ReadHead
 from aggregator.pulls.fix import Change, Checked, Checkout, Fix
 from aggregator.pulls.propose import MANUAL
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
-from aggregator.state import PullRecord, issue_subject, read_pull
+from aggregator.state import PullRecord, issue_subject, merge_subject, read_pull
 from node.config import load
 from node.context import Context
 from node.jobs.pulls import PullService, Workshop
@@ -300,3 +301,26 @@ async def test_issue_says_so_if_copilot_does_not_start(
     await node.work()
     assert [says in comment for comment in node.comments(1)] == [True]
     assert (node.states(1, 2), node.hub.assigned) == (["refused", "none"], set())
+
+
+@pytest.mark.parametrize(("first", "second"), [(1, 2), (2, 1)])
+async def test_rejected_fix_does_not_come_back_for_a_merged_error(
+    node: Repairing, first: int, second: int
+) -> None:
+    await node.work(first)
+    await node.work(second)
+    (number,) = node.hub.pulls
+    await node.state.decide("merge", merge_subject(name(1), name(2)), True)
+    node.hub.change(number, open=False)
+    await node.work(1, 2)
+    assert list(node.hub.pulls) == [number]
+
+
+async def test_merged_errors_share_the_releases_that_lack_the_fix(node: Repairing) -> None:
+    node.see(1, 2)
+    merged = {"state": "merged", "number": 3, "releases": ["1.0"]}
+    await node.state.decide("pull", issue_subject(name(2), PLACE), merged)
+    await node.state.decide("merge", merge_subject(name(1), name(2)), True)
+    made = bundle(name(1), PLACE, 0, node.known, node.settings.policy)
+    assert made
+    assert made.unfixed == {"1.0"}

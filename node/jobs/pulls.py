@@ -24,7 +24,7 @@ from aggregator.issues.listing import DAY
 from aggregator.issues.schedule import Place
 from aggregator.issues.task import FilingTask, Outcome, RetryState
 from aggregator.pulls import copilot, restraint
-from aggregator.pulls.calls import Head, ListPulls, Pulls, ReadHead, ReadPull
+from aggregator.pulls.calls import BRANCHES, Head, ListPulls, Pulls, ReadHead, ReadPull, branch_of
 from aggregator.pulls.classify import Model, classify, text_of
 from aggregator.pulls.fix import Checked, Checkout, Command, Fix
 from aggregator.pulls.fixers.engine import engine_fix
@@ -172,7 +172,10 @@ class PullService:
         if await self._issues.github.check_token():
             return
         listed = await self._drive(ask(ListPulls(repository)))
-        failed = await self._follow_all(repository, listed)
+        await self._propose_all(repository, listed, await self._follow_all(repository, listed))
+        await self._record_lost(repository, listed)  # last, because a proposal also records the files
+
+    async def _propose_all(self, repository: str, listed: Pulls, failed: list[OpenPull]) -> None:
         room = restraint.room(listed) if repository not in self._flooded else 0
         due = list(islice(self._due(repository), AT_ONCE)) if room > 0 else []
         if not failed and not due:
@@ -190,6 +193,18 @@ class PullService:
             self._archive.unlink(missing_ok=True)
 
     # Open pull requests
+
+    async def _record_lost(self, repository: str, listed: Pulls) -> None:
+        """Record our open pull requests that have no record, because of a lost answer or a partition."""
+        for pull in listed.pulls:
+            group = pull.branch.removeprefix(BRANCHES)
+            if not pull.open or group == pull.branch:
+                continue
+            old = self._record((repository, group)) or PullRecord("none")
+            if not old.number and filed_number(group, repository, self._known.shared):
+                at, fixer = int(pull.created_at), old.fixer
+                found = PullRecord("draft", fixer, at, pull.number, attempt=1, head=pull.head)
+                await self._drive(save(group, repository, found))
 
     async def _follow_all(self, repository: str, listed: Pulls) -> list[OpenPull]:
         """Follow the open pull requests. Returns those whose checks failed."""
@@ -284,6 +299,8 @@ class PullService:
             self._seen.discard(place)
             return False
         fix, why = await self._find_fix(task, files)
+        if not fix and any(pull.open and pull.branch == branch_of(group) for pull in listed.pulls):
+            return False
         has_copilot = repository.lower() in map(str.lower, self._config.copilot)
         if not fix and not (has_copilot and why == NO_FIXER):
             await self._drive(leave_to_people(task, why, self._record(place), settings))

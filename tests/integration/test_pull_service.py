@@ -324,3 +324,23 @@ async def test_merged_errors_share_the_releases_that_lack_the_fix(node: Repairin
     made = bundle(name(1), PLACE, 0, node.known, node.settings.policy)
     assert made
     assert made.unfixed == {"1.0"}
+
+
+async def test_draft_is_followed_after_a_partition_replaced_its_record(node: Repairing) -> None:
+    await node.work(1)
+    (pull,) = node.hub.pulls.values()
+    refused = {"state": "refused", "fixer": FIX.fixer, "why": "the check failed on the other side"}
+    await node.state.decide("pull", issue_subject(name(1), PLACE), refused)
+    node.hub.checks[pull.head] = ("success",)
+    await node.work()
+    await node.work()
+    assert (node.states(1), node.hub.pulls[pull.number].draft) == (["ready"], False)
+
+
+async def test_copilot_does_not_get_an_error_whose_draft_was_not_recorded(node: Repairing) -> None:
+    await node.work(1)
+    await node.state.decide("pull", issue_subject(name(1), PLACE), None)
+    node.allow(PLACE, copilot=PLACE)
+    node.fix = None
+    await node.work()
+    assert (node.states(1), node.hub.assigned) == (["draft"], set())

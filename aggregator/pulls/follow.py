@@ -5,7 +5,7 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from aggregator.github import EditIssue, ReadIssue, Steps, ask, event_marker
+from aggregator.github import EditIssue, ReadIssue, Rejected, Steps, ask, event_marker
 from aggregator.issues.listing import DAY, comment_once
 from aggregator.issues.task import FilingSettings
 from aggregator.pulls.calls import AddLabels, MarkReady, Pull, ReadChecks
@@ -82,7 +82,10 @@ def try_again(
     changes = proposal.checked.changes
     if why_ask(changes, protected) and any(change.path not in record.files for change in changes):
         return (yield from give_up(this, settings))
-    sha = yield from ask(commit_of(proposal, record.head))
+    try:
+        sha = yield from ask(commit_of(proposal, record.head))
+    except Rejected:  # or else every run would make the fix again, and an engine costs money
+        sha = record.head
     if sha == record.head:
         return (yield from give_up(this, settings))
     return (yield from update(this, head=sha, attempt=record.attempt + 1, files=paths_of(proposal)))

@@ -344,3 +344,14 @@ async def test_copilot_does_not_get_an_error_whose_draft_was_not_recorded(node: 
     node.fix = None
     await node.work()
     assert (node.states(1), node.hub.assigned) == (["draft"], set())
+
+
+async def test_node_gives_up_if_github_refuses_a_further_attempt(node: Repairing) -> None:
+    await node.work(1)
+    (pull,) = node.hub.pulls.values()
+    node.hub.checks[pull.head] = ("failure",)
+    node.hub.branches[pull.branch] = "b" * 40  # so GitHub refuses every push
+    node.checked = replace(CHECKED, changes=(Change("other.txt", b""),))
+    await node.work(2)
+    await node.work()
+    assert (node.states(1, 2), node.checks) == (["failed", "draft"], 3)

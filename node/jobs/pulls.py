@@ -136,14 +136,8 @@ class PullService:
         if is_stopped(self._known.shared):
             self._checking.cancel()
 
-    @property
-    def repositories(self) -> list[str]:
-        """The repositories that may get pull requests, as the routes of errors spell them."""
-        policy = self._context.settings.policy
-        allowed = {name.lower() for name in self._config.repositories}
-        return sorted(
-            name for name in {policy.repository, *policy.routes.values()} if name.lower() in allowed
-        )
+    def _is_allowed(self, repository: str) -> bool:
+        return repository.lower() in map(str.lower, self._context.settings.config.pulls.repositories)
 
     async def run(self) -> None:
         """Work after each run of issues, until cancelled."""
@@ -157,11 +151,12 @@ class PullService:
         if self._config != self._context.settings.config.pulls:
             self._config = self._context.settings.config.pulls
             self._tried.clear()
-        for repository in self.repositories:
+        policy = self._context.settings.policy
+        for repository in sorted({policy.repository, *policy.routes.values()} - {""}):
             try:
                 if self._known.shared.value("panic", "fleet") == "close":
                     await self._close_all(repository)
-                elif self._issues.why_not(repository) is None:
+                elif self._is_allowed(repository) and self._issues.why_not(repository) is None:
                     await self._work(repository)
             except (Failure, StoreError, OSError, self._workshop.trouble) as error:
                 log.warning("cannot propose fixes now", repository=repository, reason=str(error))
@@ -354,7 +349,7 @@ class PullService:
         return None, NO_FIXER
 
     async def _check(self, task: FilingTask, fix: Fix, files: Files) -> Proposal:
-        """Check a fix in the sandbox. Raises the workshop's `trouble`, and `NotSent` after `aggregator panic`."""
+        """Check a fix in the sandbox. Raises the workshop's `trouble`, and `NotSent` if an operator stops it."""
         config, environment = self._config, self._context.settings.environment
         variables = {name: environment[name] for name in config.environment if name in environment}
         extra = (config.check,) if config.check else ()
@@ -363,7 +358,8 @@ class PullService:
                 checked = await self._workshop.check(
                     fix, self._archive, variables, extra, config.network
                 )
-                return Proposal(task, fix, checked, files.head, extra)
+                if self._is_allowed(task.bundle.repository):
+                    return Proposal(task, fix, checked, files.head, extra)
         raise NotSent(Reason.STOPPED)
 
     def _is_muted(self, group: str) -> bool:
@@ -389,7 +385,9 @@ class PullService:
         if not self._issues.is_elected(repository):
             return
         for group, record in restraint.records(self._known.shared, repository).items():
-            if record.state in restraint.OPEN:
+            if record.state not in restraint.OPEN:
+                continue
+            if (await self._github.perform(ReadPull(repository, record.number))).open:
                 call = EditIssue(repository, record.number, open=False)
                 await self._issues.perform_outward(self._github, call)
                 await drive(save(group, repository, replace(record, state="ignored")), self._perform)

@@ -355,3 +355,30 @@ async def test_node_gives_up_if_github_refuses_a_further_attempt(node: Repairing
     await node.work(2)
     await node.work()
     assert (node.states(1, 2), node.checks) == (["failed", "draft"], 3)
+
+
+async def test_no_pull_request_follows_after_the_operator_turned_them_off(node: Repairing) -> None:
+    async def turn_off() -> None:
+        node.allow()
+        await trio.lowlevel.checkpoint()
+
+    node.in_sandbox = turn_off
+    await node.work(1, 2)
+    assert (node.checks, node.hub.pulls) == (1, {})
+
+
+async def test_panic_closes_pull_requests_after_the_operator_turned_them_off(node: Repairing) -> None:
+    await node.work(1)
+    node.allow()
+    await node.state.decide("panic", "fleet", "close")
+    await node.pulls.work()
+    assert [pull.open for pull in node.hub.pulls.values()] == [False]
+
+
+async def test_panic_does_not_count_a_merged_pull_request_as_ignored(node: Repairing) -> None:
+    await node.work(1)
+    node.hub.change(*node.hub.pulls, merged=True, open=False)
+    for order in ("close", None):
+        await node.state.decide("panic", "fleet", order)
+        await node.pulls.work()
+    assert node.states(1) == ["merged"]

@@ -187,6 +187,17 @@ async def test_services_without_a_repository_are_named(tmp_path: Path) -> None:
     assert [each.state for each in found] == ["ok"]
 
 
+async def test_settings_of_pull_requests_without_an_effect_are_named(tmp_path: Path) -> None:
+    for setting, named in (
+        (f'repositories = ["{SHOP.upper()}"]\ncopilot = ["{SHOP}"]', []),
+        ('repositories = ["acme/shpo"]', ["acme/shpo"]),
+        (f'copilot = ["{SHOP}"]', [SHOP]),
+        ('engine = ["agent"]', ["pulls.engine"]),
+    ):
+        found = await examine(make_case(tmp_path, f"{FILING}\n[pulls]\n{setting}\n", token=TOKEN))
+        assert [each.about for each in about(found, "pulls")] == named
+
+
 # Clocks and other machines.
 
 

@@ -37,6 +37,7 @@ CHECKS: dict[str, Callable[[Case], Any]] = {
     "key": fleet.check_key,
     "machines": fleet.check_machines,
     "notify": fleet.check_notify,
+    "pulls": github.check_pulls,
     "sandbox": check_sandbox,
 }
 

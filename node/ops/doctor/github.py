@@ -148,3 +148,20 @@ def check_routes(case: Case) -> list[Finding]:
     found = "errors of this service get no issues, because it has no repository"
     remedy = "aggregator config set github.repository OWNER/REPOSITORY for all, or add this service to github.routes"
     return [problem("route", found, remedy, service or "(no name)") for service in missing[:NAMED]]
+
+
+def check_pulls(case: Case) -> list[Finding]:
+    """The settings of pull requests that have no effect."""
+    pulls, found = case.config.pulls, list[Finding]()
+    for name in pulls.repositories:
+        if name.lower() not in map(str.lower, case.repositories):
+            remedy = "correct pulls.repositories, or add the repository to github.routes"
+            found.append(problem("pulls", "gets no issues, so it gets no pull requests", remedy, name))
+    for name in pulls.copilot:
+        if name.lower() not in map(str.lower, pulls.repositories):
+            remedy = "add the repository to pulls.repositories"
+            found.append(problem("pulls", "Copilot gets none of its issues", remedy, name))
+    if pulls.engine and not pulls.check:
+        remedy = "set pulls.check to the command that runs your tests"
+        found.append(problem("pulls", "does not run without a check", remedy, "pulls.engine"))
+    return found

@@ -1,8 +1,11 @@
 """`aggregator pulls`: what a program can do about an error."""
 
+import shutil
 import sys
+import textwrap
 from collections import Counter, defaultdict
 from collections.abc import Iterator
+from itertools import zip_longest
 
 import msgspec
 
@@ -13,7 +16,7 @@ from aggregator.redact import redact_text
 from node.api.schemas import DecisionRequest, Panic, PullRow
 from node.cli.command import PROBLEM, Answer, Cli, Usage
 from node.cli.preview import LINE_BYTES
-from node.cli.tables import NAME, ago, fields, table
+from node.cli.tables import GAP, NAME, NARROW, ago, fields, table
 
 OUTCOMES = {  # the columns, by state
     "merged": "MERGED",
@@ -75,7 +78,7 @@ def listed(found: list[PullRow]) -> str:
         for row in found
         if row.number
     ]
-    without = [(row.group[:NAME], row.why or "Copilot has its issue") for row in found if not row.number]
+    without = [line for row in found if not row.number for line in wrap_reason(row)]
     states = defaultdict[str, Counter[str]](Counter)
     for row in found:
         if row.state in OUTCOMES:
@@ -89,9 +92,23 @@ def listed(found: list[PullRow]) -> str:
     return "\n\n".join(filter(None, tables))
 
 
+def wrap_reason(row: PullRow) -> Iterator[tuple[str, str]]:
+    """A reason often ends with the command that helps, so the table must not cut it."""
+    room = max(shutil.get_terminal_size().columns - NAME - len(GAP), NARROW)
+    why = row.why or "Copilot has its issue"
+    lines = textwrap.wrap(why, room, break_on_hyphens=False) if sys.stdout.isatty() else [why]
+    return zip_longest([row.group[:NAME]], lines, fillvalue=" ")
+
+
 def show(cli: Cli, name: str) -> Answer:
     """`name`: of the error, or the number of the pull request."""
-    found = [row for row in cli.node.pulls() if row.group.startswith(name) or str(row.number) == name]
+    rows = cli.node.pulls()
+    repository, _, number = name.lower().rpartition("#")
+    found = [row for row in rows if str(row.number) == number and repository in ("", row.repository)]
+    found += [row for row in rows if row.group.startswith(name)]
+    if not found and not number.isdigit():  # `aggregator errors` shows signatures, not groups
+        error = cli.node.show(name)
+        found = [row for row in rows if row.group in (error.group, *error.joined)]
     if not found:
         raise Usage(f"{name} has no pull request: `aggregator pulls list` shows all")
     return Answer(found, lambda: "\n\n".join(map(shown, found)))
@@ -119,7 +136,7 @@ def log(cli: Cli) -> Answer:
 
 
 EFFECTS = {
-    "approve": "The fix will be proposed soon.",
+    "approve": "The node will propose the fix as soon as its limits allow it.",
     "reset": "The node will look for fixes again.",
 }
 

@@ -76,6 +76,8 @@ def test_missing_package_gets_a_draft_that_becomes_ready(shop: Shop, start: Star
     )
     the_pull(shop, draft=False)
     eventually(lambda: node.cli("pulls", "list")[0]["state"] == "ready", "the state", shown=node.story)
+    for name in (node.cli("errors")[0]["signature"][:11], f"{shop.name}#{pull['number']}"):
+        assert "requirements.txt" in node.run_cli("pulls", "show", name).stdout
     done = [each["action"] for each in node.cli("pulls", "log")]
     assert done == [
         "create issue",

@@ -421,6 +421,7 @@ class Queries:
         for subject, record in records(self._state).items():
             group, _, repository = subject.partition(" ")
             total = known_total(self._errors.canonical(group), self._known)
+            is_approved = record.why == self._state.value("approve", subject)
             row = PullRow(
                 repository=repository,
                 group=group,
@@ -433,7 +434,7 @@ class Queries:
                 attempt=record.attempt,
                 checks=record.checks,
                 files=record.files,
-                why=record.why,
+                why="the fix is approved, and waits for its turn" if is_approved else record.why,
             )
             rows.append(row)
         return sorted(rows, key=lambda row: row.at)

@@ -134,3 +134,17 @@ async def test_pull_request_survives_the_death_of_the_node_that_creates_it(
         (pull,) = some.hub.get("pulls?state=all").json()
         (issue,) = [each for each in some.issues("all") if "pull_request" not in each]
         assert pull["body"].startswith(f"Fixes #{issue['number']}\n")
+
+
+def test_list_does_not_ask_for_an_approval_twice(shop: Shop, start: Start, index: str) -> None:
+    shop.hub.steer("/commits", {"repository": shop.name, "files": FILES})
+    chosen = settings(shop, index)
+    chosen["changed"]["pulls.protected"] = ["requirements.txt"]
+    node = start(**chosen)
+    node.report(crash(count=3))
+    (row,) = eventually(lambda: node.cli("pulls", "list"), "the waiting fix", shown=node.story)
+    node.cli("panic")  # holds the fix back, as the limit of an hour does
+    node.cli("pulls", "approve", row["group"])
+    assert node.cli("pulls", "list")[0]["why"].startswith("the fix is approved")
+    node.cli("panic", "--end")
+    the_pull(shop, draft=True)

@@ -24,7 +24,7 @@ from aggregator.issues.listing import DAY
 from aggregator.issues.schedule import Place
 from aggregator.issues.task import FilingTask, Outcome, RetryState
 from aggregator.pulls import copilot, restraint
-from aggregator.pulls.calls import Head, ListPulls, Pulls, ReadHead, ReadPull
+from aggregator.pulls.calls import BRANCHES, Head, ListPulls, Pulls, ReadHead, ReadPull, branch_of
 from aggregator.pulls.classify import Model, classify, text_of
 from aggregator.pulls.fix import Checked, Checkout, Command, Fix
 from aggregator.pulls.fixers.engine import engine_fix
@@ -44,9 +44,11 @@ from aggregator.state import (
     Decision,
     FactKey,
     PullRecord,
+    canonical,
     generation_of,
     is_stopped,
     issue_subject,
+    joined,
     read_pull,
 )
 from aggregator.text import brief
@@ -134,14 +136,8 @@ class PullService:
         if is_stopped(self._known.shared):
             self._checking.cancel()
 
-    @property
-    def repositories(self) -> list[str]:
-        """The repositories that may get pull requests, as the routes of errors spell them."""
-        policy = self._context.settings.policy
-        allowed = {name.lower() for name in self._config.repositories}
-        return sorted(
-            name for name in {policy.repository, *policy.routes.values()} if name.lower() in allowed
-        )
+    def _is_allowed(self, repository: str) -> bool:
+        return repository.lower() in map(str.lower, self._context.settings.config.pulls.repositories)
 
     async def run(self) -> None:
         """Work after each run of issues, until cancelled."""
@@ -155,11 +151,12 @@ class PullService:
         if self._config != self._context.settings.config.pulls:
             self._config = self._context.settings.config.pulls
             self._tried.clear()
-        for repository in self.repositories:
+        policy = self._context.settings.policy
+        for repository in sorted({policy.repository, *policy.routes.values()} - {""}):
             try:
                 if self._known.shared.value("panic", "fleet") == "close":
                     await self._close_all(repository)
-                elif self._issues.why_not(repository) is None:
+                elif self._is_allowed(repository) and self._issues.why_not(repository) is None:
                     await self._work(repository)
             except (Failure, StoreError, OSError, self._workshop.trouble) as error:
                 log.warning("cannot propose fixes now", repository=repository, reason=str(error))
@@ -170,7 +167,10 @@ class PullService:
         if await self._issues.github.check_token():
             return
         listed = await self._drive(ask(ListPulls(repository)))
-        failed = await self._follow_all(repository, listed)
+        await self._propose_all(repository, listed, await self._follow_all(repository, listed))
+        await self._record_lost(repository, listed)  # last, because a proposal also records the files
+
+    async def _propose_all(self, repository: str, listed: Pulls, failed: list[OpenPull]) -> None:
         room = restraint.room(listed) if repository not in self._flooded else 0
         due = list(islice(self._due(repository), AT_ONCE)) if room > 0 else []
         if not failed and not due:
@@ -188,6 +188,18 @@ class PullService:
             self._archive.unlink(missing_ok=True)
 
     # Open pull requests
+
+    async def _record_lost(self, repository: str, listed: Pulls) -> None:
+        """Record our open pull requests that have no record, because of a lost answer or a partition."""
+        for pull in listed.pulls:
+            group = pull.branch.removeprefix(BRANCHES)
+            if not pull.open or group == pull.branch:
+                continue
+            old = self._record((repository, group)) or PullRecord("none")
+            if not old.number and filed_number(group, repository, self._known.shared):
+                at, fixer = int(pull.created_at), old.fixer
+                found = PullRecord("draft", fixer, at, pull.number, attempt=1, head=pull.head)
+                await self._drive(save(group, repository, found))
 
     async def _follow_all(self, repository: str, listed: Pulls) -> list[OpenPull]:
         """Follow the open pull requests. Returns those whose checks failed."""
@@ -252,7 +264,10 @@ class PullService:
         paused = {fixer for fixer in fixers if self._why_paused(fixer, repository)}
         waiting = [group for group, record in records.items() if record.state == "waiting"]
         seen = {group for place, group in self._seen if place == repository}
+        taken = {group for group, each in records.items() if each.number or each.state == "assigned"}
         for group in (*waiting, *sorted(seen.difference(waiting))):
+            if group != canonical(shared, group) or taken & joined(shared, group):
+                continue  # merged errors are one bug, which gets one pull request
             record = records.get(group, PullRecord("none"))
             approved = record.why == shared.value("approve", issue_subject(group, repository))
             is_free = record.after not in numbers if record.after else approved
@@ -279,6 +294,8 @@ class PullService:
             self._seen.discard(place)
             return False
         fix, why = await self._find_fix(task, files)
+        if not fix and any(pull.open and pull.branch == branch_of(group) for pull in listed.pulls):
+            return False
         has_copilot = repository.lower() in map(str.lower, self._config.copilot)
         if not fix and not (has_copilot and why == NO_FIXER):
             await self._drive(leave_to_people(task, why, self._record(place), settings))
@@ -332,7 +349,7 @@ class PullService:
         return None, NO_FIXER
 
     async def _check(self, task: FilingTask, fix: Fix, files: Files) -> Proposal:
-        """Check a fix in the sandbox. Raises the workshop's `trouble`, and `NotSent` after `aggregator panic`."""
+        """Check a fix in the sandbox. Raises the workshop's `trouble`, and `NotSent` if an operator stops it."""
         config, environment = self._config, self._context.settings.environment
         variables = {name: environment[name] for name in config.environment if name in environment}
         extra = (config.check,) if config.check else ()
@@ -341,7 +358,8 @@ class PullService:
                 checked = await self._workshop.check(
                     fix, self._archive, variables, extra, config.network
                 )
-                return Proposal(task, fix, checked, files.head, extra)
+                if self._is_allowed(task.bundle.repository):
+                    return Proposal(task, fix, checked, files.head, extra)
         raise NotSent(Reason.STOPPED)
 
     def _is_muted(self, group: str) -> bool:
@@ -367,7 +385,9 @@ class PullService:
         if not self._issues.is_elected(repository):
             return
         for group, record in restraint.records(self._known.shared, repository).items():
-            if record.state in restraint.OPEN:
+            if record.state not in restraint.OPEN:
+                continue
+            if (await self._github.perform(ReadPull(repository, record.number))).open:
                 call = EditIssue(repository, record.number, open=False)
                 await self._issues.perform_outward(self._github, call)
                 await drive(save(group, repository, replace(record, state="ignored")), self._perform)

@@ -9,13 +9,14 @@ import trio
 from msgspec.structs import replace
 
 from aggregator.github import Call
+from aggregator.issues.due import bundle
 from aggregator.issues.task import Outcome
 from aggregator.pulls.calls import Head, ReadHead
 from aggregator.pulls.fix import Change, Checked, Checkout, Fix
 from aggregator.pulls.propose import MANUAL
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
-from aggregator.state import PullRecord, issue_subject, read_pull
+from aggregator.state import PullRecord, issue_subject, merge_subject, read_pull
 from node.config import load
 from node.context import Context
 from node.jobs.pulls import PullService, Workshop
@@ -300,3 +301,84 @@ async def test_issue_says_so_if_copilot_does_not_start(
     await node.work()
     assert [says in comment for comment in node.comments(1)] == [True]
     assert (node.states(1, 2), node.hub.assigned) == (["refused", "none"], set())
+
+
+@pytest.mark.parametrize(("first", "second"), [(1, 2), (2, 1)])
+async def test_rejected_fix_does_not_come_back_for_a_merged_error(
+    node: Repairing, first: int, second: int
+) -> None:
+    await node.work(first)
+    await node.work(second)
+    (number,) = node.hub.pulls
+    await node.state.decide("merge", merge_subject(name(1), name(2)), True)
+    node.hub.change(number, open=False)
+    await node.work(1, 2)
+    assert list(node.hub.pulls) == [number]
+
+
+async def test_merged_errors_share_the_releases_that_lack_the_fix(node: Repairing) -> None:
+    node.see(1, 2)
+    merged = {"state": "merged", "number": 3, "releases": ["1.0"]}
+    await node.state.decide("pull", issue_subject(name(2), PLACE), merged)
+    await node.state.decide("merge", merge_subject(name(1), name(2)), True)
+    made = bundle(name(1), PLACE, 0, node.known, node.settings.policy)
+    assert made
+    assert made.unfixed == {"1.0"}
+
+
+async def test_draft_is_followed_after_a_partition_replaced_its_record(node: Repairing) -> None:
+    await node.work(1)
+    (pull,) = node.hub.pulls.values()
+    refused = {"state": "refused", "fixer": FIX.fixer, "why": "the check failed on the other side"}
+    await node.state.decide("pull", issue_subject(name(1), PLACE), refused)
+    node.hub.checks[pull.head] = ("success",)
+    await node.work()
+    await node.work()
+    assert (node.states(1), node.hub.pulls[pull.number].draft) == (["ready"], False)
+
+
+async def test_copilot_does_not_get_an_error_whose_draft_was_not_recorded(node: Repairing) -> None:
+    await node.work(1)
+    await node.state.decide("pull", issue_subject(name(1), PLACE), None)
+    node.allow(PLACE, copilot=PLACE)
+    node.fix = None
+    await node.work()
+    assert (node.states(1), node.hub.assigned) == (["draft"], set())
+
+
+async def test_node_gives_up_if_github_refuses_a_further_attempt(node: Repairing) -> None:
+    await node.work(1)
+    (pull,) = node.hub.pulls.values()
+    node.hub.checks[pull.head] = ("failure",)
+    node.hub.branches[pull.branch] = "b" * 40  # so GitHub refuses every push
+    node.checked = replace(CHECKED, changes=(Change("other.txt", b""),))
+    await node.work(2)
+    await node.work()
+    assert (node.states(1, 2), node.checks) == (["failed", "draft"], 3)
+
+
+async def test_no_pull_request_follows_after_the_operator_turned_them_off(node: Repairing) -> None:
+    async def turn_off() -> None:
+        node.allow()
+        await trio.lowlevel.checkpoint()
+
+    node.in_sandbox = turn_off
+    await node.work(1, 2)
+    assert (node.checks, node.hub.pulls) == (1, {})
+
+
+async def test_panic_closes_pull_requests_after_the_operator_turned_them_off(node: Repairing) -> None:
+    await node.work(1)
+    node.allow()
+    await node.state.decide("panic", "fleet", "close")
+    await node.pulls.work()
+    assert [pull.open for pull in node.hub.pulls.values()] == [False]
+
+
+async def test_panic_does_not_count_a_merged_pull_request_as_ignored(node: Repairing) -> None:
+    await node.work(1)
+    node.hub.change(*node.hub.pulls, merged=True, open=False)
+    for order in ("close", None):
+        await node.state.decide("panic", "fleet", order)
+        await node.pulls.work()
+    assert node.states(1) == ["merged"]

@@ -167,7 +167,8 @@ def hash_places(chain: list[Linked]) -> int:
         add(id(type(exception)))
         node = exception.__traceback__
         while node is not None:
-            add((id(node.tb_frame.f_code), node.tb_lasti))  # finding the line number would take longer
+            # The instructions lie within the code object, so the sum is unique. A line number takes longer.
+            add(id(node.tb_frame.f_code) + node.tb_lasti)
             node = node.tb_next
     return hash(frozenset(places))
 
@@ -233,7 +234,9 @@ class Capture:
 
     def size(self) -> int:
         """About how many bytes this holds."""
-        frames = sum(len(taken.frames) for taken in self.chain)
-        text = sum(taken.chars for taken in self.chain) or len(self.message)
-        context = sum(len(value) for value in self.context.values() if isinstance(value, str))
-        return 1_000 + text + 120 * frames + 200 * len(self.context) + context
+        size = 1_000 if self.chain else 1_000 + len(self.message)
+        for taken in self.chain:
+            size += taken.chars + 120 * len(taken.frames)
+        for value in self.context.values():
+            size += 200 + len(value) if isinstance(value, str) else 200
+        return size

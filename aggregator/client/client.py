@@ -190,11 +190,15 @@ class Client:
 
 def _grouping(options: dict[str, Any]) -> tuple[object, ...]:
     """The options that keep errors from the same lines apart."""
-    fingerprint = options.get("fingerprint") or ()
-    parts = [fingerprint] if isinstance(fingerprint, str) else fingerprint[: limits.FINGERPRINT_PARTS]
-    options["fingerprint"] = tuple(str(part)[:MESSAGE_CHARS] for part in parts)
-    names = ("fingerprint", "service", "release", "severity", "handled")
-    return tuple([options.get(name) for name in names])
+    get = options.get
+    fingerprint = get("fingerprint") or ()
+    if fingerprint:
+        parts = (
+            [fingerprint] if isinstance(fingerprint, str) else fingerprint[: limits.FINGERPRINT_PARTS]
+        )
+        fingerprint = tuple(str(part)[:MESSAGE_CHARS] for part in parts)
+    options["fingerprint"] = fingerprint
+    return fingerprint, get("service"), get("release"), get("severity"), get("handled")
 
 
 def _cut(value: object) -> object:

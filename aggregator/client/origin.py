@@ -26,7 +26,7 @@ def find_origin(exception: BaseException, handled: bool, extra: Map) -> tuple[Ma
     """Return fields for the context of the record, and the id of the user. `extra`: the fields of a log record."""
     context: Map = {}
     user: object = None
-    if any(name in sys.modules for name in WEB):
+    if not sys.modules.keys().isdisjoint(WEB):
         request, user = _find_request(exception, extra.get("request"))
         if request and not handled:  # otherwise the program may still answer 200
             request["status"] = extra.get("status_code", 500)

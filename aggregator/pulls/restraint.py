@@ -103,6 +103,14 @@ def why_wait(fixer: str, shared: SharedState) -> str:
     return ""
 
 
+def why_rest(fixer: str, shared: SharedState, now: float) -> str:
+    """Why a fixer makes no further attempt today; empty: it does. Each attempt of an engine costs money."""
+    recent = (each for each in _since_reset(fixer, shared) if now - each.at < DAY)
+    if sum(each.state == "refused" for each in recent) >= PER_DAY:
+        return f"{PER_DAY} fixes of {fixer} failed their check within a day, so it pauses"
+    return ""
+
+
 def _since_reset(fixer: str, shared: SharedState) -> list[PullRecord]:
     """The pull requests that count for a fixer, the oldest first."""
     since = shared.value("breaker", fixer) or 0

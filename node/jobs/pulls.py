@@ -278,11 +278,17 @@ class PullService:
                 yield group
 
     def _why_paused(self, fixer: str, repository: str) -> str:
-        shared = self._known.shared
+        shared, now = self._known.shared, self._context.clock.now()
+        if not fixer:
+            return ""
         if fixer == copilot.COPILOT:
             records = restraint.records(shared, repository).values()
-            return copilot.why_busy(records, self._context.clock.now())
-        return restraint.why_off(fixer, shared) or restraint.why_wait(fixer, shared)
+            return copilot.why_busy(records, now)
+        return (
+            restraint.why_off(fixer, shared)
+            or restraint.why_wait(fixer, shared)
+            or restraint.why_rest(fixer, shared, now)
+        )
 
     async def _take_up(self, repository: str, group: str, files: Files, listed: Pulls) -> bool:
         """Propose a fix, or record why there is none. Returns whether there is a new pull request."""

@@ -382,3 +382,13 @@ async def test_panic_does_not_count_a_merged_pull_request_as_ignored(node: Repai
         await node.state.decide("panic", "fleet", order)
         await node.pulls.work()
     assert node.states(1) == ["merged"]
+
+
+async def test_fixer_pauses_for_a_day_after_ten_failed_checks(node: Repairing) -> None:
+    node.checked = replace(CHECKED, passed_after=False)
+    await node.work(*range(1, 14))
+    await node.work()
+    assert node.checks == 10
+    node.clock.ahead += 86_401
+    await node.pulls.work()
+    assert node.checks == 13

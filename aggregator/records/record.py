@@ -10,9 +10,10 @@ record. It is decoded when a signature is new or a sample is kept.
 Programs without `exceptions` can send `stack_trace`, the text that their language prints. `decode` reads it.
 """
 
+import re
 from datetime import UTC, datetime
 from itertools import islice
-from typing import Any, Literal, Self
+from typing import Annotated, Any, Literal, Self
 
 import msgspec
 
@@ -22,12 +23,18 @@ from aggregator.text import UNREADABLE, brief
 Severity = Literal["low", "medium", "high", "critical"]
 Link = Literal["", "cause", "context", "member"]
 
+# The decoder checks these limits itself. A record has room for 260,000 empty frames, and to build them takes 0.5 s.
+FEW_FRAMES = msgspec.Meta(max_length=limits.FRAMES)
+FEW_EXCEPTIONS = msgspec.Meta(max_length=limits.EXCEPTIONS)
+_TOO_MANY = re.compile(r"Expected `array` of length <= (\d+) - at `\S*\.(frames|exceptions)`")
+
 
 class BadRecord(ValueError):
     """A record that is refused. The text says why, and is safe to show."""
 
 
-class Location(msgspec.Struct, frozen=True, omit_defaults=True):
+# The garbage collector need not look at frames and exceptions: they have no cycles, and there may be very many.
+class Location(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     """Where a stack frame is in the code. It is the same in each repeat."""
 
     function: str = ""
@@ -44,14 +51,14 @@ class Frame(Location, frozen=True):
     variables: dict[str, str] = {}  # local variables as text
 
 
-class ExceptionInfo(msgspec.Struct, frozen=True, omit_defaults=True):
+class ExceptionInfo(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     """One exception. `parent` is the index of the exception that it is a cause, context or member of."""
 
     type: str
     module: str = ""
     link: Link = ""
     parent: int = 0
-    frames: list[Frame] = []
+    frames: Annotated[list[Frame], FEW_FRAMES] = []
 
 
 class _Common(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=True):
@@ -107,7 +114,7 @@ class ErrorRecord(_Common, frozen=True, omit_defaults=True, kw_only=True):
     """The whole record."""
 
     messages: list[str] = []
-    exceptions: list[ExceptionInfo] = []
+    exceptions: Annotated[list[ExceptionInfo], FEW_EXCEPTIONS] = []
     stack_trace: str = ""  # always empty after `decode`
     logs: list[str] = []
     context: dict[str, Any] = {}
@@ -161,6 +168,8 @@ def decode(data: bytes | memoryview, *, json: bool = False) -> ErrorRecord:
     try:
         record = decoder.decode(data)
     except UNREADABLE as error:
+        if found := _TOO_MANY.match(str(error)):
+            raise BadRecord(f"{found[2]}: at most {found[1]}") from None
         raise BadRecord(not_a_record(error)) from None
     if record.stack_trace:
         record = _read_stack_trace(record)

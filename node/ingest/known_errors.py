@@ -11,6 +11,7 @@ nobody can make two errors collide.
 
 from collections.abc import Hashable
 from dataclasses import dataclass
+from typing import Annotated
 
 import msgspec
 from msgspec.structs import replace
@@ -18,7 +19,14 @@ from msgspec.structs import replace
 from aggregator import limits
 from aggregator.counts.affected import pack
 from aggregator.counts.tally import Key, Seen, counted_name
-from aggregator.records.record import BadRecord, ExceptionInfo, Location, decode
+from aggregator.records.record import (
+    FEW_EXCEPTIONS,
+    FEW_FRAMES,
+    BadRecord,
+    ExceptionInfo,
+    Location,
+    decode,
+)
 from aggregator.records.severity import severity_of
 from aggregator.signature import sign
 from aggregator.text import UNREADABLE
@@ -29,11 +37,12 @@ RESERVOIRS = 8192  # of one user
 
 
 class _Exception(ExceptionInfo, frozen=True):
-    frames: tuple[Location, ...] = ()  # pyright: ignore[reportIncompatibleVariableOverride]
+    frames: Annotated[tuple[Location, ...], FEW_FRAMES] = ()  # pyright: ignore[reportIncompatibleVariableOverride]
 
 
-_decode = msgspec.msgpack.Decoder(list[_Exception]).decode
-_decode_json = msgspec.json.Decoder(list[_Exception]).decode
+_Stack = Annotated[list[_Exception], FEW_EXCEPTIONS]
+_decode = msgspec.msgpack.Decoder(_Stack).decode
+_decode_json = msgspec.json.Decoder(_Stack).decode
 
 
 def _without_variables(stack: bytes, json: bool) -> bytes:

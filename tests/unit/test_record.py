@@ -1,12 +1,15 @@
 """A record is cut to its limits, so that it stays cheap and no cache keeps a long text."""
 
 import re
+import tracemalloc
 
 import msgspec
 import pytest
 
 from aggregator import limits
 from aggregator.records.record import BadRecord, ErrorRecord, ExceptionInfo, Frame, decode, encode
+from node.ingest import messages
+from node.ingest.known_errors import KnownErrors
 
 LONG = "x" * 200_000
 
@@ -40,6 +43,24 @@ def test_too_many_frames_keep_the_innermost_of_each_exception() -> None:
     assert len(kept) == limits.EXCEPTIONS
     assert sum(len(each.frames) for each in kept) <= limits.ALL_FRAMES
     assert {each.frames[-1].function for each in kept} == {f"f{limits.FRAMES - 1}"}
+
+
+@pytest.mark.parametrize(
+    ("exceptions", "frames", "reason"),
+    [(1, 200_000, "frames: at most 200"), (1_000, 200, "exceptions: at most 32")],
+)
+def test_a_huge_stack_is_refused_before_it_is_built(exceptions: int, frames: int, reason: str) -> None:
+    # with this word, the node also decodes the stack to look for a repeat
+    stack = [ExceptionInfo("variables", frames=[Frame()] * frames)] * exceptions
+    data = memoryview(encode(ErrorRecord(message="a", exceptions=stack)))
+    tracemalloc.start()
+    try:
+        with pytest.raises(BadRecord, match=reason):
+            KnownErrors().find(messages.decode(data), data, json=False, user=0)
+        _, peak = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert peak < 20 * len(data)
 
 
 def test_local_variables_are_bounded_in_number_and_length() -> None:

@@ -190,7 +190,7 @@ def find_spools(directories: Sequence[Path]) -> dict[int, list[Path]]:
 def _add_spool(entry: os.DirEntry[str], found: dict[int, list[Path]]) -> None:
     try:
         user = user_behind(entry.stat(follow_symlinks=False).st_uid)
-    except FileNotFoundError:
+    except OSError:  # it has gone, or a user has mounted a FUSE file system on it
         return
     if len(found[user]) < FILES:
         found[user].append(Path(entry.path))

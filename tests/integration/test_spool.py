@@ -5,8 +5,10 @@ import os
 import stat
 from collections import Counter, defaultdict
 from collections.abc import Sequence
+from contextlib import nullcontext
 from io import FileIO
 from pathlib import Path
+from unittest.mock import Mock, patch
 
 import msgspec
 import pytest
@@ -44,6 +46,15 @@ async def test_a_spool_is_counted_and_removed(tmp_path: Path) -> None:
         await drained(node)
         assert node.counts() == {title(1): 2, title(2): 1}
         assert not path.exists()
+
+
+def test_an_entry_that_cannot_be_examined_hides_no_other_file(tmp_path: Path) -> None:
+    path = spool(tmp_path, [])
+    mount = Mock(stat=Mock(side_effect=PermissionError))  # like the FUSE mount of another user
+    mount.name = "0" * 32 + ".spool"
+    entries = [mount, *os.scandir(path.parent)]
+    with patch("os.scandir", return_value=nullcontext(entries)):
+        assert list(spools.find_spools([path.parent]).values()) == [[path]]
 
 
 async def test_a_spool_of_json_lines_is_read_too(tmp_path: Path) -> None:

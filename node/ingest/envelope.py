@@ -159,12 +159,13 @@ def _make_zlib() -> Unpack:
     stream = zlib.decompressobj(wbits=zlib.MAX_WBITS | 32)  # finds out whether it is gzip
 
     def unpack(data: bytes) -> Iterator[bytes]:
-        while True:
+        while not stream.eof:  # after the end, zlib keeps a copy of its input at each call
             piece = stream.decompress(data, PIECE)
             yield piece
             data = stream.unconsumed_tail
             if not data and len(piece) < PIECE:
                 return
+        yield b""  # the caller checks the size of the request at each piece
 
     return unpack
 

@@ -114,6 +114,13 @@ async def test_bodies_may_be_compressed_and_come_in_chunks(
         assert sum(shop.node.counts().values()) == 1
 
 
+async def test_bytes_after_the_end_of_a_gzip_body_are_ignored(tmp_path: Path) -> None:
+    body = gzip.compress(event() + item("attachment", bytes(envelope.PIECE))) + b"rest"
+    async with receiving(tmp_path) as shop:
+        assert (await shop.send(body, **{"Content-Encoding": "gzip"})).status_code == 200
+        assert list(shop.node.counts().values()) == [1]
+
+
 async def test_store_endpoint_takes_an_event_and_the_key_in_the_query(tmp_path: Path) -> None:
     async with receiving(tmp_path) as shop:
         path = f"/shop/api/1/store/?sentry_key={load_key(shop.node.places.directory)}"

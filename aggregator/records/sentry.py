@@ -26,6 +26,8 @@ HALF = limits.FRAMES // 2
 VARIABLES = 10  # of a frame; SDKs send no more
 VARIABLE_CHARS = 200
 LINE_HEAD_CHARS = 300  # of a log line, before its message
+SOURCE_LINES = 10  # after the line of a frame; the SDK sends 5
+SOURCE_CHARS = 1_024  # of each
 USER_BYTES = 8
 # SDKs add these contexts by themselves. All others come from the program.
 USUAL_CONTEXTS = frozenset(
@@ -153,15 +155,15 @@ def _find_link(source: str, parent: Map, is_python: bool) -> Link:
     if source or not is_python:
         return "context" if source == "__context__" else "cause"
     # Version 2 of the SDK does not say it, but sends the source lines.
-    frames = _maps(_map(parent.get("stacktrace")).get("frames"))
+    frames = _maps(_items(_map(parent.get("stacktrace")).get("frames"))[-1:])
     return "cause" if frames and _raises_from(frames[-1]) else "context"
 
 
 def _raises_from(frame: Map) -> bool:
     """Whether the frame stands at `raise … from error`, which may have several lines."""
     depth = 0
-    for line in (frame.get("context_line"), *_items(frame.get("post_context"))):
-        code = str(line).partition("  #")[0].rstrip()
+    for line in (frame.get("context_line"), *_items(frame.get("post_context"))[:SOURCE_LINES]):
+        code = _long_text(line, SOURCE_CHARS).partition("  #")[0].rstrip()
         depth += code.count("(") - code.count(")")
         if depth <= 0:
             return bool(_CAUSE.search(code))

@@ -134,6 +134,20 @@ def test_source_lines_tell_a_cause_from_a_context(lines: list[str], link: str) -
     assert read_event(raised(error("B"), outer, platform="java")).exceptions[1].link == "cause"
 
 
+@pytest.mark.parametrize(
+    "frames",
+    [
+        [{"context_line": "raise A(", "post_context": [*["1,"] * 1_000, ") from error"]}],
+        [{"context_line": "raise A(" + "1, " * 10_000 + ") from error"}],
+        [{"context_line": "raise A from error"}, *[0] * 1_000],
+    ],
+)
+def test_search_for_a_cause_gives_up_early(frames: list[Any]) -> None:
+    """It runs for each child of an exception, so a long search would block the node for seconds."""
+    outer = error("A", stacktrace={"frames": frames})
+    assert read_event(raised(error("B"), outer, platform="python")).exceptions[1].link == "context"
+
+
 def test_frames_without_a_mark_belong_to_libraries_if_others_are_marked() -> None:
     frames = [{**FRAME, "module": "java.lang.Thread"}, {**FRAME, "in_app": True}]
     record = read_event(raised(error(stacktrace={"frames": frames}), platform="java"))

@@ -131,7 +131,7 @@ async def run(
                 if config.control.metrics:
                     await inner.start(serve_port, config.control.metrics, metrics)
                 await inner.start(ingest.run, passed)
-                await inner.start(serve_sentry, settings, sentry)
+                await inner.start(serve_sentry, settings, sentry, passed.get("sentry"))
                 if reloads:
                     inner.start_soon(reload, reloads, github, manager)
                 inner.start_soon(manager.run, queries.summary_line)
@@ -156,6 +156,7 @@ async def run(
 
 def use_passed_sockets(paths: Places, passed: Passed) -> Places:
     """The paths of the sockets as they are. The settings do not move a socket that systemd keeps open."""
+    passed = {role: bound for role, bound in passed.items() if role != "sentry"}
     moved = {role: bound.path for role, bound in passed.items() if getattr(paths, role) != bound.path}
     for role, path in moved.items():
         log.warning(
@@ -186,6 +187,7 @@ async def serve_port(
 async def serve_sentry(
     settings: LiveSettings,
     sentry: SentryReceiver,
+    passed: Bound | None,
     task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
 ) -> None:
     """Serve Sentry SDKs on the port that the settings name now. If it cannot be opened, try again and again."""
@@ -196,7 +198,7 @@ async def serve_sentry(
             try:
                 if address:
                     sentry.load_key()
-                    await nursery.start(serve_application, address, sentry.application)
+                    await nursery.start(serve_application, address, passed, sentry.application)
             except (SocketError, IdentityError) as error:
                 trouble = str(error)
                 if trouble != sentry.trouble:
@@ -211,10 +213,17 @@ async def serve_sentry(
 
 
 async def serve_application(
-    address: str, application: Starlette, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
+    address: str,
+    passed: Bound | None,
+    application: Starlette,
+    task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
 ) -> None:
     """Serve Sentry SDKs on a loopback port. Raises `SocketError` before it has started."""
-    with bind_loopback(address, "sentry.listen") as bound:
+    if passed and address == "{}:{}".format(*passed.socket.getsockname()):
+        bound = passed.socket.dup()
+    else:
+        bound = bind_loopback(address, "sentry.listen")
+    with bound:
         await serve(bound, application, task_status)
 
 

@@ -20,6 +20,7 @@ case $prefix in /usr | /usr/local) lib=$prefix/lib ;; *) lib=/etc ;; esac
 units=$lib/systemd/system
 user_units=$lib/systemd/user
 SERVICES="error-aggregator.service error-aggregator.socket error-aggregator-datagram.socket"
+SENTRY=error-aggregator-sentry.socket
 SANDBOX="error-aggregator-sandbox.socket error-aggregator-sandbox@.service"
 
 put() { install -D -m "${3:-644}" "$1" "$dest$2"; }
@@ -70,6 +71,7 @@ files() {
     fill systemd/error-aggregator.service "$units/error-aggregator.service"
     put systemd/error-aggregator.socket "$units/error-aggregator.socket"
     put systemd/error-aggregator-datagram.socket "$units/error-aggregator-datagram.socket"
+    put systemd/error-aggregator-sentry.socket "$units/$SENTRY"
     fill systemd/error-aggregator-sandbox.socket "$units/error-aggregator-sandbox.socket"
     fill systemd/error-aggregator-sandbox@.service "$units/error-aggregator-sandbox@.service"
     fill systemd/user/error-aggregator.service "$user_units/error-aggregator.service"
@@ -101,12 +103,12 @@ begin() {
 uninstall() {
     if here && [ -d /run/systemd/system ]; then
         # shellcheck disable=SC2086
-        systemctl disable --quiet --now $SERVICES error-aggregator-sandbox.socket 2>/dev/null || true
+        systemctl disable --quiet --now $SERVICES $SENTRY error-aggregator-sandbox.socket 2>/dev/null || true
     fi
     rm -rf "$dest$home" "$dest$home.new" "$dest$home.old" "$dest$docs" "$dest$share"
     rm -f "$dest$bin/aggregator" "$dest$lib/sysusers.d/error-aggregator.conf" "$dest$lib/tmpfiles.d/error-aggregator.conf"
     rm -f "$dest$user_units/error-aggregator.service" "$dest$user_units/error-aggregator.socket"
-    for each in $SERVICES $SANDBOX; do rm -f "$dest$units/$each"; done
+    for each in $SERVICES $SENTRY $SANDBOX; do rm -f "$dest$units/$each"; done
     if here && [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
     if here; then rm -rf /run/error-aggregator; fi
     echo "left, to be removed by hand: /etc/error-aggregator (configuration), /var/lib/error-aggregator (key, fleet, counts),"

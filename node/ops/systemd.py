@@ -22,6 +22,7 @@ KINDS: Mapping[str, socket.SocketKind] = {
     "ingest": socket.SOCK_STREAM,
     "datagram": socket.SOCK_DGRAM,
     "control": socket.SOCK_STREAM,
+    "sentry": socket.SOCK_STREAM,
 }
 UNITS: Mapping[str, str] = {
     "ingest": "error-aggregator.socket",
@@ -58,7 +59,11 @@ def passed_in(environment: MutableMapping[str, str], pid: int, first: int = FIRS
                 raise SocketError(
                     f"{problem}: check the .socket units, or start the node without them"
                 ) from None
-            found[role] = adopt(sock, Path(sock.getsockname()))
+            if role == "sentry":  # a port, which has no file
+                sock.set_inheritable(False)
+                found[role] = Bound(sock, Path(), None)
+            else:
+                found[role] = adopt(sock, Path(sock.getsockname()))
         opened.pop_all()
     return found
 
@@ -66,7 +71,8 @@ def passed_in(environment: MutableMapping[str, str], pid: int, first: int = FIRS
 def _role_of(sock: socket.socket, name: str) -> str:
     """The purpose of a socket: its name, or else what its kind is good for. Raises `ValueError`."""
     role = name if name in KINDS else "datagram" if sock.type == socket.SOCK_DGRAM else "ingest"
-    if sock.family != socket.AF_UNIX or sock.type != KINDS[role]:
+    family = socket.AF_INET if role == "sentry" else socket.AF_UNIX
+    if sock.family != family or sock.type != KINDS[role]:
         raise ValueError("it has the wrong type")
     if sock.type == socket.SOCK_STREAM and not sock.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN):
         raise ValueError("it does not listen: Accept= must be no")

@@ -4,14 +4,17 @@ import fcntl
 import os
 import socket
 from collections.abc import Callable, Generator
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, closing, suppress
 from dataclasses import replace
 from itertools import count
 from pathlib import Path
 
+import httpx
 import pytest
+import trio
+from starlette.applications import Starlette
 
-from node.app import use_passed_sockets
+from node.app import serve_application, use_passed_sockets
 from node.ingest.sockets import Bound, SocketError
 from node.ops.systemd import passed_in, remedy_of
 from tests.integration.kit import places_in
@@ -133,3 +136,12 @@ def test_sockets_of_a_user_are_user_units():
     assert "systemctl --user edit error-aggregator.socket" in remedy_of(
         {"ingest": Path("/run/user/7/x/ingest.sock")}
     )
+
+
+async def test_node_answers_on_the_port_that_systemd_keeps_open(passing: Pass, nursery: trio.Nursery):
+    with socket.create_server(("127.0.0.1", 0)) as held:
+        address = f"127.0.0.1:{held.getsockname()[1]}"
+        with closing(passing(("sentry", held))["sentry"]) as port:
+            await nursery.start(serve_application, address, port, Starlette())
+            async with httpx.AsyncClient(trust_env=False, timeout=60) as http:
+                assert (await http.get(f"http://{address}/")).status_code == 404

@@ -431,7 +431,7 @@ async def serve_settings(
     (folder / "config.toml").write_text(f'[sentry]\nlisten = "{address}"\n')
     live = LiveSettings(load(folder / "config.toml", {}), {})
     receiver = SentryReceiver(Mock(), folder, b"salt")
-    await nursery.start(serve_sentry, live, receiver)
+    await nursery.start(serve_sentry, live, receiver, None)
     return live, receiver
 
 

@@ -138,6 +138,17 @@ runuser -u error-aggregator -- "$PYTHON" /src/tests/machine/sandbox.py || fail "
 await 'systemctl list-units --all --no-legend "error-aggregator-sandbox@*" | wc -l' 0
 await 'pgrep -c sleep' 0
 
+say "systemd keeps the port for Sentry SDKs: nobody else gets it, and an event starts the node"
+key=$(aggregator enable --sentry | grep -oE '[0-9a-f]{32}' | head -1)
+systemctl enable --quiet error-aggregator-sentry.socket
+systemctl restart error-aggregator.service
+systemctl stop error-aggregator.service 2>/dev/null
+runuser -u bob -- python3 -c 'import socket; socket.create_server(("127.0.0.1", 9465))' 2>/dev/null &&
+    fail "bob got the port"
+python3 -c 'import sys, urllib.request; urllib.request.urlopen(sys.argv[1], sys.argv[2].encode(), 60)' \
+    "http://127.0.0.1:9465/api/1/store/?sentry_key=$key" '{"message": "sent to a stopped node"}'
+aggregator errors | grep 'sent to a stopped node' || fail "the event is lost"
+
 say "doctor"
 aggregator doctor --offline || fail "doctor found a problem"
 

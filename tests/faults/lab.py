@@ -86,6 +86,8 @@ async def lab(group: Group, directory: Path, seed: str, in_rooms: bool) -> Async
             programs = {node.name: Program(node) for node in nodes}
             try:
                 await fleet.start(*group.nodes)
+                # a node that loses all neighbours during its first sync waits for two minutes
+                await fleet.linked()
                 for program in programs.values():
                     nursery.start_soon(program.run)
                 yield Scene(fleet, programs, wires, founded, directory, random.Random(seed))

@@ -27,6 +27,9 @@ Link = Literal["", "cause", "context", "member"]
 FEW_FRAMES = msgspec.Meta(max_length=limits.FRAMES)
 FEW_EXCEPTIONS = msgspec.Meta(max_length=limits.EXCEPTIONS)
 _TOO_MANY = re.compile(r"Expected `array` of length <= (\d+) - at `\S*\.(frames|exceptions)`")
+# A record has room for 260,000 empty lists, and to build them takes 0.1 s. A context with more than these is left out.
+CONTAINERS = 40_000
+_CONTAINER_STARTS = bytes((*range(0x80, 0xA0), *range(0xDC, 0xE0)))  # in MessagePack
 
 
 class BadRecord(ValueError):
@@ -166,7 +169,7 @@ def decode(data: bytes | memoryview, *, json: bool = False) -> ErrorRecord:
     """The record in `data`, which is MessagePack or JSON, cut to the limits. Raises `BadRecord`."""
     decoder = _json_decoder if json else _decoder
     try:
-        record = decoder.decode(data)
+        record = decoder.decode(_limit_context(data, json))
     except UNREADABLE as error:
         if found := _TOO_MANY.match(str(error)):
             raise BadRecord(f"{found[2]}: at most {found[1]}") from None
@@ -174,6 +177,21 @@ def decode(data: bytes | memoryview, *, json: bool = False) -> ErrorRecord:
     if record.stack_trace:
         record = _read_stack_trace(record)
     return record.check().cut()
+
+
+def _limit_context(data: bytes | memoryview, json: bool) -> bytes | memoryview:
+    """The same record, with a note in place of a context that may have too many lists and maps."""
+
+    def is_crowded(part: bytes) -> bool:
+        return len(part) - len(part.translate(None, b"[{" if json else _CONTAINER_STARTS)) > CONTAINERS
+
+    if len(data) <= CONTAINERS or not is_crowded(bytes(data)):
+        return data
+    codec = msgspec.json if json else msgspec.msgpack
+    fields = codec.decode(data, type=dict[str, msgspec.Raw])
+    if is_crowded(bytes(fields.get("context", b""))):
+        fields["context"] = msgspec.Raw(codec.encode({"[cut]": "the context is too large"}))
+    return codec.encode(fields)  # a field that was sent twice is now there once
 
 
 def _read_stack_trace(record: ErrorRecord) -> ErrorRecord:

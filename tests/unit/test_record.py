@@ -85,3 +85,13 @@ def test_a_record_of_ordinary_size_is_not_changed() -> None:
         message="a", messages=["b"], exceptions=[ExceptionInfo("A", frames=frames)], logs=["c"]
     )
     assert decode(encode(record)) == record
+
+
+@pytest.mark.parametrize("json", [False, True])
+def test_only_a_context_with_too_many_lists_is_left_out(json: bool) -> None:
+    codec = msgspec.json if json else msgspec.msgpack
+    crowded = decode(codec.encode({"message": "a", "context": {"a": [[]] * 80_000}}), json=json)
+    assert (crowded.message, list(crowded.context)) == ("a", ["[cut]"])
+    logs = ["[一" * 1_000] * 50  # these bytes could start lists
+    kept = decode(codec.encode({"message": "a", "logs": logs, "context": {"a": [1]}}), json=json)
+    assert (kept.logs, kept.context) == (logs, {"a": [1]})

@@ -1,12 +1,17 @@
-"""The key of this node, and files that hold a key.
+"""Identities: the key of this node, files that hold a key, and the users of this machine.
 
 The peer id is libp2p's form of the public Ed25519 key. So the id in a page is the id of the connection that it came
 over, and everybody who knows the id can check a signature.
 """
 
+import contextlib
 import hashlib
 import os
+import pwd
 import secrets
+import socket
+import struct
+from functools import cache
 from pathlib import Path
 
 import base58
@@ -22,6 +27,13 @@ PREFIX = bytes((0x00, 36, 0x08, 0x01, 0x12, KEY_BYTES))
 MACHINE_ID = Path("/etc/machine-id")
 MACHINE = "machine"  # file beside the key: a hash of the id of the machine that made it
 COPIED = "This state directory came from another machine"
+
+SUBORDINATE = Path("/etc/subuid")
+NOBODY = 65_534  # user id
+_NETLINK_SOCK_DIAG, _SOCK_DIAG_BY_FAMILY, _NLM_F_REQUEST, _TCP_LISTEN = 4, 20, 1, 10
+# length, type and flags of the message; family and protocol; two ports, two addresses and the cookie
+_DIAG_REQUEST = struct.Struct("=IHH8x BB6x 2s2s16s16s4xq")
+_DIAG_ANSWER = struct.Struct("=4xH10x xB62x II")  # type of the message; state; user and inode
 
 
 class IdentityError(Exception):
@@ -176,3 +188,45 @@ def _machine() -> str:
         return hashlib.sha256(b"error-aggregator" + MACHINE_ID.read_bytes()).hexdigest()
     except OSError:
         return ""
+
+
+def user_of_tcp(client: tuple[str, int], server: tuple[str, int]) -> int:
+    """The user who owns the client's end of a connection on this machine. The kernel tells it: see sock_diag(7).
+
+    Returns `NOBODY` if the client has closed its end, or if the kernel does not answer such requests.
+    """
+    family = socket.AF_INET6 if ":" in client[0] else socket.AF_INET
+    head = (_DIAG_REQUEST.size, _SOCK_DIAG_BY_FAMILY, _NLM_F_REQUEST, family, socket.IPPROTO_TCP)
+    ports = [end[1].to_bytes(2) for end in (client, server)]
+    try:
+        hosts = [socket.inet_pton(family, end[0]) for end in (client, server)]
+        with socket.socket(socket.AF_NETLINK, socket.SOCK_DGRAM, _NETLINK_SOCK_DIAG) as kernel:
+            kernel.send(_DIAG_REQUEST.pack(*head, *ports, *hosts, -1))
+            answer = kernel.recv(_DIAG_ANSWER.size, socket.MSG_DONTWAIT)
+        kind, state, uid, inode = _DIAG_ANSWER.unpack(answer)
+    except (OSError, struct.error):
+        return NOBODY
+    # a closed socket has no inode, and seems to belong to root
+    found = kind == _SOCK_DIAG_BY_FAMILY and state != _TCP_LISTEN and inode
+    return user_behind(uid) if found else NOBODY
+
+
+def user_behind(uid: int) -> int:
+    """The user to whom `uid` belongs. Most systems give each user thousands of ids for containers (subuid(5))."""
+    for ids, user in _subordinate_ids():
+        if uid in ids:
+            return user
+    return uid
+
+
+@cache
+def _subordinate_ids() -> list[tuple[range, int]]:
+    found: list[tuple[range, int]] = []
+    with contextlib.suppress(OSError):  # most containers have no such file
+        for line in SUBORDINATE.read_text(errors="replace").splitlines():
+            name, _, numbers = line.partition(":")
+            with contextlib.suppress(KeyError, ValueError):
+                first, size = map(int, numbers.split(":"))
+                user = int(name) if name.isdecimal() else pwd.getpwnam(name).pw_uid
+                found.append((range(first, first + size), user))
+    return found

@@ -8,6 +8,7 @@ No client of ours needs that.
 """
 
 import socket
+from collections import Counter
 from typing import Any, cast
 
 import structlog
@@ -17,12 +18,14 @@ from hypercorn.protocol.h11 import H11Protocol
 from hypercorn.protocol.http_stream import HTTPStream
 from hypercorn.trio.tcp_server import TCPServer
 
+from node.identity import NOBODY, user_of_tcp
+
 _log = structlog.get_logger("control")
 _run = TCPServer.run
 _handle = HTTPStream.handle
-open_connections: dict[TCPServer, trio.CancelScope] = {}  # the oldest first
+open_connections: dict[TCPServer, tuple[int, trio.CancelScope]] = {}  # with user id; the oldest first
 
-# Over TCP, where all users can connect. Beyond that, the oldest one is closed, so nobody can occupy all places.
+# Over TCP, where all users can connect. Beyond that, the user with the most connections loses the oldest one.
 CONNECTIONS = 256
 # Seconds in which its event may still be counted. Then its tasks are cancelled: hypercorn would wait for ever to hand
 # over a body that the application does not read.
@@ -31,12 +34,15 @@ LAST_SECONDS = 10.0
 
 async def _run_alone(connection: TCPServer) -> None:
     scope = trio.CancelScope()
-    if cast("trio.SocketStream", connection.stream).socket.family != socket.AF_UNIX:
-        if len(open_connections) >= CONNECTIONS:
-            oldest = next(iter(open_connections))
-            open_connections.pop(oldest).deadline = trio.current_time() + LAST_SECONDS
-            await oldest.stream.aclose()
-        open_connections[connection] = scope
+    sock = cast("trio.SocketStream", connection.stream).socket
+    if sock.family != socket.AF_UNIX:
+        try:
+            user = user_of_tcp(sock.getpeername(), sock.getsockname())
+        except OSError:  # the client has gone
+            user = NOBODY
+        open_connections[connection] = user, scope
+        if len(open_connections) > CONNECTIONS:
+            _displace_connection()
     try:
         with scope:
             async with trio.open_nursery() as nursery:
@@ -50,6 +56,14 @@ async def _run_alone(connection: TCPServer) -> None:
         _log.error("connection failed", reason=reason, exc_info=True)
     finally:
         open_connections.pop(connection, None)
+
+
+def _displace_connection() -> None:
+    ((greedy, _),) = Counter(user for user, _ in open_connections.values()).most_common(1)
+    oldest = next(each for each, (user, _) in open_connections.items() if user == greedy)
+    _, scope = open_connections.pop(oldest)
+    scope.deadline = trio.current_time() + LAST_SECONDS
+    cast("trio.SocketStream", oldest.stream).socket.close()
 
 
 async def _close_when_cancelled(connection: TCPServer) -> None:

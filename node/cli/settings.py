@@ -21,6 +21,11 @@ from node.config.schema import SENTRY_ADDRESS
 from node.identity import IdentityError
 
 RELOADED, NOT_RUNNING = "reloaded", "not running"
+SENTRY_UNIT = Path("/etc/systemd/system/sockets.target.wants/error-aggregator-sentry.socket")
+PORT_NOT_KEPT = (
+    "while the node restarts, SDKs lose errors, and other users can take the port. Let systemd keep it open:\n"
+    f"  sudo systemctl enable {SENTRY_UNIT.name}\n  sudo systemctl restart error-aggregator.service"
+)
 NOT_STORED = (
     "the token of --github-token was not stored, and the node does not have it. Give it to the node in one of these "
     "ways: `gh auth login` as the node's user; GITHUB_TOKEN in the node's environment; or, under systemd, "
@@ -135,6 +140,8 @@ def enable_sentry(cli: Cli) -> Answer:
     except IdentityError as error:
         raise Problem(str(error)) from None
     changed = msgspec.structs.replace(answer.value, sentry_dsn=f"http://{key}@{address}/1")
+    if changed.path == str(SYSTEM_FILE) and not SENTRY_UNIT.exists():
+        changed.warnings.append(PORT_NOT_KEPT)
     return Answer(changed, lambda: changed_text(changed), answer.code)
 
 

@@ -2,6 +2,8 @@
 
 An SDK forgets an event as soon as it has an answer, whatever that is. So a request waits while the node is busy, and is
 refused only if that takes too long. The answer comes when the event is counted on disk.
+
+Each user of the machine has a queue of their own, so nobody can keep the SDKs of others out.
 """
 
 import contextlib
@@ -10,7 +12,7 @@ import os
 import re
 import secrets
 import time
-from collections import OrderedDict
+from collections import OrderedDict, defaultdict
 from collections.abc import AsyncGenerator
 from contextlib import aclosing, asynccontextmanager
 from pathlib import Path
@@ -28,18 +30,17 @@ from aggregator import limits
 from aggregator.records.record import BadRecord
 from aggregator.records.sentry import count_dropped, read_event, shorten
 from aggregator.text import UNREADABLE, brief
-from node.identity import KEY_BYTES, read_key, write_key
+from node.identity import KEY_BYTES, NOBODY, read_key, user_of_tcp, write_key
 from node.ingest.batcher import Batcher, Reply
 from node.ingest.envelope import BadRequest, Body, read_items, read_pieces
 from node.ingest.messages import decode_json
-from node.ingest.sockets import user_behind
 
 log = structlog.get_logger("ingest")
 
 KEY_FILE = "sentry.key"
 KEY_CHARS = 32  # as in other DSNs
-READ_AT_ONCE = 32  # requests
-WAITING = 128  # further requests, fewer than connections may be open
+READ_AT_ONCE = 4  # requests of one user; each may need 16 MiB for Brotli
+WAITING = 128  # further requests of that user, fewer than connections may be open
 PATIENCE = 10.0  # seconds, for a turn and then for the request; SDKs wait for 30
 RETRY_AFTER = 5  # seconds
 SHORT = 0.003  # seconds of computing that nobody notices
@@ -98,8 +99,8 @@ class SentryReceiver:
         self._directory = directory
         self._key = b""
         self._salt = salt
-        self._sender = {"uid": user_behind(os.getuid())}  # TCP does not tell who sends
-        self._turns = trio.Semaphore(READ_AT_ONCE)
+        self._turns = defaultdict[int, trio.Semaphore](lambda: trio.Semaphore(READ_AT_ONCE))  # by user
+        self._next_to_compute = defaultdict[int, trio.Lock](trio.Lock)  # by user
         self._computing = trio.Lock()
         self._events: OrderedDict[str, Delivery | None] = OrderedDict()  # by id; None: counted
 
@@ -113,8 +114,10 @@ class SentryReceiver:
         try:
             self._check_key(request)
             service = _service_in(request)
-            async with self._take_turn():
-                taken = [await self._take(event, request) for event in await self._read_events(request)]
+            user = user_of_tcp(request.client, request.scope["server"]) if request.client else NOBODY
+            async with self._take_turn(user):
+                events = await self._read_events(request, user)
+                taken = [await self._take(event, service, user) for event in events]
             names = [name for name in taken if name]
             for name in names:
                 await self._wait_stored(name)
@@ -136,29 +139,32 @@ class SentryReceiver:
             raise BadRequest(403, "key is wrong: `aggregator enable --sentry` prints the DSN")
 
     @asynccontextmanager
-    async def _take_turn(self) -> AsyncGenerator[None]:
-        if self._turns.statistics().tasks_waiting >= WAITING:
+    async def _take_turn(self, user: int) -> AsyncGenerator[None]:
+        turns = self._turns[user]
+        if turns.statistics().tasks_waiting >= WAITING:
             raise BadRequest(BUSY, "too many requests wait")
         with trio.move_on_after(PATIENCE) as waiting:
-            await self._turns.acquire()
+            await turns.acquire()
         if waiting.cancelled_caught:
             raise BadRequest(BUSY, "too many requests wait")
         try:
             yield
         finally:
-            self._turns.release()
+            turns.release()
 
     @asynccontextmanager
-    async def _compute(self) -> AsyncGenerator[None]:
+    async def _compute(self, user: int) -> AsyncGenerator[None]:
         """Only one request computes at a time. After long work, the node has as much time for everybody else."""
-        async with self._computing:
+        async with self._next_to_compute[user], self._computing:
             start = time.perf_counter()
-            yield
-            seconds = time.perf_counter() - start
-            if seconds > SHORT:
-                await trio.sleep(seconds)
+            try:
+                yield
+            finally:  # a bad event takes time, too
+                seconds = time.perf_counter() - start
+                if seconds > SHORT:
+                    await trio.sleep(seconds)
 
-    async def _read_events(self, request: Request) -> list[bytes]:
+    async def _read_events(self, request: Request, user: int) -> list[bytes]:
         """The events in a request, as JSON. Reports of lost events are counted here."""
         items: list[tuple[str, bytes]] = []
         with trio.move_on_after(PATIENCE) as reading:
@@ -177,26 +183,26 @@ class SentryReceiver:
             if type != "client_report":
                 events.append(payload)
                 continue
-            async with self._compute():
+            async with self._compute(user):
                 self._batcher.count_dropped(_service_in(request), count_dropped(decode_map(payload)))
         return events
 
-    async def _take(self, payload: bytes, request: Request) -> str:
+    async def _take(self, payload: bytes, service: str, user: int) -> str:
         """Count an event in the growing batch, unless it was sent before. Returns its id; empty for a transaction."""
-        async with self._compute():
-            name, head, frame = self._read(payload, _service_in(request))
+        async with self._compute(user):
+            name, head, frame = self._read(payload, service)
         known = self._events.get(name)
         if not name or (name in self._events and not (known and known.failure)):
             return name
-        delivery = self._events[name] = Delivery(self._sender["uid"])
+        delivery = self._events[name] = Delivery(user)
         if len(self._events) > REMEMBERED:
             self._events.popitem(last=False)
         try:
             await self._batcher.wait_room()
-            async with self._compute():
+            async with self._compute(user):
                 self._batcher.begin_round()
                 # A repeat is known by its stack, and the variables in it differ. So they are not in the head.
-                self._batcher.take(decode_json(head), memoryview(frame), True, self._sender)
+                self._batcher.take(decode_json(head), memoryview(frame), True, {"uid": user})
                 self._batcher.reply_to(delivery)
         except BaseException as error:
             self._events.pop(name, None)

@@ -9,19 +9,18 @@ import contextlib
 import fcntl
 import grp
 import os
-import pwd
 import signal
 import socket
 import stat
 import struct
 from collections.abc import Callable, Mapping
-from functools import cache
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
+from node.identity import user_behind
+
 T = TypeVar("T")
 
-SUBORDINATE = Path("/etc/subuid")
 BACKLOG = 512  # connections that wait to be accepted
 RECEIVE_BYTES = 1024 * 1024  # datagrams that wait, in the kernel
 LAST_PORT = 65_535
@@ -148,27 +147,6 @@ def peer_in(ancillary: list[tuple[int, int, bytes]]) -> Peer:
 def _peer(credentials: bytes) -> Peer:
     pid, uid, gid = CREDENTIALS.unpack(credentials)
     return Peer(pid, user_behind(uid), gid)
-
-
-def user_behind(uid: int) -> int:
-    """The user to whom `uid` belongs. Most systems give each user thousands of ids for containers (subuid(5))."""
-    for ids, user in _subordinate_ids():
-        if uid in ids:
-            return user
-    return uid
-
-
-@cache
-def _subordinate_ids() -> list[tuple[range, int]]:
-    found: list[tuple[range, int]] = []
-    with contextlib.suppress(OSError):  # most containers have no such file
-        for line in SUBORDINATE.read_text(errors="replace").splitlines():
-            name, _, numbers = line.partition(":")
-            with contextlib.suppress(KeyError, ValueError):
-                first, size = map(int, numbers.split(":"))
-                user = int(name) if name.isdecimal() else pwd.getpwnam(name).pw_uid
-                found.append((range(first, first + size), user))
-    return found
 
 
 def call_with_alarms(call: Callable[[], T], after: float = 0.0) -> T:

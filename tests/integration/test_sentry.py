@@ -3,6 +3,7 @@
 import dataclasses
 import gzip
 import json
+import os
 import stat
 import zlib
 from collections.abc import AsyncGenerator, AsyncIterator
@@ -299,6 +300,48 @@ async def test_silent_connections_keep_no_program_out(
                 await stream.aclose()
 
 
+async def begin_request(shop: Shop, user: int) -> trio.SocketStream:
+    """A connection of another user, who has sent everything but the body, which is `event()`."""
+    if os.geteuid() != 0:
+        pytest.skip("only root can give a socket to another user")
+    sock = trio.socket.socket()
+    os.fchown(sock.fileno(), user, user)
+    await sock.connect(("127.0.0.1", shop.http.base_url.port))
+    stream = trio.SocketStream(sock)
+    path = f"/api/1/envelope/?sentry_key={load_key(shop.node.places.directory)}"
+    await stream.send_all(
+        f"POST {path} HTTP/1.1\r\nHost: a\r\nContent-Length: {len(event())}\r\n\r\n".encode()
+    )
+    return stream
+
+
+async def test_full_queue_of_one_user_keeps_no_other_user_out(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(sentry, "WAITING", 1)
+    async with receiving(tmp_path) as shop:
+        unfinished = [await begin_request(shop, 2002) for _ in range(sentry.READ_AT_ONCE + 2)]
+        await shop.node.until(lambda: shop.node.counted("dropped") > 0)
+        assert (await shop.send(event())).status_code == 200
+        for stream in unfinished:
+            await stream.aclose()
+
+
+async def test_many_connections_of_one_user_displace_none_of_another(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(hypercorn_patch, "CONNECTIONS", 3)
+    async with receiving(tmp_path) as shop, await begin_request(shop, 2001) as oldest:
+        await shop.node.until(lambda: len(hypercorn_patch.open_connections) == 1)
+        many = [await begin_request(shop, 2002) for _ in range(5)]
+        assert (await shop.send(b"{}\n")).status_code == 200  # the node has accepted all of them
+        await oldest.send_all(event())
+        with trio.fail_after(PATIENCE):
+            assert await oldest.receive_some(12) == b"HTTP/1.1 200"
+        for stream in many:
+            await stream.aclose()
+
+
 @pytest.mark.parametrize(
     "request_for_http_2",
     [
@@ -495,6 +538,19 @@ def test_enable_prints_the_dsn_and_names_a_port_that_is_taken(
     config = load(home.config, {}).config
     assert (config.sentry.listen, config.filing.issues) == (address, False)
     assert home.do(settings.enable, sentry=True, github_repo="acme/shop").code == 2
+
+
+def test_enable_warns_until_systemd_keeps_the_port_of_the_service(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    home = CommandLine(tmp_path)
+    with bind_loopback("127.0.0.1:0") as free:
+        monkeypatch.setattr(settings, "SENTRY_ADDRESS", f"127.0.0.1:{free.getsockname()[1]}")
+    monkeypatch.setattr(settings, "SYSTEM_FILE", home.config)
+    monkeypatch.setattr(settings, "SENTRY_UNIT", tmp_path / "enabled")
+    assert "systemctl enable" in home.do(settings.enable, sentry=True).out
+    (tmp_path / "enabled").touch()
+    assert "systemctl enable" not in home.do(settings.enable, sentry=True).out
 
 
 def test_key_is_private_and_stays_the_same(tmp_path: Path) -> None:

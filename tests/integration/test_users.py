@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from node.ingest import sockets
+from node import identity
 from node.ingest.sockets import peer_in, peer_of
 from node.ingest.spool import find_spools
 
@@ -18,14 +18,14 @@ def _subordinate(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[No
     """Assign all subordinate ids to user 7."""
     path = tmp_path / "subuid"
     path.write_text(f"nobody-has-this-name:5:5\nbroken\n::\n7:{os.getuid()}:1\nroot:100000:65536\n")
-    monkeypatch.setattr(sockets, "SUBORDINATE", path)
-    sockets._subordinate_ids.cache_clear()  # pyright: ignore[reportPrivateUsage]
+    monkeypatch.setattr(identity, "SUBORDINATE", path)
+    identity._subordinate_ids.cache_clear()  # pyright: ignore[reportPrivateUsage]
     yield
-    sockets._subordinate_ids.cache_clear()  # pyright: ignore[reportPrivateUsage]
+    identity._subordinate_ids.cache_clear()  # pyright: ignore[reportPrivateUsage]
 
 
 def test_user_ids_for_containers_belong_to_their_user() -> None:
-    assert [sockets.user_behind(uid) for uid in (99_999, 100_000, 165_535, 165_536, 6)] == [
+    assert [identity.user_behind(uid) for uid in (99_999, 100_000, 165_535, 165_536, 6)] == [
         99_999,
         0,
         0,
@@ -44,3 +44,18 @@ def test_connections_datagrams_and_spool_files_are_those_of_the_user(tmp_path: P
     path = tmp_path / f"{'a' * 32}.spool"
     path.touch()
     assert find_spools([tmp_path]) == {7: [path]}
+
+
+def test_kernel_names_the_user_of_a_tcp_connection_until_the_client_closes_it() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        server = listener.getsockname()
+        with socket.create_connection(server) as connection:
+            client = connection.getsockname()
+            connection.shutdown(socket.SHUT_WR)
+            assert identity.user_of_tcp(client, server) == identity.user_behind(os.geteuid())
+        assert identity.user_of_tcp(client, server) == identity.NOBODY
+
+
+def test_unknown_connection_does_not_belong_to_the_user_who_listens_on_its_port() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        assert identity.user_of_tcp(listener.getsockname(), ("127.0.0.1", 1)) == identity.NOBODY

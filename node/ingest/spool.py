@@ -17,7 +17,7 @@ import re
 import stat
 import time
 from collections import defaultdict
-from collections.abc import Generator, Sequence
+from collections.abc import AsyncGenerator, Sequence
 from io import FileIO
 from pathlib import Path
 
@@ -26,9 +26,9 @@ import trio
 
 from aggregator.counts.history import DAY
 from node.clock import Slice
+from node.identity import user_behind
 from node.ingest.batcher import Batcher
 from node.ingest.record_stream import RecordStream
-from node.ingest.sockets import user_behind
 from node.store import StoreError
 
 log = structlog.get_logger("ingest")
@@ -114,9 +114,8 @@ class SpoolReader:
                 chunk = b"" if stream.paused else await trio.to_thread.run_sync(file.read, CHUNK)
                 if not chunk and not stream.paused:
                     return  # what is left is a record that its writer did not finish
-                async with self._turn:
-                    with self._marked(path):
-                        await self._take_turn(stream, path, stream.rest + chunk)
+                async with self._turn, self._marked(path):
+                    await self._take_turn(stream, path, stream.rest + chunk)
         finally:
             stream.leave()
 
@@ -137,17 +136,22 @@ class SpoolReader:
         count, first = self._problems.get(event, (0, f"{path}: {reason}"))
         self._problems[event] = count + 1, first
 
-    @contextlib.contextmanager
-    def _marked(self, path: Path) -> Generator[None]:
+    @contextlib.asynccontextmanager
+    async def _marked(self, path: Path) -> AsyncGenerator[None]:
         """Name `path` in the marker. The marker stays if the node is killed, or ends because of a bug."""
         times = 2 if path == self._suspect else 1
-        self._marker.write_bytes(b"%d %s" % (times, os.fsencode(path)))
+        # in a thread, because a busy disk takes up to half a second for this
+        await trio.to_thread.run_sync(self._marker.write_bytes, b"%d %s" % (times, os.fsencode(path)))
         try:
             yield
         except (BadSpool, NotStored, StoreError, OSError, trio.Cancelled):
-            self._marker.unlink()
+            await self._remove_marker()
             raise
-        self._marker.unlink()
+        await self._remove_marker()
+
+    async def _remove_marker(self) -> None:
+        with trio.CancelScope(shield=True):
+            await trio.to_thread.run_sync(self._marker.unlink)
 
     def _read_marker(self) -> None:
         """Set a file aside that was being read both times when the node was killed."""

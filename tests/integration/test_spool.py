@@ -3,6 +3,7 @@
 import fcntl
 import os
 import stat
+import threading
 from collections import Counter, defaultdict
 from collections.abc import Sequence
 from contextlib import nullcontext
@@ -292,6 +293,24 @@ async def test_a_file_that_was_being_read_when_the_node_was_killed_is_read_again
         await drained(node)
         assert node.counts() == {title(1): 3}
         assert not marker.exists()
+
+
+async def test_slow_disk_does_not_block_the_node_while_it_notes_a_file(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    spool(tmp_path, numbered([error(1)]))
+    write, threads = Path.write_bytes, set[threading.Thread]()
+
+    def write_bytes(path: Path, data: bytes) -> int:
+        if path.name == "spool-reading":
+            threads.add(threading.current_thread())
+        return write(path, data)
+
+    monkeypatch.setattr(Path, "write_bytes", write_bytes)
+    async with ingesting(tmp_path, ingest__spool_interval=0.01) as node:
+        await drained(node)
+    assert threads
+    assert threading.current_thread() not in threads
 
 
 async def test_other_files_are_left_alone(tmp_path: Path) -> None:

@@ -1,8 +1,9 @@
 """Measures how long a user waits for acknowledgements while another user attacks the node, as JSON.
 
 `python -m tests.benchmarks.neighbour [--seconds N] [--only ATTACK …]`, as root, because each side has its own user id.
-The neighbour reports an error every 50 ms. Each time it also asks a server that only commits a row to SQLite, which
-shows the machine's own delay. `missing` errors were acknowledged, but are not counted under their own names.
+The neighbour reports an error every 50 ms. Meanwhile another process only commits rows to SQLite, which shows the
+machine's own delay. `beyond` is a wait without the times in which that process also had to wait for the disk.
+`missing` errors were acknowledged, but are not counted under their own names.
 """
 
 import argparse
@@ -22,12 +23,15 @@ from pathlib import Path
 from typing import Any
 
 from aggregator.counts.page import read_body
+from aggregator.records.record import CONTAINERS
 from node.store.store import read_pages
 from tests.fleet.harness import CONFIG, DaemonProcess
 from tests.sender import Disconnected, Sender, error, frame, new_session
 
 Map = dict[str, Any]
+Span = tuple[float, float]  # start and end; all processes have the same clock
 EVERY = 0.05  # seconds between two errors of the neighbour
+STALL = 0.01  # seconds; a commit of one row that takes longer has waited for the machine
 ERRORS = 10  # number of different errors
 KIND = "NeighbourError"
 NEIGHBOUR, ATTACKER, OUTSIDER = 2001, 2002, 2003  # user ids; the last one may only use the spool
@@ -99,6 +103,12 @@ def small_lines(number: int) -> bytes:
     )
 
 
+def many_lists(number: int) -> bytes:
+    """As many lists as fit into a record, or as many as the node still decodes."""
+    lists: list[list[int]] = [[]] * (250_000 if number % 2 else CONTAINERS - 100)
+    return frame({"message": "lists", "type": f"T{number:x}", "context": {"a": lists}})
+
+
 def datagrams(directory: Path) -> None:
     """Send new errors, small and large in turn."""
     with connect(directory, socket.SOCK_DGRAM) as sender:
@@ -142,6 +152,7 @@ ATTACKS: dict[str, tuple[int, Callable[[Path], None]]] = {
     "frames": (ATTACKER, flood_with(lambda number: frame(worst(number)), CONNECTIONS)),
     "empty": (ATTACKER, flood_with(lambda _: bytes(200_000))),
     "blank": (ATTACKER, flood_with(lambda _: b"{}" + b"\n" * 200_000)),
+    "lists": (ATTACKER, flood_with(many_lists)),
     "datagrams": (ATTACKER, datagrams),
     "sessions": (ATTACKER, sessions),
     "spool": (OUTSIDER, spool),
@@ -167,40 +178,33 @@ def as_user(user: int, run: Callable[[], None], nice: int = 0) -> int:
         os._exit(status)
 
 
-def serve_commits(path: Path, database: Path) -> None:
-    """Answer each byte when a row is on the disk. Every server with the same promise needs at least this time."""
-    with (
-        closing(sqlite3.connect(database, isolation_level=None)) as db,
-        socket.socket(socket.AF_UNIX) as listener,
-    ):
+def commit_rows(directory: Path, seconds: float) -> None:
+    """Commit one row after another, and write the times to a file. Every durable server needs at least as long."""
+    commits: list[Span] = []
+    with closing(sqlite3.connect(directory / "plain.db", isolation_level=None)) as db:
         db.execute("PRAGMA journal_mode = WAL")
         db.execute("PRAGMA synchronous = FULL")
         db.execute("CREATE TABLE rows (number INTEGER)")
-        listener.bind(str(path))
-        path.chmod(0o666)
-        listener.listen()
-        connection, _ = listener.accept()
-        while connection.recv(1):
+        end = time.perf_counter() + seconds
+        while (began := time.perf_counter()) < end:
             db.execute("INSERT INTO rows VALUES (1)")
-            connection.sendall(b"1")
+            commits.append((began, time.perf_counter()))
+            time.sleep(STALL)
+    (directory / "result" / "commits").write_text(json.dumps(commits))
 
 
 def report(directory: Path, seconds: float) -> None:
-    """The neighbour reports an error every `EVERY` seconds, and writes the durations to a file."""
-    sender, plain = Sender(directory / "ingest.sock"), socket.socket(socket.AF_UNIX)
-    plain.connect(str(directory / "plain.sock"))
+    """The neighbour reports an error every `EVERY` seconds, and writes the times to a file."""
+    sender = Sender(directory / "ingest.sock")
     sender.hello(new_session())
-    waits: list[tuple[float, float]] = []
+    waits: list[Span] = []
     start = time.perf_counter()
     for seq in itertools.count(1):
         began = time.perf_counter()
         sender.send({"seq": seq, **error(seq % ERRORS, type=KIND)})
         if "error" in (answer := sender.answers_to(seq)[-1]):
             raise Disconnected(str(answer))
-        between = time.perf_counter()
-        plain.sendall(b"1")
-        plain.recv(1)
-        waits.append((between - began, time.perf_counter() - between))
+        waits.append((began, time.perf_counter()))
         if time.perf_counter() - start > seconds:
             break
         time.sleep(max(0.0, start + seq * EVERY - time.perf_counter()))
@@ -222,9 +226,7 @@ def measure(names: list[str], seconds: float) -> dict[str, Any]:
             (directory / "spool").chmod(0o3733)
             (directory / "result").mkdir()
             (directory / "result").chmod(0o777)
-            plain = as_user(0, lambda: serve_commits(directory / "plain.sock", directory / "plain.db"))
-            while not (directory / "plain.sock").exists():
-                time.sleep(0.01)
+            plain = as_user(0, lambda: commit_rows(directory, seconds + 2))
             attackers = [
                 as_user(user, lambda run=run: run(directory), 19)
                 for user, run in map(ATTACKS.__getitem__, names)
@@ -233,13 +235,15 @@ def measure(names: list[str], seconds: float) -> dict[str, Any]:
                 time.sleep(1)
                 os.waitpid(as_user(NEIGHBOUR, lambda: report(directory, seconds)), 0)
                 memory = resident(node.pid)
+                os.waitpid(plain, 0)
             finally:
-                for process in (*attackers, plain):
+                for process in attackers:
                     os.kill(process, 9)
                     os.waitpid(process, 0)
             waits = json.loads((directory / "result" / "waits").read_text())
+            commits = json.loads((directory / "result" / "commits").read_text())
             missing = len(waits) - counted(node.database)
-        return {"errors": len(waits), "missing": missing, "mib": memory, **summary(waits)}
+        return {"errors": len(waits), "missing": missing, "mib": memory, **summary(waits, commits)}
 
 
 def resident(pid: int) -> int:
@@ -247,10 +251,19 @@ def resident(pid: int) -> int:
     return pages_used * os.sysconf("SC_PAGE_SIZE") // 2**20
 
 
-def summary(waits: list[tuple[float, float]]) -> dict[str, float]:
+def summary(waits: list[Span], commits: list[Span]) -> dict[str, float]:
     """Milliseconds."""
+    stalls = [(start, end) for start, end in commits if end - start > STALL]
+    columns = {
+        "node": [end - start for start, end in waits],
+        "machine": [end - start for start, end in commits],
+        "beyond": [
+            end - start - sum(max(0.0, min(end, last) - max(start, first)) for first, last in stalls)
+            for start, end in waits
+        ],
+    }
     out: dict[str, float] = {}
-    for name, column in zip(("node", "machine"), zip(*waits, strict=True), strict=True):
+    for name, column in columns.items():
         ordered = sorted(column)
         out[f"{name}_p50"] = round(statistics.median(ordered) * 1000, 1)
         out[f"{name}_p99"] = round(ordered[int(len(ordered) * 0.99)] * 1000, 1)

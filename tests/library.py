@@ -35,7 +35,7 @@ Put these lines where the program starts. Frameworks need nothing else:
 | pytest | nowhere: run `pytest -p aggregator.client.pytest_plugin` |
 | others | where the program starts. aiohttp, Tornado and most others log their failures, which is enough |
 
-This works with every server, such as gunicorn, uvicorn, hypercorn, waitress, or the one of the framework. [A comparison
+This works with every server, such as gunicorn, uvicorn, hypercorn, waitress, or the framework's own. [A comparison
 with sentry-sdk](compatibility.md) shows what is reported.
 
 - **Not reported:** Ctrl-C, `sys.exit()`, cancelled tasks, and answers such as 404 and 403.
@@ -46,7 +46,7 @@ with sentry-sdk](compatibility.md) shows what is reported.
   If the framework has loaded the user already, a short hash of the user's id is sent, too. A reader who guesses the id
   can check the guess.
 - **Requests that succeed cost nothing.** An error costs the program some microseconds, and a thread in the background
-  sends it. If no node runs, errors wait on disk, in a directory that is called the spool.
+  sends it. If no node runs, errors wait on disk, in a directory called the spool.
 
 The functions below never raise an exception, and only `flush` waits.
 

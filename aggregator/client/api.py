@@ -53,13 +53,13 @@ def install(
     If it is called again, it changes the settings.
 
     The variables `AGGREGATOR_SERVICE`, `_RELEASE`, `_ENVIRONMENT`, `_SOCKET`, `_SPOOL`, `_ON_ABSENT`, `_LOG_LINES`,
-    `_STACK_TRACE` and `_HOST` stand for arguments that are not given.
+    `_STACK_TRACE` and `_HOST` supply the arguments that you omit.
 
     service, release   which program (default: its file name), which version of it
     environment        where it runs, such as "production" or "staging"
     socket, spool      the node's socket; the directory where records wait for an absent node
     on_absent          "spool" (default), or "drop": keep 1 MiB in memory and nothing on disk
-    log_lines          last lines of this process that go with a record; default 100, at most 1,000
+    log_lines          number of recent log lines to send with an error; default 100, at most 1,000
     stack_trace        False: no frames leave the process
     with_variables     True: also send the local variables of the program's own functions, without secrets
     env_allow          names of environment variables that may be sent; those that look like secrets never are
@@ -108,7 +108,7 @@ def capture(
     it stands for the usual one. `user` is the id of the affected person; only a hash of it is sent. `logs` replaces the
     last log lines.
 
-    An exception counts once, even if it is also logged or ends the program. Then this returns the id of that record.
+    An exception counts once, even if it is also logged or ends the program. A repeated call returns the same id.
     It counts again only if the program reports it again at the same place, as in a loop.
 
     In a burst, errors with the same message from the same lines of code share one record until it is sent.
@@ -167,7 +167,7 @@ def report(
 def flush(timeout: float = 2.0) -> bool:
     """Wait at most `timeout` seconds until the node has counted all errors that were captured before this call.
 
-    Errors that the node has not taken by then are written to the spool, which may take a second more.
+    Errors that the node has not accepted by then are written to the spool, which may take a second more.
 
     True: every error captured before this call is counted by the node or is in the spool, and none was dropped or
     refused since the last flush. False: some errors were lost (`statistics()` says how many and why), or they are only

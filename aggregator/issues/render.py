@@ -247,7 +247,7 @@ def body(bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings, n
 def _error(bundle: Bundle, record: ErrorRecord | None, stack_trace: bool) -> str:
     """The exception, its cause, and the line of the program that raised it."""
     if record is None:
-        return f"{_fence(bundle.total.title, ERROR_BYTES)}\n\nNo machine that saw it could send a stack trace."
+        return f"{_fence(bundle.total.title, ERROR_BYTES)}\n\nNo machine that saw this error could send a stack trace."
     lines = [f"{record.type_name}: {record.message}" if record.message else record.type_name]
     index, frame = raised_at(record)
     if index > 0 and stack_trace:

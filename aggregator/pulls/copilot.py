@@ -24,9 +24,7 @@ INSTRUCTIONS = (
     "Find the cause, repair it with the smallest change, and add a test that fails without the change. "
     "If you are not certain of the cause, change nothing."
 )
-UNAVAILABLE = (
-    "GitHub did not assign Copilot; enable it for the repository, and use the token of a person"
-)
+UNAVAILABLE = "GitHub did not assign Copilot; enable it for the repository, and use a personal token"
 NOT_STARTED = "Copilot opened no pull request within an hour, so it is no longer assigned"
 
 
@@ -34,9 +32,9 @@ def why_busy(records: Iterable[PullRecord], now: float) -> str:
     """Why Copilot gets no further issue of a repository now; empty: it does."""
     for record in records:
         if record.state == "assigned":
-            return "Copilot works on another issue"
+            return "Copilot is working on another issue"
         if record.fixer == COPILOT and record.state == "refused" and now - record.at < DAY:
-            return "Copilot did not start on another issue, so it pauses for a day"
+            return "Copilot did not start on an earlier issue, so it gets none for a day"
     return ""
 
 

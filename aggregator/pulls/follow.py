@@ -61,7 +61,7 @@ def follow(this: OpenPull, pull: Pull, settings: FilingSettings, now: float) -> 
             yield from ask(MarkReady(repository, pull.number, pull.node_id))
         return Followed((yield from update(this, state="ready", checks=record.checks or "green")))
     if pull.draft and untouched and now - record.at >= STALE:
-        text = "Nobody has used this draft for 14 days, so it is closed. If you want it, reopen it."
+        text = "Nobody has pushed to this draft for 14 days, so it was closed. Reopen it if you need it."
         yield from comment(this, settings, "stale", text)
         yield from ask(EditIssue(repository, pull.number, open=False))
         return Followed((yield from update(this, state="ignored")))

@@ -91,7 +91,7 @@ def explain(task: FilingTask, held: PullRecord, settings: FilingSettings) -> Ste
     repository, group = task.bundle.repository, task.bundle.group
     issue = yield from read_open_issue(task)
     if issue is not None:
-        text = f"A fix of this error {held.why}."
+        text = f"A fix for this error {held.why}."
         if held.state == "refused":
             again = f"To try again, run `aggregator pulls reset {group[:MUTE_CHARS]}`."
             text = f"This error gets no pull request, because {held.why}.\n\n{again}"
@@ -163,7 +163,7 @@ def why_wrong(checked: Checked) -> str:
         try:
             change.content.decode()
         except UnicodeDecodeError:
-            return f"the fix changes {brief(word(change.path))}, which people cannot read"
+            return f"the fix changes {brief(word(change.path))}, which is not UTF-8 text"
     return ""
 
 
@@ -274,7 +274,7 @@ def body(proposal: Proposal) -> str:
         _with_output("With the change, it **passes**", checked.output),
         *(f"{code_span(redact_text(show(command)))} passes with it, too." for command in extra),
         "---\nerror-aggregator proposes this change. It stays a draft until all checks are green, and only people "
-        "merge it. To reject it, close it: it will not come back. To change it, push to its branch.",
+        "merge it. To reject it, close it: it will not be proposed again. To change it, push to its branch.",
     ]
     return "\n\n".join(filter(None, parts))
 

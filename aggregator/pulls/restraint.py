@@ -99,7 +99,7 @@ def why_wait(fixer: str, shared: SharedState) -> str:
     """Why a fixer opens no further pull request before the breaker knows more; empty: it does."""
     undecided = sum(not each.checks and each.state == "draft" for each in _since_reset(fixer, shared))
     if undecided >= UNDECIDED:
-        return f"the checks of {undecided} other pull requests have not ended"
+        return f"the checks of {undecided} other pull requests have not finished"
     return ""
 
 

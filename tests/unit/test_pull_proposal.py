@@ -81,7 +81,7 @@ def test_fix_is_held_back_and_its_issue_says_why() -> None:
         (CHECKED, draft, "waiting", "#7"),
         (replace(CHECKED, failed_before=False), None, "refused", "without the fix"),
         (replace(CHECKED, passed_after=False), None, "refused", "fails with the fix"),
-        (picture, None, "refused", "cannot read"),
+        (picture, None, "refused", "not UTF-8 text"),
     ):
         desk = PullDesk(PullGitHub())
         desk.github.report_by_hand("ModuleNotFoundError", "", "aggregator[bot]")

@@ -48,7 +48,7 @@ def test_breaker_counts_all_repositories_and_begins_anew_after_a_reset() -> None
             f"group{number} acme/app",
             {"state": "draft", "fixer": "yaml-tabs", "number": number, "at": 9},
         )
-    assert "have not ended" in why_wait("yaml-tabs", shared)
+    assert "have not finished" in why_wait("yaml-tabs", shared)
 
 
 def test_three_pull_requests_an_hour_and_ten_a_day() -> None:

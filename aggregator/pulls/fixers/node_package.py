@@ -151,7 +151,7 @@ def add_node_package(record: ErrorRecord, checkout: Checkout) -> Fix | None:
     installation = plan_installation(folder, files)
     if content is None or installation is None:
         return None
-    renewed = " The package manager of the project renewed the lock file." if installation.renew else ""
+    renewed = " The project's package manager updated the lock file." if installation.renew else ""
     return Fix(
         fixer="node-package",
         title=f"Add {name} to the dependencies",

@@ -64,7 +64,7 @@ def add_python_package(record: ErrorRecord, checkout: Checkout) -> Fix | None:
     plan = plan_check(path, kind, module, files)
     if content is None or plan is None:
         return None
-    renewed = " The package manager of the project renewed the lock file." if plan.edit else ""
+    renewed = " The project's package manager updated the lock file." if plan.edit else ""
     return Fix(
         fixer="python-package",
         title=f"Add {distribution.name} to the dependencies",

@@ -33,7 +33,7 @@ METRICS: Mapping[str, Kind] = {
     # reports of programs
     "records": Kind("counter", "Records that programs reported."),
     "records_refused": Kind("counter", "Records refused.", ("service", "reason")),
-    "errors_dropped": Kind("counter", "Errors dropped by programs because too many waited.", ("service",)),
+    "errors_dropped": Kind("counter", "Errors dropped by programs because too many were waiting.", ("service",)),
     "connections": Kind("counter", "Connections to the ingest socket."),
     "connections_ended": Kind("counter", "Connections ended by the node.", ("reason",)),
     "batches_failed": Kind("counter", "Batches of records that the node could not store. Clients send them again."),
@@ -43,12 +43,12 @@ METRICS: Mapping[str, Kind] = {
     # the other nodes
     "members": Kind("gauge", "Nodes of the fleet by state: here, away, left or unknown.", ("state",)),
     "links": Kind("gauge", "Links to other nodes."),
-    "lag_seconds": Kind("gauge", "Time since the node had everything that its slowest neighbour has."),
+    "lag_seconds": Kind("gauge", "Longest time since the node was last in sync with one of its neighbours."),
     "gossip_messages": Kind("counter", "Gossip messages, sent or received.", ("direction",)),
     "gossip_bytes": Kind("counter", "Bytes of gossip that the node sent."),
-    "gossip_lost": Kind("counter", "Messages that a full queue lost, to a neighbour or in this node.", ("place",)),
+    "gossip_lost": Kind("counter", "Messages dropped because a queue was full: a neighbour's or this node's.", ("place",)),
     "sync_bytes": Kind("counter", "Bytes that the node fetched from neighbours because gossip had lost them."),
-    "refused": Kind("counter", "Messages of other nodes that this node refused.", ("reason",)),
+    "refused": Kind("counter", "Messages from other nodes that this node refused.", ("reason",)),
     # filing
     "filing_enabled": Kind("gauge", "1 if the settings and the token allow this node to create issues."),
     "candidate": Kind("gauge", "1 for each repository in which this node may create issues.", ("repository",)),

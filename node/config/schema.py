@@ -129,7 +129,7 @@ class Filing(Struct, frozen=True):
         tuple[Repository, ...],
         "Public repositories that may get issues. Any other public repository gets none.",
     ] = ()
-    labels: Annotated[tuple[Text, ...], "Labels of a new issue, besides `error-aggregator`."] = (
+    labels: Annotated[tuple[Text, ...], "Labels for a new issue, in addition to `error-aggregator`."] = (
         FILING.labels
     )
     title: Annotated[Text, "Title of a new issue."] = FILING.title
@@ -191,7 +191,7 @@ class Pulls(Struct, frozen=True):
         'Program and arguments that must succeed with every fix, such as ["make", "test"]. It runs in a sandbox.',
     ] = ()
     network: Annotated[
-        bool, "Let checks use the network. Without it, no fix is proposed that installs packages."
+        bool, "Let checks use the network. If false, fixes that install packages are not proposed."
     ] = True
     protected: Annotated[
         tuple[Text, ...],
@@ -199,11 +199,11 @@ class Pulls(Struct, frozen=True):
     ] = ()
     environment: Annotated[
         tuple[Text, ...],
-        'Names of the environment variables of the node that checks also get, such as "PIP_INDEX_URL".',
+        'Environment variables that the node passes on to checks, such as "PIP_INDEX_URL".',
     ] = ()
     engine: Annotated[
         tuple[Text, ...],
-        "Program and arguments that may repair what no fixer can, such as a coding agent. Needs `check`.",
+        "Program and arguments, such as a coding agent, for errors that no fixer can repair. Needs `check`.",
     ] = ()
     copilot: Annotated[
         tuple[Repository, ...],
@@ -226,9 +226,7 @@ class Notify(Struct, frozen=True):
     events: Annotated[
         tuple[EventKind, ...], f"Events that cause a notification: {', '.join(get_args(EventKind))}."
     ] = get_args(EventKind)
-    interval: Annotated[Duration, "At least this time passes between two notifications."] = Duration(
-        "10s"
-    )
+    interval: Annotated[Duration, "Minimum time between two notifications."] = Duration("10s")
 
 
 class Client(Struct, frozen=True):

@@ -61,7 +61,7 @@ def execute(arguments: Sequence[str]) -> int:
             )
         service = value or command.pop(0)
     if not command:
-        return _complain("no command is given")
+        return _complain("no command was given")
     try:
         from aggregator.client.exec import run
 

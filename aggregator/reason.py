@@ -62,7 +62,7 @@ class Reason(Enum):
     FORGED = "is not signed with the right key"
     NOT_LET_IN = "has an invitation, but no member of the fleet has admitted it yet"
     INVITATION_EXPIRED = "asked to join after its invitation had expired"
-    USED_UP = "its invitation has been used up"
+    USED_UP = "has an invitation that is used up"
     BANNED = "was banned by an operator"
     OTHER_PROTOCOL = "has an incompatible version; install the same version on all machines"
     OTHER_WINDOW = "counts in windows of another length"

@@ -65,7 +65,7 @@ class LogLine:
         try:
             self.text = record.getMessage()[:LINE_CHARS]
         except Exception:  # wrong arguments; logging complains only if a handler formats the line
-            self.text = f"{str(record.msg)[:200]} <with arguments that do not fit>"
+            self.text = f"{str(record.msg)[:200]} <with arguments that do not match>"
 
 
 class ExceptionSnapshot:

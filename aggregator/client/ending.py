@@ -20,7 +20,7 @@ DEPTH = 8  # commands that start each other
 LATER_LINES = 10  # after a shell has named the program that was killed
 MESSAGE_LINES = 20  # before the first frame of JavaScript and Java
 TIMED_OUT = 124  # exit status of `timeout`
-OFTEN_TIMEOUT = "often it took too long"
+OFTEN_TIMEOUT = "it may have timed out"
 PERHAPS_MEMORY = "the machine may have run out of memory"
 
 # Commands that run another one, and those that run a script.

@@ -187,7 +187,7 @@ class Hooks:
 
     def _report_logged(self, text: str, template: str, exc_info: Any, extra: Mapping[str, Any]) -> None:
         if self._logged.is_busy:  # the text of an exception logs an error itself
-            self.client.worker.counters.drop("logged by another error")
+            self.client.worker.counters.drop("logged while reporting another error")
             return
         self._logged.is_busy = True
         try:

@@ -62,7 +62,7 @@ def admit(replica: Replica, peer: str, hello: Hello | None, now: float) -> Membe
         return Refusal(Reason.OTHER_WINDOW, f"its windows last {hello.length} s, ours {length} s")
     shown = decode_member(hello.chain)
     if shown is None or shown.peer != peer:
-        return Refusal(Reason.FORGED, "it sent no membership of its own")
+        return Refusal(Reason.FORGED, "it sent no proof of its own membership")
     reason = _learn(roster, shown, hello.path)
     if reason is Reason.NOT_LET_IN and roster.admitted(shown) is None:
         reason = _check_invitation(roster, replica.peer, shown, now)

@@ -130,10 +130,10 @@ def read_token(text: str, verify: Verify, is_address: Callable[[str], bool]) -> 
     except UNREADABLE:
         raise _damaged("it has the wrong content") from None
     if not verify(token.fleet, CONTEXT + body, signature):
-        raise _damaged("its signature is wrong")
+        raise _damaged("it is not correctly signed")
     genuine = all(each.is_genuine(token.fleet, verify) for each in token.network_keys)
     if not genuine or not token.invitation.is_genuine(verify) or not 1 <= token.invitation.uses <= USES:
-        raise _damaged("a signature in it is wrong")
+        raise _damaged("a part of it is not correctly signed")
     if not all(map(is_address, token.addresses)):
         raise _damaged("it names an address that is not valid")
     return token

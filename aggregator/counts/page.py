@@ -107,7 +107,7 @@ def check(page: Page, fleet: bytes, length: int, verify: Verifier) -> list[Tally
         raise BadPage("origin is malformed")
     tallies = read_body(page.body)
     if not verify(origin.peer, message_to_sign(page, fleet, length), page.signature):
-        raise BadPage(f"the signature is not by its origin, for windows of {length} s")
+        raise BadPage(f"its origin did not sign it for windows of {length} s")
     return tallies
 
 

@@ -80,8 +80,8 @@ def _explain_place(place: Place, path: list[Place]) -> str:
     if not place.function:
         return "part of the function around it"
     if place.rank != path[-1].rank:
-        return f"{RANKS[place.rank]}, and there are frames of the {RANKS[path[-1].rank]}"
-    return "stands around others" if place.around else "part of a recursion"
+        return f"{RANKS[place.rank]}, and {RANKS[path[-1].rank]} frames take precedence"
+    return "only wraps other functions" if place.around else "part of a recursion"
 
 
 def _explain_messages(record: ErrorRecord) -> list[Step]:

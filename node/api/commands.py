@@ -137,7 +137,7 @@ class Commands:
                     changes.append(("approve", subject, record.why))
         if not changes:
             raise BadRequestError(
-                f"no pull request of {group} waits for that: `aggregator pulls list` shows the state of all"
+                f"{group} has no fix to {action}: `aggregator pulls list` shows the state of each fix"
             )
         return changes
 
@@ -205,7 +205,7 @@ class Commands:
             found = {each for each in every if each.startswith(name) or each.endswith(name)}
         if len(found) != 1:
             raise UnknownNameError(
-                f"{name} names no machine and no invitation, or several: `aggregator machines --json` lists them; "
+                f"{name} does not match exactly one machine or invitation: `aggregator machines --json` lists them; "
                 f"the last {SHORTEST} characters of an ID or the first {SHORTEST} of an invitation are enough"
             )
         return found.pop()

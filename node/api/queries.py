@@ -80,9 +80,9 @@ def find_losses(losses: Mapping[tuple[str, str], "Loss"], now: float) -> list[Fi
             answers[service] = loss.answer or answers.get(service, "")
     found: list[Finding] = []
     for service, count in sorted(dropped.items()):
-        text = f"dropped {plural(count, 'error')}, because too many waited or the node was away"
+        text = f"dropped {plural(count, 'error')}, because too many were waiting or the node was down"
         only = f" --service {quote(service)}" if service else ""
-        remedy = f"aggregator errors{only}, and correct the most frequent one"
+        remedy = f"aggregator errors{only}, and fix the most frequent one"
         found.append(Finding("program", service, "problem", text, remedy))
     for service, count in sorted(refused.items()):
         text = f"lost {plural(count, 'error')}, which this node refused: {answers[service]}"

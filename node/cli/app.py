@@ -27,7 +27,7 @@ class Verb(argparse.ArgumentParser):
         """Say what is wrong in one line. The list of all commands or options would hide it."""
         if message.startswith("argument COMMAND"):
             message = message.partition(" (choose from")[0]
-        self.exit(USAGE, f"{self.prog}: {message}. To see what is possible: {self.prog} --help\n")
+        self.exit(USAGE, f"{self.prog}: {message}. For help: {self.prog} --help\n")
 
     def text(self, name: str, text: str, **options: Any) -> None:
         """An option or argument that is a text; empty by default."""
@@ -121,7 +121,7 @@ def add_queries(verbs: Verbs) -> None:
     verb = verbs.add_query("errors", "queries.errors", "list the errors, the worst first")
     verb.choice("--state", "only errors in this state", STATES)
     verb.text("--service", "only errors of this service")
-    verb.text("--environment", "only errors that occur there, such as production", metavar="NAME")
+    verb.text("--environment", "only errors in this environment, such as production", metavar="NAME")
     verb.choice("--severity", "only errors of this severity", limits.SEVERITIES)
     verb.number("--limit", "show at most N errors")
     verb = verbs.add(
@@ -129,7 +129,9 @@ def add_queries(verbs: Verbs) -> None:
     )
     verb.text("name", "its name in `aggregator errors`, or the beginning of the name", metavar="ERROR")
     verb = verbs.add(
-        "explain", "preview.explain", "explain how an error is grouped, and why it has an issue or not"
+        "explain",
+        "preview.explain",
+        "explain how an error is grouped, and why it does or does not have an issue",
     )
     verb.text("name", JSON_LINES, metavar="ERROR", nargs="?")
     verb = verbs.add("preview", "preview.preview", "show the issue about an error, without creating it")
@@ -144,10 +146,14 @@ def add_decisions(verbs: Verbs) -> None:
     verb = verbs.add_decision("mute", "create no issue for an error")
     verb.number("--until-rate", "until more than N occur in 15 minutes")
     verb.text("--until-release", "until it occurs in this release", metavar="RELEASE")
-    verb.text("--until-environment", "until it occurs there, such as production", metavar="NAME")
+    verb.text(
+        "--until-environment", "until it occurs in this environment, such as production", metavar="NAME"
+    )
     verbs.add_decision("unmute", "undo `mute`")
-    verbs.add_decision("forget", "count an error from zero again, so that it gets no issue now")
-    verbs.add_decision("refile", "create a new issue, if the old one was deleted or not planned")
+    verbs.add_decision("forget", "make an error reach its threshold again before it gets an issue")
+    verbs.add_decision(
+        "refile", "create a new issue, if the old one was deleted or closed as not planned"
+    )
     verb = verbs.add_decision("merge", "treat two errors as one bug, with one issue")
     verb.text("other", "the other error", metavar="OTHER")
     verb = verbs.add_decision("split", "undo `merge`")
@@ -167,7 +173,7 @@ def add_pulls(verbs: Verbs) -> None:
     verb.text("name", "the name of the error, or the number of the pull request", metavar="NAME")
     verbs.add("log", "pulls.log", "show what this machine has changed on GitHub, and who decided what")
     for name, text, about in (
-        ("approve", "propose a fix that changes many or protected files", "the name of the error"),
+        ("approve", "propose a fix that changes many files or protected ones", "the name of the error"),
         ("reset", "look for a fix again, or let a fixer propose again", "an error, or a fixer"),
     ):
         verb = verbs.add(name, "pulls.decide", text)
@@ -230,7 +236,7 @@ def add_fleet(verbs: Verbs) -> None:
     verb.flag("--untested", "join even if no machine answers now")
     verbs.add_query("machines", "queries.machines", "list the machines of the fleet", aliases=["peers"])
     verbs.add_query(
-        "leader", "queries.leader", "show which machine creates the issues, and why not the others"
+        "leader", "queries.leader", "show which machine creates the issues, and why the others do not"
     )
     verb = verbs.add("ban", "decisions.ban", "exclude a machine from the fleet")
     verb.text(

@@ -7,10 +7,10 @@ from node.cli.tables import NAME
 EFFECTS = {
     "mute": "{0} gets no issue now. To undo this: aggregator unmute {0}",
     "unmute": "{0} may get an issue again.",
-    "forget": "{0} is counted from zero again.",
+    "forget": "{0} must reach its threshold again to get an issue.",
     "refile": "{0} gets a new issue soon.",
     "merge": "Both errors are one bug now. To undo this: aggregator split {0}",
-    "split": "{0} is an error of its own again.",
+    "split": "{0} is a separate error again.",
 }
 
 
@@ -61,7 +61,7 @@ def rotate_key(cli: Cli, now: bool = False) -> Answer:
 def rotated_text(rotated: Rotated, now: bool) -> str:
     lines = [f"All machines use network key {rotated.generation} from {rotated.starts}."]
     if rotated.unconfirmed:
-        lines.append("These have not confirmed it:")
+        lines.append("These machines have not confirmed it:")
         for name, peer in zip(rotated.machines, rotated.unconfirmed, strict=True):
             lines.append(f"  {name} ({peer})")
         if now:

@@ -71,7 +71,7 @@ def explain(cli: Cli, error: Unreachable | Refused) -> Finding:
         return problem("node", error.found, error.remedy)
     if os.path.exists(socket):
         return problem("node", "does not answer any more: it crashed or was killed", START, socket)
-    return unknown("node", "does not run here", START, socket)
+    return unknown("node", "is not running here", START, socket)
 
 
 def belongs_to_other_user(cli: Cli, error: Unreachable | Refused) -> bool:

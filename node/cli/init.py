@@ -20,7 +20,7 @@ from node.config.load import SYSTEM_FILE
 from node.identity import MARKER_KEY, Identity, IdentityError
 
 FOR_ROOT = """\
-You are root, so these places are for the whole machine.
+You are root, so these paths are for the whole machine.
 To use your home directory instead, run this as another user."""
 FILES = (fleet_file.NODE_KEY, MARKER_KEY, fleet_file.KEY_NAME, fleet_file.NAME)
 
@@ -108,11 +108,11 @@ def made_text(made: Made) -> str:
         places += f"\n\n{FOR_ROOT}"
     following = fields(
         [
-            ("restart the node", "which is running")
+            ("restart the node", "makes the running node use the new settings")
             if made.running
             else ("aggregator node", "starts counting errors"),
             ("aggregator invite", "lets the next machine join"),
-            ("aggregator enable", "creates issues on GitHub, which is off now"),
+            ("aggregator enable", "turns on GitHub issues, which are off now"),
         ]
     )
     return f"{title}\n\n{places}\n\n{following}"

@@ -183,8 +183,8 @@ def joined_text(joined: Joined) -> str:
         f"No answer from {each.address}: {each.why}" for each in joined.addresses if not each.answered
     ]
     if not joined.let_in_by:
-        lines.append("The first machine that it meets will admit it, while the invitation is valid.")
+        lines.append("The first machine that it reaches will admit it, unless the invitation expires.")
         lines.append("If none does, run `aggregator doctor` on one of them.")
     places = fields([("Settings", joined.config), ("Data", joined.directory)])
-    following = "restart the node, which is running" if joined.running else "aggregator node"
+    following = "restart the node" if joined.running else "aggregator node"
     return "\n".join([*lines, "", places, "", f"Next: {following}"])

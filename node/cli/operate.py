@@ -91,7 +91,7 @@ def notified_text(state: Notified) -> str:
     ]
     pairs.append(("Sent", f"{state.sent:,}, {state.failed:,} failed, {state.waiting:,} waiting"))
     if state.dropped:
-        pairs.append(("Dropped", f"{state.dropped:,}, because too many waited"))
+        pairs.append(("Dropped", f"{state.dropped:,}, because too many were waiting"))
     if state.trouble:
         pairs.append(("Webhook", state.trouble))
     pairs += [(f"Last {each.target}", each.trouble or "arrived") for each in state.last]

@@ -61,7 +61,7 @@ def read_text(line: bytes) -> str:
         try:
             return msgspec.json.decode(line, type=str)
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
-            raise BadRecord(f"not a text in JSON: {error}") from None
+            raise BadRecord(f"not a JSON string: {error}") from None
     return text_of(decode(line, json=True))
 
 

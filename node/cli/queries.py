@@ -43,7 +43,7 @@ def status_text(status: Status, lookback: str) -> str:
     """First whether it works, how many errors there are, and what is wrong. Then the settings."""
     problems = problems_in(status)
     if status.storage:
-        head = paint("This machine counts no errors now.", "1;31")
+        head = paint("This machine is not counting errors.", "1;31")
     elif problems:
         head = paint("Working, but something needs your attention. To fix it: aggregator doctor", "1;33")
     else:
@@ -107,7 +107,7 @@ def issues_text(status: Status) -> str:
     if names:
         return f"on; created by {', '.join(names)}"
     if status.filing.candidates and not status.settled:
-        return "on; this machine first looks for others, for up to two minutes"
+        return "on; looking for other machines first, which takes up to two minutes"
     return "on, but no machine can create them; to see why: aggregator leader"
 
 
@@ -228,7 +228,7 @@ def bundles(cli: Cli) -> Answer:
         )
         rows.append((row.group[:NAME], row.count, ago(row.due_since), reason, row.title))
     severities = [row.severity for row in found]
-    return Answer(found, lambda: table(columns, rows, "No error waits for an issue.", severities))
+    return Answer(found, lambda: table(columns, rows, "No errors are waiting for an issue.", severities))
 
 
 def issues(cli: Cli) -> Answer:

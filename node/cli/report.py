@@ -82,7 +82,7 @@ def send(path: Path, record: dict[str, Any]) -> Reported:
         except (OSError, msgspec.DecodeError) as error:
             raise Unreachable(path, f"no node accepts errors there ({error})", START) from None
     if answer.get("error"):
-        raise Problem(f"{path}: the node accepts no errors now ({answer['error']}): try again later")
+        raise Problem(f"{path}: the node is not accepting errors ({answer['error']}): try again later")
     for refused in answer.get("refused", ()):
         raise Problem(f"the node refused the error: {refused.get('reason', 'it gave no reason')}")
     return Reported(str(answer.get("signature", "")), str(answer.get("issue") or ""))

@@ -98,7 +98,9 @@ def enable(cli: Cli, github_repo: str = "", github_token: str = "", sentry: bool
     cli = cli.for_writing()
     if sentry:
         if github_repo or github_token:
-            raise Usage("--sentry cannot be combined with --github-repo: run `aggregator enable` twice")
+            raise Usage(
+                "--sentry cannot be combined with --github-repo: run `aggregator enable` once for each"
+            )
         return enable_sentry(cli)
     filing, github = cli.loaded.config.filing, cli.loaded.config.github
     values: dict[str, object] = {}
@@ -215,7 +217,7 @@ def reload_node(cli: Cli) -> str:
         return f"not reloaded: {error}"
     if not reloaded.restart:
         return RELOADED
-    return f"{RELOADED}; {', '.join(reloaded.restart)} take effect when it restarts"
+    return f"{RELOADED}; restart it to apply {', '.join(reloaded.restart)}"
 
 
 def changed_text(changed: Changed) -> str:

@@ -46,7 +46,7 @@ class Intake:
         for reason, text in validated.refused:
             self.refused[reason.name] += 1
             if self.refused[reason.name] == 1:
-                log.warning("refused a message of another node", reason=reason.value, what=text)
+                log.warning("refused a message from another node", reason=reason.value, what=text)
         if validated.pages:
             await self._counts.merge(validated.pages)
         if validated.facts or validated.decisions:
@@ -135,7 +135,9 @@ class Gossip:
                 await self._intake.commit(validated)
                 self.received_pages += len(validated.pages)
             except StoreError as error:
-                log.error("could not save a message", reason=str(error), remedy="sync brings it again")
+                log.error(
+                    "could not save a message", reason=str(error), remedy="the next sync fetches it"
+                )
 
     async def _say_goodbye(self) -> None:
         """Then send what was counted last. Otherwise it would be missing until this node is back."""

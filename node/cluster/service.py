@@ -151,7 +151,7 @@ class Cluster:
                 log.error(
                     "could not remove the pages of a banned node",
                     reason=str(error),
-                    remedy="tried again in seconds",
+                    remedy="the node tries again in a few seconds",
                 )
 
     def make_presence(self) -> Presence:

@@ -114,13 +114,13 @@ class Sync:
                 "cannot read the answer of a neighbour",
                 peer=peer,
                 reason=brief(error),
-                remedy="asked again in a minute",
+                remedy="the node asks again in a minute",
             )
         except StoreError as error:
             log.error(
                 "could not save what a neighbour sent",
                 reason=str(error),
-                remedy="fetched again in seconds",
+                remedy="the node fetches it again in a few seconds",
             )
         else:
             self.counts["pages"] += len(pulled.pages)

@@ -113,7 +113,7 @@ def about_moved_issue(number: int) -> Generator[None]:
         failure = _read_answer(error, False, 0.0)
         if isinstance(failure, Rejected) and failure.reason is not Reason.GONE:
             raise Rejected(
-                Reason.TRANSFERRED, f"issue #{number}: its new place answers {text_of(error)}"
+                Reason.TRANSFERRED, f"issue #{number}: its new location answers {text_of(error)}"
             ) from None
         raise
 

@@ -311,7 +311,7 @@ def _download(location: str, path: Path) -> None:
                     text = f"the files of the repository have more than {ARCHIVE_BYTES:,} bytes"
                     raise Rejected(Reason.REJECTED, text)
                 if time.monotonic() > end:
-                    raise NotSent(Reason.GITHUB_AWAY, "downloading the repository takes too long")
+                    raise NotSent(Reason.GITHUB_AWAY, "downloading the repository took too long")
                 file.write(part)
     except requests.RequestException as error:
         text = f"could not download the repository ({type(error).__name__})"

@@ -44,7 +44,7 @@ PREFIXES = {
 
 
 class TokenError(Exception):
-    """A source has something that cannot be a token. The text names the source and the fix, never the value."""
+    """A source has something does not contain a valid token. The text names the source and the fix, never the value."""
 
 
 @dataclass(frozen=True)
@@ -131,7 +131,7 @@ def _token(source: str, text: str) -> GitHubToken | None:
         return None
     if len(value) > LONGEST_TOKEN or not value.isascii() or not value.isprintable() or " " in value:
         raise TokenError(
-            f"{source}: that cannot be a token; write one line with the token and nothing else"
+            f"{source}: does not contain a valid token; write one line with the token and nothing else"
         )
     return GitHubToken(source, kind_of(value), Secret(value))
 

@@ -77,7 +77,7 @@ def session_in(frame: memoryview, json: bool) -> bytes | None:
     if len(session) != limits.SESSION_BYTES:
         raise BadRecord(f"session: expected {limits.SESSION_BYTES} bytes, in JSON as hex digits")
     if hello.hello != 1:
-        raise BadRecord(f"hello is {brief(hello.hello)}: this node speaks 1")
+        raise BadRecord(f"hello is {brief(hello.hello)}: this node supports only version 1")
     return session
 
 

@@ -263,4 +263,4 @@ class Receiver:
             for connection in list(self._connections.values()):
                 if connection.stuck and trio.current_time() - connection.since > PATIENCE:
                     self._batcher.counters["slow"] += 1
-                    self._send_away(connection, f"nothing came for {PATIENCE:.0f} s")
+                    self._send_away(connection, f"nothing arrived for {PATIENCE:.0f} s")

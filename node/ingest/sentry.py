@@ -125,7 +125,7 @@ class SentryReceiver:
                 self._batcher.count_refused(str(error), service)
             return _refuse(error)
         except Exception as error:  # a bug in one request must not end the others
-            log.error("request of a Sentry SDK failed", reason=type(error).__name__, exc_info=True)
+            log.error("request from a Sentry SDK failed", reason=type(error).__name__, exc_info=True)
             return _refuse(BadRequest(500, "the node failed: see its log"))
         return JSONResponse({"id": names[0]} if names else {}, headers=CLOSE)
 
@@ -138,11 +138,11 @@ class SentryReceiver:
     @asynccontextmanager
     async def _take_turn(self) -> AsyncGenerator[None]:
         if self._turns.statistics().tasks_waiting >= WAITING:
-            raise BadRequest(BUSY, "too many requests wait")
+            raise BadRequest(BUSY, "too many requests are waiting")
         with trio.move_on_after(PATIENCE) as waiting:
             await self._turns.acquire()
         if waiting.cancelled_caught:
-            raise BadRequest(BUSY, "too many requests wait")
+            raise BadRequest(BUSY, "too many requests are waiting")
         try:
             yield
         finally:

@@ -26,7 +26,7 @@ BACKLOG = 512  # connections that wait to be accepted
 RECEIVE_BYTES = 1024 * 1024  # datagrams that wait, in the kernel
 LAST_PORT = 65_535
 PATH_CHARS = 95  # the kernel takes 108 bytes, and the hidden name is longer
-OTHER_PLACE = "choose another place in each terminal: export AGGREGATOR_SOCKET=~/.aggregator/ingest.sock"
+OTHER_PLACE = "choose another path in each terminal: export AGGREGATOR_SOCKET=~/.aggregator/ingest.sock"
 ALARMS = 0.0005  # seconds between two
 CREDENTIALS = struct.Struct("iII")  # process, user and group; user ids above 2**31 are not negative
 ANCILLARY_BYTES = socket.CMSG_SPACE(CREDENTIALS.size)
@@ -119,7 +119,7 @@ def bind_loopback(address: str, setting: str = "control.metrics") -> socket.sock
     host, _, port = address.rpartition(":")
     family = socket.AF_INET6 if host.startswith("[") else socket.AF_INET
     if int(port) > LAST_PORT:
-        raise SocketError(f"{setting}: {address}: a port is a number of at most {LAST_PORT}")
+        raise SocketError(f"{setting}: {address}: the port must be a number up to {LAST_PORT}")
     try:
         sock = socket.create_server((host.strip("[]"), int(port)), family=family, backlog=BACKLOG)
     except OSError as error:

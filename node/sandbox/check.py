@@ -92,7 +92,7 @@ def read_answer(line: bytes) -> Checked:
     for change in answer.checked.changes:
         if not is_safe(change.path):
             raise SandboxError(
-                f"the fix changes {brief(repr(change.path))}, which is no file of the repository"
+                f"the fix changes {brief(repr(change.path))}, which is not a file in the repository"
             )
     return answer.checked
 

@@ -21,10 +21,10 @@ FULL_BYTES = 64 * 1024  # free on the disk: with less, an I/O error means that t
 class Trouble(Enum):
     """Kinds of trouble. The value says what to do."""
 
-    FULL = "the disk is full: make room; until then, programs keep their errors"
+    FULL = "the disk is full: free some space; until then, programs keep their errors"
     DISK = (
-        "the disk refused the data: a quota or a limit on file sizes (ulimit -f) is reached, or the disk fails (see "
-        "the kernel's log); until then, programs keep their errors"
+        "the disk refused the data: a quota or a limit on file sizes (ulimit -f) is reached, or the disk is failing "
+        "(see the kernel's log); until you fix this, programs keep their errors"
     )
     READ_ONLY = (
         "it cannot be written: check its owner and mode, and those of its directory, and whether it is "
@@ -40,7 +40,7 @@ class Trouble(Enum):
         "new one, and gets the counts of the last day from its fleet"
     )
     MOVED = (
-        "it was moved or removed while the node runs, so nothing written to it would last: put it back, or restart the "
+        "it was moved or removed while the node was running, so new data would be lost: put it back, or restart the "
         "node; until then, programs keep their errors"
     )
     IN_USE = (

@@ -78,8 +78,8 @@ def test_node_with_a_full_disk_refuses_records_and_counts_exactly_after_it_recov
             # the first few may still fit
             assert len(first) <= seen.acknowledged == seen.received < len(burst)
             assert seen.told_to_wait == {"storage": 1}
-            assert "make room" in seen.storage or "a quota or a limit" in seen.storage
-            with pytest.raises(Refused, match=r"make room|a quota or a limit"):
+            assert "free some space" in seen.storage or "a quota or a limit" in seen.storage
+            with pytest.raises(Refused, match=r"free some space|a quota or a limit"):
                 node.control.decide(DecisionRequest(action="mute", subject=name(0)))
             findings = {each.check: each for each in node.control.doctor(offline=True)}
             assert (findings["database"].state, findings["database"].mend in seen.storage) == (
@@ -88,7 +88,7 @@ def test_node_with_a_full_disk_refuses_records_and_counts_exactly_after_it_recov
             )
             assert kind is limited or (findings["directory"].state, findings["directory"].mend) == (
                 "problem",
-                "make room",
+                "free some space",
             )
             disk.free(node.pid)
             assert say(node, session, burst) == {"ack": len(burst)}
@@ -178,7 +178,11 @@ def test_node_does_not_start_on_a_full_disk_and_gives_the_reason(tmp_path: Path)
         for each, (code, output, log) in ended.items():
             assert (code, len(output)) == (1, 1), (output, log)
             assert str(nodes[each].database.parent) in output[0]
-            assert "make room" in output[0] or "space" in output[0] or "a quota or a limit" in output[0]
+            assert (
+                "free some space" in output[0]
+                or "space" in output[0]
+                or "a quota or a limit" in output[0]
+            )
         for disk in full:
             disk.free()
         with old:
@@ -194,7 +198,7 @@ def test_errors_that_become_due_on_a_full_disk_are_filed_once_later(shop: Shop, 
     ):
         node.report(*[error(1)] * 3)
         disk.fill(node.pid)
-        with pytest.raises(AssertionError, match="make room"):
+        with pytest.raises(AssertionError, match="free some space"):
             node.bundles(3)
         assert shop.issues() == []
         disk.free(node.pid)

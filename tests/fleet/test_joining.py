@@ -80,7 +80,7 @@ def test_two_machines_form_a_fleet_change_its_key_and_separate(tmp_path: Path) -
         assert (joined.code, joined.json["addresses"][0]["answered"]) == (0, True), joined.err
         assert joined.json["let_in_by"] == alice.peer()
         late = Machine(tmp_path / "late", running).do(join, stdin=token)
-        assert (late.code, "has been used up" in late.err) == (1, True), late.err
+        assert (late.code, "has an invitation that is used up" in late.err) == (1, True), late.err
         running.enter_context(bob)
         until(lambda: both_here(alice, bob))
 

@@ -108,7 +108,7 @@ async def test_join_names_another_network_key(tmp_path: Path):
         where = network.addresses[0].partition("/p2p/")[0]
         ran = await joins(CommandLine(tmp_path / "bob"), token(alice, where, loopback=True))
     assert ran.code == 1
-    assert "private network key" in ran.err
+    assert "different network key" in ran.err
 
 
 def test_invite_prints_only_the_invitation_to_standard_output(tmp_path: Path):

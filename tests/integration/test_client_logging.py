@@ -147,7 +147,7 @@ def test_an_exception_whose_text_logs_errors_makes_no_loop(
     logger.error("failed", exc_info=Talking())
     aggregator.flush(PATIENCE)
     assert [record["message"] for record in node.records] == ["text"]
-    assert aggregator.statistics()["dropped"] == {"logged by another error": 1}
+    assert aggregator.statistics()["dropped"] == {"logged while reporting another error": 1}
 
 
 def test_environment_user_and_variables_are_sent_without_secrets(node: FakeNode) -> None:

@@ -158,7 +158,7 @@ async def test_a_missing_token_is_a_problem_only_if_issues_are_on(tmp_path: Path
     found = await only_problem(make_case(tmp_path, FILING), "token")
     assert "gh auth login" in found.mend
     assert problems(await examine(make_case(tmp_path))) == []
-    trouble = "environment variable GITHUB_TOKEN: that cannot be a token"
+    trouble = "environment variable GITHUB_TOKEN: does not contain a valid token"
     assert (await only_problem(make_case(tmp_path, token_trouble=trouble), "token")).found == trouble
     without = make_case(tmp_path, "[filing]\nissues = true\n", token=TOKEN)
     assert "--github-repo" in (await only_problem(without, "repository")).mend
@@ -278,7 +278,7 @@ async def test_dead_nodes_and_wrong_network_keys_are_found_by_connecting(tmp_pat
         dead = await find(PSK, f"/ip4/127.0.0.1/tcp/9/p2p/{alice.peer_id}")
         right = await find(PSK, alice.addresses[0])
     assert [each.state for each in (wrong_key, dead, right)] == ["problem", "problem", "ok"]
-    assert "private network key" in wrong_key.found
+    assert "different network key" in wrong_key.found
     assert "nothing listens" in dead.found
     assert "start the node" in dead.mend
 
@@ -315,7 +315,7 @@ async def test_a_full_directory_is_a_problem(tmp_path: Path, monkeypatch: pytest
         return 1024
 
     monkeypatch.setattr(machine, "free_bytes", almost_nothing)
-    assert "make room" in (await only_problem(make_case(tmp_path), "directory")).mend
+    assert "free some space" in (await only_problem(make_case(tmp_path), "directory")).mend
 
 
 def damage(path: Path) -> None:
@@ -477,7 +477,7 @@ async def test_a_socket_with_another_mode_group_or_kind_is_a_problem(tmp_path: P
     found = await socket_problems(
         make_case(tmp_path, '[ingest]\nsocket_mode = "0666"\n', node=NodeFacts())
     )
-    assert (found[-1].about, "cannot get through" in found[-1].found) == (str(tmp_path), True)
+    assert (found[-1].about, "cannot enter" in found[-1].found) == (str(tmp_path), True)
     for each in bound:
         each.close()
     assert {each.found for each in await socket_problems(case)} == {
@@ -595,7 +595,7 @@ async def test_a_running_node_examines_itself(tmp_path: Path) -> None:
     assert [each["state"] for each in online if each["found"] == "as told"] == ["ok"]
     assert [each["state"] for each in offline if each["found"] == "as told"] == ["unknown"]
     alone = await home.run("doctor", "--offline")
-    assert f"node {home.socket}: does not run here" in alone.out
+    assert f"node {home.socket}: is not running here" in alone.out
     assert "1 problem found." in alone.out  # there is no token
     home.socket.touch()
     dead = await home.run("doctor", "--offline", "--json")
@@ -605,7 +605,7 @@ async def test_a_running_node_examines_itself(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("error", "state", "found", "remedy"),
     [
-        (Unreachable("S", "no node answers there"), "unknown", "does not run here", "aggregator node"),
+        (Unreachable("S", "no node answers there"), "unknown", "is not running here", "aggregator node"),
         (
             Forbidden("S", "not for this user", "x"),
             "unknown",

@@ -267,7 +267,9 @@ async def test_a_bad_hello_is_answered_with_the_expected_values(
     async with ingesting(tmp_path) as node:
         talker = await node.talk()
         await talker.send(hello)
-        assert re.search("expected 16 bytes|this node speaks 1", (await talker.answer())["error"])
+        assert re.search(
+            "expected 16 bytes|this node supports only version 1", (await talker.answer())["error"]
+        )
         assert await talker.ended()
 
 
@@ -636,7 +638,7 @@ async def test_a_client_that_does_not_finish_a_frame_is_disconnected(
         await node.until(lambda: node.counted("connections") == 2)
         await trio.testing.wait_all_tasks_blocked(0.01)
         mock_clock.jump(receiver.PATIENCE + 2 * receiver.SWEEP)
-        assert "nothing came" in (await talker.answer())["error"]
+        assert "nothing arrived" in (await talker.answer())["error"]
         assert await talker.ended()
         await quiet.send(*numbered([error(1)]))  # this client only waits between two complete records
         assert await quiet.answer() == {"ack": 1}

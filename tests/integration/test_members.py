@@ -254,7 +254,7 @@ async def test_ban_of_no_several_or_the_own_node_is_refused(tmp_path: Path) -> N
     async with node(tmp_path, Situation()) as (desk, view):
         for wrong in ("12D3KooW", "zzzzzz", PEERS["bob"][-3:]):
             ran = await ask(desk, ban, name=wrong)
-            assert (ran.code, "names no machine" in ran.err) == (1, True), wrong
+            assert (ran.code, "does not match exactly one machine" in ran.err) == (1, True), wrong
         for own in (PEERS["alice"], GUEST.public.hex()):
             assert "cannot ban itself" in (await ask(desk, ban, name=own)).err
     assert view.audit == []

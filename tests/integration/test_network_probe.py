@@ -30,7 +30,7 @@ async def test_each_failure_has_its_own_message(tmp_path: Path) -> None:
             (f"{address}/p2p/{id_of('bob')}", PSK, "carol", "another node answers"),
             (there, PSK, "alice", "this node itself"),
             (address, PSK, "carol", "not an address of a node"),
-            (there, OTHER_PSK, "carol", "private network key (psk)"),
+            (there, OTHER_PSK, "carol", "different network key"),
         ):
             assert why in str(await probe(where, psk, key_of(name), PATIENCE))
         await until(lambda: not alice.peers())
@@ -53,7 +53,7 @@ async def test_connection_without_the_network_key_is_refused(tmp_path: Path) -> 
         await fleet.start("carol", psk=OTHER_PSK, seeds=tuple(alice.addresses))
         await until(
             lambda: any(
-                "private network key" in line["reason"] for line in fleet.events("cannot reach peer")
+                "different network key" in line["reason"] for line in fleet.events("cannot reach peer")
             )
         )
         assert [link.peer_id for link in alice.peers()] == [bob.peer_id]

@@ -234,7 +234,7 @@ async def test_results_that_cannot_be_proposed_are_refused(tmp_path: Path) -> No
     for command, reason in (
         ("rm a", "removes a"),
         ("dd if=/dev/zero of=b bs=1M count=9", "too large"),
-        ("mkdir .GIT && touch .GIT/config", "no file of the repository"),
+        ("mkdir .GIT && touch .GIT/config", "not a file in the repository"),
         ('echo "$TOKEN" > a', "writes the value of TOKEN into a"),
         ("echo https://bot:index-4711@other > a", "writes the value of PIP_INDEX_URL into a"),
     ):

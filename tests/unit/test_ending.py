@@ -66,7 +66,7 @@ TITLES = {  # the end of standard error, exit status -> title
     ("cc: error: x.c: No such file or directory\nmake: *** [Makefile:2: x] Error 1", 2):
         "backup.sh failed: cc: error: x.c: No such file or directory",
     ("", 3): "backup.sh failed with status 3",
-    ("", 124): "backup.sh failed with status 124: often it took too long",
+    ("", 124): "backup.sh failed with status 124: it may have timed out",
     ("/usr/bin/backup.sh: no key", 1): "backup.sh failed: no key",
     ("", -11): "backup.sh crashed: invalid memory access (SIGSEGV)",
     ("", 139): "backup.sh crashed: invalid memory access (SIGSEGV)",

@@ -94,7 +94,7 @@ class Links:
             return "not accepted"
         connections = len(self.connections_of(peer_id))
         if connections >= CONNECTIONS_PER_PEER:
-            return "too many connections of one peer"
+            return "too many connections from one peer"
         if not connections and self.is_member(peer_id) and len(self.members()) >= self._places:
             return "full"
         return None

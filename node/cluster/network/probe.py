@@ -22,7 +22,7 @@ from node.cluster.network.settings import (
 )
 from node.config.values import split_peer
 
-_MAYBE = "another private network key (psk) on one of the two sides, or another program"
+_MAYBE = "a different network key, or another program on that port"
 
 
 async def test_address(multiaddr: str, psk: str, key: bytes, timeout: float) -> str | None:

@@ -123,7 +123,7 @@ async def check_machines(case: Case) -> list[Finding]:
         ]
     if node and node.others:
         found = f"{node.others} other machines are known, but none is connected, and their addresses are unknown"
-        return [problem("machines", found, "set network.seeds to the address of a machine that runs")]
+        return [problem("machines", found, "set network.seeds to the address of a running machine")]
     return [ok("machines", "no other machine has joined yet (aggregator invite)")]
 
 

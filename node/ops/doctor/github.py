@@ -16,7 +16,7 @@ LIMIT_WAIT = 60.0  # seconds, if GitHub does not say how long
 TOKENS = "https://github.com/settings/tokens"
 PERMISSIONS = {
     "Issues: write": "to create, update and label issues",
-    "Contents: write": "because claims are git refs",
+    "Contents: write": "to reserve issues with git refs",
 }
 FOR_PULLS = {"Pull requests: write": "to propose fixes"}
 NAMED = 20  # services that are named at most

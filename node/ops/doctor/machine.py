@@ -48,7 +48,7 @@ def check_directory(case: Case) -> list[Finding]:
             problem(
                 "directory",
                 f"only {free // MIB} MiB are free",
-                "make room, or lower retention.size",
+                "free some space, or lower retention.size",
                 about,
             )
         ]

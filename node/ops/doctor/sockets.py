@@ -85,8 +85,12 @@ def check_folder(folder: Path, mode: int, case: Case) -> list[Finding]:
     closed = [each for each in (folder, *folder.parents) if not each.stat().st_mode & 0o001]
     if not is_for_others or not closed:
         return []
-    remedy = "set ingest.socket to a place that they can reach, such as a folder in /run"
-    return [problem("socket", "other users cannot get through it to the socket", remedy, str(closed[0]))]
+    remedy = "set ingest.socket to a path that they can reach, for example under /run"
+    return [
+        problem(
+            "socket", "other users cannot enter this folder to reach the socket", remedy, str(closed[0])
+        )
+    ]
 
 
 def check_sentry(case: Case) -> list[Finding]:
@@ -156,7 +160,7 @@ def explain_denied(path: Path, runtime: str | None) -> tuple[str, str]:
         return reason, f"as root: usermod -aG {group} {user}; then log in again"
     return (
         reason,
-        "let the user that runs the node set ingest.group to a group of the programs that report",
+        "ask the node's user to set ingest.group to a group that the reporting users belong to",
     )
 
 

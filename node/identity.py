@@ -165,7 +165,7 @@ def remedy_for_copy(directory: Path) -> str:
     if _machine() in ("", before):
         return ""
     return (
-        f"If that machine is still running, give this one a new identity: stop the node, remove {directory / 'key'} and "
+        f"If that machine still runs, give this one a new identity: stop the node, remove {directory / 'key'} and "
         f"{directory / 'fleet.json'}, and run aggregator join. Otherwise, remove {path}."
     )
 

@@ -46,7 +46,7 @@ METRICS: Mapping[str, Kind] = {
     "lag_seconds": Kind("gauge", "Longest time since the node was last in sync with one of its neighbours."),
     "gossip_messages": Kind("counter", "Gossip messages, sent or received.", ("direction",)),
     "gossip_bytes": Kind("counter", "Bytes of gossip that the node sent."),
-    "gossip_lost": Kind("counter", "Messages dropped because a queue was full: a neighbour's or this node's.", ("place",)),
+    "gossip_lost": Kind("counter", "Messages lost because an incoming or outgoing queue was full.", ("place",)),
     "sync_bytes": Kind("counter", "Bytes that the node fetched from neighbours because gossip had lost them."),
     "refused": Kind("counter", "Messages from other nodes that this node refused.", ("reason",)),
     # filing

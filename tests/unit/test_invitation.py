@@ -74,12 +74,12 @@ def test_signed_invitation_with_invalid_content_is_refused(wrong: dict[str, obje
 
 def test_a_forged_part_is_refused_although_the_whole_is_signed() -> None:
     forged = msgspec.structs.replace(invitation(), uses=500)
-    with pytest.raises(BadToken, match="signature"):
+    with pytest.raises(BadToken, match="not correctly signed"):
         parse(line(token(invitation=forged)))
 
 
 def test_invitation_signed_by_another_key_is_refused() -> None:
-    with pytest.raises(BadToken, match="signature"):
+    with pytest.raises(BadToken, match="not correctly signed"):
         parse(line(fleet=key("mallory")))
 
 

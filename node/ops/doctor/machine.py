@@ -40,7 +40,7 @@ def check_directory(case: Case) -> list[Finding]:
             file.write(b"\0" * 4096)
             file.flush()
     except OSError as error:
-        remedy = "make room" if error.errno in DISK_FULL else remedy
+        remedy = "free some space" if error.errno in DISK_FULL else remedy
         return [problem("directory", f"cannot be written: {error.strerror}", remedy, about)]
     free = free_bytes(path)
     if free < LEAST_FREE:

@@ -11,6 +11,7 @@ import trio
 from aggregator.issues.election import ranked
 from tests.fleet.fleet import PATIENCE, TAKING_OVER, Fleet, fleet, name, until
 from tests.fleet.founding import Founded
+from tests.fleet.harness import NO_TICKS
 from tests.integration.standin import Hub
 from tests.sender import error
 
@@ -78,6 +79,30 @@ async def test_only_the_filer_sends_requests_until_it_is_killed(
         assert len(some.issues("all")) == BUGS + 1
         assert {each["login"] for each in sent(some)} == {first, second}
         assert some.creators() == {first, second}
+
+
+@pytest.mark.slow
+async def test_three_nodes_keep_the_budget_of_requests_and_replace_a_killed_filer_within_30_seconds(
+    tmp_path: Path, founded: Founded, hub: Hub
+) -> None:
+    """Only the cap differs from the default settings for filing, so that the test need not wait for an hour."""
+    settings = f'[bundle]\ninterval = "{NO_TICKS}"\n[filing]\nissues = true\nissues_per_hour = 30\n'
+    async with fleet(founded, hub, tmp_path, *NAMES, settings=settings) as some:
+        await some.linked()
+        first = await some.leader()
+        for bugs, issues, budget in ((range(24), 24, 200), ([24], 25, 14), ([], 25, 1)):
+            before = len(sent(some))
+            if bugs:
+                await due(some, *bugs)
+            await some.bundle()
+            assert len(some.issues()) == issues
+            assert 0 < len(sent(some)) - before <= budget
+
+        await due(some, 25)
+        some[first].kill()
+        with trio.fail_after(30):
+            await some.bundle()
+            await until(lambda: has_issues(some, 26), PATIENCE, look=0.5)
 
 
 async def has_issues(some: Fleet, count: int) -> bool:

@@ -8,6 +8,7 @@ import stat
 import zlib
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import asynccontextmanager
+from functools import partial
 from itertools import pairwise
 from pathlib import Path
 from typing import Any, NamedTuple, cast
@@ -272,7 +273,9 @@ async def test_bad_requests_are_refused_with_a_reason(
         assert shop.node.counts() == {}
 
 
-@pytest.mark.parametrize(("encoding", "compress"), [("gzip", gzip.compress), ("br", brotli.compress)])
+@pytest.mark.parametrize(
+    ("encoding", "compress"), [("gzip", gzip.compress), ("br", partial(brotli.compress, quality=4))]
+)
 async def test_bombs_are_refused_before_they_fill_memory(
     tmp_path: Path, encoding: str, compress: Any
 ) -> None:

@@ -1,13 +1,14 @@
 """The kind of cause that a repair of an error would have to change.
 
-The rules know the messages of common languages and tools. If no rule matches, a naive Bayes model decides by the words.
-The model also says how far to trust both. `python -m tests.causes` makes it from texts with known causes.
+The rules know the messages of common languages and tools. A naive Bayes model weighs the words, and a rule that matches
+adds to the weight of its category. `python -m tests.causes` makes the model from texts with known causes.
 """
 
 import math
 import re
 from collections.abc import Iterable
-from itertools import pairwise
+from functools import lru_cache
+from itertools import combinations, pairwise
 
 import msgspec
 
@@ -17,16 +18,15 @@ from aggregator.records.record import ErrorRecord, ExceptionInfo
 START_CHARS, END_CHARS = 1_000, 3_000  # of a text; the middle is left out
 FRAMES, LOG_LINES = 3, 5  # of a record; the last ones
 GUESS = 0.3  # a category that is less likely is not named
+# We chose these by cross-validation. A score is the logarithm of odds.
+SHARPNESS = 0.9
+TRUST, DOUBT = 5.0, 1.5  # added to the category of the rule, or to "unknown" if none matches
 
 
 class Model(msgspec.Struct, frozen=True):
-    """The weights learned from example texts. Each list has one number for each of `CATEGORIES`."""
+    """The weights learned from example texts."""
 
-    words: dict[str, list[int]]  # how much a word speaks for each category
-    priors: list[int]
-    sharpness: float  # below 1, because the words of a text depend on each other
-    agreed: float  # how often a rule is right if the words lead to the same category
-    disagreed: float  # and if they lead to another one
+    words: dict[str, dict[int, int]]  # how much a word speaks for each index of `CATEGORIES`
 
 
 class Cause(msgspec.Struct, frozen=True):
@@ -37,18 +37,11 @@ class Cause(msgspec.Struct, frozen=True):
 def classify(text: str, model: Model) -> Cause:
     """The cause of the error in `text`, which is a message, a stack trace or the end of a log."""
     text = cut(text)
-    return decide(match_rule(text), score(text, model), model)
-
-
-def decide(certain: Category | None, scores: list[int], model: Model) -> Cause:
-    """The cause by the rule that matched, if any, and by the scores of the words."""
+    rule, scores = match_rule(text), score(words_of(text), model)
+    scores[CATEGORIES.index(rule or "unknown")] += TRUST if rule else DOUBT
     highest = max(scores)
-    likely = CATEGORIES[scores.index(highest)]
-    if certain:
-        return Cause(certain, model.agreed if certain == likely else model.disagreed)
-    odds = [math.exp((score - highest) * model.sharpness) for score in scores]
-    chance = round(1 / sum(odds), 3)
-    return Cause(likely if chance >= GUESS else "unknown", chance)
+    chance = round(min(1 / sum(math.exp(each - highest) for each in scores), 0.99), 3)
+    return Cause(CATEGORIES[scores.index(highest)] if chance >= GUESS else "unknown", chance)
 
 
 def text_of(record: ErrorRecord) -> str:
@@ -74,24 +67,84 @@ def cut(text: str) -> str:
     return f"{text[:START_CHARS]}\n{text[-END_CHARS:]}"
 
 
-def score(text: str, model: Model) -> list[int]:
-    """How much the words of `text` speak for each category."""
-    scores = list(model.priors)
-    for word in words_of(text):
-        for index, weight in enumerate(model.words.get(word, ())):
+def score(words: set[str], model: Model) -> list[float]:
+    """How much `words` speak for each category. Words depend on each other, so each of many counts less."""
+    known = [model.words[word] for word in words if word in model.words]
+    scores = [0] * len(CATEGORIES)
+    for weights in known:
+        for index, weight in weights.items():
             scores[index] += weight
-    return scores
+    return [SHARPNESS * each / (len(known) + 5) ** 0.75 for each in scores]
 
 
 # Places and lines of code say where, not why.
-_PLACE = re.compile(r"^[ \t]{0,40}(?:File \".*\n.*|(?:at |from |[\^~]).*)$", re.MULTILINE)
-_WORD = re.compile(r"[a-z_]{2,30}|\$(?=\w)|\b[1-5]\d\d\b")
-_PARTS = re.compile(r"[A-Z]?[a-z]{2,30}|[A-Z]{3,30}")
+_PLACE = re.compile(
+    r"^[ \t]{0,40}(?:File \"[^\"\n]{1,300}\", line \d.{0,200}(?:\n .*)?|(?:at |from |[\^~]).*)$",
+    re.MULTILINE,
+)
+_HUMP = re.compile(r"(?<=[a-z])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])")
+_WORD = re.compile(r"[a-z]{2,30}|\$(?=\w)|--(?=[a-z])|\b[1-5]\d\d\b")
+_ENDING = re.compile(r"(?<=\w{3})(?:ations?|ing|ie[sd]|e[sd]|[ey]|(?<!s)s)$")
+_FILLERS = re.compile(
+    r"an|the|is|are|was|were|be|been|has|have|do|does|this|that|it|your?|please|error|exception"
+)
+_SHAPES = {
+    " filename ": re.compile(
+        r"\.(?:json|txt|csv|xml|html|md|log|png|jpg|pem|pth?|bin|zip|gz|lock|db)\b"
+    ),
+    " bracket ": re.compile(r"'[][(){};,=<>]'"),
+    " seconds ": re.compile(r"\d ?m?s\b"),
+    " bytes ": re.compile(r"\d ?[kmg]i?b\b"),
+    " missing ": re.compile(r"not (?:be )?(?:found|exists?|present)|cannot (?:find|locate)|no such"),
+}
+# Words of one group mean much the same, so the model also knows those that no example has.
+_SYNONYMS = {
+    "ABSENT": "missing absent nonexistent lacks unavailable unset empty no without",
+    "NEED": "required requirement needs must mandatory ensure sure",
+    "GIVE": "set specify provide define supply given",
+    "BAD": "invalid valid bad wrong incorrect illegal malformed unknown unrecognized unsupported",
+    "EXPECT": "expected unexpected got actual",
+    "LIBRARY": "package library dependency gem crate extension dll assembly pip",
+    "INSTALL": "install reinstall",
+    "IMPORT": "import export module esm",
+    "PROGRAM": "command executable binary program tool utility compiler cli exe exec spawn",
+    "FILE": "file filename directory dir folder path",
+    "SETTING": "config configure conf misconfigured settings option flag -- section profile ini toml",
+    "VARIABLE": "$ env environ environment getenv dotenv",
+    "RIGHT": "permission privilege rights access authorized unauthorized authenticate denied forbidden 401 403",
+    "PEER": "connect connection disconnected network socket host server remote dns proxy tcp upstream",
+    "LATE": "timeout timed deadline unreachable reachable offline refused 502 503 504",
+    "TIME": "seconds minute hour day daily later wait retry",
+    "LIMIT": "limit quota exceeded exhausted reached maximum max many much enough insufficient full",
+    "SPACE": "memory ram vram heap disk space bytes allocate alloc malloc pool capacity oom",
+    "CALL": "request api endpoint response reply payload",
+    "MEMBER": "method function argument parameter keyword attribute field signature",
+    "CHANGE": "version deprecated removed renamed obsolete incompatible compatible upgrade migrate longer",
+    "SYNTAX": "syntax parse parser bracket brace parenthesis comma semicolon unterminated unclosed indent",
+    "YAML": "yaml yml",
+    "IMAGE": "docker dockerfile podman kaniko image container",
+    "TEST": "test assert assertion mock spy",
+}
+
+
+@lru_cache(maxsize=8_192)
+def _stem(word: str) -> str:
+    return "" if _FILLERS.fullmatch(word) else _ENDING.sub("", word)
+
+
+_GROUPS = {_stem(word): group for group, words in _SYNONYMS.items() for word in words.split()}
 
 
 def words_of(text: str) -> set[str]:
-    """The words of `text` without the lines that name places, and each pair of neighbours."""
-    text = _PLACE.sub("", text)
-    words = _WORD.findall(normalize(text))
-    pairs = {f"{first} {second}" for first, second in pairwise(words)}
-    return pairs.union(words, (part.lower() for part in _PARTS.findall(text)))
+    """The stems in `text`, each pair of neighbours, their groups, and each pair of groups in one line."""
+    text = normalize(_HUMP.sub(" ", _PLACE.sub("", text)))
+    for word, shape in _SHAPES.items():
+        text = shape.sub(word, text)
+    words: set[str] = set()
+    for line in text.splitlines():
+        stems = list(filter(None, map(_stem, _WORD.findall(line))))
+        groups = sorted({_GROUPS[stem] for stem in stems if stem in _GROUPS})
+        words.update(
+            stems, map(" ".join, pairwise(stems)), groups, map("+".join, combinations(groups, 2))
+        )
+    return words

@@ -1,4 +1,4 @@
-"""The kinds of causes, and the messages that name one for certain."""
+"""The kinds of causes, and the messages that name one."""
 
 import re
 from typing import Literal, get_args
@@ -36,7 +36,7 @@ def _rule(category: Category, *patterns: str) -> tuple[Category, re.Pattern[str]
 _RULES = (
     _rule(
         "docker_build",
-        r"cannot (?:prepare context|solve\b|compute cache key)|no build stage",
+        r"cannot (?:prepare context|solve\b|compute cache key)|no build stage|build context",
         r"executor failed running \[|returned a non-zero code",
         r"did not complete successfully: exit|\b(?:copy|add) failed:",
         r"(?:docker|container)file(?::\d| parse| line)",
@@ -50,7 +50,7 @@ _RULES = (
     _rule(
         "dependency_missing",
         r"importerror while importing test module(?s:.){1,900}no module named '\w{1,99}'",
-        r"error loading \w{1,40} module|vendor/autoload\.php|cannot load file or assembly",
+        r"error loading \w{1,40} module|vendor/autoload\.php|cannot load file or assembly|loading shared lib",
     ),
     _rule(
         "test_failure",
@@ -67,6 +67,7 @@ _RULES = (
         r"assertion(?:failed|error: expected)",
         r"\bexpected ?:(?s:.){1,200}\b(?:actual|received|got|but was) {0,9}:|self\.assert",
         r"\bassert\.\w{1,20}\(\) fail",
+        r"assertionerror: (?:assert |.{0,80}(?: != |not (?:true|equal|close|raised)))|\btest time(?:d )?out",
     ),
     _rule(
         "configuration_error",
@@ -101,10 +102,11 @@ _RULES = (
         r"cannot (?:find|resolve) (?:module |import )?'(?:\.{1,2}|@|~)/",
         r"is not in (?:goroot|std)\b|file not found for module|\bno '\w{1,99}' in ",
         r"importerror: .{1,300}undefined symbol",
+        r"syntaxerror: (?:import|unexpected token '?(?:ex|im)port)|relative modules? w|import '(?:crate|super)",
     ),
     _rule(
         "syntax_error",
-        r"template(?:syntax|assertion)error|(?:indentation|tab)error|error (?:ts|cs)1\d\d\d:",
+        r"template(?:syntax|assertion)error|(?:indentation|tab)error|error (?:ts1[01]|cs10(?!6))\d\d:",
         r"\[syntax\]$|e999|syntax ?error(?:[:,]| near| at (?!or)| in)(?!.{0,200}json\b)",
         r"invalid syntax|missing separator|: parsererror|expected '.{1,9}' but found",
         r"'(?:\W{1,2}|end|then)' expected|error: (?:cannot parse:|this file contains an un)",
@@ -116,11 +118,10 @@ _RULES = (
         "environment_variable",
         r"pydantic_settings/\w{1,40}\.py'|\bos(?:>|\.py)', line \d{1,5}, in __[gs]etitem",
         r"os\.getenv\(|process\.env\b",
-        r"\benv(?:ironment(?:al)?)?[ _-]?var(?:iable)?s?\b(?! to display| \S{3,60}=)",
-        r"\bin (?:the |your )?environment\b",
+        r"\benv(?:ironment(?:al)?)?[ _-]?var(?:iable)?s?\b.{0,80}(?:not |missing|required|must|unset|empty)",
         r"\$\w{2,60}[':}]{0,2} (?:\w{1,9} ){0,2}(?:not (?:been )?(?:set|defined|specified|provided)"
-        r"|unset|missing|required|undefined|empty|be set)\b",
-        r"(?:keyerror:|key not found:|\bset(?: the)?|missing|placeholder|neither|specify|define) '?\$\w",
+        r"|unset|missing|required|undefined|empty|be set|be defined|not configured)\b",
+        r"(?:keyerror:|key not found:|(?:must|please) set(?: the)?|missing|placeholder|neither|specify|define) '?\$\w",
         r"unbound variable|parameter (?:null or )?not set|variable is not set",
         r"env(?:notset|validation)error|notpresent$|no(?:credentials|region)error",
         r"profilenotfound|\$display\b|django_settings_module|resolve authentication method",
@@ -133,7 +134,8 @@ _RULES = (
         r"rate[ _-]?(?:limit|exceeded)",
         r"too[ _]?many[ _]?(?:requests|calls|\w{0,9} ?attempts|429)|throttl(?:ed|ing)",
         r"(?<!per )(?:request|daily|hourly|monthly|usage|api|call|query|throughput)s?[ _]?limit",
-        r"\bslow ?down\b|flood[ _]?(?:wait|control)|(?<!disk )quota.{0,30}(?:exceeded|reached)",
+        r"\bslow ?down\b|flood[ _]?(?:wait|control)",
+        r"(?<!disk )(?<!memory )(?<!storage )quota.{0,30}(?:exceeded|reached)",
         r"(?:exceeded|exhausted|reached).{0,30}quota|throughputexceeded",
         r"(?:status|code|error|http|response)\W{0,4}429\b|(?:calls|requests|queries) per ",
         r"retry[ _-]?after|abuse detection",
@@ -146,7 +148,7 @@ _RULES = (
         r"no (?:buffer )?space (?:left|avail)|too many (?:open files|clients|connections)",
         r"connection slots|cannot (?:start|create) (?:new )?(?:native )?thread",
         r"resource temporarily unavailable|\b(?:enospc|emfile|enomem|evicted)\b|disk quota",
-        r"heap space|low on resource",
+        r"heap space|low on resource|connection from (?:the )?(?:connection )?pool",
         r"\b(?:disk|pool|memory|heap|storage)\b.{0,40}\b(?:full|exhausted|exceed(?:ed|s))\b",
         r"(?:overhead|queuepool|memory|watch) limit|\bkilled$|exit (?:code|status):? 137",
         r"max(?:imum)?[ _](?:\w{1,9}[ _]){0,2}(?:clients|connections|pool size)",
@@ -167,12 +169,14 @@ _RULES = (
         r"missing required arguments; expected|: undefined: \w{1,60}\.\w|symbol: {1,9}method",
         r"must be compatible with|no matches for kind",
         r"validation errors? for \w{0,60}(?:response|request|result|payload)\b",
-        r"\b(?:api|client|protocol) version\b",
+        r"\b(?:api|client|protocol) version\b|not contain a definition|no overload|cannot query field",
     ),
     _rule(
         "command_missing",
         r"nosuchdriverexception|rc=2 >>\nerror executing command|is not a git command",
         r"no such (?:sub)?command: |bad interpreter",
+        r"(?:\bexec:?|cannot (?:run|spawn)|command|start process) \S{1,99} .{0,60}(?:no such file|find the file)",
+        r"\b(?:git|docker|java|node|npm|ffmpeg|curl|cmake|gcc|cli|program \S{1,40})'? (?:is |was )?not (?:inst|found)",
         r"(?:command|executable|binary|program|linker|compiler|browser|tool)(?: file"
         r"| '\S{1,99}')?(?: was| is)? ?(?:not ?found|does not exist)",
         r"(?:cannot (?:find|locate)|\bno) (?:\S{1,40} ){0,3}(?:executable|binary|compiler|command)\b",
@@ -191,7 +195,7 @@ _RULES = (
         "dependency_missing",
         r"cannot resolve (?:import |module )?'[^./'](?!.{0,99}errno)|no module named",
         r"cannot find module '[^./]|cannot load such file -- [^/.]",
-        r"cannot (?:find|locate|load|resolve) (?:an? |the |required )?(?:package|gem|crate|librar"
+        r"cannot (?:find|locate|load|resolve) (?:an? |the |required )?(?:package(?!\.)|gem\b|crate|librar"
         r"|shared|artifact|dependenc|driver|-l\w)",
         r"(?:package|dependency|library|module(?! not found:)|class)s? (?:\S{1,99} )?(?:was "
         r"|were )?not (?:found|loaded)",
@@ -209,7 +213,7 @@ _RULES = (
         "permission_denied",
         r"permission ?(?:denied|error)|\b(?:eacces|eperm|denied|forbidden)\b|accessdenied",
         r"not (?:permitted|writable|granted)|(?:status|code|error|http)\W{0,4}403\b",
-        r"not authorized|unauthorized(?:access|operation)|authorization(?:error|failed)",
+        r"not authorized|unauthorized|authentication fail|authorization(?:error|failed)",
         r"(?:insufficient|missing|bad|\bno|not have|requires?"
         r"|needs?)[ _](?:\w{1,14} ){0,2}(?:permission|privilege|scope|elevation)",
         r"not accessible by|are you root|must be (?:root|superuser|owner)",
@@ -228,7 +232,7 @@ _RULES = (
         r"|open)[ _]?time(?:d[ _]?|-)?out",
         r"\btimeouterror|timeout of \d|due to timeout|deadline[ _]exceeded",
         r"max retries exceeded with url|urlopen error \[(?!ssl)|name or service not known",
-        r"name resolution|no such host|unknown ?host|no route to host",
+        r"name resolution|no such host|bad gateway|unknown ?host|no route to host",
         r"(?:network|host) (?:is )?unreachable|socket hang up|fetch failed|server disconnected",
         r"remote end closed|connection to the server|network (?:connection|error)",
     ),
@@ -245,6 +249,11 @@ _RULES = (
         r"|does not exist)",
         r"/[\w.-]{1,99}'? (?:not found|cannot be found|does not exist)|no rule to make target",
         r"did not match any files|such file -- /",
+    ),
+    # Many messages name a variable only as advice, so this comes late.
+    _rule(
+        "environment_variable",
+        r"\benv(?:ironment(?:al)?)?[ _-]?var(?:iable)?s?\b(?! to display| \S{3,60}=)",
     ),
     _rule(
         "configuration_error",
@@ -265,11 +274,11 @@ _RULES = (
         r"address already in use|eaddrinuse|\b500 (?:server error|internal)",
         r"not (?:json )?serializable|\.doesnotexist\b",
         r"\b(?:name|overflow|arithmetic|zerodivision|index|recursion|unboundlocal|integrity"
-        r"|operational|unicode\w{6})error",
+        r"|unicode\w{6})error",
         r"^stopiteration|typeerror: (?:can only|cannot compare|unsupported operand)",
         r"'nonetype' object|cannot read propert|a nil value|for nil|segmentation fault|sigsegv",
         r"(?:nullpointer|nullreference|classcast|concurrentmodification)exception|nil pointer",
-        r"out ?of ?(?:range|bounds)|invalid literal for int|^assertionerror\b",
-        r"duplicate key value|maximum call stack|stack ?overflow(?!\.)|deadlock",
+        r"out ?of ?(?:range|bounds)|invalid literal for int",
+        r"duplicate key value|no such (?:table|column)|maximum call stack|stack ?overflow(?!\.)|deadlock",
     ),
 )

@@ -1,33 +1,41 @@
 """Learn the model of `aggregator.pulls.classify`: python -m tests.causes
 
-The texts are the output of real software that we made fail, and `project` names that software. The model learns from
-`texts.jsonl`, and `held_out.jsonl` tests it. We wrote the rules with both files in view, so both are too kind to them.
-`docs/pulls.md` has the figures for errors that nobody had seen.
+The model learns from three files:
+
+- `texts.jsonl` is the output of real software that we made fail, and `project` names that software.
+- `sources.jsonl` has messages from the sources of packages, with their licences. An `x` replaces each variable part.
+- `written.txt` has examples that we wrote ourselves. No figure counts them.
+
+`held_out.jsonl` is like `texts.jsonl` and tests the model. We wrote the rules with all four files in view, so their
+figures are too kind.
 
 The same texts always give the same model.
 """
 
 import math
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from functools import cache
+from itertools import chain
 from pathlib import Path
 from typing import NamedTuple
 from zlib import crc32
 
 import msgspec
 
-from aggregator.pulls.classify import Cause, Model, classify, cut, decide, score, words_of
-from aggregator.pulls.rules import CATEGORIES, Category, match_rule
+from aggregator.pulls.classify import Cause, Model, classify, cut, words_of
+from aggregator.pulls.rules import CATEGORIES, Category
 
 TEXTS = Path(__file__).with_name("texts.jsonl")
+SOURCES = Path(__file__).with_name("sources.jsonl")
+WRITTEN = Path(__file__).with_name("written.txt")
 HELD_OUT = Path(__file__).with_name("held_out.jsonl")
 MODEL = Path(__file__).parents[2] / "aggregator" / "pulls" / "model.json"
 PARTS = 5  # for cross-validation
-PROJECTS = 3  # a word that fewer projects print is left out
-WORDS = 2_000  # the most telling ones
-SMOOTHING = 0.0005  # the share that a word has in a category where it never occurred
-STEPS = 4  # a weight is a whole number of quarters, which keeps the file small
+PROJECTS = 2  # a word that fewer projects print is left out
+WORDS = 3_200  # the most telling ones
+SMOOTHING = 0.0001  # the share that a word has in a category where it never occurred
+STEPS = 3  # a weight is a whole number of thirds, which keeps the file small
 
 
 class Text(msgspec.Struct, frozen=True):
@@ -46,6 +54,16 @@ def read_texts(path: Path = TEXTS) -> list[Text]:
     return msgspec.json.Decoder(Text).decode_lines(path.read_bytes())
 
 
+def read_written() -> list[Text]:
+    """The examples that we wrote. Each counts as a project of its own."""
+    texts: list[Text] = []
+    for section in WRITTEN.read_text().split("\n## ")[1:]:
+        name, *lines = section.splitlines()
+        category = CATEGORIES[CATEGORIES.index(name)]
+        texts += [Text(category, line, line.replace("\\n", "\n")) for line in lines]
+    return texts
+
+
 def cross_validate(texts: Sequence[Text]) -> list[tuple[Text, Cause]]:
     """The cause of each text, by a model that learned nothing from its project."""
     causes: list[tuple[Text, Cause]] = []
@@ -55,33 +73,8 @@ def cross_validate(texts: Sequence[Text]) -> list[tuple[Text, Cause]]:
     return causes
 
 
-def part_of(text: Text, salt: str = "") -> int:
-    return crc32((salt + text.project).encode()) % PARTS
-
-
-def learn(texts: Sequence[Text]) -> Model:
-    """A model whose confidence is calibrated on projects that it did not learn from."""
-    unseen: list[tuple[Text, list[int]]] = []
-    for part in range(PARTS):
-        model = learn_words([text for text in texts if part_of(text, "inner") != part])
-        unseen += [
-            (text, score(cut(text.text), model)) for text in texts if part_of(text, "inner") == part
-        ]
-    outcomes: dict[bool, list[bool]] = {True: [], False: []}
-    for text, scores in unseen:
-        if rule := rule_of(text.text):
-            outcomes[rule == CATEGORIES[scores.index(max(scores))]].append(rule == text.category)
-    model = msgspec.structs.replace(
-        learn_words(texts), agreed=share(outcomes[True]), disagreed=share(outcomes[False])
-    )
-    by_words = [(text, scores) for text, scores in unseen if not rule_of(text.text)]
-    models = [msgspec.structs.replace(model, sharpness=step / 160) for step in range(1, 41)]
-    return min(models, key=lambda each: surprise(by_words, each))
-
-
-@cache
-def rule_of(text: str) -> Category | None:
-    return match_rule(cut(text))
+def part_of(text: Text) -> int:
+    return crc32(text.project.encode()) % PARTS
 
 
 @cache
@@ -89,47 +82,37 @@ def words_in(text: str) -> set[str]:
     return words_of(cut(text))
 
 
-def learn_words(texts: Sequence[Text]) -> Model:
-    """Naive Bayes on the presence of words. It decides only where no rule matches, so the priors come from there."""
-    sizes: Counter[Category] = Counter(text.category for text in texts)
-    without_rule = Counter(text.category for text in texts if not rule_of(text.text))
-    counts: defaultdict[str, defaultdict[Category, float]] = defaultdict(lambda: defaultdict(float))
+def learn(output: Sequence[Text]) -> Model:
+    """Naive Bayes on the presence of words in `output` and the other examples. All categories have the same prior."""
+    texts = [*output, *read_texts(SOURCES), *read_written()]
+    sizes = Counter(text.category for text in texts)
     projects: defaultdict[str, set[str]] = defaultdict(set)
     for text in texts:
-        words = words_in(text.text)
-        for word in words:
-            counts[word][text.category] += 1 / math.sqrt(len(words))  # a word of a long text says less
-            projects[word].add(text.project)
-    frequent = {word: count for word, count in counts.items() if len(projects[word]) >= PROJECTS}
-    weights = {word: weigh(count, sizes) for word, count in frequent.items()}
-    telling = sorted(weights, key=lambda word: (min(weights[word]) - max(weights[word]), word))[:WORDS]
-    return Model(
-        words={word: weights[word] for word in sorted(telling)},
-        priors=[round(STEPS * math.log(without_rule[each] + 1)) for each in CATEGORIES],
-        sharpness=1 / STEPS,
-        agreed=1.0,
-        disagreed=0.0,
-    )
+        projects[text.project] |= words_in(text.text)
+    spread = Counter(chain.from_iterable(projects.values()))
+    shares = {word: [0.0] * len(CATEGORIES) for word, count in spread.items() if count >= PROJECTS}
+    for text in texts:
+        words, index = words_in(text.text), CATEGORIES.index(text.category)
+        for word in shares.keys() & words:
+            shares[word][index] += (
+                1 / len(words) / sizes[text.category]
+            )  # a word of a long text says less
+    weights = {word: weigh(word, each) for word, each in shares.items()}
+    telling = sorted(weights, key=lambda word: (-max(weights[word].values(), default=0), word))[:WORDS]
+    return Model({word: weights[word] for word in sorted(telling)})
 
 
-def weigh(count: defaultdict[Category, float], sizes: Counter[Category]) -> list[int]:
-    shares = [count[each] / max(sizes[each], 1) for each in CATEGORIES]
-    return [round(STEPS * math.log(1 + each / SMOOTHING)) for each in shares]
-
-
-def surprise(by_words: Iterable[tuple[Text, list[int]]], model: Model) -> float:
-    """How badly the confidence fits where no rule matches. Lower is better."""
-    total = 0.0
-    for text, scores in by_words:
-        cause = decide(None, scores, model)
-        chance = cause.confidence if cause.category == text.category else 1 - cause.confidence
-        total -= math.log(max(chance, 0.001))
-    return total
-
-
-def share(outcomes: Sequence[bool]) -> float:
-    """The share of `True`, careful if there are few."""
-    return round((sum(outcomes) + 1) / (len(outcomes) + 2), 3)
+def weigh(word: str, shares: list[float]) -> dict[int, int]:
+    """The weights above the median. A group of synonyms counts double, and a word of many categories counts less."""
+    purity = math.hypot(*shares) / sum(shares)
+    scale = STEPS * purity**0.6 * (2 if word.isupper() and word.isalpha() else 1)
+    median = sorted(shares)[len(shares) // 2 - 1]
+    return {
+        index: weight
+        for index, share in enumerate(shares)
+        if share > median
+        and (weight := round(scale * math.log((share + SMOOTHING) / (median + SMOOTHING))))
+    }
 
 
 def measure(causes: Sequence[tuple[Text, Cause]]) -> Score:

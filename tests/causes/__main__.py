@@ -9,6 +9,9 @@ The model learns from three files:
 `held_out.jsonl` is like `texts.jsonl` and tests the model. We wrote the rules with all four files in view, so their
 figures are too kind.
 
+`blind.jsonl` has texts of other projects, each with its source and licence. Do not learn from it or write rules for it.
+`docs/pulls.md` has the figures of its first use.
+
 The same texts always give the same model.
 """
 
@@ -30,6 +33,7 @@ TEXTS = Path(__file__).with_name("texts.jsonl")
 SOURCES = Path(__file__).with_name("sources.jsonl")
 WRITTEN = Path(__file__).with_name("written.txt")
 HELD_OUT = Path(__file__).with_name("held_out.jsonl")
+BLIND = Path(__file__).with_name("blind.jsonl")
 MODEL = Path(__file__).parents[2] / "aggregator" / "pulls" / "model.json"
 PARTS = 5  # for cross-validation
 PROJECTS = 2  # a word that fewer projects print is left out
@@ -126,11 +130,9 @@ def main() -> None:
     model = learn(texts)
     MODEL.write_bytes(msgspec.json.encode(model) + b"\n")
     report(f"{len(texts)} texts, cross-validated by project", measure(cross_validate(texts)))
-    held_out = read_texts(HELD_OUT)
-    report(
-        f"{len(held_out)} held-out texts",
-        measure([(text, classify(text.text, model)) for text in held_out]),
-    )
+    for path in (HELD_OUT, BLIND):
+        causes = [(text, classify(text.text, model)) for text in read_texts(path)]
+        report(f"{len(causes)} texts of {path.name}", measure(causes))
 
 
 def report(name: str, score: Score) -> None:

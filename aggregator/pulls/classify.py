@@ -142,7 +142,7 @@ def words_of(text: str) -> set[str]:
         text = shape.sub(word, text)
     words: set[str] = set()
     for line in text.splitlines():
-        stems = list(filter(None, map(_stem, _WORD.findall(line))))
+        stems = [stem for word in _WORD.findall(line) if (stem := _stem(word))]
         groups = sorted({_GROUPS[stem] for stem in stems if stem in _GROUPS})
         words.update(
             stems, map(" ".join, pairwise(stems)), groups, map("+".join, combinations(groups, 2))

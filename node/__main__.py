@@ -12,8 +12,8 @@ import trio
 
 from node import app
 from node.clock import SystemClock
+from node.cluster import NetworkError
 from node.cluster.fleet_file import FleetError
-from node.cluster.network import NetworkError
 from node.config import ConfigError, Loaded, load
 from node.identity import IdentityError
 from node.ingest.sockets import Passed, SocketError

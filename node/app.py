@@ -8,6 +8,7 @@ import socket
 from collections.abc import Mapping
 from functools import partial
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import structlog
 import trio
@@ -24,7 +25,6 @@ from node.api.server import control_application, serve, serve_metrics
 from node.api.services import Services
 from node.clock import Clock, LoopDelay, SystemClock
 from node.cluster.fleet_file import load_fleet
-from node.cluster.service import Cluster, Membership, make_network
 from node.config import Config, ConfigError, Loaded, Places, places
 from node.config.live import LiveSettings
 from node.context import Context
@@ -47,6 +47,9 @@ from node.ops.systemd import Manager
 from node.store import StoreError, open_store
 from node.store.counts import CountStore, open_counts
 from node.store.state import StateStore, open_state
+
+if TYPE_CHECKING:
+    from node.cluster.service import Cluster
 
 log = structlog.get_logger("node")
 
@@ -91,6 +94,9 @@ async def run(
         await github.find_token()
         cluster, others = None, OtherNodes()
         if fleet:
+            # libp2p takes half of the time of a start, and a single machine does not need it
+            from node.cluster.service import Cluster, Membership, make_network
+
             membership = Membership(paths.directory, identity, fleet)
             network = make_network(membership, config, clock.now())
             cluster = Cluster(context, membership, network, counts, state, github)
@@ -228,7 +234,7 @@ async def serve_application(
 
 
 async def expire(
-    counts: CountStore, state: StateStore, cluster: Cluster | None, config: Config, clock: Clock
+    counts: CountStore, state: StateStore, cluster: "Cluster | None", config: Config, clock: Clock
 ) -> None:
     while True:
         await trio.sleep(EXPIRE_EVERY)

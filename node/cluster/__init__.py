@@ -1,1 +1,5 @@
 """The other nodes: handshake, gossip, sync and samples. Only `network` imports libp2p."""
+
+
+class NetworkError(OSError):
+    """Raised by everything in `node.cluster.network`. The text tells a user what failed and why."""

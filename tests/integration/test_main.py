@@ -2,6 +2,8 @@
 
 import os
 import signal
+import subprocess
+import sys
 from pathlib import Path
 from typing import Any
 
@@ -49,3 +51,8 @@ def test_a_bug_is_logged_with_its_traceback_and_has_status_70(
     (line,) = capfd.readouterr().err.splitlines()
     assert "report this as a bug" in line
     assert "ZeroDivisionError: by nobody" in line
+
+
+def test_node_does_not_load_libp2p_before_it_finds_a_fleet() -> None:
+    code = "import sys, node.__main__; sys.exit('libp2p' in sys.modules)"
+    subprocess.run([sys.executable, "-c", code], check=True)

@@ -1,10 +1,11 @@
 """Peer to peer, behind a few methods. Nothing outside this folder imports libp2p."""
 
+from node.cluster import NetworkError
 from node.cluster.network.links import PeerLink
 from node.cluster.network.network import Network, open_network
 from node.cluster.network.probe import ask_address, test_address
 from node.cluster.network.requests import Handler
-from node.cluster.network.settings import NetworkError, NetworkSettings, hush
+from node.cluster.network.settings import NetworkSettings, hush
 from node.cluster.network.workarounds import PINNED
 
 __all__ = [

@@ -21,9 +21,10 @@ from libp2p.peer.id import ID
 from multiaddr import Multiaddr
 from zeroconf import Zeroconf
 
+from node.cluster import NetworkError
 from node.cluster.network.addressbook import AddressBook
 from node.cluster.network.links import Links
-from node.cluster.network.settings import NetworkError, host_and_port, multiaddr_of
+from node.cluster.network.settings import host_and_port, multiaddr_of
 from node.config.values import checked
 
 PROTOCOL = "/error-aggregator/peers/1"

@@ -29,8 +29,9 @@ from libp2p.stream_muxer.yamux.yamux import Yamux
 from libp2p.tools.anyio_service import background_trio_service
 from multiaddr import Multiaddr
 
+from node.cluster import NetworkError
 from node.cluster.network.links import CONNECTIONS_PER_PEER, Links
-from node.cluster.network.settings import NetworkError, NetworkSettings, NetworkStatistics, host_and_port
+from node.cluster.network.settings import NetworkSettings, NetworkStatistics, host_and_port
 from node.cluster.network.workarounds import GuardedPubsub, GuardedSwarm, KnownTcp, known_tcp
 
 TOPIC = "error-aggregator/1"

@@ -22,7 +22,8 @@ from libp2p.io.abc import ReadWriteCloser
 from libp2p.network.swarm import Swarm
 from libp2p.rcmgr import Direction
 
-from node.cluster.network.settings import NetworkError, host_and_port
+from node.cluster import NetworkError
+from node.cluster.network.settings import host_and_port
 
 CONNECTIONS_PER_PEER = 3
 

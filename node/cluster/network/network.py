@@ -18,6 +18,7 @@ import structlog
 import trio
 from libp2p.custom_types import TProtocol
 
+from node.cluster import NetworkError
 from node.cluster.network import discovery
 from node.cluster.network.addressbook import SAVE_SECONDS, AddressBook
 from node.cluster.network.host import TOPIC, Stack, check_port, open_stack
@@ -26,7 +27,6 @@ from node.cluster.network.overlay import Dialler, Overlay
 from node.cluster.network.probe import test_address
 from node.cluster.network.requests import Answers, Handler, Questions
 from node.cluster.network.settings import (
-    NetworkError,
     NetworkSettings,
     NetworkStatistics,
     describe,

@@ -19,11 +19,12 @@ import trio
 from libp2p.network.swarm import Swarm
 from multiaddr import Multiaddr
 
+from node.cluster import NetworkError
 from node.cluster.network.addressbook import AddressBook
 from node.cluster.network.host import Stack, close_all
 from node.cluster.network.links import Links, PeerLink
 from node.cluster.network.probe import explain_failure
-from node.cluster.network.settings import NetworkError, NetworkSettings, library_id
+from node.cluster.network.settings import NetworkSettings, library_id
 
 TICK_SECONDS = 0.25
 CUT_SECONDS = 60.0  # in which a peer that was cut is not dialled

@@ -10,10 +10,10 @@ import trio
 from libp2p.security.noise.exceptions import PeerIDMismatchesPubkey
 from multiaddr import Multiaddr
 
+from node.cluster import NetworkError
 from node.cluster.network.host import build_host, running, swarm_of
 from node.cluster.network.requests import Questions
 from node.cluster.network.settings import (
-    NetworkError,
     NetworkSettings,
     host_and_port,
     key_pair,

@@ -20,8 +20,9 @@ from libp2p.custom_types import StreamHandlerFn, TProtocol
 from libp2p.host.basic_host import BasicHost
 from libp2p.network.stream.exceptions import StreamEOF, StreamError
 
+from node.cluster import NetworkError
 from node.cluster.network.links import Links
-from node.cluster.network.settings import NetworkError, NetworkStatistics, describe, library_id
+from node.cluster.network.settings import NetworkStatistics, describe, library_id
 
 MAX_PAYLOAD = 1024 * 1024  # bytes; larger answers are asked for in pages
 STRANGER_PAYLOAD = 64 * 1024  # bytes; a peer that is not a member yet only says hello

@@ -1,4 +1,4 @@
-"""The network's settings, counters and exception, and the library's forms of keys, peer ids and addresses."""
+"""The network's settings and counters, and the library's forms of keys, peer ids and addresses."""
 
 import logging
 from collections import Counter
@@ -11,10 +11,6 @@ from libp2p.crypto.keys import KeyPair
 from libp2p.peer.id import ID
 
 from node.config.values import is_ip
-
-
-class NetworkError(OSError):
-    """Raised by everything in `node.cluster.network`. The text tells a user what failed and why."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

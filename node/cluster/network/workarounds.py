@@ -46,8 +46,9 @@ from libp2p.transport.tcp.tcp import TCP, TCPListener
 from libp2p.utils.varint import read_varint_prefixed_bytes_limited
 from multiaddr import Multiaddr
 
+from node.cluster import NetworkError
 from node.cluster.network.links import NONCES, Links, SaidNothing, WaitingRoom, check_key
-from node.cluster.network.settings import KEY_NOT_SHOWN, NetworkError, NetworkStatistics, describe
+from node.cluster.network.settings import KEY_NOT_SHOWN, NetworkStatistics, describe
 
 PINNED = "0.8.1"  # version of the library
 READS_PER_FRAME = 2000

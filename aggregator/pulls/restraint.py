@@ -11,7 +11,7 @@ from aggregator.state import PullRecord, SharedState, read_pull
 from aggregator.text import brief, plural, word
 
 PER_HOUR, PER_DAY = 3, 10  # new pull requests in a repository
-UNDECIDED = 3  # drafts of one fixer whose checks have not ended
+UNDECIDED = 3  # drafts of one fixer in a repository whose checks have not ended
 MOST_FILES = 4
 # A mistake in one of these does harm before anybody notices. `*` also matches a slash.
 PROTECTED = (".github/*", ".gitlab-ci.yml", ".circleci/*", "migrations/*", "*/migrations/*", "*.sql")
@@ -95,11 +95,18 @@ def why_off(fixer: str, shared: SharedState) -> str:
     return ""
 
 
-def why_wait(fixer: str, shared: SharedState) -> str:
-    """Why a fixer opens no further pull request before the breaker knows more; empty: it does."""
-    undecided = sum(not each.checks and each.state == "draft" for each in _since_reset(fixer, shared))
-    if undecided >= UNDECIDED:
-        return f"the checks of {undecided} other pull requests have not ended"
+def why_wait(fixer: str, shared: SharedState, repository: str) -> str:
+    """Why a fixer opens no further pull request there before the breaker knows more; empty: it does.
+
+    Each repository counts alone, because drafts in a repository without checks stay undecided.
+    """
+    own = _since_reset(fixer, shared, repository)
+    undecided = [f"#{each.number}" for each in own if not each.checks and each.state == "draft"]
+    if len(undecided) >= UNDECIDED:
+        names = ", ".join(undecided[:UNDECIDED])
+        return (
+            f"the checks of {names} have not ended; if no checks run there, merge or close one of them"
+        )
     return ""
 
 
@@ -111,8 +118,9 @@ def why_rest(fixer: str, shared: SharedState, now: float) -> str:
     return ""
 
 
-def _since_reset(fixer: str, shared: SharedState) -> list[PullRecord]:
+def _since_reset(fixer: str, shared: SharedState, repository: str = "") -> list[PullRecord]:
     """The pull requests that count for a fixer, the oldest first."""
     since = shared.value("breaker", fixer) or 0
-    own = [each for each in records(shared).values() if each.fixer == fixer and each.at > since]
+    every = records(shared, repository).values()
+    own = [each for each in every if each.fixer == fixer and each.at > since]
     return sorted(own, key=lambda each: (each.at, each.number))

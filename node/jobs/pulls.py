@@ -286,7 +286,7 @@ class PullService:
             return copilot.why_busy(records, now)
         return (
             restraint.why_off(fixer, shared)
-            or restraint.why_wait(fixer, shared)
+            or restraint.why_wait(fixer, shared, repository)
             or restraint.why_rest(fixer, shared, now)
         )
 

@@ -392,3 +392,11 @@ async def test_fixer_pauses_for_a_day_after_ten_failed_checks(node: Repairing) -
     node.clock.ahead += 86_401
     await node.pulls.work()
     assert node.checks == 13
+
+
+async def test_undecided_drafts_do_not_pause_a_fixer_in_other_repositories(node: Repairing) -> None:
+    for number in (7, 8, 9):
+        draft = {"state": "draft", "fixer": FIX.fixer, "number": number, "at": 1}
+        await node.state.decide("pull", issue_subject(name(number), "acme/no-checks"), draft)
+    await node.work(1)
+    assert node.states(1) == ["draft"]

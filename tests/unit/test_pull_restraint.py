@@ -42,13 +42,13 @@ def test_breaker_counts_all_repositories_and_begins_anew_after_a_reset() -> None
     decide("breaker", "yaml-tabs", 4)
     assert not why_off("yaml-tabs", shared)
     for number in range(5, 8):
-        assert not why_wait("yaml-tabs", shared)
+        assert not why_wait("yaml-tabs", shared, "acme/app")
         decide(
             "pull",
             f"group{number} acme/app",
             {"state": "draft", "fixer": "yaml-tabs", "number": number, "at": 9},
         )
-    assert "have not ended" in why_wait("yaml-tabs", shared)
+    assert "#5, #6, #7 have not ended" in why_wait("yaml-tabs", shared, "acme/app")
 
 
 def test_three_pull_requests_an_hour_and_ten_a_day() -> None:

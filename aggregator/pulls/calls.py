@@ -42,6 +42,11 @@ class Pulls(NamedTuple):
     at: float  # Unix seconds on GitHub's clock
 
 
+class OwnCommit(NamedTuple):
+    sha: str
+    message: str
+
+
 # Reading. All may raise NotSent and Rejected.
 
 
@@ -56,6 +61,20 @@ class ListPulls(Call[Pulls], frozen=True):
 
 
 class ReadPull(Call[Pull], frozen=True):
+    repository: str
+    number: int
+
+
+class ListOwnCommits(Call[tuple[OwnCommit, ...]], frozen=True):
+    """The commits of a pull request that a node has made and no person has rewritten, the oldest first."""
+
+    repository: str
+    number: int
+
+
+class ListFiles(Call[tuple[str, ...]], frozen=True):
+    """The first paths that a pull request changes."""
+
     repository: str
     number: int
 

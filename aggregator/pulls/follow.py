@@ -9,7 +9,15 @@ from aggregator.github import EditIssue, ReadIssue, Rejected, Steps, ask, event_
 from aggregator.issues.listing import DAY, comment_once
 from aggregator.issues.task import FilingSettings
 from aggregator.pulls.calls import AddLabels, MarkReady, Pull, ReadChecks
-from aggregator.pulls.propose import MANUAL, Proposal, commit_of, paths_of, save, why_wrong
+from aggregator.pulls.propose import (
+    MANUAL,
+    Proposal,
+    commit_of,
+    limit_paths,
+    recover_pushes,
+    save,
+    why_wrong,
+)
 from aggregator.pulls.restraint import why_ask
 from aggregator.state import PullRecord
 
@@ -44,6 +52,10 @@ class OpenPull(NamedTuple):
 def follow(this: OpenPull, pull: Pull, settings: FilingSettings, now: float) -> Steps[Followed]:
     """Do what is due. `pull`: as GitHub shows it now. `now`: Unix seconds on GitHub's clock."""
     record, repository = this.record, this.repository
+    if record.state == "draft" and pull.head != record.head:
+        record = yield from recover_pushes(repository, record)
+        if record != this.record:
+            this = this._replace(record=(yield from save(this.group, repository, record)))
     untouched = pull.head == record.head
     if pull.merged:
         state = "merged" if untouched or record.state == "assigned" else "merged-changed"
@@ -88,7 +100,8 @@ def try_again(
         sha = record.head
     if sha == record.head:
         return (yield from give_up(this, settings))
-    return (yield from update(this, head=sha, attempt=record.attempt + 1, files=paths_of(proposal)))
+    files = limit_paths(change.path for change in changes)
+    return (yield from update(this, head=sha, attempt=record.attempt + 1, files=files))
 
 
 def give_up(this: OpenPull, settings: FilingSettings) -> Steps[PullRecord]:

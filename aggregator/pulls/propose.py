@@ -2,9 +2,10 @@
 
 The claim is won as for an issue (see `aggregator/issues/create.py`), so only one process proposes. All steps after it
 may be repeated: the same fix makes the same commit, and GitHub refuses a second open pull request for a branch. So if
-an answer is lost, the next run does all of it again.
+an answer is lost, the next run finds the pull request, or does all of it again.
 """
 
+import re
 from collections.abc import Iterable
 
 import msgspec
@@ -31,6 +32,8 @@ from aggregator.pulls.calls import (
     AddLabels,
     CreatePull,
     Head,
+    ListFiles,
+    ListOwnCommits,
     Pull,
     Pulls,
     PushCommit,
@@ -46,6 +49,7 @@ from aggregator.text import brief, code_span, fenced, one_line, plain, prose, tr
 MANUAL = "needs-manual-fix"  # label
 NO_FIXER = "no fixer is certain of the cause"
 NO_SAMPLE = "no machine has the details of the error now"
+FIXER = re.compile(r"\nFixer: ([\w-]{1,40})$")  # the last line of our commit messages
 TITLE_CHARS = 100
 OUTPUT_BYTES, OUTPUT_LINES, EXPLANATION_BYTES = 8_000, 25, 1_000
 FILES, PATH_CHARS = 10, 200  # that a record names, because other nodes refuse a large decision
@@ -198,7 +202,7 @@ def propose(proposal: Proposal, settings: FilingSettings, retry: RetryState) -> 
     pull = yield from ask(
         CreatePull(repository, title(proposal), body(proposal), branch_of(group), proposal.head.branch)
     )
-    saved = yield from record(proposal, replace(pull, head=sha))
+    saved = yield from record(proposal, pull, sha)
     try:
         yield from put_into_claim(task, settings, pull.number, won)
         yield from ask(AddLabels(repository, pull.number, (OWN_LABEL,)))
@@ -210,36 +214,46 @@ def propose(proposal: Proposal, settings: FilingSettings, retry: RetryState) -> 
 def commit_of(proposal: Proposal, previous: str = "") -> PushCommit:
     """`previous`: our commit on the branch, whose checks on GitHub failed."""
     task = proposal.task
+    reason = plain(redact_text(proposal.fix.reason.replace("`", "")))
     return PushCommit(
         repository=task.bundle.repository,
         branch=branch_of(task.bundle.group),
         base=proposal.head.sha,
         previous=previous,
         changes=proposal.checked.changes,
-        message=f"{title(proposal)}\n\n{plain(redact_text(proposal.fix.reason.replace('`', '')))}\n",
+        message=f"{title(proposal)}\n\n{reason}\n\nFixer: {proposal.fix.fixer}\n",
         # all nodes know this moment, so all of them would make the same commit
         at=int(task.bundle.since),
     )
 
 
-def record(proposal: Proposal, pull: Pull) -> Steps[PullRecord]:
-    """Record an open pull request in the shared state. `follow` finds out what has become of it."""
-    made = PullRecord(
-        "assigned" if pull.copilot_fixes else "draft",
-        fixer=proposal.fix.fixer,
-        at=int(pull.created_at),
-        number=pull.number,
-        attempt=1,
-        head=pull.head,
-        files=paths_of(proposal),
-    )
-    return (yield from save(proposal.task.bundle.group, proposal.task.bundle.repository, made))
+def record(proposal: Proposal, pull: Pull, pushed: str = "") -> Steps[PullRecord]:
+    """Record a pull request as open. `follow` finds out how it ends. `pushed`: the commit of this proposal."""
+    repository, group = proposal.task.bundle.repository, proposal.task.bundle.group
+    state = "assigned" if pull.copilot_fixes else "draft"
+    made = PullRecord(state, proposal.fix.fixer, int(pull.created_at), pull.number)
+    if pushed:
+        files = limit_paths(change.path for change in proposal.checked.changes)
+        made = replace(made, attempt=1, head=pushed, files=files)
+    else:
+        made = yield from recover_pushes(repository, made)
+    return (yield from save(group, repository, made))
 
 
-def paths_of(proposal: Proposal) -> tuple[str, ...]:
+def recover_pushes(repository: str, record: PullRecord) -> Steps[PullRecord]:
+    """Complete a record with the commits of ours that it lacks, for example because an answer was lost."""
+    commits = yield from ask(ListOwnCommits(repository, record.number))
+    if len(commits) <= record.attempt:
+        return record
+    files = limit_paths((yield from ask(ListFiles(repository, record.number))))
+    named = FIXER.search(commits[0].message)
+    fixer = named[1] if named else record.fixer
+    return replace(record, fixer=fixer, attempt=len(commits), head=commits[-1].sha, files=files)
+
+
+def limit_paths(paths: Iterable[str]) -> tuple[str, ...]:
     """The changed files that a record names."""
-    paths = [change.path for change in proposal.checked.changes if len(change.path) < PATH_CHARS]
-    return tuple(paths[:FILES])
+    return tuple(path for path in paths if len(path) < PATH_CHARS)[:FILES]
 
 
 def save(group: str, repository: str, record: PullRecord) -> Steps[PullRecord]:

@@ -6,10 +6,11 @@ Each function carries out the call that has its name.
 import os
 import re
 import time
+from collections.abc import Callable
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 from urllib.parse import quote
 
 import msgspec
@@ -23,8 +24,11 @@ from aggregator.pulls.calls import (
     AssignCopilot,
     CreatePull,
     Head,
+    ListFiles,
+    ListOwnCommits,
     ListPulls,
     MarkReady,
+    OwnCommit,
     Pull,
     Pulls,
     PushCommit,
@@ -39,6 +43,8 @@ from node.github.client import PER_PAGE, TIMEOUT
 from node.github.errors import about_issue, says
 from node.github.issues import WireUser, read_page
 from node.github.repository import Session
+
+T = TypeVar("T")
 
 ARCHIVE_BYTES = 512 * 2**20
 DOWNLOAD_SECONDS = 300.0
@@ -112,12 +118,32 @@ async def list_pulls(session: Session, call: ListPulls) -> Pulls:
 
 
 async def read_pull(session: Session, call: ReadPull) -> Pull:
-    repository = await session.repositories.get(call.repository)
+    return await _read_part(session, call, "", lambda data: pull_of(msgspec.convert(data, WirePull)))
 
-    def read(g: Github) -> Pull:
+
+async def list_own_commits(session: Session, call: ListOwnCommits) -> tuple[OwnCommit, ...]:
+    def convert(data: Any) -> tuple[OwnCommit, ...]:
+        # A person who amends our commit becomes its committer, but not its author.
+        own = (each for each in data if each["commit"]["committer"]["email"] == AUTHOR["email"])
+        return tuple(OwnCommit(each["sha"], each["commit"]["message"]) for each in own)
+
+    return await _read_part(session, call, "/commits", convert)
+
+
+async def list_files(session: Session, call: ListFiles) -> tuple[str, ...]:
+    return await _read_part(session, call, "/files", lambda data: tuple(f["filename"] for f in data))
+
+
+async def _read_part(
+    session: Session, call: ReadPull | ListOwnCommits | ListFiles, part: str, convert: Callable[[Any], T]
+) -> T:
+    repository = await session.repositories.get(call.repository)
+    url = f"{repository.url}/pulls/{call.number}{part}"
+
+    def read(g: Github) -> T:
         with about_issue(call.number):
-            _, data = g.requester.requestJsonAndCheck("GET", f"{repository.url}/pulls/{call.number}")
-        return pull_of(msgspec.convert(data, WirePull))
+            _, data = g.requester.requestJsonAndCheck("GET", url)
+        return convert(data)
 
     return await session.client.read(read)
 

@@ -24,7 +24,7 @@ from aggregator.issues.listing import DAY
 from aggregator.issues.schedule import Place
 from aggregator.issues.task import FilingTask, Outcome, RetryState
 from aggregator.pulls import copilot, restraint
-from aggregator.pulls.calls import BRANCHES, Head, ListPulls, Pulls, ReadHead, ReadPull, branch_of
+from aggregator.pulls.calls import BRANCHES, Head, ListPulls, Pulls, ReadHead, ReadPull
 from aggregator.pulls.classify import Model, classify, text_of
 from aggregator.pulls.fix import Checked, Checkout, Command, Fix
 from aggregator.pulls.fixers.engine import engine_fix
@@ -167,8 +167,8 @@ class PullService:
         if await self._issues.github.check_token():
             return
         listed = await self._drive(ask(ListPulls(repository)))
+        await self._record_lost(repository, listed)
         await self._propose_all(repository, listed, await self._follow_all(repository, listed))
-        await self._record_lost(repository, listed)  # last, because a proposal also records the files
 
     async def _propose_all(self, repository: str, listed: Pulls, failed: list[OpenPull]) -> None:
         room = restraint.room(listed) if repository not in self._flooded else 0
@@ -190,15 +190,17 @@ class PullService:
     # Open pull requests
 
     async def _record_lost(self, repository: str, listed: Pulls) -> None:
-        """Record our open pull requests that have no record, because of a lost answer or a partition."""
+        """Record our open pull requests that have no record, because of a lost answer or a partition.
+
+        `follow` adds their commits and files.
+        """
         for pull in listed.pulls:
             group = pull.branch.removeprefix(BRANCHES)
             if not pull.open or group == pull.branch:
                 continue
             old = self._record((repository, group)) or PullRecord("none")
             if not old.number and filed_number(group, repository, self._known.shared):
-                at, fixer = int(pull.created_at), old.fixer
-                found = PullRecord("draft", fixer, at, pull.number, attempt=1, head=pull.head)
+                found = PullRecord("draft", old.fixer, int(pull.created_at), pull.number)
                 await self._drive(save(group, repository, found))
 
     async def _follow_all(self, repository: str, listed: Pulls) -> list[OpenPull]:
@@ -210,8 +212,8 @@ class PullService:
             total = known_total(group, self._known)
             this = OpenPull(repository, group, record, tuple(total.releases) if total else ())
             try:
-                if await self._follow(this, listed):
-                    failed.append(this)
+                if red := await self._follow(this, listed):
+                    failed.append(this._replace(record=red))
             except Rejected as failure:
                 if failure.stops:
                     raise
@@ -219,19 +221,19 @@ class PullService:
                 log.warning("cannot follow a pull request", reason=str(failure), **about)
         return failed
 
-    async def _follow(self, this: OpenPull, listed: Pulls) -> bool:
-        """Returns whether its checks failed."""
+    async def _follow(self, this: OpenPull, listed: Pulls) -> PullRecord | None:
+        """Returns its newest record if its checks failed."""
         repository, group, record, _ = this
         settings = self._issues.filing_settings
         if not record.number:
             if task := self._task(repository, group):
                 await self._drive(copilot.verify(task, record, listed, settings))
-            return False
+            return None
         pull = next((each for each in listed.pulls if each.number == record.number), None)
         pull = pull or await self._drive(ask(ReadPull(repository, record.number)))
         done = await self._drive(follow(this, pull, settings, listed.at))
         self._report(this, done.record)
-        return done.failed
+        return done.record if done.failed else None
 
     async def _try_again(self, this: OpenPull, files: Files) -> None:
         task = self._task(this.repository, this.group)
@@ -300,8 +302,6 @@ class PullService:
             self._seen.discard(place)
             return False
         fix, why = await self._find_fix(task, files)
-        if not fix and any(pull.open and pull.branch == branch_of(group) for pull in listed.pulls):
-            return False
         has_copilot = repository.lower() in map(str.lower, self._config.copilot)
         if not fix and not (has_copilot and why == NO_FIXER):
             await self._drive(leave_to_people(task, why, self._record(place), settings))

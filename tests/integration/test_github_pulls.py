@@ -13,6 +13,8 @@ from aggregator.issues.task import RetryState
 from aggregator.pulls.calls import (
     AssignCopilot,
     Head,
+    ListFiles,
+    ListOwnCommits,
     ListPulls,
     MarkReady,
     PushCommit,
@@ -188,3 +190,14 @@ async def test_pull_request_of_copilot_is_known_by_its_author_and_its_issue(worl
         made = await world.person("open_pull", login=login, head="error-aggregator/fix/x", body=body)
         assert (await github.perform(ListPulls(SHOP))).pulls[0].copilot_fixes == fixes
         await world.person("close", number=made["number"])
+
+
+async def test_commits_of_people_do_not_count_as_ours(world: World) -> None:
+    github, branch = world.github(), "error-aggregator/fix/x"
+    head = await github.perform(ReadHead(SHOP))
+    first = await push(github, head)
+    number = (await world.person("open_pull", head=branch))["number"]
+    second = await push(github, head, first, b"b\n")
+    await world.control("POST", "/commits", branch=branch, files={"run.sh": "mine\n"})
+    assert [each.sha for each in await github.perform(ListOwnCommits(SHOP, number))] == [first, second]
+    assert await github.perform(ListFiles(SHOP, number)) == ("run.sh",)

@@ -8,10 +8,10 @@ import pytest
 import trio
 from msgspec.structs import replace
 
-from aggregator.github import Call
+from aggregator.github import Call, Unsure
 from aggregator.issues.due import bundle
 from aggregator.issues.task import Outcome
-from aggregator.pulls.calls import Head, ReadHead
+from aggregator.pulls.calls import CreatePull, Head, PushCommit, ReadHead
 from aggregator.pulls.fix import Change, Checked, Checkout, Fix
 from aggregator.pulls.propose import MANUAL
 from aggregator.reason import Reason
@@ -32,8 +32,14 @@ class Trouble(Exception):
 
 
 class GitHubWithPulls(PullGitHub):
+    loses: type | None = None  # the next answer to a call of this kind
+
     def _do(self, call: Call[Any]) -> Any:
-        return Head("main", "a" * 40) if isinstance(call, ReadHead) else super()._do(call)
+        answer = Head("main", "a" * 40) if isinstance(call, ReadHead) else super()._do(call)
+        if type(call) is self.loses:
+            self.loses = None
+            raise Unsure(Reason.GITHUB_AWAY)
+        return answer
 
 
 class Repairing(Node):
@@ -400,3 +406,35 @@ async def test_undecided_drafts_do_not_pause_a_fixer_in_other_repositories(node:
         await node.state.decide("pull", issue_subject(name(number), "acme/no-checks"), draft)
     await node.work(1)
     assert node.states(1) == ["draft"]
+
+
+async def test_draft_whose_answer_was_lost_is_recovered_without_a_second_check(node: Repairing) -> None:
+    node.hub.loses = CreatePull
+    await node.work(2)
+    await node.work(1)  # its fix changes the same file
+    record = node.record(2)
+    assert record
+    assert (record.fixer, record.files) == (FIX.fixer, ("requirements.txt",))
+    assert (node.states(1, 2), node.checks) == (["waiting", "draft"], 2)
+
+
+async def test_recovered_draft_with_a_commit_of_a_person_is_left_alone(node: Repairing) -> None:
+    node.hub.loses = CreatePull
+    await node.work(1)
+    (number,) = node.hub.pulls
+    node.hub.change(number, head="b" * 40)
+    node.hub.world.now += 15 * 86_400
+    await node.pulls.work()
+    await node.pulls.work()
+    assert (node.states(1), node.hub.pulls[number].open) == (["draft"], True)
+
+
+async def test_push_whose_answer_was_lost_counts_as_an_attempt(node: Repairing) -> None:
+    await node.work(1)
+    (number,) = node.hub.pulls
+    for attempt in range(4):
+        node.hub.checks[node.hub.pulls[number].head] = ("failure",)
+        node.checked = replace(CHECKED, changes=(Change(f"{attempt}.txt", b""),))
+        node.hub.loses = PushCommit
+        await node.work()
+    assert (node.states(1), len(node.hub.commits), len(node.comments(number))) == (["failed"], 3, 1)

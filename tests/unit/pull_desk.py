@@ -16,8 +16,11 @@ from aggregator.pulls.calls import (
     AssignCopilot,
     CreatePull,
     Head,
+    ListFiles,
+    ListOwnCommits,
     ListPulls,
     MarkReady,
+    OwnCommit,
     Pull,
     Pulls,
     PushCommit,
@@ -54,7 +57,7 @@ class PullGitHub(VirtualGitHub):
         super().__init__(World(seed), Faults(**faults))
         self.claims = VirtualGitHub(self.world, Faults(stale_ref=self.faults.stale_ref))
         self.branches: dict[str, str] = {}
-        self.files: dict[str, str] = {}  # by commit
+        self.commits: dict[str, PushCommit] = {}  # by sha
         self.pulls: dict[int, Pull] = {}
         self.checks: dict[str, tuple[str, ...]] = {}
         self.labels: dict[int, tuple[str, ...]] = {}
@@ -84,6 +87,12 @@ class PullGitHub(VirtualGitHub):
                 return Pulls(tuple(reversed(shown)), self.world.now)
             case ReadPull(number=number):
                 return self.pulls[number]
+            case ListOwnCommits(number=number):
+                branch, commits = self.pulls[number].branch, self.commits.items()
+                return tuple(OwnCommit(sha, c.message) for sha, c in commits if c.branch == branch)
+            case ListFiles(number=number):
+                newest = self.commits[self.branches[self.pulls[number].branch]]
+                return tuple(change.path for change in newest.changes)
             case ReadChecks(sha=sha):
                 return self.checks.get(sha, ())
             case PushCommit():
@@ -107,15 +116,14 @@ class PullGitHub(VirtualGitHub):
         return None
 
     def _push(self, call: PushCommit) -> str:
-        files = str(call.changes)
-        if call.previous and self.files[call.previous] == files:
+        if call.previous and self.commits[call.previous].changes == call.changes:
             return call.previous
         sha = hashlib.sha1(msgspec.json.encode(call)).hexdigest()
         head = self.branches.get(call.branch, "")
         if head not in (call.previous, sha):
             raise Rejected(Reason.BRANCH_TAKEN, call.branch)
         self.branches[call.branch] = sha
-        self.files[sha] = files
+        self.commits[sha] = call
         for number, pull in self.pulls.items():
             if pull.branch == call.branch and pull.open:
                 self.change(number, head=sha)

@@ -81,7 +81,7 @@ def listed(found: list[PullRow]) -> str:
     without = [line for row in found if not row.number for line in wrap_reason(row)]
     states = defaultdict[str, Counter[str]](Counter)
     for row in found:
-        if row.state in OUTCOMES:
+        if row.fixer and row.state in OUTCOMES:
             states[row.fixer][row.state] += 1
     outcomes = [(fixer, *(states[fixer][each] for each in OUTCOMES)) for fixer in sorted(states)]
     tables = (

@@ -115,6 +115,7 @@ class PullService:
         self._config = context.settings.config.pulls
         self._seen: set[Place] = set()  # errors with an open issue
         self._flooded: set[str] = set()  # repositories with too many new errors: probably an outage
+        self._swept: set[str] = set()  # repositories that `panic --close` has searched for lost drafts
         self._tried: dict[Place, float] = {}  # elapsed time when no fix was found
         self._retries: defaultdict[Place, RetryState] = defaultdict(RetryState)
         self._checking = trio.CancelScope()
@@ -132,6 +133,7 @@ class PullService:
             is_reset = decision.kind == "pull" and decision.value is None
             if is_reset or decision.kind in ("approve", "breaker", "panic"):
                 self._tried.clear()
+                self._swept.clear()
                 self._wake.set()
         if is_stopped(self._known.shared):
             self._checking.cancel()
@@ -390,6 +392,10 @@ class PullService:
         """An operator wants all our pull requests closed."""
         if not self._issues.is_elected(repository):
             return
+        is_used = self._is_allowed(repository) or restraint.records(self._known.shared, repository)
+        if is_used and repository not in self._swept:
+            await self._record_lost(repository, await self._github.perform(ListPulls(repository)))
+            self._swept.add(repository)
         for group, record in restraint.records(self._known.shared, repository).items():
             if record.state not in restraint.OPEN:
                 continue

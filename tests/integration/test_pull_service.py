@@ -438,3 +438,13 @@ async def test_push_whose_answer_was_lost_counts_as_an_attempt(node: Repairing) 
         node.hub.loses = PushCommit
         await node.work()
     assert (node.states(1), len(node.hub.commits), len(node.comments(number))) == (["failed"], 3, 1)
+
+
+async def test_panic_closes_a_draft_that_was_not_recorded(node: Repairing) -> None:
+    for number in (1, 2):
+        node.hub.loses = CreatePull
+        await node.work(number)
+        await node.state.decide("panic", "fleet", "close")
+        await node.pulls.work()
+        assert [pull.open for pull in node.hub.pulls.values()] == [False] * number
+        await node.state.decide("panic", "fleet", None)

@@ -117,6 +117,7 @@ class PullRecord(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown
     checks: Literal["", "green", "red"] = ""  # how they ended for the first time; empty: undecided
     why: str = ""
     after: int = 0
+    reopened: bool = False  # by a person, so we do not close it for its age
     releases: tuple[str, ...] = ()  # that do not have the fix, because they failed before it was merged
 
 

@@ -49,6 +49,18 @@ class OpenPull(NamedTuple):
     releases: tuple[str, ...]  # in which the error has occurred
 
 
+def resume(old: PullRecord, pull: Pull) -> PullRecord | None:
+    """The record of a pull request of ours that was reopened or never recorded. None: `old` is right."""
+    if not pull.open and not pull.merged:
+        return None
+    if not old.number:  # a lost answer or a partition; `follow` adds the commits and files
+        return PullRecord("draft", old.fixer, int(pull.created_at), pull.number)
+    if old.number == pull.number and old.state in ("rejected", "ignored"):
+        state = {"": "draft", "green": "ready", "red": "failed"}[old.checks]
+        return replace(old, state=state, reopened=True)
+    return None
+
+
 def follow(this: OpenPull, pull: Pull, settings: FilingSettings, now: float) -> Steps[Followed]:
     """Do what is due. `pull`: as GitHub shows it now. `now`: Unix seconds on GitHub's clock."""
     record, repository = this.record, this.repository
@@ -61,7 +73,8 @@ def follow(this: OpenPull, pull: Pull, settings: FilingSettings, now: float) -> 
         state = "merged" if untouched or record.state == "assigned" else "merged-changed"
         return Followed((yield from update(this, state=state, releases=this.releases[-10:])))
     if not pull.open:
-        ignored = pull.closed_at - record.at >= STALE
+        # We close only drafts without commits of people. The answer to that may have been lost.
+        ignored = pull.draft and untouched and pull.closed_at - record.at >= STALE
         return Followed((yield from update(this, state="ignored" if ignored else "rejected")))
     if record.state == "assigned" and now - record.at >= STALE:  # so Copilot may get the next issue
         return Followed((yield from update(this, state="ignored")))
@@ -72,7 +85,7 @@ def follow(this: OpenPull, pull: Pull, settings: FilingSettings, now: float) -> 
         if pull.draft:
             yield from ask(MarkReady(repository, pull.number, pull.node_id))
         return Followed((yield from update(this, state="ready", checks=record.checks or "green")))
-    if pull.draft and untouched and now - record.at >= STALE:
+    if pull.draft and untouched and not record.reopened and now - record.at >= STALE:
         text = "Nobody has used this draft for 14 days, so it is closed. If you want it, reopen it."
         yield from comment(this, settings, "stale", text)
         yield from ask(EditIssue(repository, pull.number, open=False))

@@ -28,7 +28,7 @@ from aggregator.pulls.calls import BRANCHES, Head, ListPulls, Pulls, ReadHead, R
 from aggregator.pulls.classify import Model, classify, text_of
 from aggregator.pulls.fix import Checked, Checkout, Command, Fix
 from aggregator.pulls.fixers.engine import engine_fix
-from aggregator.pulls.follow import OpenPull, follow, try_again
+from aggregator.pulls.follow import OpenPull, follow, resume, try_again
 from aggregator.pulls.propose import (
     NO_FIXER,
     NO_SAMPLE,
@@ -192,17 +192,12 @@ class PullService:
     # Open pull requests
 
     async def _record_lost(self, repository: str, listed: Pulls) -> None:
-        """Record our open pull requests that have no record, because of a lost answer or a partition.
-
-        `follow` adds their commits and files.
-        """
+        """Record our pull requests that the node would not follow otherwise."""
         for pull in listed.pulls:
             group = pull.branch.removeprefix(BRANCHES)
-            if not pull.open or group == pull.branch:
+            if group == pull.branch or not filed_number(group, repository, self._known.shared):
                 continue
-            old = self._record((repository, group)) or PullRecord("none")
-            if not old.number and filed_number(group, repository, self._known.shared):
-                found = PullRecord("draft", old.fixer, int(pull.created_at), pull.number)
+            if found := resume(self._record((repository, group)) or PullRecord("none"), pull):
                 await self._drive(save(group, repository, found))
 
     async def _follow_all(self, repository: str, listed: Pulls) -> list[OpenPull]:

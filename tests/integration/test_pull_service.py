@@ -448,3 +448,28 @@ async def test_panic_closes_a_draft_that_was_not_recorded(node: Repairing) -> No
         await node.pulls.work()
         assert [pull.open for pull in node.hub.pulls.values()] == [False] * number
         await node.state.decide("panic", "fleet", None)
+
+
+async def test_reopened_draft_is_followed_and_not_closed_again(node: Repairing) -> None:
+    await node.work(1)
+    (pull,) = node.hub.pulls.values()
+    node.hub.world.now += 15 * 86_400
+    await node.pulls.work()
+    assert node.states(1) == ["ignored"]
+    node.hub.change(pull.number, open=True)
+    await node.pulls.work()
+    assert (node.states(1), node.hub.pulls[pull.number].open) == (["draft"], True)
+    node.hub.checks[pull.head] = ("success",)
+    await node.pulls.work()
+    assert not node.hub.pulls[pull.number].draft
+
+
+async def test_late_rejection_and_a_merge_after_it_are_recorded(node: Repairing) -> None:
+    await node.work(1)
+    (pull,) = node.hub.pulls.values()
+    node.hub.change(pull.number, draft=False, open=False, closed_at=pull.created_at + 15 * 86_400)
+    await node.work()
+    assert node.states(1) == ["rejected"]
+    node.hub.change(pull.number, merged=True)  # a person reopens and merges it between two runs
+    await node.work()
+    assert node.states(1) == ["merged"]

@@ -129,6 +129,15 @@ class AddLabels(Call[None], frozen=True):
     labels: tuple[str, ...]
 
 
+class RemoveLabel(Call[None], frozen=True):
+    """From an issue or a pull request, if it has the label."""
+
+    action = "remove label"
+    repository: str
+    number: int
+    label: str
+
+
 class MarkReady(Call[None], frozen=True):
     """Mark a draft as ready for review."""
 

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from aggregator.github import EditIssue, ReadIssue, Rejected, Steps, ask, event_marker
 from aggregator.issues.listing import DAY, comment_once
 from aggregator.issues.task import FilingSettings
-from aggregator.pulls.calls import AddLabels, MarkReady, Pull, ReadChecks
+from aggregator.pulls.calls import AddLabels, MarkReady, Pull, ReadChecks, RemoveLabel
 from aggregator.pulls.propose import (
     MANUAL,
     Proposal,
@@ -84,6 +84,8 @@ def follow(this: OpenPull, pull: Pull, settings: FilingSettings, now: float) -> 
     if verdict == "green":
         if pull.draft:
             yield from ask(MarkReady(repository, pull.number, pull.node_id))
+        if record.state == "failed":
+            yield from ask(RemoveLabel(repository, pull.number, MANUAL))
         return Followed((yield from update(this, state="ready", checks=record.checks or "green")))
     if pull.draft and untouched and not record.reopened and now - record.at >= STALE:
         text = "Nobody has used this draft for 14 days, so it is closed. If you want it, reopen it."

@@ -51,6 +51,7 @@ from aggregator.pulls.calls import (
     ReadChecks,
     ReadHead,
     ReadPull,
+    RemoveLabel,
     UnassignCopilot,
 )
 from aggregator.reason import Reason
@@ -93,6 +94,7 @@ HANDLERS: dict[type[Call[Any]], Callable[[Session, Any], Awaitable[Any]]] = {
     PushCommit: pulls.push_commit,
     CreatePull: pulls.create_pull,
     AddLabels: pulls.add_labels,
+    RemoveLabel: pulls.remove_label,
     MarkReady: pulls.mark_ready,
     AssignCopilot: pulls.assign_copilot,
     UnassignCopilot: pulls.unassign_copilot,

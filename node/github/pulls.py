@@ -35,6 +35,7 @@ from aggregator.pulls.calls import (
     ReadChecks,
     ReadHead,
     ReadPull,
+    RemoveLabel,
     UnassignCopilot,
 )
 from aggregator.reason import Reason
@@ -264,6 +265,21 @@ async def add_labels(session: Session, call: AddLabels) -> None:
             g.requester.requestJsonAndCheck("POST", url, input={"labels": list(call.labels)})
 
     await session.client.write("add labels", add)
+
+
+async def remove_label(session: Session, call: RemoveLabel) -> None:
+    repository = await session.repositories.writable(call.repository)
+    url = f"{repository.url}/issues/{call.number}/labels/{quote(call.label)}"
+
+    def remove(g: Github) -> None:
+        with about_issue(call.number):
+            try:
+                g.requester.requestJsonAndCheck("DELETE", url)
+            except GithubException as error:
+                if error.status != 404:
+                    raise
+
+    await session.client.write(call.action, remove)
 
 
 async def mark_ready(session: Session, call: MarkReady) -> None:

@@ -24,12 +24,13 @@ from aggregator.issues.listing import DAY
 from aggregator.issues.schedule import Place
 from aggregator.issues.task import FilingTask, Outcome, RetryState
 from aggregator.pulls import copilot, restraint
-from aggregator.pulls.calls import BRANCHES, Head, ListPulls, Pulls, ReadHead, ReadPull
+from aggregator.pulls.calls import BRANCHES, Head, ListPulls, Pulls, ReadHead, ReadPull, RemoveLabel
 from aggregator.pulls.classify import Model, classify, text_of
 from aggregator.pulls.fix import Checked, Checkout, Command, Fix
 from aggregator.pulls.fixers.engine import engine_fix
 from aggregator.pulls.follow import OpenPull, follow, resume, try_again
 from aggregator.pulls.propose import (
+    MANUAL,
     NO_FIXER,
     NO_SAMPLE,
     Proposal,
@@ -293,9 +294,9 @@ class PullService:
         """Propose a fix, or record why there is none. Returns whether there is a new pull request."""
         place, settings = (repository, group), self._issues.filing_settings
         task = self._task(repository, group)
-        is_wanted = task and not self._is_muted(group) and await self._drive(read_open_issue(task))
+        issue = await self._drive(read_open_issue(task)) if task and not self._is_muted(group) else None
         self._tried[place] = self._context.clock.elapsed()
-        if not task or not is_wanted:
+        if not task or not issue:
             self._seen.discard(place)
             return False
         fix, why = await self._find_fix(task, files)
@@ -329,6 +330,8 @@ class PullService:
         log.info(
             "looked for a fix", group=group, state=record.state, number=record.number, reason=record.why
         )
+        if MANUAL in issue.labels and record.state in ("draft", "waiting", "assigned"):
+            await self._perform(RemoveLabel(repository, issue.number, MANUAL))
         return record.number > 0
 
     async def _download(self, repository: str) -> Files:

@@ -11,6 +11,7 @@ import pytest
 from aggregator.github import Call, Elapsed, Failure, NotSent, Rejected, SaveDecision
 from aggregator.issues.task import RetryState
 from aggregator.pulls.calls import (
+    AddLabels,
     AssignCopilot,
     Head,
     ListFiles,
@@ -21,6 +22,7 @@ from aggregator.pulls.calls import (
     ReadChecks,
     ReadHead,
     ReadPull,
+    RemoveLabel,
     UnassignCopilot,
     branch_of,
 )
@@ -201,3 +203,11 @@ async def test_commits_of_people_do_not_count_as_ours(world: World) -> None:
     await world.control("POST", "/commits", branch=branch, files={"run.sh": "mine\n"})
     assert [each.sha for each in await github.perform(ListOwnCommits(SHOP, number))] == [first, second]
     assert await github.perform(ListFiles(SHOP, number)) == ("run.sh",)
+
+
+async def test_label_can_be_removed_twice(world: World) -> None:
+    github, number = world.github(), (await world.person("open"))["number"]
+    await github.perform(AddLabels(SHOP, number, ("stays", "goes")))
+    for _ in range(2):
+        await github.perform(RemoveLabel(SHOP, number, "goes"))
+    assert [each["name"] for each in (await world.issues())[0]["labels"]] == ["stays"]

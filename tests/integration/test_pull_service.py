@@ -473,3 +473,11 @@ async def test_late_rejection_and_a_merge_after_it_are_recorded(node: Repairing)
     node.hub.change(pull.number, merged=True)  # a person reopens and merges it between two runs
     await node.work()
     assert node.states(1) == ["merged"]
+
+
+async def test_issue_loses_its_label_when_it_gets_a_fix_after_all(node: Repairing) -> None:
+    for checked, labels in ((replace(CHECKED, passed_after=False), (MANUAL,)), (CHECKED, ())):
+        node.checked = checked
+        await node.state.decide("pull", issue_subject(name(1), PLACE), None)
+        await node.work(1)
+        assert node.hub.labels[1] == labels

@@ -37,7 +37,7 @@ from aggregator.github import (
     Rights,
     Unsure,
 )
-from aggregator.pulls.calls import AddLabels, CreatePull, MarkReady, PushCommit
+from aggregator.pulls.calls import AddLabels, CreatePull, MarkReady, PushCommit, RemoveLabel
 from aggregator.reason import Reason
 from tests.simulation.world import World
 
@@ -46,7 +46,7 @@ LATE = 600.0 - 20.0
 BOT = "aggregator[bot]"  # account of the token of all nodes
 WRITES = (
     *(CreateClaim, AdvanceClaim, CreateIssue, EditIssue, AddComment),
-    *(PushCommit, CreatePull, AddLabels, MarkReady),
+    *(PushCommit, CreatePull, AddLabels, RemoveLabel, MarkReady),
 )
 
 

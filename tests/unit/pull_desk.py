@@ -8,7 +8,17 @@ import msgspec
 from msgspec.structs import replace
 
 from aggregator.counts.tally import Total
-from aggregator.github import AdvanceClaim, Call, CreateClaim, EditIssue, ReadClaim, Rejected, Steps, ask
+from aggregator.github import (
+    AdvanceClaim,
+    Call,
+    CreateClaim,
+    EditIssue,
+    ReadClaim,
+    ReadIssue,
+    Rejected,
+    Steps,
+    ask,
+)
 from aggregator.issues.due import Bundle
 from aggregator.issues.task import FilingTask, RetryState
 from aggregator.pulls.calls import (
@@ -26,6 +36,7 @@ from aggregator.pulls.calls import (
     PushCommit,
     ReadChecks,
     ReadPull,
+    RemoveLabel,
     UnassignCopilot,
 )
 from aggregator.pulls.fix import Change, Checked, Fix
@@ -101,6 +112,11 @@ class PullGitHub(VirtualGitHub):
                 return self._open(branch)
             case AddLabels(number=number, labels=labels):
                 self.labels[number] = self.labels.get(number, ()) + labels
+            case RemoveLabel(number=number, label=label):
+                self.labels[number] = tuple(each for each in self.labels[number] if each != label)
+            case ReadIssue(number=number) if number in self.labels:
+                issue = super()._do(call)
+                return issue and replace(issue, labels=issue.labels + self.labels[number])
             case AssignCopilot(number=number):
                 if self.has_copilot:
                     self.assigned.add(number)

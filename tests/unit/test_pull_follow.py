@@ -93,6 +93,7 @@ def test_red_checks_lead_to_three_attempts_and_one_comment() -> None:
     assert len(desk.github.issues[record.number].comments) == 1
     desk.github.checks[desk.record.head] = ("success",)  # a person has repaired the tests
     assert desk.follow().record.state == "ready"
+    assert MANUAL not in desk.github.labels[record.number]
 
 
 def test_no_attempt_is_made_with_the_same_files() -> None:

@@ -131,9 +131,10 @@ async def test_variable_is_added(layout: str) -> None:
     assert len(await repair(record, files)) == 1
 
 
-@pytest.mark.parametrize("record", small.NOT_STARTED)
-async def test_script_is_made_executable(record: ErrorRecord) -> None:
-    assert set(await repair(record, small.SCRIPT)) == {"scripts/backup.sh"}
+@pytest.mark.parametrize("layout", small.NOT_STARTED)
+async def test_script_is_made_executable(layout: str) -> None:
+    record, files, path = small.NOT_STARTED[layout]
+    assert set(await repair(record, files)) == {path}
 
 
 @pytest.mark.parametrize(("message", "text", "expected"), small.TABS, ids=range(len(small.TABS)))

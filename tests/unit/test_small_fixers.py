@@ -2,7 +2,7 @@
 
 import pytest
 
-from aggregator.pulls.fix import Checkout
+from aggregator.pulls.fix import Change, Checkout
 from aggregator.pulls.fixers import find_fix
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from tests.unit.test_python_package import Files, difference
@@ -95,22 +95,47 @@ SUBPROCESS = ("/usr/lib/python3.12/subprocess.py", "_execute_child")
 SCRIPT = {"scripts/backup.sh": "#!/bin/sh\necho done\n", "scripts/restore.sh": "#!/bin/sh\n"}
 
 
-NOT_STARTED = [
-    crash("PermissionError", "[Errno 13] Permission denied: './scripts/backup.sh'", MAIN, SUBPROCESS),
-    crash("PermissionError", "[Errno 13] Permission denied: '/app/scripts/backup.sh'", MAIN, SUBPROCESS),
-    crash("Error", "spawn /app/scripts/backup.sh EACCES"),
-    crash("cron.sh", "/etc/cron.daily/cron.sh: line 3: ./scripts/backup.sh: Permission denied"),
-    crash("cron.sh", "cron.sh: 12: scripts/backup.sh: Permission denied"),  # dash
-]
+def not_started(path: str) -> ErrorRecord:
+    return crash("PermissionError", f"[Errno 13] Permission denied: '{path}'", MAIN, SUBPROCESS)
 
 
-def test_script_is_made_executable() -> None:
-    for record in NOT_STARTED:
-        fix = find_fix(record, Checkout(SCRIPT))
-        assert fix is not None
-        (change,) = fix.changes
-        assert (change.path, change.executable) == ("scripts/backup.sh", True)
-        assert change.content.decode() == SCRIPT["scripts/backup.sh"]
+SH = "#!/bin/sh\necho done\n"
+NOT_STARTED: dict[str, tuple[ErrorRecord, Files, str]] = {
+    "a folder of scripts": (not_started("./scripts/backup.sh"), SCRIPT, "scripts/backup.sh"),
+    "a Python package that is installed from src": (
+        not_started("/opt/venv/lib/python3.12/site-packages/shop/bin/render.py"),
+        {"src/shop/bin/render.py": "#!/usr/bin/env python3\n", "src/shop/render.py": "import os\n"},
+        "src/shop/bin/render.py",
+    ),
+    "Django in a container": (
+        not_started("/app/manage.py"),
+        {"backend/manage.py": "#!/usr/bin/env python\n", "backend/Dockerfile": "COPY . /app\n"},
+        "backend/manage.py",
+    ),
+    "Node workspaces whose scripts have one name": (
+        crash("Error", "spawn /app/packages/api/bin/start EACCES"),
+        {"package.json": "{}\n", "packages/api/bin/start": SH, "packages/web/bin/start": SH},
+        "packages/api/bin/start",
+    ),
+    "the wrapper of Gradle, started by bash": (
+        crash("cron.sh", "/etc/cron.daily/cron.sh: line 3: ./gradlew: Permission denied"),
+        {"gradlew": SH, "gradlew.bat": "@echo off\r\n", "app/build.gradle": "plugins {}\n"},
+        "gradlew",
+    ),
+    "Rails with an engine, started by dash": (
+        crash("cron.sh", "cron.sh: 12: bin/rails: Permission denied"),
+        {"bin/rails": "#!/usr/bin/env ruby\n", "engines/admin/script/rails": "#!/usr/bin/env ruby\n"},
+        "bin/rails",
+    ),
+}
+
+
+@pytest.mark.parametrize("layout", NOT_STARTED)
+def test_script_is_made_executable(layout: str) -> None:
+    record, files, path = NOT_STARTED[layout]
+    fix = find_fix(record, Checkout(files))
+    assert fix is not None
+    assert fix.changes == (Change(path, files[path].encode(), executable=True),)
 
 
 def test_script_is_left_alone_if_the_cause_is_not_certain() -> None:
@@ -118,6 +143,8 @@ def test_script_is_left_alone_if_the_cause_is_not_certain() -> None:
     started = crash("PermissionError", denied, MAIN, SUBPROCESS)
     for record, checkout in [
         (crash("PermissionError", denied, MAIN), Checkout(SCRIPT)),  # `open` failed
+        (crash("Error", "spawn /app/node_modules/db/scripts/backup.sh EACCES"), Checkout(SCRIPT)),
+        (started, Checkout({"scripts/backup.sh": "#!/bin/sh\r\n"})),  # it would still not start
         (
             started,
             Checkout(SCRIPT, executable=frozenset(SCRIPT)),

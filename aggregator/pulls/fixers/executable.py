@@ -10,16 +10,17 @@ _PYTHON = re.compile(r"\[Errno 13\] Permission denied: '([^'\n]+)'")
 _SHELL = re.compile(r"(?:[^\n]*: )?(?:line )?\d+: ([^\s:]+): Permission denied")
 _NODE = re.compile(r"\bspawn(?:Sync)? (\S+) EACCES$", re.MULTILINE)
 _DENIED = re.compile(r"(?:^| )([^\s:]+): Permission denied$")
+_SHEBANG = re.compile(r"#![^\r\n]+\n")  # with the line end of Windows, the script still cannot start
 _NOT_RUNNABLE = 126  # the exit status of a shell
 
 
 def make_executable(record: ErrorRecord, checkout: Checkout) -> Fix | None:
     """Make the script executable, if its first line says what runs it."""
     message = _match_script(record)
-    if not message:
+    if not message or "node_modules/" in message[1]:
         return None
     path = find_file(re.sub(r"^(?:\./)+", "", message[1]), checkout.files)
-    if path is None or path in checkout.executable or not checkout.files[path].startswith("#!"):
+    if path is None or path in checkout.executable or not _SHEBANG.match(checkout.files[path]):
         return None
     return Fix(
         fixer="executable",

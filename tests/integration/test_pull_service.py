@@ -423,7 +423,7 @@ async def test_recovered_draft_with_a_commit_of_a_person_is_left_alone(node: Rep
     await node.work(1)
     (number,) = node.hub.pulls
     node.hub.change(number, head="b" * 40)
-    node.hub.world.now += 15 * 86_400
+    node.clock.ahead += 15 * 86_400
     await node.pulls.work()
     await node.pulls.work()
     assert (node.states(1), node.hub.pulls[number].open) == (["draft"], True)
@@ -453,7 +453,7 @@ async def test_panic_closes_a_draft_that_was_not_recorded(node: Repairing) -> No
 async def test_reopened_draft_is_followed_and_not_closed_again(node: Repairing) -> None:
     await node.work(1)
     (pull,) = node.hub.pulls.values()
-    node.hub.world.now += 15 * 86_400
+    node.clock.ahead += 15 * 86_400
     await node.pulls.work()
     assert node.states(1) == ["ignored"]
     node.hub.change(pull.number, open=True)

@@ -6,7 +6,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import trio
 
+from node.api.schemas import DecisionRequest
 from tests.fleet.conftest import Start
 from tests.fleet.fleet import PATIENCE, TAKING_OVER, fleet, until
 from tests.fleet.founding import Founded
@@ -148,3 +150,48 @@ def test_list_does_not_ask_for_an_approval_twice(shop: Shop, start: Start, index
     assert node.cli("pulls", "list")[0]["why"].startswith("the fix is approved")
     node.cli("panic", "--end")
     the_pull(shop, draft=True)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("held", ["git/refs", "pulls"])
+async def test_both_sides_of_a_partition_propose_and_make_one_pull_request(
+    tmp_path: Path, founded: Founded, hub: Hub, held: str
+) -> None:
+    """GitHub holds the claim or the draft of the first node, and the second node sends its own meanwhile."""
+    chosen = f'{TAKING_OVER}[pulls]\nrepositories = ["acme/{tmp_path.name}"]\n'
+    names = ("alice", "bob")
+    denied = {"type": "Error", "message": "spawn /app/backup.sh EACCES", "count": 3}
+    async with fleet(founded, hub, tmp_path, *names, settings=chosen, cables=True) as some:
+
+        async def all_show(state: str) -> bool:
+            await some.bundle()
+            lists = [await trio.to_thread.run_sync(node.control.pulls) for node in some]
+            return all([row.state for row in rows] == [state] for rows in lists)
+
+        await some.linked()
+        for node in some:
+            await node.report(denied)
+        # The error gets its issue, but no fix, because the script is not in the repository yet.
+        await until(lambda: all_show("refused"), PATIENCE)
+        (row,) = await some["alice"].errors()
+        some.cables.cut(["alice"], ["bob"])
+        for name in names:
+            await some.leader([name])
+
+        place = {"repository": some.hub.repository}
+        some.hub.steer("/commits", {**place, "files": {"backup.sh": "#!/bin/sh\n"}})
+        some.hub.fault("SLOW", method="POST", path=f"*{some.hub.base}/{held}", seconds=12)
+        reset = DecisionRequest(action="reset", subject=row.signature)
+        before = len(some.requests("POST", held))
+        for node in some:
+            await trio.to_thread.run_sync(node.control.decide, reset)
+        await until(lambda: all_show("draft"), PATIENCE, look=0.5)
+        assert {each["login"] for each in some.requests("POST", held)[before:]} == set(names)
+
+        some.cables.heal()
+        await some.linked()
+        (pull,) = some.hub.get("pulls?state=all").json()
+        some.hub.steer("/checks", {**place, "sha": pull["head"]["sha"], "conclusion": "success"})
+        await until(lambda: all_show("ready"), PATIENCE)
+        assert [each["draft"] for each in some.hub.get("pulls?state=all").json()] == [False]
+        assert len(some.hub.get(f"pulls/{pull['number']}/commits").json()) == 1

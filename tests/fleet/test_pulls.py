@@ -10,7 +10,7 @@ import trio
 
 from node.api.schemas import DecisionRequest
 from tests.fleet.conftest import Start
-from tests.fleet.fleet import PATIENCE, TAKING_OVER, fleet, until
+from tests.fleet.fleet import PATIENCE, TAKING_OVER, FleetNode, fleet, together, until
 from tests.fleet.founding import Founded
 from tests.fleet.package_index import package_index
 from tests.fleet.shop import Shop, eventually
@@ -163,16 +163,19 @@ async def test_both_sides_of_a_partition_propose_and_make_one_pull_request(
     denied = {"type": "Error", "message": "spawn /app/backup.sh EACCES", "count": 3}
     async with fleet(founded, hub, tmp_path, *names, settings=chosen, cables=True) as some:
 
-        async def all_show(state: str) -> bool:
-            await some.bundle()
-            lists = [await trio.to_thread.run_sync(node.control.pulls) for node in some]
-            return all([row.state for row in rows] == [state] for rows in lists)
+        async def shows(node: FleetNode, state: str) -> bool:
+            await node.bundle()
+            return [row.state for row in await trio.to_thread.run_sync(node.control.pulls)] == [state]
+
+        async def wait_state(state: str) -> None:
+            """Each node runs at its own pace, so the one that GitHub holds does not delay the other."""
+            await together(lambda node: until(lambda: shows(node, state), PATIENCE, look=0.5), some)
 
         await some.linked()
         for node in some:
             await node.report(denied)
         # The error gets its issue, but no fix, because the script is not in the repository yet.
-        await until(lambda: all_show("refused"), PATIENCE)
+        await wait_state("refused")
         (row,) = await some["alice"].errors()
         some.cables.cut(["alice"], ["bob"])
         for name in names:
@@ -185,13 +188,13 @@ async def test_both_sides_of_a_partition_propose_and_make_one_pull_request(
         before = len(some.requests("POST", held))
         for node in some:
             await trio.to_thread.run_sync(node.control.decide, reset)
-        await until(lambda: all_show("draft"), PATIENCE, look=0.5)
+        await wait_state("draft")
         assert {each["login"] for each in some.requests("POST", held)[before:]} == set(names)
 
         some.cables.heal()
         await some.linked()
         (pull,) = some.hub.get("pulls?state=all").json()
         some.hub.steer("/checks", {**place, "sha": pull["head"]["sha"], "conclusion": "success"})
-        await until(lambda: all_show("ready"), PATIENCE)
+        await wait_state("ready")
         assert [each["draft"] for each in some.hub.get("pulls?state=all").json()] == [False]
         assert len(some.hub.get(f"pulls/{pull['number']}/commits").json()) == 1

@@ -104,9 +104,7 @@ def why_wait(fixer: str, shared: SharedState, repository: str) -> str:
     undecided = [f"#{each.number}" for each in own if not each.checks and each.state == "draft"]
     if len(undecided) >= UNDECIDED:
         names = ", ".join(undecided[:UNDECIDED])
-        return (
-            f"the checks of {names} have not ended; if no checks run there, merge or close one of them"
-        )
+        return f"the checks of {names} have not finished; if no checks run there, merge or close one"
     return ""
 
 

@@ -21,6 +21,11 @@ from node.config.schema import SENTRY_ADDRESS
 from node.identity import IdentityError
 
 RELOADED, NOT_RUNNING = "reloaded", "not running"
+SENTRY_UNIT = Path("/etc/systemd/system/sockets.target.wants/error-aggregator-sentry.socket")
+PORT_NOT_KEPT = (
+    "while the node restarts, SDKs lose errors, and other users can take the port. Let systemd keep it open:\n"
+    f"  sudo systemctl enable {SENTRY_UNIT.name}\n  sudo systemctl restart error-aggregator.service"
+)
 NOT_STORED = (
     "the token of --github-token was not stored, and the node does not have it. Give it to the node in one of these "
     "ways: `gh auth login` as the node's user; GITHUB_TOKEN in the node's environment; or, under systemd, "
@@ -98,7 +103,9 @@ def enable(cli: Cli, github_repo: str = "", github_token: str = "", sentry: bool
     cli = cli.for_writing()
     if sentry:
         if github_repo or github_token:
-            raise Usage("--sentry cannot be combined with --github-repo: run `aggregator enable` twice")
+            raise Usage(
+                "--sentry cannot be combined with --github-repo: run `aggregator enable` once for each"
+            )
         return enable_sentry(cli)
     filing, github = cli.loaded.config.filing, cli.loaded.config.github
     values: dict[str, object] = {}
@@ -135,6 +142,8 @@ def enable_sentry(cli: Cli) -> Answer:
     except IdentityError as error:
         raise Problem(str(error)) from None
     changed = msgspec.structs.replace(answer.value, sentry_dsn=f"http://{key}@{address}/1")
+    if changed.path == str(SYSTEM_FILE) and not SENTRY_UNIT.exists():
+        changed.warnings.append(PORT_NOT_KEPT)
     return Answer(changed, lambda: changed_text(changed), answer.code)
 
 
@@ -215,7 +224,7 @@ def reload_node(cli: Cli) -> str:
         return f"not reloaded: {error}"
     if not reloaded.restart:
         return RELOADED
-    return f"{RELOADED}; {', '.join(reloaded.restart)} take effect when it restarts"
+    return f"{RELOADED}; restart it to apply {', '.join(reloaded.restart)}"
 
 
 def changed_text(changed: Changed) -> str:

@@ -73,6 +73,8 @@ def pulls(cli: Cli) -> Answer:
 
 def listed(found: list[PullRow]) -> str:
     """The pull requests, the errors without one, and the outcomes of each fixer."""
+    if not found:
+        return "No pull requests. Only repositories in the setting pulls.repositories get them."
     made = [
         (f"{row.repository}#{row.number}", row.state, ago(row.at), row.title)
         for row in found
@@ -148,6 +150,8 @@ def decide(cli: Cli, action: str, name: str) -> Answer:
 
 
 def panic(cli: Cli, close: bool = False, end: bool = False) -> Answer:
+    if close and end:
+        raise Usage("use --close first, and --end when the pull requests are closed")
     done = cli.node.panic(Panic(close, end))
     closes = " Their pull requests are being closed." if close else ""
     stopped = f"No machine changes anything on GitHub now.{closes} To continue: aggregator panic --end"

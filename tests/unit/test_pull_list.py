@@ -1,9 +1,12 @@
-"""`aggregator pulls list` on a terminal."""
+"""`aggregator pulls list` and `aggregator panic` on a terminal."""
+
+from unittest.mock import Mock
 
 import pytest
 
 from node.api.schemas import PullRow
-from node.cli.pulls import listed
+from node.cli.command import Usage
+from node.cli.pulls import listed, panic
 
 
 def test_whole_reason_fits_into_80_columns(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -13,3 +16,12 @@ def test_whole_reason_fits_into_80_columns(monkeypatch: pytest.MonkeyPatch) -> N
     text = listed([PullRow("acme/shop", "s1-2be960eeef23", "", "none", 0, "", "", "", 0, "", (), why)])
     assert why in " ".join(text.split())
     assert max(map(len, text.splitlines())) <= 80
+
+
+def test_empty_list_names_the_setting() -> None:
+    assert "pulls.repositories" in listed([])
+
+
+def test_panic_refuses_to_close_and_end_at_once() -> None:
+    with pytest.raises(Usage, match="--close first"):
+        panic(Mock(), close=True, end=True)

@@ -8,8 +8,16 @@ from msgspec.structs import replace
 from aggregator.github import EditIssue, ReadIssue, Rejected, Steps, ask, event_marker
 from aggregator.issues.listing import DAY, comment_once
 from aggregator.issues.task import FilingSettings
-from aggregator.pulls.calls import AddLabels, MarkReady, Pull, ReadChecks
-from aggregator.pulls.propose import MANUAL, Proposal, commit_of, paths_of, save, why_wrong
+from aggregator.pulls.calls import AddLabels, MarkReady, Pull, ReadChecks, RemoveLabel
+from aggregator.pulls.propose import (
+    MANUAL,
+    Proposal,
+    commit_of,
+    limit_paths,
+    recover_pushes,
+    save,
+    why_wrong,
+)
 from aggregator.pulls.restraint import why_ask
 from aggregator.state import PullRecord
 
@@ -41,15 +49,32 @@ class OpenPull(NamedTuple):
     releases: tuple[str, ...]  # in which the error has occurred
 
 
+def resume(old: PullRecord, pull: Pull) -> PullRecord | None:
+    """The record of a pull request of ours that was reopened or never recorded. None: `old` is right."""
+    if not pull.open and not pull.merged:
+        return None
+    if not old.number:  # a lost answer or a partition; `follow` adds the commits and files
+        return PullRecord("draft", old.fixer, int(pull.created_at), pull.number)
+    if old.number == pull.number and old.state in ("rejected", "ignored"):
+        state = {"": "draft", "green": "ready", "red": "failed"}[old.checks]
+        return replace(old, state=state, reopened=True)
+    return None
+
+
 def follow(this: OpenPull, pull: Pull, settings: FilingSettings, now: float) -> Steps[Followed]:
     """Do what is due. `pull`: as GitHub shows it now. `now`: Unix seconds on GitHub's clock."""
     record, repository = this.record, this.repository
+    if record.state == "draft" and pull.head != record.head:
+        record = yield from recover_pushes(repository, record)
+        if record != this.record:
+            this = this._replace(record=(yield from save(this.group, repository, record)))
     untouched = pull.head == record.head
     if pull.merged:
         state = "merged" if untouched or record.state == "assigned" else "merged-changed"
         return Followed((yield from update(this, state=state, releases=this.releases[-10:])))
     if not pull.open:
-        ignored = pull.closed_at - record.at >= STALE
+        # We close only drafts without commits of people. The answer to that may have been lost.
+        ignored = pull.draft and untouched and pull.closed_at - record.at >= STALE
         return Followed((yield from update(this, state="ignored" if ignored else "rejected")))
     if record.state == "assigned" and now - record.at >= STALE:  # so Copilot may get the next issue
         return Followed((yield from update(this, state="ignored")))
@@ -59,8 +84,10 @@ def follow(this: OpenPull, pull: Pull, settings: FilingSettings, now: float) -> 
     if verdict == "green":
         if pull.draft:
             yield from ask(MarkReady(repository, pull.number, pull.node_id))
+        if record.state == "failed":
+            yield from ask(RemoveLabel(repository, pull.number, MANUAL))
         return Followed((yield from update(this, state="ready", checks=record.checks or "green")))
-    if pull.draft and untouched and now - record.at >= STALE:
+    if pull.draft and untouched and not record.reopened and now - record.at >= STALE:
         text = "Nobody has pushed to this draft for 14 days, so it was closed. Reopen it if you need it."
         yield from comment(this, settings, "stale", text)
         yield from ask(EditIssue(repository, pull.number, open=False))
@@ -88,7 +115,8 @@ def try_again(
         sha = record.head
     if sha == record.head:
         return (yield from give_up(this, settings))
-    return (yield from update(this, head=sha, attempt=record.attempt + 1, files=paths_of(proposal)))
+    files = limit_paths(change.path for change in changes)
+    return (yield from update(this, head=sha, attempt=record.attempt + 1, files=files))
 
 
 def give_up(this: OpenPull, settings: FilingSettings) -> Steps[PullRecord]:

@@ -24,12 +24,13 @@ from aggregator.issues.listing import DAY
 from aggregator.issues.schedule import Place
 from aggregator.issues.task import FilingTask, Outcome, RetryState
 from aggregator.pulls import copilot, restraint
-from aggregator.pulls.calls import BRANCHES, Head, ListPulls, Pulls, ReadHead, ReadPull, branch_of
+from aggregator.pulls.calls import BRANCHES, Head, ListPulls, Pulls, ReadHead, ReadPull, RemoveLabel
 from aggregator.pulls.classify import Model, classify, text_of
 from aggregator.pulls.fix import Checked, Checkout, Command, Fix
 from aggregator.pulls.fixers.engine import engine_fix
-from aggregator.pulls.follow import OpenPull, follow, try_again
+from aggregator.pulls.follow import OpenPull, follow, resume, try_again
 from aggregator.pulls.propose import (
+    MANUAL,
     NO_FIXER,
     NO_SAMPLE,
     Proposal,
@@ -115,6 +116,7 @@ class PullService:
         self._config = context.settings.config.pulls
         self._seen: set[Place] = set()  # errors with an open issue
         self._flooded: set[str] = set()  # repositories with too many new errors: probably an outage
+        self._swept: set[str] = set()  # repositories that `panic --close` has searched for lost drafts
         self._tried: dict[Place, float] = {}  # elapsed time when no fix was found
         self._retries: defaultdict[Place, RetryState] = defaultdict(RetryState)
         self._checking = trio.CancelScope()
@@ -132,6 +134,7 @@ class PullService:
             is_reset = decision.kind == "pull" and decision.value is None
             if is_reset or decision.kind in ("approve", "breaker", "panic"):
                 self._tried.clear()
+                self._swept.clear()
                 self._wake.set()
         if is_stopped(self._known.shared):
             self._checking.cancel()
@@ -167,8 +170,8 @@ class PullService:
         if await self._issues.github.check_token():
             return
         listed = await self._drive(ask(ListPulls(repository)))
+        await self._record_lost(repository, listed)
         await self._propose_all(repository, listed, await self._follow_all(repository, listed))
-        await self._record_lost(repository, listed)  # last, because a proposal also records the files
 
     async def _propose_all(self, repository: str, listed: Pulls, failed: list[OpenPull]) -> None:
         room = restraint.room(listed) if repository not in self._flooded else 0
@@ -190,15 +193,12 @@ class PullService:
     # Open pull requests
 
     async def _record_lost(self, repository: str, listed: Pulls) -> None:
-        """Record our open pull requests that have no record, because of a lost answer or a partition."""
+        """Record our pull requests that the node would not follow otherwise."""
         for pull in listed.pulls:
             group = pull.branch.removeprefix(BRANCHES)
-            if not pull.open or group == pull.branch:
+            if group == pull.branch or not filed_number(group, repository, self._known.shared):
                 continue
-            old = self._record((repository, group)) or PullRecord("none")
-            if not old.number and filed_number(group, repository, self._known.shared):
-                at, fixer = int(pull.created_at), old.fixer
-                found = PullRecord("draft", fixer, at, pull.number, attempt=1, head=pull.head)
+            if found := resume(self._record((repository, group)) or PullRecord("none"), pull):
                 await self._drive(save(group, repository, found))
 
     async def _follow_all(self, repository: str, listed: Pulls) -> list[OpenPull]:
@@ -210,8 +210,8 @@ class PullService:
             total = known_total(group, self._known)
             this = OpenPull(repository, group, record, tuple(total.releases) if total else ())
             try:
-                if await self._follow(this, listed):
-                    failed.append(this)
+                if red := await self._follow(this, listed):
+                    failed.append(this._replace(record=red))
             except Rejected as failure:
                 if failure.stops:
                     raise
@@ -219,19 +219,19 @@ class PullService:
                 log.warning("cannot follow a pull request", reason=str(failure), **about)
         return failed
 
-    async def _follow(self, this: OpenPull, listed: Pulls) -> bool:
-        """Returns whether its checks failed."""
+    async def _follow(self, this: OpenPull, listed: Pulls) -> PullRecord | None:
+        """Returns its newest record if its checks failed."""
         repository, group, record, _ = this
         settings = self._issues.filing_settings
         if not record.number:
             if task := self._task(repository, group):
                 await self._drive(copilot.verify(task, record, listed, settings))
-            return False
+            return None
         pull = next((each for each in listed.pulls if each.number == record.number), None)
         pull = pull or await self._drive(ask(ReadPull(repository, record.number)))
         done = await self._drive(follow(this, pull, settings, listed.at))
         self._report(this, done.record)
-        return done.failed
+        return done.record if done.failed else None
 
     async def _try_again(self, this: OpenPull, files: Files) -> None:
         task = self._task(this.repository, this.group)
@@ -286,7 +286,7 @@ class PullService:
             return copilot.why_busy(records, now)
         return (
             restraint.why_off(fixer, shared)
-            or restraint.why_wait(fixer, shared)
+            or restraint.why_wait(fixer, shared, repository)
             or restraint.why_rest(fixer, shared, now)
         )
 
@@ -294,14 +294,12 @@ class PullService:
         """Propose a fix, or record why there is none. Returns whether there is a new pull request."""
         place, settings = (repository, group), self._issues.filing_settings
         task = self._task(repository, group)
-        is_wanted = task and not self._is_muted(group) and await self._drive(read_open_issue(task))
+        issue = await self._drive(read_open_issue(task)) if task and not self._is_muted(group) else None
         self._tried[place] = self._context.clock.elapsed()
-        if not task or not is_wanted:
+        if not task or not issue:
             self._seen.discard(place)
             return False
         fix, why = await self._find_fix(task, files)
-        if not fix and any(pull.open and pull.branch == branch_of(group) for pull in listed.pulls):
-            return False
         has_copilot = repository.lower() in map(str.lower, self._config.copilot)
         if not fix and not (has_copilot and why == NO_FIXER):
             await self._drive(leave_to_people(task, why, self._record(place), settings))
@@ -332,6 +330,8 @@ class PullService:
         log.info(
             "looked for a fix", group=group, state=record.state, number=record.number, reason=record.why
         )
+        if MANUAL in issue.labels and record.state in ("draft", "waiting", "assigned"):
+            await self._perform(RemoveLabel(repository, issue.number, MANUAL))
         return record.number > 0
 
     async def _download(self, repository: str) -> Files:
@@ -390,6 +390,10 @@ class PullService:
         """An operator wants all our pull requests closed."""
         if not self._issues.is_elected(repository):
             return
+        is_used = self._is_allowed(repository) or restraint.records(self._known.shared, repository)
+        if is_used and repository not in self._swept:
+            await self._record_lost(repository, await self._github.perform(ListPulls(repository)))
+            self._swept.add(repository)
         for group, record in restraint.records(self._known.shared, repository).items():
             if record.state not in restraint.OPEN:
                 continue

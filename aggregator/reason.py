@@ -28,10 +28,10 @@ class Reason(Enum):
     OUTCOME_UNKNOWN = "GitHub's answer was lost; waiting until it is certain that no issue was created"
     CLAIM_UNREADABLE = "another program made the git ref that reserves its issue; delete that ref"
     CLAIM_REFUSED = "GitHub refused the git ref that reserves the issue"
-    BRANCH_TAKEN = "its branch exists already with other commits; delete the branch"
+    BRANCH_TAKEN = "its branch already exists with other commits; delete the branch"
     # the result
     CREATED = "an issue was created"
-    FOUND = "its issue exists already"
+    FOUND = "its issue already exists"
     UNCONFIRMED = "its issue was not found on GitHub; looking again before a new one is created"
     REFILED = "its issue does not exist on GitHub; a new one will be created"
     UPDATED = "the first line of its issue was updated"
@@ -40,7 +40,7 @@ class Reason(Enum):
     CLOSED_QUIET = "its issue is closed, and the error has not occurred since"
     FLAPPING = "its issue was reopened too often and stays closed; a person must decide"
     PULL_READY = "a pull request is ready for review"
-    PULL_FAILED = "the checks of a pull request fail; a person must decide"
+    PULL_FAILED = "a pull request is failing its checks; a person must decide"
     # never again
     NOT_PLANNED = "closed as not planned by a person with write access"
     GONE = "its issue was deleted; for a new one: aggregator refile"
@@ -49,7 +49,7 @@ class Reason(Enum):
     DUPLICATE_LOST = "closed as a duplicate of an issue that cannot be found; a person must decide"
     # GitHub's refusals
     BAD_CREDENTIALS = "GitHub does not accept the token"
-    FORBIDDEN = "the token may not do this"
+    FORBIDDEN = "the token lacks a required permission"
     REPOSITORY_MISSING = "the repository does not exist, or the token cannot see it"
     REPOSITORY_PUBLIC = "the repository is public, and filing.public_repositories does not name it"
     ISSUES_OFF = "the repository has issues disabled"

@@ -45,7 +45,7 @@ with sentry-sdk](compatibility.md) shows what is reported.
 - **A failed request** is sent with its method, its route such as `/orders/<id>`, and its status, but without values.
   If the framework has loaded the user already, a short hash of the user's id is sent, too. A reader who guesses the id
   can check the guess.
-- **Requests that succeed cost nothing.** An error costs the program some microseconds, and a thread in the background
+- **Requests that succeed cost nothing.** An error costs the program a few microseconds, and a background thread
   sends it. If no node runs, errors wait on disk, in a directory called the spool.
 
 The functions below never raise an exception, and only `flush` waits.

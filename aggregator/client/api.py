@@ -55,7 +55,7 @@ def install(
     The variables `AGGREGATOR_SERVICE`, `_RELEASE`, `_ENVIRONMENT`, `_SOCKET`, `_SPOOL`, `_ON_ABSENT`, `_LOG_LINES`,
     `_STACK_TRACE` and `_HOST` supply the arguments that you omit.
 
-    service, release   which program (default: its file name), which version of it
+    service, release   the name of the program (default: its file name) and its version
     environment        where it runs, such as "production" or "staging"
     socket, spool      the node's socket; the directory where records wait for an absent node
     on_absent          "spool" (default), or "drop": keep 1 MiB in memory and nothing on disk

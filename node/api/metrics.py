@@ -68,8 +68,8 @@ METRICS: Mapping[str, Kind] = {
     "loop_delay_seconds": Kind("gauge", "Longest delay of the event loop within the last minute."),
     "tasks": Kind("gauge", "Tasks of the event loop."),
     "threads": Kind("gauge", "Threads of this node."),
-    "start_time_seconds": Kind("gauge", "Start of this node in Unix seconds."),
-    "build": Kind("gauge", "1, with the version.", ("version",)),
+    "start_time_seconds": Kind("gauge", "Start time of this node in Unix seconds."),
+    "build": Kind("gauge", "Always 1. The label holds the version.", ("version",)),
 }  # fmt: skip
 
 # Counter of ingest: value of the label `reason` of `connections_ended`.

@@ -261,13 +261,13 @@ def add_operation(verbs: Verbs) -> None:
     verb.text("--github-repo", "the repository for the issues", metavar="OWNER/REPO")
     verb.flag("--sentry", "count the errors of programs with a Sentry SDK instead, and print their DSN")
     verb.text(
-        "--github-token", "the token is not stored; prints how to give it to the node", metavar="TOKEN"
+        "--github-token", "show how to give the token to the node; it is not stored", metavar="TOKEN"
     )
     verbs.add("disable", "settings.disable", "create no issues; errors are still counted")
     verbs.add("pause", "settings.disable", "the same as `disable`")
     verbs.add("resume", "settings.resume", "create issues again after `pause`")
     verb = verbs.add("bundle", "operate.bundle", "create the waiting issues now, or show them")
-    verb.flag("--now", "do not wait for the next quarter of an hour")
+    verb.flag("--now", "do not wait for the next scheduled run")
     verb.flag("--dry-run", "show the issues, but do not create them")
     verb = verbs.add("notify", "operate.notify", "show the notifications")
     verb.flag("--test", "send a test now")

@@ -153,6 +153,6 @@ def panic(cli: Cli, close: bool = False, end: bool = False) -> Answer:
     if close and end:
         raise Usage("use --close first, and --end when the pull requests are closed")
     done = cli.node.panic(Panic(close, end))
-    closes = " Their pull requests are being closed." if close else ""
+    closes = " The fleet's pull requests are being closed." if close else ""
     stopped = f"No machine changes anything on GitHub now.{closes} To continue: aggregator panic --end"
     return Answer(done, lambda: "All machines continue." if end else stopped)

@@ -83,7 +83,7 @@ class Control(Struct, frozen=True):
 
     metrics: Annotated[
         LoopbackPort,
-        'Address of this machine that also serves /metrics, such as "127.0.0.1:9464". Empty: none.',
+        'Loopback address that also serves /metrics, such as "127.0.0.1:9464". Empty: none.',
     ] = ""
 
 
@@ -92,7 +92,7 @@ class Sentry(Struct, frozen=True):
 
     listen: Annotated[
         LoopbackPort,
-        f'Address of this machine, such as "{SENTRY_ADDRESS}". Empty: none. `aggregator enable --sentry` sets it.',
+        f'Loopback address, such as "{SENTRY_ADDRESS}". Empty: none. `aggregator enable --sentry` sets it.',
     ] = ""
 
 
@@ -137,12 +137,12 @@ class Filing(Struct, frozen=True):
     closing_grace: Annotated[
         Duration, "An error that occurs within this time after its issue was closed does not reopen it."
     ] = Duration(FILING.closing_grace)
-    issues_per_hour: Annotated[Number, "New issues per repository and hour, for the whole fleet."] = (
-        FILING.caps.hour
-    )
-    issues_per_day: Annotated[Number, "New issues per repository and day, for the whole fleet."] = (
-        FILING.caps.day
-    )
+    issues_per_hour: Annotated[
+        Number, "Maximum new issues per hour in each repository, for the whole fleet."
+    ] = FILING.caps.hour
+    issues_per_day: Annotated[
+        Number, "Maximum new issues per day in each repository, for the whole fleet."
+    ] = FILING.caps.day
     takeover_age: Annotated[
         Duration, "For tests: age of an unchanged claim before another node may take it over."
     ] = Duration(FILING.takeover_age)

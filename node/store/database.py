@@ -31,10 +31,10 @@ class Trouble(Enum):
         "mounted read-only"
     )
     CORRUPT = (
-        "it is damaged: stop the node and move it away, or restore a backup; the node then creates a new one, and "
-        "gets the counts of the last day from its fleet"
+        "it is damaged: stop the node, then restore a backup or move the file away; without it, the node "
+        "creates a new one and gets the counts of the last day from its fleet"
     )
-    FOREIGN = "it is not a database of this program: move it away, or give this node a node.directory of its own"
+    FOREIGN = "it is not an error-aggregator database: move it away, or give this node a node.directory of its own"
     OTHER_VERSION = (
         "another version of this program wrote it: run that version, or move the file away; the node then creates a "
         "new one, and gets the counts of the last day from its fleet"

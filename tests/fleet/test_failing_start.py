@@ -169,14 +169,14 @@ CASES = {
     "emptied": Case(
         changed(lambda path: os.truncate(path, 0)),
         "state/state.db",
-        "not a database of this",
+        "not an error-aggregator",
         "move it away",
     ),
     "of another program": Case(
-        changed(of_another_program), "state/state.db", "not a database of this", "move it away"
+        changed(of_another_program), "state/state.db", "not an error-aggregator", "move it away"
     ),
     "without a version": Case(
-        sql("DELETE FROM version"), "state/state.db", "not a database of this", "move it away"
+        sql("DELETE FROM version"), "state/state.db", "not an error-aggregator", "move it away"
     ),
     "of another version": Case(
         sql("UPDATE version SET number = 99"),

@@ -174,7 +174,11 @@ class Network:
             except* Exception as group:
                 if not listens.is_set() and group.subgroup(NetworkError):
                     raise  # the node waits for its first start, so its operator must hear of it
-                log.warning("network failed", reason=describe(group), remedy="it starts again by itself")
+                log.warning(
+                    "network failed",
+                    reason=describe(group),
+                    remedy="the node restarts its networking automatically",
+                )
             await trio.sleep(REBUILD_SECONDS)
 
     async def _run_stack(self, listens: trio.Event) -> None:

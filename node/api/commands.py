@@ -144,7 +144,8 @@ class Commands:
     async def panic(self, request: Panic) -> Panic:
         """Stop everything that the fleet does on GitHub, or let it continue. Raises `StoreError`."""
         value = None if request.end else "close" if request.close else "stop"
-        await self._services.state.decide_for_operator("panic", "fleet", [("panic", "fleet", value)])
+        action = "end panic" if request.end else "panic"
+        await self._services.state.decide_for_operator(action, "fleet", [("panic", "fleet", value)])
         return request
 
     async def bundle(self) -> Summary:

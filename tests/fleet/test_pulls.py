@@ -96,6 +96,7 @@ def test_missing_package_gets_a_draft_that_becomes_ready(shop: Shop, start: Star
     assert len(shop.open_issues()) == 1
     assert "panic --end" in node.run_cli("status").stdout
     node.cli("panic", "--end")
+    assert "end panic" in node.run_cli("pulls", "log").stdout
     eventually(lambda: len(shop.open_issues()) == 2, "the issue", shown=node.story)
     assert node.run_cli("pulls", "approve", "s1-").returncode == 1
 

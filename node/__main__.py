@@ -31,7 +31,9 @@ def main(arguments: list[str] | None = None) -> int:
     parser = argparse.ArgumentParser(
         prog="python -m node", description="Run the node in the foreground."
     )
-    parser.add_argument("--config", type=Path, help="configuration file (default: the standard places)")
+    parser.add_argument(
+        "--config", type=Path, help="configuration file (default: the standard locations)"
+    )
     given = parser.parse_args(arguments)
     try:
         loaded = load(given.config, os.environ)

@@ -166,7 +166,9 @@ def use_passed_sockets(paths: Places, passed: Passed) -> Places:
     moved = {role: bound.path for role, bound in passed.items() if getattr(paths, role) != bound.path}
     for role, path in moved.items():
         log.warning(
-            "systemd decides where a socket is", place=str(path), settings=str(getattr(paths, role))
+            "the socket path from systemd overrides the settings",
+            place=str(path),
+            settings=str(getattr(paths, role)),
         )
     return dataclasses.replace(paths, **moved, passed=frozenset(passed))
 

@@ -141,7 +141,7 @@ def write_key(path: Path, key: bytes, what: str) -> None:
         new.rename(path)
     except OSError as error:
         new.unlink(missing_ok=True)
-        remedy = "check the directory's owner and space"
+        remedy = "check the directory's owner and free space"
         raise IdentityError(
             f"{path}: the {what} cannot be written ({error.strerror}): {remedy}"
         ) from None

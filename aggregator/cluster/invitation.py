@@ -116,7 +116,7 @@ def read_token(text: str, verify: Verify, is_address: Callable[[str], bool]) -> 
     if not text.startswith(PREFIX):
         hint = f"it begins with {PREFIX}"
         if text.startswith("ea"):
-            hint = "a newer version wrote it: upgrade this machine"
+            hint = "a newer version created it: upgrade this machine"
         raise BadToken(f"this version cannot read such an invitation ({hint})")
     encoded = text.removeprefix(PREFIX)
     try:
@@ -128,14 +128,14 @@ def read_token(text: str, verify: Verify, is_address: Callable[[str], bool]) -> 
     try:
         token = msgspec.msgpack.decode(body, type=Token)
     except UNREADABLE:
-        raise _damaged("it has the wrong content") from None
+        raise _damaged("its content is invalid") from None
     if not verify(token.fleet, CONTEXT + body, signature):
         raise _damaged("it is not correctly signed")
     genuine = all(each.is_genuine(token.fleet, verify) for each in token.network_keys)
     if not genuine or not token.invitation.is_genuine(verify) or not 1 <= token.invitation.uses <= USES:
         raise _damaged("a part of it is not correctly signed")
     if not all(map(is_address, token.addresses)):
-        raise _damaged("it names an address that is not valid")
+        raise _damaged("it contains an invalid address")
     return token
 
 

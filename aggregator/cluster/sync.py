@@ -152,7 +152,7 @@ def _find_missing(digest: Digest, windows: list[int]) -> Generator[Question, Ans
             break
         after = versions[-1].key
         if after.window not in windows:
-            raise BadAnswer("versions of a window that was not asked for")
+            raise BadAnswer("the answer covers a window that this node did not request")
         windows = windows[windows.index(after.window) :]
     return missing
 

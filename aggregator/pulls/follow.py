@@ -122,8 +122,8 @@ def try_again(
 def give_up(this: OpenPull, settings: FilingSettings) -> Steps[PullRecord]:
     """No further attempt makes sense: tell a person, once."""
     text = (
-        "The checks of this pull request fail, and trying again would not help. Please look at it: push to its branch, "
-        "or close it. If the checks turn green, it becomes ready for review."
+        "The checks of this pull request are failing, and trying again would not help. Please look at it: "
+        "push to its branch, or close it. If the checks turn green, it becomes ready for review."
     )
     yield from comment(this, settings, "failed", text)
     yield from ask(AddLabels(this.repository, this.record.number, (MANUAL,)))

@@ -48,7 +48,7 @@ from aggregator.text import brief, code_span, fenced, one_line, plain, prose, tr
 
 MANUAL = "needs-manual-fix"  # label
 NO_FIXER = "no fixer is certain of the cause"
-NO_SAMPLE = "no machine has the details of the error now"
+NO_SAMPLE = "no reachable machine has the details of the error"
 FIXER = re.compile(r"\nFixer: ([\w-]{1,40})$")  # the last line of our commit messages
 TITLE_CHARS = 100
 OUTPUT_BYTES, OUTPUT_LINES, EXPLANATION_BYTES = 8_000, 25, 1_000
@@ -158,10 +158,10 @@ def refusal(proposal: Proposal, why: str) -> PullRecord:
 def why_wrong(checked: Checked) -> str:
     """Why a fix may not be proposed at all; empty: it may."""
     if not checked.failed_before:
-        return "the check passes without the fix, too"
+        return "the check passes even without the fix"
     output = plain(checked.output[-LAST_CHARS:])
     if not checked.passed_after or not checked.changes:
-        problem = "the check fails with the fix, too" if checked.changes else "the fixer changed nothing"
+        problem = "the check fails even with the fix" if checked.changes else "the fixer changed nothing"
         return f"{problem}: `{output}`" if output else problem
     for change in checked.changes:
         try:

@@ -59,7 +59,7 @@ def why_ask(changes: Sequence[Change], protected: Iterable[str]) -> str:
 def why_manual(cause: Cause) -> str:
     """Why no coding agent gets an error: it could only hide the cause. Empty: an agent may try."""
     if cause.category in OUTSIDE and cause.confidence >= SURE:
-        return f"the cause seems to lie outside of the code: {OUTSIDE[cause.category]}"
+        return f"the cause seems to be outside the code: {OUTSIDE[cause.category]}"
     return ""
 
 

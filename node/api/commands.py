@@ -113,7 +113,7 @@ class Commands:
 
     def _merge(self, group: str, other: str) -> list[Change]:
         if other in joined(self._state, group):
-            raise BadRequestError("these two errors are merged already")
+            raise BadRequestError("these two errors are already merged")
         return [("merge", merge_subject(group, other), True)]
 
     def _split(self, group: str, other: str) -> list[Change]:

@@ -37,7 +37,7 @@ METRICS: Mapping[str, Kind] = {
     "connections": Kind("counter", "Connections to the ingest socket."),
     "connections_ended": Kind("counter", "Connections ended by the node.", ("reason",)),
     "batches_failed": Kind("counter", "Batches of records that the node could not store. Clients send them again."),
-    "sessions": Kind("gauge", "Sessions of clients in memory."),
+    "sessions": Kind("gauge", "Client sessions in memory."),
     "errors": Kind("gauge", "Different errors that occurred within the lookback."),
     "database_bytes": Kind("gauge", "Bytes of the database in use."),
     # the other nodes
@@ -66,7 +66,7 @@ METRICS: Mapping[str, Kind] = {
     # this node
     "queue_length": Kind("gauge", "Length of each queue.", ("queue",)),
     "loop_delay_seconds": Kind("gauge", "Longest delay of the event loop within the last minute."),
-    "tasks": Kind("gauge", "Tasks of the event loop."),
+    "tasks": Kind("gauge", "Tasks in the event loop."),
     "threads": Kind("gauge", "Threads of this node."),
     "start_time_seconds": Kind("gauge", "Start time of this node in Unix seconds."),
     "build": Kind("gauge", "Always 1. The label holds the version.", ("version",)),

@@ -434,7 +434,7 @@ class Queries:
                 attempt=record.attempt,
                 checks=record.checks,
                 files=record.files,
-                why="the fix is approved, and waits for its turn" if is_approved else record.why,
+                why="the fix is approved and queued" if is_approved else record.why,
             )
             rows.append(row)
         return sorted(rows, key=lambda row: row.at)

@@ -79,7 +79,7 @@ class Verbs:
     def add_query(self, name: str, run: str, text: str, **options: Any) -> Verb:
         """A verb that only reads, so it may be repeated."""
         verb = self.add(name, run, text, **options)
-        verb.flag("--watch", "show it again every 2 s")
+        verb.flag("--watch", "refresh every 2 s")
         return verb
 
     def add_decision(self, name: str, text: str) -> Verb:
@@ -134,10 +134,10 @@ def add_queries(verbs: Verbs) -> None:
         "explain how an error is grouped, and why it does or does not have an issue",
     )
     verb.text("name", JSON_LINES, metavar="ERROR", nargs="?")
-    verb = verbs.add("preview", "preview.preview", "show the issue about an error, without creating it")
+    verb = verbs.add("preview", "preview.preview", "show the issue for an error, without creating it")
     verb.text("name", JSON_LINES, metavar="ERROR", nargs="?")
     verbs.add_query("issues", "queries.issues", "list the issues")
-    verbs.add_query("bundles", "queries.bundles", "list the errors that wait for an issue")
+    verbs.add_query("bundles", "queries.bundles", "list the errors that are waiting for an issue")
     verbs.add_query("stats", "queries.stats", "show totals by severity and service")
 
 
@@ -182,7 +182,7 @@ def add_pulls(verbs: Verbs) -> None:
     verbs.add(
         "classify",
         "pulls.classify_lines",
-        "name the kind of cause; errors are read as JSON lines from standard input",
+        "classify the cause; errors are read as JSON lines from standard input",
     )
 
 
@@ -204,7 +204,7 @@ def add_reports(verbs: Verbs) -> None:
     verb.number("--count", "how often it occurred", most=limits.COUNT, default=1)
     verb.text(
         "--context",
-        "more about the error; may be repeated",
+        "extra context for the error; may be repeated",
         metavar="NAME=VALUE",
         action="append",
         default=None,
@@ -252,9 +252,7 @@ def add_fleet(verbs: Verbs) -> None:
 def add_operation(verbs: Verbs) -> None:
     verbs.title("Run the node")
     verbs.add("node", "operate.node", "run the node in the foreground until SIGTERM or Ctrl-C")
-    verb = verbs.add(
-        "doctor", "doctor.doctor", "find the problems of this machine, and say how to fix them"
-    )
+    verb = verbs.add("doctor", "doctor.doctor", "find problems on this machine, and say how to fix them")
     verb.flag("--offline", "do not ask GitHub")
     verb.flag("--verbose", "show all findings, not only the problems")
     verb = verbs.add("enable", "settings.enable", "create issues on GitHub")

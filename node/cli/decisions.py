@@ -5,10 +5,10 @@ from node.cli.command import Answer, Cli, Usage
 from node.cli.tables import NAME
 
 EFFECTS = {
-    "mute": "{0} gets no issue now. To undo this: aggregator unmute {0}",
+    "mute": "{0} is muted and gets no issue. To undo this: aggregator unmute {0}",
     "unmute": "{0} may get an issue again.",
     "forget": "{0} must reach its threshold again to get an issue.",
-    "refile": "{0} gets a new issue soon.",
+    "refile": "{0} will get a new issue soon.",
     "merge": "Both errors are one bug now. To undo this: aggregator split {0}",
     "split": "{0} is a separate error again.",
 }

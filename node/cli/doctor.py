@@ -1,4 +1,4 @@
-"""`aggregator doctor`: find the problems of this machine, and say how to fix them."""
+"""`aggregator doctor`: find problems on this machine, and say how to fix them."""
 
 import logging
 import os

@@ -25,7 +25,7 @@ TEST_SECONDS = 10.0  # for one address; all are tested at once
 PASTE_SECONDS = 1.0  # without a further character, until the last line is believed to be complete
 CTRL_D = b"\x04"
 EXPOSED = (
-    "an invitation is a secret: other users see arguments in the list of processes, and the shell stores them. Make a "
+    "an invitation is a secret: other users see arguments in the process list, and the shell stores them. Make a "
     "new one (aggregator invite), run `aggregator join` without an argument, and paste it"
 )
 

@@ -97,7 +97,7 @@ def listed(found: list[PullRow]) -> str:
 def wrap_reason(row: PullRow) -> Iterator[tuple[str, str]]:
     """A reason often ends with the command that helps, so the table must not cut it."""
     room = max(shutil.get_terminal_size().columns - NAME - len(GAP), NARROW)
-    why = row.why or "Copilot has its issue"
+    why = row.why or "its issue is assigned to Copilot"
     lines = textwrap.wrap(why, room, break_on_hyphens=False) if sys.stdout.isatty() else [why]
     return zip_longest([row.group[:NAME]], lines, fillvalue=" ")
 
@@ -112,7 +112,7 @@ def show(cli: Cli, name: str) -> Answer:
         error = cli.node.show(name)
         found = [row for row in rows if row.group in (error.group, *error.joined)]
     if not found:
-        raise Usage(f"{name} has no pull request: `aggregator pulls list` shows all")
+        raise Usage(f"{name} has no pull request: `aggregator pulls list` lists the existing ones")
     return Answer(found, lambda: "\n\n".join(map(shown, found)))
 
 

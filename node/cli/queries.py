@@ -287,4 +287,4 @@ def turn_text(runner: Runner) -> str:
     """When a machine creates issues, or why it does not."""
     if runner.rank is None:
         return f"no: {MACHINE_STATES.get(runner.reason) or why(runner.reason) or 'is catching up'}"
-    return "if those above are away" if runner.rank else "now"
+    return "if those above are down" if runner.rank else "now"

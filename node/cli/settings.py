@@ -27,7 +27,7 @@ PORT_NOT_KEPT = (
     f"  sudo systemctl enable {SENTRY_UNIT.name}\n  sudo systemctl restart error-aggregator.service"
 )
 NOT_STORED = (
-    "the token of --github-token was not stored, and the node does not have it. Give it to the node in one of these "
+    "the token from --github-token was not stored, and the node does not have it. Give it to the node in one of these "
     "ways: `gh auth login` as the node's user; GITHUB_TOKEN in the node's environment; or, under systemd, "
     "LoadCredential=github-token:/path/to/file (mode 0600)"
 )

@@ -73,7 +73,7 @@ class Ingest(Struct, frozen=True):
         "Directories in which programs leave errors while no node runs. Empty: $AGGREGATOR_SPOOL, else "
         "/var/spool/error-aggregator and $XDG_STATE_HOME/error-aggregator/spool.",
     ] = ()
-    spool_interval: Annotated[Duration, "For tests: time between two looks into the spool."] = Duration(
+    spool_interval: Annotated[Duration, "For tests: time between two scans of the spool."] = Duration(
         "5s"
     )
 
@@ -147,13 +147,14 @@ class Filing(Struct, frozen=True):
         Duration, "For tests: age of an unchanged claim before another node may take it over."
     ] = Duration(FILING.takeover_age)
     relist_gap: Annotated[
-        Duration, "For tests: time between two looks before the node believes that an issue is missing."
+        Duration,
+        "For tests: time between two searches before the node concludes that an issue is missing.",
     ] = Duration(FILING.relist_gap)
     scan_missing: Annotated[
         Threshold, "For tests: the search for an issue ends after this number of missing issue numbers."
     ] = FILING.missing_in_a_row
     update_interval: Annotated[
-        Duration, "For tests: least time between two updates of the counts in an issue."
+        Duration, "For tests: minimum time between two updates of the counts in an issue."
     ] = Duration(FILING.update_interval)
 
 
@@ -175,7 +176,7 @@ class Github(Struct, frozen=True):
     app_key_file: Annotated[
         Text, "The App's private key, mode 0600. Empty: the systemd credential github-app-key."
     ] = ""
-    write_interval: Annotated[Duration, "For tests: least time between two writes to GitHub."] = (
+    write_interval: Annotated[Duration, "For tests: minimum time between two writes to GitHub."] = (
         Duration("1s")
     )
 

@@ -38,7 +38,7 @@ class Secret:
         return "Secret(hidden)"
 
     def __reduce__(self) -> NoReturn:
-        raise TypeError("a secret is neither pickled nor copied")
+        raise TypeError("a secret cannot be pickled or copied")
 
 
 # The address of a node is `/ip4/10.0.0.1/tcp/4001`, and has `/p2p/<peer id>` at its end for a certain node. Addresses

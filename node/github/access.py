@@ -260,7 +260,7 @@ class GitHubAccess:
             try:
                 login = await github.login()
             except Failure as failure:
-                log.warning("could not ask GitHub for the account of the token", reason=str(failure))
+                log.warning("could not look up the token's account on GitHub", reason=str(failure))
                 return failure.reason
             if github is self.github:  # else there is another token by now
                 self.login = login

@@ -350,7 +350,7 @@ def _download(location: str, path: Path) -> None:
             for part in answer.iter_content(2**20):
                 size += len(part)
                 if size > ARCHIVE_BYTES:
-                    text = f"the files of the repository have more than {ARCHIVE_BYTES:,} bytes"
+                    text = f"the repository is larger than {ARCHIVE_BYTES:,} bytes"
                     raise Rejected(Reason.REJECTED, text)
                 if time.monotonic() > end:
                     raise NotSent(Reason.GITHUB_AWAY, "downloading the repository took too long")

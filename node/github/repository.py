@@ -29,7 +29,7 @@ BY_NAME = re.compile(r"/repos/([^/?#]+/[^/?#]+)")
 REMEDIES = {
     Reason.REPOSITORY_PUBLIC: "add it to filing.public_repositories, or make it private",
     Reason.FORBIDDEN: "it is archived, or the token may not write its contents",
-    Reason.ISSUES_OFF: "switch issues on in its settings",
+    Reason.ISSUES_OFF: "enable issues in its settings",
 }
 
 

@@ -32,8 +32,8 @@ IGNORED = {
 TRUSTED = ("/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt")
 TRUST_VARIABLES = ("SSL_CERT_FILE", "PIP_CERT", "REQUESTS_CA_BUNDLE", "NODE_EXTRA_CA_CERTS")
 UNIT_HAS_NETWORK = (
-    "pulls.network is false, but the sandbox has a network: run `systemctl edit error-aggregator-sandbox@.service` "
-    "and add the lines [Service] and PrivateNetwork=yes"
+    "pulls.network is false, but the sandbox has network access: "
+    "run `systemctl edit error-aggregator-sandbox@.service` and add the lines [Service] and PrivateNetwork=yes"
 )
 CHANGED_FILES = 1000
 CHANGED_BYTES = 8 * 1024**2

@@ -126,7 +126,7 @@ class CountStore:
             if any(key.origin == self.origin for key in newest):
                 self._begin_incarnation()
                 log.warning(
-                    "continues with a new incarnation",
+                    "continuing with a new incarnation",
                     reason="this machine was cloned while it ran",
                 )
 

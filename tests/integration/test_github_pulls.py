@@ -164,7 +164,7 @@ async def test_files_of_a_commit_are_downloaded_without_the_token(
     with tarfile.open(path) as archive:
         assert any(name.endswith("/README.md") for name in archive.getnames())
     monkeypatch.setattr(pulls, "ARCHIVE_BYTES", 10)
-    with pytest.raises(Rejected, match="more than 10 bytes"):
+    with pytest.raises(Rejected, match="larger than 10 bytes"):
         await github.download_archive(SHOP, head.sha, tmp_path / "large")
     await world.fault("FLT-01", "GET", "*/tarball/*", times=9)
     with pytest.raises(NotSent):

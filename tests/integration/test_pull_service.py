@@ -272,7 +272,7 @@ async def test_copilot_gets_neither_what_a_fixer_repairs_nor_an_outage(node: Rep
     node.fix = None
     node.sample = ErrorRecord(type="OSError", message="[Errno 28] No space left on device")
     await node.work(1)
-    assert "outside of the code" in node.comments(1)[0]
+    assert "outside the code" in node.comments(1)[0]
     node.fix = FIX
     await node.work(2)
     assert (node.states(1, 2), node.hub.assigned) == (["refused", "draft"], set())

@@ -80,7 +80,7 @@ def test_fix_is_held_back_and_its_issue_says_why() -> None:
         (hostile, None, "waiting", "@\u200bacme"),
         (CHECKED, draft, "waiting", "#7"),
         (replace(CHECKED, failed_before=False), None, "refused", "without the fix"),
-        (replace(CHECKED, passed_after=False), None, "refused", "fails with the fix"),
+        (replace(CHECKED, passed_after=False), None, "refused", "fails even with the fix"),
         (picture, None, "refused", "not UTF-8 text"),
     ):
         desk = PullDesk(PullGitHub())

@@ -90,7 +90,7 @@ class Links:
     def why_refuse(self, peer_id: str) -> str | None:
         """Why this peer may not connect now, or None."""
         if peer_id == self._own_id:
-            return "it has the peer id of this node"
+            return "it has the same peer id as this node"
         if not self.may_link(peer_id):
             return "not accepted"
         connections = len(self.connections_of(peer_id))

@@ -423,5 +423,5 @@ def check_version() -> None:
     found = importlib.metadata.version("libp2p")
     if found != PINNED:
         raise NetworkError(
-            f"libp2p {found} is installed, but this program needs another: pip install libp2p=={PINNED}"
+            f"libp2p {found} is installed, but this program needs another version: pip install libp2p=={PINNED}"
         )

@@ -30,7 +30,7 @@ async def check_token(case: Case) -> list[Finding]:
             return [problem("token", "no GitHub token was found", LOG_IN)]
         return [ok("token", "there is none, and none is needed before `aggregator enable`")]
     if case.github is None:
-        return [unknown("token", f"{case.token}; GitHub was not asked about it")]
+        return [unknown("token", f"{case.token}; not checked with GitHub")]
     try:
         login = await case.github.login()
     except Failure as failure:
@@ -48,10 +48,7 @@ async def check_repositories(case: Case) -> list[Finding]:
     if not case.token:
         return []  # `check_token` says so
     if case.github is None:
-        return [
-            unknown("repository", "GitHub was not asked about it", "", name)
-            for name in case.repositories
-        ]
+        return [unknown("repository", "not checked with GitHub", "", name) for name in case.repositories]
     found: list[Finding] = []
     for name in case.repositories:
         try:
@@ -72,7 +69,7 @@ def check_repository(facts: RepositoryFacts, name: str, case: Case) -> Finding:
             "repository", "is archived", "unarchive it in its settings, or use another one", name
         )
     if not facts.has_issues:
-        return problem("repository", "has issues disabled", "switch issues on in its settings", name)
+        return problem("repository", "has issues disabled", "enable issues in its settings", name)
     if facts.private:
         return ok("repository", "private", name)
     if name.lower() not in [each.lower() for each in allowed]:
@@ -89,8 +86,8 @@ async def check_permissions(
     if scopes and not scopes & {scope, "repo"}:
         return [problem("permission", f"the token lacks the scope {scope}", f"add it at {TOKENS}", name)]
     if not facts.push:
-        remedy = "give that account the role Write in the repository's settings"
-        return [problem("permission", "the token's account may only read", remedy, name)]
+        remedy = "give that account the Write role in the repository's settings"
+        return [problem("permission", "the token's account has read-only access", remedy, name)]
     found: list[Finding] = []
     allowed = {each.lower() for each in case.config.pulls.repositories}
     needed = PERMISSIONS | (FOR_PULLS if name.lower() in allowed else {})
@@ -103,7 +100,7 @@ async def check_permissions(
         if reason is None:
             found.append(ok("permission", f"{permission} is granted", name))
         elif reason is Reason.CLAIM_REFUSED:
-            found.append(problem("repository", "has no commit yet", "push a first commit", name))
+            found.append(problem("repository", "has no commits yet", "push a first commit", name))
         else:
             remedy = f"grant it to the token (or app) at {TOKENS}"
             found.append(

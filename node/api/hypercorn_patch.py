@@ -5,6 +5,8 @@ of a body while the application answers. It also accepts every connection, until
 
 A client can ask for HTTP/2. Then it can send thousands of requests or pings at once, which blocks the node for seconds.
 No client of ours needs that.
+
+h11 parses headers without a pause, and needs quadratic time for blanks: 64,000 of them block the node for 20 s.
 """
 
 import socket
@@ -13,6 +15,8 @@ from typing import Any, cast
 
 import structlog
 import trio
+from h11 import LocalProtocolError
+from h11._receivebuffer import ReceiveBuffer
 from hypercorn.protocol.events import Body, Event
 from hypercorn.protocol.h11 import H11Protocol
 from hypercorn.protocol.http_stream import HTTPStream
@@ -30,6 +34,39 @@ CONNECTIONS = 256
 # Seconds in which its event may still be counted. Then its tasks are cancelled: hypercorn would wait for ever to hand
 # over a body that the application does not read.
 LAST_SECONDS = 10.0
+HEADERS, HEADER_BYTES = 64, 8_192  # of a request over TCP; SDKs send about 8 headers with 400 bytes
+REQUEST_LINE_BYTES = 1_024
+CHUNK_LINE_BYTES = 64
+MANY_BLANKS = b" " * 64
+TOO_LARGE = 431
+
+
+class _CheckedBuffer(ReceiveBuffer):
+    """Refuses costly lines before h11 parses them."""
+
+    def maybe_extract_lines(self) -> list[bytearray] | None:
+        start = self._data[:HEADER_BYTES].replace(b"\r\n", b"\n").replace(b"\t", b" ")
+        head, end, _ = (b"\n" + start).partition(b"\n\n")  # a list of trailers may be empty
+        if (
+            (not end and len(self._data) > HEADER_BYTES)
+            or head.count(b"\n") > HEADERS
+            or start.find(b"\n") > REQUEST_LINE_BYTES
+            or MANY_BLANKS in head
+        ):
+            raise LocalProtocolError("headers are too large", TOO_LARGE)
+        return super().maybe_extract_lines()
+
+    def maybe_extract_next_line(self) -> bytearray | None:
+        line = super().maybe_extract_next_line()
+        if line and len(line) > CHUNK_LINE_BYTES:
+            raise LocalProtocolError("chunk header is too large", TOO_LARGE)
+        return line
+
+
+async def _limit_headers(protocol: H11Protocol) -> None:
+    """In place of an empty method that runs before the first read."""
+    if protocol.client:  # over TCP
+        cast("Any", protocol.connection)._receive_buffer = _CheckedBuffer()
 
 
 async def _run_alone(connection: TCPServer) -> None:
@@ -88,3 +125,4 @@ def isolate_connections() -> None:
     cast("Any", TCPServer).run = _run_alone
     cast("Any", HTTPStream).handle = _handle_in_turn
     cast("Any", H11Protocol)._check_protocol = _stay_with_http_1
+    cast("Any", H11Protocol).initiate = _limit_headers

@@ -563,3 +563,26 @@ def test_key_is_private_and_stays_the_same(tmp_path: Path) -> None:
     path.chmod(0o644)
     with pytest.raises(IdentityError, match="other users can read"):
         load_key(tmp_path)
+
+
+HEAD = b"POST /api/1/store/?sentry_key=KEY HTTP/1.1\r\nHost: a\r\n"
+CHUNKED = HEAD + b"Transfer-Encoding: chunked\r\n\r\n"
+COSTLY = {
+    "blanks": HEAD + b"a:" + b" \t" * 500 + b"\0\r\n\r\n",
+    "headers": HEAD + b"a:\n" * 200 + b"\r\n",
+    "commas": HEAD + b"Connection: " + b"a," * 5_000 + b"\r\n\r\n",
+    "query": HEAD.replace(b"?", b"?" + b"a&" * 1_000) + b"\r\n",
+    "chunk": CHUNKED + b"1;" + b" " * 1_000 + b"\n\r\n",
+    "trailers": CHUNKED + b"0\r\n" + b"a:\n" * 200 + b"\r\n",
+}
+
+
+@pytest.mark.parametrize("name", COSTLY)
+async def test_costly_headers_are_refused_before_they_are_parsed(tmp_path: Path, name: str) -> None:
+    async with receiving(tmp_path) as shop:
+        port, key = cast("int", shop.http.base_url.port), load_key(shop.node.places.directory)
+        with trio.fail_after(PATIENCE):
+            async with await trio.open_tcp_stream("127.0.0.1", port) as stream:
+                await stream.send_all(COSTLY[name].replace(b"KEY", key.encode()))
+                assert await stream.receive_some(12) == b"HTTP/1.1 431"
+        assert (await shop.send(event(), Cookie="a=b; " * 1_000 + "c=d")).status_code == 200

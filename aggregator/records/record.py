@@ -30,6 +30,8 @@ _TOO_MANY = re.compile(r"Expected `array` of length <= (\d+) - at `\S*\.(frames|
 # A record has room for 260,000 empty lists, and to build them takes 0.1 s. A context with more than these is left out.
 CONTAINERS = 40_000
 _CONTAINER_STARTS = bytes((*range(0x80, 0xA0), *range(0xDC, 0xE0)))  # in MessagePack
+SMALL_BYTES = 512  # a part of a context of this size is cheap, whatever its keys are
+_container_decoder = msgspec.msgpack.Decoder(dict[str, msgspec.Raw] | list[msgspec.Raw])
 
 
 class BadRecord(ValueError):
@@ -180,18 +182,42 @@ def decode(data: bytes | memoryview, *, json: bool = False) -> ErrorRecord:
 
 
 def _limit_context(data: bytes | memoryview, json: bool) -> bytes | memoryview:
-    """The same record, with a note in place of a context that may have too many lists and maps."""
+    """The same record, with a note in place of a context, or a part of it, that is costly to build."""
 
     def is_crowded(part: bytes) -> bool:
         return len(part) - len(part.translate(None, b"[{" if json else _CONTAINER_STARTS)) > CONTAINERS
 
-    if len(data) <= CONTAINERS or not is_crowded(bytes(data)):
+    whole = bytes(data)
+    # each map with more than 15 keys begins with one of these bytes
+    may_collide = not json and (b"\xde" in whole or b"\xdf" in whole)
+    if not may_collide and (len(whole) <= CONTAINERS or not is_crowded(whole)):
         return data
     codec = msgspec.json if json else msgspec.msgpack
     fields = codec.decode(data, type=dict[str, msgspec.Raw])
     if is_crowded(bytes(fields.get("context", b""))):
         fields["context"] = msgspec.Raw(codec.encode({"[cut]": "the context is too large"}))
+    elif may_collide and "context" in fields:
+        fields["context"] = msgspec.Raw(codec.encode(_limit_keys(fields["context"], limits.DEPTH)))
     return codec.encode(fields)  # a field that was sent twice is now there once
+
+
+def _limit_keys(part: msgspec.Raw, levels: int) -> object:
+    """`part` with `[cut]` in place of each large map that has other keys than texts.
+
+    Python hashes numbers and lists without a secret. So a sender can choose keys that collide, which takes seconds.
+    """
+    if len(part) <= SMALL_BYTES or memoryview(part)[0] not in _CONTAINER_STARTS:
+        return part
+    if not levels:
+        return "[cut]"
+    try:
+        items: dict[str, msgspec.Raw] | list[msgspec.Raw] = _container_decoder.decode(part)
+    except msgspec.ValidationError:
+        return "[cut]"
+    most = limits.CONTEXT_ITEMS + 1  # redaction drops the rest of a list anyway
+    if isinstance(items, list):
+        return [_limit_keys(item, levels - 1) for item in items[:most]]
+    return {name: _limit_keys(item, levels - 1) for name, item in items.items()}
 
 
 def _read_stack_trace(record: ErrorRecord) -> ErrorRecord:

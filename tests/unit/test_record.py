@@ -2,6 +2,7 @@
 
 import re
 import tracemalloc
+from itertools import product
 
 import msgspec
 import pytest
@@ -95,3 +96,11 @@ def test_only_a_context_with_too_many_lists_is_left_out(json: bool) -> None:
     logs = ["[一" * 1_000] * 50  # these bytes could start lists
     kept = decode(codec.encode({"message": "a", "logs": logs, "context": {"a": [1]}}), json=json)
     assert (kept.logs, kept.context) == (logs, {"a": [1]})
+
+
+def test_large_map_with_keys_that_may_collide_is_left_out() -> None:
+    colliding = dict.fromkeys(product((-1, -2), repeat=8), 0)  # these keys have the same hash
+    kept = {"small": {404: 1}, "names": {str(n): [n] for n in range(500)}, "text": "x" * 1_000}
+    context = {**kept, "a": [{"b": colliding}], "numbers": dict.fromkeys(range(500), 0)}
+    record = decode(encode(ErrorRecord(message="a", context=context)))
+    assert record.context == {**kept, "a": [{"b": "[cut]"}], "numbers": "[cut]"}

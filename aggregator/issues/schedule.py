@@ -40,7 +40,7 @@ class Tick(NamedTuple):
     now: float  # Unix seconds
     changed: frozenset[str]  # groups with new counts or decisions since the last tick
     policy: Policy
-    most: int  # due errors that are taken up at a time in one repository
+    most: int  # due errors that are taken up at a time in one repository: the cap of a day
     nonce: Callable[[], str]
 
 
@@ -291,12 +291,15 @@ def filing_tasks(
             due.setdefault(key.repository, []).append(waiting(key.group, verdict, total))
     for repository, some in sorted(due.items()):
         # One user may have used up the cap. So one error of each user who asks for less may exceed it.
-        demand = Counter(user for each in some for user in each.users)
+        filed = Counter[int]()
         for key, fact in list(known.shared.facts()):
             if key.repository == repository and not is_open(fact) and tick.now - fact.since < DAY:
                 yield
-                demand.update(_users_of(known, tick.policy, key.group, repository))
+                filed.update(_users_of(known, tick.policy, key.group, repository))
+        demand = filed + Counter(user for each in some for user in each.users)
         entitled = {user for user, count in demand.items() if count < max(demand.values())}
+        # else a person with two user ids could use up the reserve, too
+        entitled -= {user for user, count in filed.items() if 2 * count >= tick.most}
         last = {each.group for each in some if (repository, each.group) in refused}
         for each in in_turns(some, last)[: tick.most]:
             yield

@@ -175,3 +175,14 @@ def test_user_with_a_full_backlog_does_not_block_others(monkeypatch: pytest.Monk
         desk.see(number, user=VICTIM)
     assert waiting() == 10
     assert {name(number) for number in range(5)} < desk.known.shared.waiting()
+
+
+def test_user_with_two_ids_does_not_use_up_the_reserve() -> None:
+    """Everybody who has the key for Sentry SDKs can also report as `nobody`."""
+    desk = Desk(github(), caps=Caps(6, 6))
+    for number in range(100, 160):
+        desk.see(number, user=NEIGHBOUR if number % 3 else 65_534)
+    for _ in range(10):
+        desk.tick()
+    desk.see(1, user=VICTIM)
+    assert desk.file(1).reason is Reason.CREATED

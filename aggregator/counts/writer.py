@@ -18,6 +18,7 @@ from aggregator.counts.tally import OTHER, OTHERS, Key, Seen, Tally, add
 PER_PAGE = 32  # tallies: then a page usually fits one gossip message
 ROOM = PAGES * PER_PAGE - 1  # errors of one window; one place is for the overflow
 SHARE = 3  # times what is free
+URGENT_SHARE = 11  # the same for errors that are critical or were seen before: a sender can choose both
 RESERVED = ROOM // 32  # errors that are critical or were seen before may take all but this
 # of what a user had in a window counts in the next one, so that a storm of hours needs less memory
 KEPT = 0.75
@@ -90,7 +91,8 @@ class PageWriter:
         if seen.signature == OVERFLOW_NAME:
             return True
         free = ROOM - self._taken[()]
-        if free > RESERVED and (seen.severity == CRITICAL or known(seen.signature)):
+        has_share = free > RESERVED and self._taken[seen.user,] < URGENT_SHARE * free
+        if has_share and (seen.severity == CRITICAL or known(seen.signature)):
             return True
         left = SHARE * free - self._taken[seen.user,]
         return self._taken[seen.user, seen.service] < SHARE * left

@@ -139,3 +139,12 @@ def test_releases_beyond_the_first_few_are_counted_together() -> None:
     pages.write([seen(1, release=f"r{number}") for number in range(10)])
     (tally,) = pages.tallies()
     assert (len(tally.releases), tally.releases[OTHER]) == (NAMES + 1, 10 - NAMES)
+
+
+def test_long_storm_of_critical_errors_leaves_space_for_the_known_errors_of_another_user() -> None:
+    pages, usual = Pages(), storm(100, user=8)
+    for window in range(8):
+        now = NOW + window * LENGTH
+        pages.write(storm(ROOM, 10_000, user=7, severity=CRITICAL), now)
+        pages.write(usual, now, frozenset(each.signature for each in usual))
+        assert pages.places(now)[8, ""] == 100

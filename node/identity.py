@@ -11,7 +11,7 @@ import pwd
 import secrets
 import socket
 import struct
-from functools import cache
+from functools import lru_cache
 from pathlib import Path
 
 import base58
@@ -213,16 +213,21 @@ def user_of_tcp(client: tuple[str, int], server: tuple[str, int]) -> int:
 
 def user_behind(uid: int) -> int:
     """The user to whom `uid` belongs. Most systems give each user thousands of ids for containers (subuid(5))."""
-    for ids, user in _subordinate_ids():
+    try:
+        file = SUBORDINATE.stat()
+    except OSError:  # most containers have no such file
+        return uid
+    for ids, user in _subordinate_ids((file.st_mtime_ns, file.st_size)):
         if uid in ids:
             return user
     return uid
 
 
-@cache
-def _subordinate_ids() -> list[tuple[range, int]]:
+@lru_cache(maxsize=1)
+def _subordinate_ids(_version: object) -> list[tuple[range, int]]:
+    """Reads each version of the file once, because `useradd` changes it while the node runs."""
     found: list[tuple[range, int]] = []
-    with contextlib.suppress(OSError):  # most containers have no such file
+    with contextlib.suppress(OSError):
         for line in SUBORDINATE.read_text(errors="replace").splitlines():
             name, _, numbers = line.partition(":")
             with contextlib.suppress(KeyError, ValueError):

@@ -59,3 +59,10 @@ def test_kernel_names_the_user_of_a_tcp_connection_until_the_client_closes_it() 
 def test_unknown_connection_does_not_belong_to_the_user_who_listens_on_its_port() -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         assert identity.user_of_tcp(listener.getsockname(), ("127.0.0.1", 1)) == identity.NOBODY
+
+
+def test_ids_of_a_user_who_is_added_while_the_node_runs_belong_to_that_user() -> None:
+    assert identity.user_behind(200_000) == 200_000
+    with identity.SUBORDINATE.open("a") as file:
+        file.write("8:200000:65536\n")
+    assert identity.user_behind(200_000) == 8

@@ -17,6 +17,7 @@ import structlog
 import trio
 from h11 import LocalProtocolError
 from h11._receivebuffer import ReceiveBuffer
+from hypercorn.events import Closed, RawData
 from hypercorn.protocol.events import Body, Event
 from hypercorn.protocol.h11 import H11Protocol
 from hypercorn.protocol.http_stream import HTTPStream
@@ -27,6 +28,8 @@ from node.identity import NOBODY, user_of_tcp
 _log = structlog.get_logger("control")
 _run = TCPServer.run
 _handle = HTTPStream.handle
+_parse = H11Protocol.handle
+_parsing = trio.Lock()
 open_connections: dict[TCPServer, tuple[int, trio.CancelScope]] = {}  # with user id; the oldest first
 
 # Over TCP, where all users can connect. Beyond that, the user with the most connections loses the oldest one.
@@ -116,6 +119,14 @@ async def _handle_in_turn(stream: HTTPStream, event: Event) -> None:
     await _handle(stream, event)
 
 
+async def _parse_in_turn(protocol: H11Protocol, event: RawData | Closed) -> None:
+    """All connections may send their headers at the same moment. The lock lets one pass in each round of the loop."""
+    if protocol.client and protocol.stream is None and isinstance(event, RawData):
+        await _parsing.acquire()
+        _parsing.release()
+    await _parse(protocol, event)
+
+
 async def _stay_with_http_1(_protocol: H11Protocol, _request: object) -> None:
     """In place of the method that changes to HTTP/2."""
 
@@ -126,3 +137,4 @@ def isolate_connections() -> None:
     cast("Any", HTTPStream).handle = _handle_in_turn
     cast("Any", H11Protocol)._check_protocol = _stay_with_http_1
     cast("Any", H11Protocol).initiate = _limit_headers
+    cast("Any", H11Protocol).handle = _parse_in_turn

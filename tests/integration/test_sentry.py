@@ -11,14 +11,16 @@ from contextlib import asynccontextmanager
 from itertools import pairwise
 from pathlib import Path
 from typing import Any, NamedTuple, cast
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import brotli as untyped
 import httpx
 import pytest
 import trio
 import trio.testing
+from hypercorn.events import RawData
 from hypercorn.protocol.events import Body
+from hypercorn.protocol.h11 import H11Protocol
 from hypercorn.protocol.http_stream import HTTPStream
 from starlette.applications import Starlette
 from starlette.responses import Response
@@ -586,3 +588,17 @@ async def test_costly_headers_are_refused_before_they_are_parsed(tmp_path: Path,
                 await stream.send_all(COSTLY[name].replace(b"KEY", key.encode()))
                 assert await stream.receive_some(12) == b"HTTP/1.1 431"
         assert (await shop.send(event(), Cookie="a=b; " * 1_000 + "c=d")).status_code == 200
+
+
+async def test_other_tasks_run_while_many_connections_send_their_headers_at_once() -> None:
+    hypercorn_patch.isolate_connections()
+    parse = AsyncMock()
+    async with trio.open_nursery() as nursery:
+        for _ in range(20):
+            nursery.start_soon(
+                H11Protocol.handle, Mock(stream=None, _handle_events=parse), RawData(HEAD)
+            )
+        for _ in range(5):
+            await trio.lowlevel.checkpoint()
+        assert parse.await_count <= 5
+    assert parse.await_count == 20

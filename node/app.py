@@ -36,6 +36,7 @@ from node.identity import (
     load_or_make_marker_key,
     remember_machine,
 )
+from node.ingest.http import HttpServer
 from node.ingest.sentry import SentryReceiver
 from node.ingest.service import IngestService
 from node.ingest.sockets import NOTHING, Bound, Passed, SocketError, bind, bind_loopback
@@ -206,7 +207,7 @@ async def serve_sentry(
             try:
                 if address:
                     sentry.load_key()
-                    await nursery.start(serve_application, address, passed, sentry.application)
+                    await nursery.start(HttpServer(sentry.answer).run, open_port(address, passed))
             except (SocketError, IdentityError) as error:
                 trouble = str(error)
                 if trouble != sentry.trouble:
@@ -220,19 +221,11 @@ async def serve_sentry(
             nursery.cancel_scope.cancel()
 
 
-async def serve_application(
-    address: str,
-    passed: Bound | None,
-    application: Starlette,
-    task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
-) -> None:
-    """Serve Sentry SDKs on a loopback port. Raises `SocketError` before it has started."""
+def open_port(address: str, passed: Bound | None) -> socket.socket:
+    """The port for Sentry SDKs, which systemd may have opened already. Raises `SocketError`."""
     if passed and address == "{}:{}".format(*passed.socket.getsockname()):
-        bound = passed.socket.dup()
-    else:
-        bound = bind_loopback(address, "sentry.listen")
-    with bound:
-        await serve(bound, application, task_status)
+        return passed.socket.dup()
+    return bind_loopback(address, "sentry.listen")
 
 
 async def expire(

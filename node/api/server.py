@@ -63,9 +63,6 @@ async def serve(
     config.graceful_timeout = GRACE
     config.accesslog = None
     config.errorlog = None
-    if listening.family != socket.AF_UNIX:
-        # else any user can send thousands of requests at once, and keep the node busy for minutes
-        config.keep_alive_max_requests = 2  # with 1, extra bytes after a request may cost its answer
     isolate_connections()
     async with trio.open_nursery() as nursery:
         await nursery.start(cast("Serve", hypercorn_serve), application, config)

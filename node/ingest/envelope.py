@@ -12,10 +12,9 @@ from typing import Any
 
 import brotli as untyped
 import msgspec
-import trio
-from starlette.requests import ClientDisconnect, Request
 
 from aggregator.text import UNREADABLE
+from node.ingest.http import BadRequest, Request
 
 brotli: Any = untyped
 PIECE = 32 * 1024  # bytes that are decompressed at once
@@ -26,14 +25,6 @@ LINES = 1_000  # of an envelope, without payloads; SDKs send a few items at a ti
 WANTED = ("event", "client_report")
 
 Unpack = Callable[[bytes], Iterator[bytes]]
-
-
-class BadRequest(Exception):
-    """A request that is refused, with the status of the answer."""
-
-    def __init__(self, status: int, reason: str) -> None:
-        super().__init__(reason)
-        self.status = status
 
 
 class _ItemHeader(msgspec.Struct, frozen=True):
@@ -125,7 +116,7 @@ async def read_pieces(request: Request) -> AsyncGenerator[bytes]:
     unpack = _find_unpacker(request.headers.get("content-encoding", "").strip().lower())
     received = unpacked = 0
     try:
-        async with aclosing(request.stream()) as stream:
+        async with aclosing(request.read_body()) as stream:
             async for data in stream:
                 received += len(data)
                 for piece in unpack(data):
@@ -136,11 +127,9 @@ async def read_pieces(request: Request) -> AsyncGenerator[bytes]:
                             f"request is too large: at most {BODY_BYTES} bytes, or {UNPACKED_BYTES} unpacked",
                         )
                     yield piece
-                    await trio.lowlevel.checkpoint()
+                    await request.wait_turn()
     except (zlib.error, brotli.error) as error:
         raise BadRequest(400, f"body cannot be decompressed: {error}") from None
-    except ClientDisconnect:
-        raise BadRequest(400, "request is not complete") from None
 
 
 def _find_unpacker(encoding: str) -> Unpack:

@@ -17,25 +17,20 @@ from collections.abc import AsyncGenerator
 from contextlib import aclosing, asynccontextmanager
 from pathlib import Path
 from typing import Any, cast
+from urllib.parse import unquote
 
 import msgspec
-import structlog
 import trio
-from starlette.applications import Starlette
-from starlette.requests import Request
-from starlette.responses import JSONResponse, Response
-from starlette.routing import Route
 
 from aggregator import limits
 from aggregator.records.record import BadRecord
 from aggregator.records.sentry import count_dropped, read_event, shorten
 from aggregator.text import UNREADABLE, brief
-from node.identity import KEY_BYTES, NOBODY, read_key, user_of_tcp, write_key
+from node.identity import KEY_BYTES, read_key, write_key
 from node.ingest.batcher import Batcher, Reply
-from node.ingest.envelope import BadRequest, Body, read_items, read_pieces
+from node.ingest.envelope import Body, read_items, read_pieces
+from node.ingest.http import BadRequest, Request, Response
 from node.ingest.messages import decode_json
-
-log = structlog.get_logger("ingest")
 
 KEY_FILE = "sentry.key"
 KEY_CHARS = 32  # as in other DSNs
@@ -48,11 +43,12 @@ BRACKETS = 30_000  # of an event: to read so many takes 20 ms
 REMEMBERED = 100_000  # ids of events
 Map = dict[str, Any]
 
+UNKNOWN = "address is unknown: this node takes envelopes and events"
 BUSY, NOT_STORED = 429, 503  # the SDK is not at fault
-# An idle connection may be closed just when the next event is sent, which would then be lost.
-CLOSE = {"Connection": "close"}
 
-_KEY = re.compile(r"sentry_key=([^,\s]+)")
+# The DSN names the service: `http://KEY@127.0.0.1:9465/SERVICE/1`, or with the name in place of the number.
+_PATH = re.compile(r"(?:/(?P<service>[^/]+))?/api/(?P<project>[^/]+)/(?P<kind>[^/]+)/?")
+_KEY = re.compile(r"sentry_key=([^,&\s]+)")
 _HALF_CHARACTER = re.compile(
     rb"\\u[dD][89abAB]..(?!\\u[dD][c-fC-F]..)|(?<!\\u[dD][89abAB]..)\\u[dD][c-fC-F].."
 )
@@ -88,13 +84,10 @@ class Delivery:
 
 
 class SentryReceiver:
-    """Call `load_key`, then serve the `application`. `salt`: hides the users of programs."""
+    """Call `load_key`, then `answer` each request. `salt`: hides the users of programs."""
 
     def __init__(self, batcher: Batcher, directory: Path, salt: bytes) -> None:
         self.trouble = ""  # why SDKs cannot connect now
-        path = "/api/{project}/{kind}/"
-        routes = [Route(each, self._answer, methods=["POST"]) for each in (path, "/{service}" + path)]
-        self.application = Starlette(routes=routes)
         self._batcher = batcher
         self._directory = directory
         self._key = b""
@@ -108,15 +101,17 @@ class SentryReceiver:
         """Raises `IdentityError`."""
         self._key = load_key(self._directory).encode()
 
-    async def _answer(self, request: Request) -> Response:
+    async def answer(self, request: Request) -> Response:
+        path, user = _PATH.fullmatch(unquote(request.path)), request.user
+        if not path or request.method != "POST":
+            return _refuse(BadRequest(404, UNKNOWN))
         service = ""  # a program without the key cannot blame a service
         self._batcher.begin_round()
         try:
             self._check_key(request)
-            service = _service_in(request)
-            user = user_of_tcp(request.client, request.scope["server"]) if request.client else NOBODY
+            service = path["service"] or ("" if path["project"].isdecimal() else path["project"])
             async with self._take_turn(user):
-                events = await self._read_events(request, user)
+                events = await self._read_events(request, path["kind"], service)
                 taken = [await self._take(event, service, user) for event in events]
             names = [name for name in taken if name]
             for name in names:
@@ -127,14 +122,11 @@ class SentryReceiver:
             elif error.status != NOT_STORED:
                 self._batcher.count_refused(str(error), service)
             return _refuse(error)
-        except Exception as error:  # a bug in one request must not end the others
-            log.error("request from a Sentry SDK failed", reason=type(error).__name__, exc_info=True)
-            return _refuse(BadRequest(500, "the node failed: see its log"))
-        return JSONResponse({"id": names[0]} if names else {}, headers=CLOSE)
+        return Response(200, {"id": names[0]} if names else {})
 
     def _check_key(self, request: Request) -> None:
-        found = _KEY.search(request.headers.get("x-sentry-auth", ""))
-        key = found[1] if found else request.query_params.get("sentry_key", "")
+        found = _KEY.search(request.headers.get("x-sentry-auth", "")) or _KEY.search(request.query)
+        key = found[1] if found else ""
         if not hmac.compare_digest(key.encode(errors="replace"), self._key):
             raise BadRequest(403, "key is wrong: `aggregator enable --sentry` prints the DSN")
 
@@ -164,18 +156,18 @@ class SentryReceiver:
                 if seconds > SHORT:
                     await trio.sleep(seconds)
 
-    async def _read_events(self, request: Request, user: int) -> list[bytes]:
+    async def _read_events(self, request: Request, kind: str, service: str) -> list[bytes]:
         """The events in a request, as JSON. Reports of lost events are counted here."""
         items: list[tuple[str, bytes]] = []
         with trio.move_on_after(PATIENCE) as reading:
             async with aclosing(read_pieces(request)) as pieces:
-                match request.path_params["kind"]:
+                match kind:
                     case "envelope":
                         items = await read_items(Body(pieces))
                     case "store":
                         items = [("event", await Body(pieces).read_all())]
                     case _:
-                        raise BadRequest(404, "address is unknown: this node takes envelopes and events")
+                        raise BadRequest(404, UNKNOWN)
         if reading.cancelled_caught:
             raise BadRequest(408, "request took too long")
         events: list[bytes] = []
@@ -183,8 +175,8 @@ class SentryReceiver:
             if type != "client_report":
                 events.append(payload)
                 continue
-            async with self._compute(user):
-                self._batcher.count_dropped(_service_in(request), count_dropped(decode_map(payload)))
+            async with self._compute(request.user):
+                self._batcher.count_dropped(service, count_dropped(decode_map(payload)))
         return events
 
     async def _take(self, payload: bytes, service: str, user: int) -> str:
@@ -240,12 +232,6 @@ class SentryReceiver:
             self._events[name] = None
 
 
-def _service_in(request: Request) -> str:
-    """The name in the DSN: `http://KEY@127.0.0.1:9465/NAME/1`."""
-    project = request.path_params["project"]
-    return request.path_params.get("service") or ("" if project.isdecimal() else project)
-
-
 def decode_map(data: bytes) -> Map:
     """The JSON map in `data`. Raises `BadRequest`."""
     if data.count(b"{") + data.count(b"[") > BRACKETS:
@@ -264,10 +250,10 @@ def decode_map(data: bytes) -> Map:
 
 
 def _refuse(error: BadRequest) -> Response:
-    headers = {**CLOSE, "X-Sentry-Error": brief(ascii(str(error))[1:-1])}
+    headers = {"X-Sentry-Error": brief(ascii(str(error))[1:-1])}
     if error.status == BUSY:
         headers |= {
             "Retry-After": str(RETRY_AFTER),
             "X-Sentry-Rate-Limits": f"{RETRY_AFTER}:error;default:key",
         }
-    return JSONResponse({"detail": str(error)}, error.status, headers)
+    return Response(error.status, {"detail": str(error)}, headers)

@@ -8,13 +8,14 @@ from contextlib import ExitStack, closing, suppress
 from dataclasses import replace
 from itertools import count
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import httpx
 import pytest
 import trio
-from starlette.applications import Starlette
 
-from node.app import serve_application, use_passed_sockets
+from node.app import open_port, use_passed_sockets
+from node.ingest.http import HttpServer, Response
 from node.ingest.sockets import Bound, SocketError
 from node.ops.systemd import passed_in, remedy_of
 from tests.integration.kit import places_in
@@ -142,6 +143,7 @@ async def test_node_answers_on_the_port_that_systemd_keeps_open(passing: Pass, n
     with socket.create_server(("127.0.0.1", 0)) as held:
         address = f"127.0.0.1:{held.getsockname()[1]}"
         with closing(passing(("sentry", held))["sentry"]) as port:
-            await nursery.start(serve_application, address, port, Starlette())
+            server = HttpServer(AsyncMock(return_value=Response(404, {})))
+            await nursery.start(server.run, open_port(address, port))
             async with httpx.AsyncClient(trust_env=False, timeout=60) as http:
                 assert (await http.get(f"http://{address}/")).status_code == 404

@@ -4,32 +4,28 @@ import dataclasses
 import gzip
 import json
 import os
+import socket
 import stat
 import zlib
 from collections.abc import AsyncGenerator, AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import ExitStack, asynccontextmanager
 from functools import partial
 from itertools import pairwise
 from pathlib import Path
 from typing import Any, NamedTuple, cast
-from unittest.mock import AsyncMock, Mock
+from unittest.mock import Mock
 
 import brotli as untyped
 import httpx
 import pytest
 import trio
 import trio.testing
-from hypercorn.events import RawData
-from hypercorn.protocol.events import Body
-from hypercorn.protocol.h11 import H11Protocol
-from hypercorn.protocol.http_stream import HTTPStream
 from starlette.applications import Starlette
 from starlette.responses import Response
 from starlette.routing import Route
 
 from aggregator.records.record import ErrorRecord, decode
 from node import app
-from node.api import hypercorn_patch
 from node.api.queries import Queries
 from node.api.server import serve
 from node.app import serve_sentry
@@ -38,6 +34,7 @@ from node.config import load
 from node.config.live import LiveSettings
 from node.identity import IdentityError
 from node.ingest import envelope, sentry
+from node.ingest.http import HttpServer, Request
 from node.ingest.sentry import KEY_FILE, SentryReceiver, load_key
 from node.ingest.sockets import bind_loopback
 from node.store import StoreError, Trouble
@@ -68,7 +65,7 @@ async def receiving(folder: Path) -> AsyncGenerator[Shop]:
         receiver.load_key()
         with bind_loopback("127.0.0.1:0") as bound:
             async with trio.open_nursery() as nursery:
-                await nursery.start(serve, bound, receiver.application)
+                await nursery.start(HttpServer(receiver.answer).run, bound)
                 auth = {
                     "X-Sentry-Auth": f"Sentry sentry_version=7, sentry_key={load_key(node.places.directory)}"
                 }
@@ -293,14 +290,13 @@ async def test_bombs_are_refused_before_they_fill_memory(
 async def test_silent_connections_keep_no_program_out(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(hypercorn_patch, "CONNECTIONS", 2)
+    monkeypatch.setattr("node.ingest.http.CONNECTIONS", 2)
     async with receiving(tmp_path) as shop:
         port = cast("int", shop.http.base_url.port)
         with trio.fail_after(PATIENCE):
             silent = [await trio.open_tcp_stream("127.0.0.1", port) for _ in range(2)]
-            await shop.node.until(lambda: len(hypercorn_patch.open_connections) == 2)
             assert (await shop.send(event())).status_code == 200
-            assert len(hypercorn_patch.open_connections) <= 2
+            assert await silent[0].receive_some() == b""
             for stream in silent:
                 await stream.aclose()
 
@@ -335,9 +331,8 @@ async def test_full_queue_of_one_user_keeps_no_other_user_out(
 async def test_many_connections_of_one_user_displace_none_of_another(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(hypercorn_patch, "CONNECTIONS", 3)
+    monkeypatch.setattr("node.ingest.http.CONNECTIONS", 3)
     async with receiving(tmp_path) as shop, await begin_request(shop, 2001) as oldest:
-        await shop.node.until(lambda: len(hypercorn_patch.open_connections) == 1)
         many = [await begin_request(shop, 2002) for _ in range(5)]
         assert (await shop.send(b"{}\n")).status_code == 200  # the node has accepted all of them
         await oldest.send_all(event())
@@ -363,33 +358,32 @@ async def test_nobody_gets_http_2(tmp_path: Path, request_for_http_2: bytes) -> 
                 assert (await stream.receive_some(12)).startswith(b"HTTP/1.1 4")
 
 
-async def test_a_connection_gets_at_most_two_answers(tmp_path: Path) -> None:
+async def test_a_connection_gets_one_answer(tmp_path: Path) -> None:
     async with receiving(tmp_path) as shop:
         port = cast("int", shop.http.base_url.port)
         with trio.fail_after(PATIENCE):
             async with await trio.open_tcp_stream("127.0.0.1", port) as stream:
                 await stream.send_all(b"GET / HTTP/1.1\r\nHost: a\r\n\r\n" * 10)
                 answers = b"".join([data async for data in stream])
-        assert answers.count(b"HTTP/1.1 404") in (1, 2)
+        assert answers.count(b"HTTP/1.1 404") == 1
 
 
 async def test_displaced_connection_leaves_no_task_behind(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(hypercorn_patch, "CONNECTIONS", 1)
-    monkeypatch.setattr(hypercorn_patch, "LAST_SECONDS", 0, raising=False)
+    monkeypatch.setattr("node.ingest.http.CONNECTIONS", 1)
     started, ended = trio.Event(), trio.Event()
 
-    async def hang(_connection: object) -> None:
+    async def hang(_request: object) -> Any:
         started.set()
         try:
             await trio.sleep_forever()
         finally:
             ended.set()
 
-    monkeypatch.setattr(hypercorn_patch, "_run", hang)
     with bind_loopback("127.0.0.1:0") as bound, trio.fail_after(PATIENCE):
         async with trio.open_nursery() as nursery:
-            await nursery.start(serve, bound, Starlette())
-            async with await trio.open_tcp_stream(*bound.getsockname()):
+            await nursery.start(HttpServer(hang).run, bound)
+            async with await trio.open_tcp_stream(*bound.getsockname()) as stream:
+                await stream.send_all(HEAD + b"\r\n")
                 await started.wait()
                 async with await trio.open_tcp_stream(*bound.getsockname()):
                     await ended.wait()
@@ -415,12 +409,6 @@ async def test_client_that_reads_nothing_does_not_keep_the_node_from_stopping() 
                         break
                 stop.cancel()
                 await stopped.wait()
-
-
-async def test_other_tasks_run_between_the_chunks_of_a_refused_request() -> None:
-    hypercorn_patch.isolate_connections()
-    with trio.testing.assert_checkpoints():
-        await HTTPStream.handle(Mock(closed=True), Body(stream_id=1, data=b"a"))
 
 
 async def test_an_envelope_with_many_lines_is_refused(tmp_path: Path) -> None:
@@ -573,7 +561,7 @@ def test_key_is_private_and_stays_the_same(tmp_path: Path) -> None:
 HEAD = b"POST /api/1/store/?sentry_key=KEY HTTP/1.1\r\nHost: a\r\n"
 CHUNKED = HEAD + b"Transfer-Encoding: chunked\r\n\r\n"
 COSTLY = {
-    "blanks": HEAD + b"a:" + b" \t" * 500 + b"\0\r\n\r\n",
+    "blanks": HEAD + b"a:" + b" \t" * 32_000 + b"\0\r\n\r\n",
     "headers": HEAD + b"a:\n" * 200 + b"\r\n",
     "commas": HEAD + b"Connection: " + b"a," * 5_000 + b"\r\n\r\n",
     "query": HEAD.replace(b"?", b"?" + b"a&" * 1_000) + b"\r\n",
@@ -593,15 +581,55 @@ async def test_costly_headers_are_refused_before_they_are_parsed(tmp_path: Path,
         assert (await shop.send(event(), Cookie="a=b; " * 1_000 + "c=d")).status_code == 200
 
 
-async def test_other_tasks_run_while_many_connections_send_their_headers_at_once() -> None:
-    hypercorn_patch.isolate_connections()
-    parse = AsyncMock()
-    async with trio.open_nursery() as nursery:
-        for _ in range(20):
-            nursery.start_soon(
-                H11Protocol.handle, Mock(stream=None, _handle_events=parse), RawData(HEAD)
-            )
-        for _ in range(5):
-            await trio.lowlevel.checkpoint()
-        assert parse.await_count <= 5
-    assert parse.await_count == 20
+async def test_user_gets_one_step_in_a_round_whatever_the_number_of_connections_and_chunks() -> None:
+    steps = 0
+
+    async def answer(request: Request) -> Any:
+        nonlocal steps
+        steps += 1
+        async for _ in request.read_body():
+            steps += 1
+        await trio.sleep_forever()
+
+    with bind_loopback("127.0.0.1:0") as bound, ExitStack() as stack, trio.fail_after(PATIENCE):
+        async with trio.open_nursery() as nursery:
+            await nursery.start(HttpServer(answer).run, bound)
+            clients = [
+                stack.enter_context(socket.create_connection(bound.getsockname())) for _ in range(20)
+            ]
+            await trio.testing.wait_all_tasks_blocked()
+            for client in clients:
+                client.sendall(CHUNKED + b"1\r\na\r\n" * 9 + b"0\r\n\r\n")
+            while (before := steps) < 200:
+                await trio.lowlevel.checkpoint()
+                assert steps - before <= 2  # this task may be first in one round and last in the next
+            nursery.cancel_scope.cancel()
+
+
+@pytest.mark.parametrize(
+    ("rest", "statuses"),
+    [
+        (b'Expect: 100-continue\r\nContent-Length: 15\r\n\r\n{"message":"a"}', [100, 200]),
+        (b'Connection: Upgrade\r\nUpgrade: h2c\r\ncontent-length:15\r\n\r\n{"message":"a"}', [200]),
+        (
+            b'Transfer-Encoding: chunked\r\n\r\n1;a=b\r\n{\r\nE\r\n"message":"a"}\r\n0\r\nA: b\r\n\r\n',
+            [200],
+        ),
+        (b'Content-Length: 16\r\n\r\n{"message":"a"}', [400]),
+        (b'Content-Length: -1\r\n\r\n{"message":"a"}', [400]),
+        (b'Transfer-Encoding: chunked\r\n\r\n-F\r\n{"message":"a"}\r\n0\r\n\r\n', [400]),
+        (b'Transfer-Encoding: chunked\r\n\r\nF\r\n{"message":"a"}b\r\n0\r\n\r\n', [400]),
+    ],
+)
+async def test_only_a_complete_body_counts_in_each_form_of_http(
+    tmp_path: Path, rest: bytes, statuses: list[int]
+) -> None:
+    async with receiving(tmp_path) as shop:
+        port, key = cast("int", shop.http.base_url.port), load_key(shop.node.places.directory)
+        with trio.fail_after(PATIENCE):
+            async with await trio.open_tcp_stream("127.0.0.1", port) as stream:
+                await stream.send_all(HEAD.replace(b"KEY", key.encode()) + rest)
+                await stream.send_eof()
+                answers = b"".join([data async for data in stream])
+        assert [int(each[:3]) for each in answers.split(b"HTTP/1.1 ")[1:]] == statuses
+        assert sum(shop.node.counts().values()) == statuses.count(200)

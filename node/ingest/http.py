@@ -1,0 +1,197 @@
+"""HTTP/1.1 for a port that every user of the machine can reach: one request on each connection.
+
+General servers work on all connections at once, so one user can block the node for seconds with headers, tiny chunks or
+pipelined requests. Here every step is small, and each user gets one step in a round of the event loop.
+"""
+
+import contextlib
+import re
+import socket
+from collections import Counter, defaultdict
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
+from http import HTTPStatus
+from typing import NamedTuple
+
+import msgspec
+import structlog
+import trio
+
+from node.identity import NOBODY, user_of_tcp
+
+log = structlog.get_logger("ingest")
+
+CONNECTIONS = 256  # beyond that, the user with the most connections loses the oldest one
+SECONDS = 60.0  # of a connection; SDKs wait for 30
+HEADERS, HEADER_BYTES = 64, 8_192  # SDKs send about 8 headers with 400 bytes
+REQUEST_LINE_BYTES, CHUNK_LINE_BYTES = 1_024, 64
+READ_BYTES = 32 * 1024  # at once
+
+_REQUEST_LINE = re.compile(r"([A-Z]+) ([^ ?]+)(?:\?([^ ]*))? HTTP/1\.[01]")
+_LENGTH = re.compile(r"[0-9]{1,12}")
+_CHUNK_LINE = re.compile(r"([0-9a-fA-F]{1,16}) *(?:;.*)?")
+
+
+class BadRequest(Exception):
+    """A request that is refused, with the status of the answer."""
+
+    def __init__(self, status: int, reason: str) -> None:
+        super().__init__(reason)
+        self.status = status
+
+
+class Response(NamedTuple):
+    status: int
+    content: Mapping[str, str]  # sent as JSON
+    headers: Mapping[str, str] = {}
+
+
+class Request:
+    """Call `read_head` first. All reading raises `BadRequest`. `turn`: all connections of `user` share it."""
+
+    def __init__(self, stream: trio.SocketStream, user: int, turn: trio.Lock) -> None:
+        self.user = user
+        self.method = self.path = self.query = ""
+        self.headers: dict[str, str] = {}  # with names in lower case
+        self._stream = stream
+        self._turn = turn
+        self._rest: bytes = b""
+
+    async def read_head(self) -> None:
+        first = _REQUEST_LINE.fullmatch(await self._read_line(REQUEST_LINE_BYTES))
+        if not first:
+            raise BadRequest(400, "request is not HTTP/1.1")
+        self.method, self.path, self.query = first.groups("")
+        self.headers = await self._read_headers()
+
+    async def read_body(self) -> AsyncGenerator[bytes]:
+        """The body in small pieces."""
+        if self.headers.get("expect", "").lower() == "100-continue":
+            await self._send(b"HTTP/1.1 100 Continue\r\n\r\n")
+        is_chunked = self.headers.get("transfer-encoding", "").lower() == "chunked"
+        length = self.headers.get("content-length", "0")
+        if not _LENGTH.fullmatch(length):
+            raise BadRequest(400, "request has an invalid Content-Length")
+        left = await self._begin_chunk() if is_chunked else int(length)
+        while left:
+            if not self._rest:
+                await self._receive()
+            piece, self._rest = self._rest[:left], self._rest[left:]
+            left -= len(piece)
+            yield piece
+            if is_chunked and not left:
+                if await self._read_line(CHUNK_LINE_BYTES):
+                    raise BadRequest(400, "request has a chunk of the wrong size")
+                left = await self._begin_chunk()
+        if is_chunked:
+            await self._read_headers()  # the trailers
+
+    async def respond(self, response: Response) -> None:
+        """Send the answer, and wait until the client closes the connection."""
+        body = msgspec.json.encode(response.content)
+        headers = {
+            "Content-Type": "application/json",
+            "Content-Length": len(body),
+            "Connection": "close",
+        }
+        lines = "".join(
+            f"{name}: {value}\r\n" for name, value in {**headers, **response.headers}.items()
+        )
+        status = HTTPStatus(response.status)
+        await self._send(f"HTTP/1.1 {status.value} {status.phrase}\r\n{lines}\r\n".encode() + body)
+        # With unread data, closing would reset the connection, and the client might never see the answer.
+        with contextlib.suppress(trio.BrokenResourceError):
+            await self._stream.send_eof()
+            while await self._stream.receive_some(READ_BYTES):
+                await self.wait_turn()
+
+    async def wait_turn(self) -> None:
+        await self._turn.acquire()
+        self._turn.release()
+
+    async def _read_headers(self) -> dict[str, str]:
+        headers: dict[str, str] = {}
+        left = HEADER_BYTES
+        for _ in range(HEADERS + 1):
+            line = await self._read_line(left)
+            if not line:
+                return headers
+            left -= len(line)
+            name, _, value = line.partition(":")
+            headers[name.lower()] = value.strip()
+        raise BadRequest(431, f"request has too many headers: at most {HEADERS}")
+
+    async def _begin_chunk(self) -> int:
+        """Returns its size."""
+        await self.wait_turn()
+        line = _CHUNK_LINE.fullmatch(await self._read_line(CHUNK_LINE_BYTES))
+        if not line:
+            raise BadRequest(400, "request has a chunk without a size")
+        return int(line[1], 16)
+
+    async def _read_line(self, most: int) -> str:
+        while (end := self._rest.find(b"\n", 0, most)) < 0:
+            if len(self._rest) >= most:
+                raise BadRequest(431, "request has headers that are too long")
+            await self._receive()
+        line, self._rest = self._rest[:end], self._rest[end + 1 :]
+        return line.removesuffix(b"\r").decode("latin-1")
+
+    async def _receive(self) -> None:
+        data = b""
+        with contextlib.suppress(trio.BrokenResourceError):
+            data = await self._stream.receive_some(READ_BYTES)
+        await self.wait_turn()
+        if not data:
+            raise BadRequest(400, "request is not complete")
+        self._rest += data
+
+    async def _send(self, data: bytes) -> None:
+        with contextlib.suppress(trio.BrokenResourceError):  # the client has gone
+            await self._stream.send_all(data)
+
+
+class HttpServer:
+    """Use `run`. `answer` gets each request when its headers have arrived."""
+
+    def __init__(self, answer: Callable[[Request], Awaitable[Response]]) -> None:
+        self._answer = answer
+        self._connections: dict[trio.CancelScope, int] = {}  # with user id; the oldest first
+        self._turns = defaultdict[int, trio.Lock](trio.Lock)  # by user
+
+    async def run(
+        self, listening: socket.socket, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
+    ) -> None:
+        """Answer on `listening` until cancelled, and then close it."""
+        listener = trio.SocketListener(trio.socket.from_stdlib_socket(listening))
+        task_status.started()
+        await trio.serve_listeners(self._serve, [listener])
+
+    async def _serve(self, stream: trio.SocketStream) -> None:
+        try:
+            user = user_of_tcp(stream.socket.getpeername(), stream.socket.getsockname())
+        except OSError:  # the client has gone
+            user = NOBODY
+        scope = trio.move_on_after(SECONDS)
+        self._connections[scope] = user
+        if len(self._connections) > CONNECTIONS:
+            self._displace_connection()
+        with scope:
+            request = Request(stream, user, self._turns[user])
+            await request.respond(await self._find_response(request))
+        self._connections.pop(scope, None)
+
+    async def _find_response(self, request: Request) -> Response:
+        try:
+            await request.read_head()
+            return await self._answer(request)
+        except BadRequest as error:
+            return Response(error.status, {"detail": str(error)})
+        except Exception as error:  # a bug in one request must not end the others
+            log.error("request from a Sentry SDK failed", reason=type(error).__name__, exc_info=True)
+            return Response(500, {"detail": "the node failed: see its log"})
+
+    def _displace_connection(self) -> None:
+        ((greedy, _),) = Counter(self._connections.values()).most_common(1)
+        oldest = next(scope for scope, user in self._connections.items() if user == greedy)
+        del self._connections[oldest]
+        oldest.cancel()

@@ -53,7 +53,7 @@ def redact_in_steps(record: ErrorRecord, sender: Mapping[str, Any]) -> Slowly[Er
     context = redact_context(record.context)
     yield
     redacted = msgspec.structs.replace(
-        _redact_fields(record, "message", "type", "service", "release", "environment"),
+        _redact_fields(record, "message", "type", "service", "release", "environment", "id"),
         user="",  # it is counted, not kept
         messages=messages,
         exceptions=exceptions,

@@ -331,7 +331,7 @@ def _maps(value: Any) -> list[Map]:
 def _tags(event: Map) -> Map:
     """Some SDKs send a list of pairs."""
     tags = event.get("tags")
-    pairs = [pair for pair in map(_items, _items(tags)) if len(pair) == 2]
+    pairs = [pair for pair in map(_items, _items(tags)[: limits.CONTEXT_ITEMS]) if len(pair) == 2]
     return {_text(name): value for name, value in pairs} if pairs else _map(tags)
 
 

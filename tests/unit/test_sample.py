@@ -88,3 +88,8 @@ def test_samples_contain_no_secrets_or_home_directories() -> None:
     assert kept.exceptions[0].frames[0].variables["home"] == "~"
     assert kept.context["sender"] == {"uid": 7}
     assert decode(data) == kept
+
+
+def test_id_of_a_record_is_redacted_too() -> None:
+    record = ErrorRecord(message="a", id="password=hunter2hunter2")
+    assert "hunter2" not in finish(redact_in_steps(record, {})).id

@@ -5,6 +5,8 @@ So a change first asks the node which file it reads. If that is another one, and
 """
 
 import os
+import shutil
+import subprocess
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -22,10 +24,7 @@ from node.identity import IdentityError
 
 RELOADED, NOT_RUNNING = "reloaded", "not running"
 SENTRY_UNIT = Path("/etc/systemd/system/sockets.target.wants/error-aggregator-sentry.socket")
-PORT_NOT_KEPT = (
-    "while the node restarts, SDKs lose errors, and other users can take the port. Let systemd keep it open:\n"
-    f"  sudo systemctl enable {SENTRY_UNIT.name}\n  sudo systemctl restart error-aggregator.service"
-)
+PORT_NOT_KEPT = "other users can take the port while the node restarts: see 'Access' in docs/sentry.md"
 NOT_STORED = (
     "the token from --github-token was not stored, and the node does not have it. Give it to the node in one of these "
     "ways: `gh auth login` as the node's user; GITHUB_TOKEN in the node's environment; or, under systemd, "
@@ -134,6 +133,8 @@ def enable_sentry(cli: Cli) -> Answer:
         except SocketError as error:
             raise Problem(f"{error}. Then run `aggregator enable --sentry` again") from None
     answer = change(cli, {"sentry.listen": address})
+    if answer.value.path == str(SYSTEM_FILE) and not let_systemd_keep_port(address):
+        answer.value.warnings.append(PORT_NOT_KEPT)
     directory = cli.places.directory
     become_owner(directory)
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -142,9 +143,18 @@ def enable_sentry(cli: Cli) -> Answer:
     except IdentityError as error:
         raise Problem(str(error)) from None
     changed = msgspec.structs.replace(answer.value, sentry_dsn=f"http://{key}@{address}/1")
-    if changed.path == str(SYSTEM_FILE) and not SENTRY_UNIT.exists():
-        changed.warnings.append(PORT_NOT_KEPT)
     return Answer(changed, lambda: changed_text(changed), answer.code)
+
+
+def let_systemd_keep_port(address: str) -> bool:
+    """Enable the socket unit, and restart the service so that it takes the port from there. Returns whether it worked."""
+    if SENTRY_UNIT.exists():
+        return True
+    systemctl = shutil.which("systemctl")
+    if not systemctl or address != SENTRY_ADDRESS:
+        return False
+    steps = (("enable", SENTRY_UNIT.name), ("try-restart", "error-aggregator.service"))
+    return all(subprocess.call([systemctl, "--quiet", *step]) == 0 for step in steps)
 
 
 def disable(cli: Cli) -> Answer:

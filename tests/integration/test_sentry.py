@@ -533,7 +533,7 @@ def test_enable_prints_the_dsn_and_names_a_port_that_is_taken(
     assert home.do(settings.enable, sentry=True, github_repo="acme/shop").code == 2
 
 
-def test_enable_warns_until_systemd_keeps_the_port_of_the_service(
+def test_enable_lets_systemd_keep_the_port_of_the_service_or_warns(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     home = CommandLine(tmp_path)
@@ -541,9 +541,13 @@ def test_enable_warns_until_systemd_keeps_the_port_of_the_service(
         monkeypatch.setattr(settings, "SENTRY_ADDRESS", f"127.0.0.1:{free.getsockname()[1]}")
     monkeypatch.setattr(settings, "SYSTEM_FILE", home.config)
     monkeypatch.setattr(settings, "SENTRY_UNIT", tmp_path / "enabled")
-    assert "systemctl enable" in home.do(settings.enable, sentry=True).out
-    (tmp_path / "enabled").touch()
-    assert "systemctl enable" not in home.do(settings.enable, sentry=True).out
+    monkeypatch.setenv("PATH", str(tmp_path))
+    assert "can take the port" in home.do(settings.enable, sentry=True).out
+    (tmp_path / "systemctl").write_text(f'#!/bin/sh\necho "$2" >>{tmp_path}/enabled\n')
+    (tmp_path / "systemctl").chmod(0o700)
+    for _ in range(2):
+        assert "can take the port" not in home.do(settings.enable, sentry=True).out
+    assert (tmp_path / "enabled").read_text().split() == ["enable", "try-restart"]
 
 
 def test_key_is_private_and_stays_the_same(tmp_path: Path) -> None:

@@ -140,8 +140,6 @@ await 'pgrep -c sleep' 0
 
 say "systemd keeps the port for Sentry SDKs: nobody else gets it, and an event starts the node"
 key=$(aggregator enable --sentry | grep -oE '[0-9a-f]{32}' | head -1)
-systemctl enable --quiet error-aggregator-sentry.socket
-systemctl restart error-aggregator.service
 systemctl stop error-aggregator.service 2>/dev/null
 runuser -u bob -- python3 -c 'import socket; socket.create_server(("127.0.0.1", 9465))' 2>/dev/null &&
     fail "bob got the port"

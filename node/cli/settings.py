@@ -147,14 +147,14 @@ def enable_sentry(cli: Cli) -> Answer:
 
 
 def let_systemd_keep_port(address: str) -> bool:
-    """Enable the socket unit, and restart the service so that it takes the port from there. Returns whether it worked."""
+    """Enable the socket unit, and restart the service so that it uses the unit. Returns whether it worked."""
     if SENTRY_UNIT.exists():
         return True
     systemctl = shutil.which("systemctl")
     if not systemctl or address != SENTRY_ADDRESS:
         return False
     steps = (("enable", SENTRY_UNIT.name), ("try-restart", "error-aggregator.service"))
-    return all(subprocess.call([systemctl, "--quiet", *step]) == 0 for step in steps)
+    return all(subprocess.call([systemctl, "--quiet", *step]) == 0 for step in steps)  # noqa: S603  # fixed words
 
 
 def disable(cli: Cli) -> Answer:

@@ -16,11 +16,14 @@ import msgspec
 import structlog
 import trio
 
-from node.identity import NOBODY, user_of_tcp
+from node.clock import Slice
+from node.identity import user_of_tcp
 
 log = structlog.get_logger("ingest")
 
 CONNECTIONS = 256  # beyond that, the user with the most connections loses the oldest one
+BACKLOG = 4_096  # connections that wait in the kernel; it drops further ones, whoever opens them
+PAUSE = 1.0  # seconds after a connection could not be accepted
 SECONDS = 60.0  # of a connection; SDKs wait for 30
 HEADERS, HEADER_BYTES = 64, 8_192  # SDKs send about 8 headers with 400 bytes
 REQUEST_LINE_BYTES, CHUNK_LINE_BYTES = 1_024, 64
@@ -162,21 +165,42 @@ class HttpServer:
         self, listening: socket.socket, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
     ) -> None:
         """Answer on `listening` until cancelled, and then close it."""
-        listener = trio.SocketListener(trio.socket.from_stdlib_socket(listening))
-        task_status.started()
-        await trio.serve_listeners(self._serve, [listener])
+        with listening:
+            listening.setblocking(False)  # the socket from systemd blocks
+            listening.listen(BACKLOG)
+            async with trio.open_nursery() as nursery:
+                task_status.started()
+                while True:
+                    await trio.lowlevel.wait_readable(listening)
+                    try:
+                        self._accept(listening, nursery)
+                    except BlockingIOError:
+                        continue
+                    except OSError as error:  # most likely no descriptors are left
+                        log.warning("could not accept a connection", reason=error.strerror)
+                        await trio.sleep(PAUSE)
 
-    async def _serve(self, stream: trio.SocketStream) -> None:
-        try:
-            user = user_of_tcp(stream.socket.getpeername(), stream.socket.getsockname())
-        except OSError:  # the client has gone
-            user = NOBODY
-        scope = trio.move_on_after(SECONDS)
-        self._connections[scope] = user
-        if len(self._connections) > CONNECTIONS:
-            self._displace_connection()
-        with scope:
-            request = Request(stream, user, self._turns[user])
+    def _accept(self, listening: socket.socket, nursery: trio.Nursery) -> None:
+        """Accept connections for a slice of time, because all users share the queue of the kernel.
+
+        A task costs more than a connection does. So a user who has just lost a connection gets no further one.
+        """
+        time, greedy = Slice(), set[int]()
+        while not time.is_over():
+            sock, address = listening.accept()
+            user = user_of_tcp(address, sock.getsockname())
+            if user in greedy:
+                sock.close()
+                continue
+            scope = trio.move_on_after(SECONDS)
+            self._connections[scope] = user
+            nursery.start_soon(self._serve, sock, user, scope)
+            if len(self._connections) > CONNECTIONS:
+                greedy.add(self._displace_connection())
+
+    async def _serve(self, sock: socket.socket, user: int, scope: trio.CancelScope) -> None:
+        with scope, trio.socket.from_stdlib_socket(sock) as connection:
+            request = Request(trio.SocketStream(connection), user, self._turns[user])
             await request.respond(await self._find_response(request))
         self._connections.pop(scope, None)
 
@@ -190,8 +214,10 @@ class HttpServer:
             log.error("request from a Sentry SDK failed", reason=type(error).__name__, exc_info=True)
             return Response(500, {"detail": "the node failed: see its log"})
 
-    def _displace_connection(self) -> None:
+    def _displace_connection(self) -> int:
+        """Returns its user."""
         ((greedy, _),) = Counter(self._connections.values()).most_common(1)
         oldest = next(scope for scope, user in self._connections.items() if user == greedy)
         del self._connections[oldest]
         oldest.cancel()
+        return greedy

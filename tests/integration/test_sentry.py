@@ -637,3 +637,23 @@ async def test_only_a_complete_body_counts_in_each_form_of_http(
                 answers = b"".join([data async for data in stream])
         assert [int(each[:3]) for each in answers.split(b"HTTP/1.1 ")[1:]] == statuses
         assert sum(shop.node.counts().values()) == statuses.count(200)
+
+
+async def test_flood_of_connections_leaves_the_queue_of_the_kernel_quickly(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr("node.ingest.http.CONNECTIONS", 2)
+    monkeypatch.setattr("node.clock.SECONDS", PATIENCE)
+    with bind_loopback("127.0.0.1:0") as bound, ExitStack() as stack:
+        bound.setblocking(True)  # as the socket from systemd is
+        for _ in range(100):
+            stack.enter_context(socket.create_connection(bound.getsockname()))
+        async with trio.open_nursery() as nursery:
+            await nursery.start(HttpServer(Mock()).run, bound)
+            before = trio.lowlevel.current_statistics().tasks_living
+            for _ in range(10):
+                await trio.lowlevel.checkpoint()
+                assert trio.lowlevel.current_statistics().tasks_living <= before + 3
+            with pytest.raises(BlockingIOError):
+                bound.accept()[0].close()
+            nursery.cancel_scope.cancel()

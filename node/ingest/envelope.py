@@ -12,6 +12,7 @@ from typing import Any
 
 import brotli as untyped
 import msgspec
+import trio
 
 from aggregator.text import UNREADABLE
 from node.ingest.http import BadRequest, Request
@@ -113,13 +114,15 @@ async def read_items(body: Body) -> list[tuple[str, bytes]]:
 
 async def read_pieces(request: Request) -> AsyncGenerator[bytes]:
     """The decompressed body in small pieces, with pauses for the other tasks of the node. Raises `BadRequest`."""
-    unpack = _find_unpacker(request.headers.get("content-encoding", "").strip().lower())
+    encoding = request.headers.get("content-encoding", "").strip().lower()
+    unpack = _find_unpacker(encoding)
     received = unpacked = 0
     try:
         async with aclosing(request.read_body()) as stream:
             async for data in stream:
                 received += len(data)
-                for piece in unpack(data):
+                pieces = unpack(data)
+                while (piece := await _unpack_next(pieces, encoding, request)) is not None:
                     unpacked += len(piece)
                     if received > BODY_BYTES or unpacked > UNPACKED_BYTES:
                         raise BadRequest(
@@ -130,6 +133,14 @@ async def read_pieces(request: Request) -> AsyncGenerator[bytes]:
                     await request.wait_turn()
     except (zlib.error, brotli.error) as error:
         raise BadRequest(400, f"body cannot be decompressed: {error}") from None
+
+
+async def _unpack_next(pieces: Iterator[bytes], encoding: str, request: Request) -> bytes | None:
+    if encoding != "br":
+        return next(pieces, None)
+    # Brotli fills its whole window before it returns a piece. So 24 bytes can take 0.15 s.
+    async with request.turn:
+        return await trio.to_thread.run_sync(next, pieces, None)
 
 
 def _find_unpacker(encoding: str) -> Unpack:

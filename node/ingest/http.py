@@ -56,7 +56,7 @@ class Request:
         self.method = self.path = self.query = ""
         self.headers: dict[str, str] = {}  # with names in lower case
         self._stream = stream
-        self._turn = turn
+        self.turn = turn
         self._rest: bytes = b""
 
     async def read_head(self) -> None:
@@ -108,8 +108,8 @@ class Request:
                 await self.wait_turn()
 
     async def wait_turn(self) -> None:
-        await self._turn.acquire()
-        self._turn.release()
+        await self.turn.acquire()
+        self.turn.release()
 
     async def _read_headers(self) -> dict[str, str]:
         headers: dict[str, str] = {}

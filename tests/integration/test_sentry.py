@@ -6,6 +6,7 @@ import json
 import os
 import socket
 import stat
+import threading
 import zlib
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import ExitStack, asynccontextmanager
@@ -657,3 +658,19 @@ async def test_flood_of_connections_leaves_the_queue_of_the_kernel_quickly(
             with pytest.raises(BlockingIOError):
                 bound.accept()[0].close()
             nursery.cancel_scope.cancel()
+
+
+async def test_brotli_does_not_block_the_event_loop(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    stream, threads = brotli.Decompressor(), set[threading.Thread]()
+
+    def process(data: bytes, **limit: int) -> bytes:
+        threads.add(threading.current_thread())
+        return stream.process(data, **limit)
+
+    monkeypatch.setattr(brotli, "Decompressor", lambda: Mock(process=process))
+    async with receiving(tmp_path) as shop:
+        answer = await shop.send(brotli.compress(event()), **{"Content-Encoding": "br"})
+    assert answer.json() == {"id": ID}
+    assert threading.current_thread() not in threads

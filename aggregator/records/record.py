@@ -164,7 +164,8 @@ class ErrorRecord(_Common, frozen=True, omit_defaults=True, kw_only=True):
 
 
 _decoder = msgspec.msgpack.Decoder(ErrorRecord)
-_json_decoder = msgspec.json.Decoder(ErrorRecord)
+# msgspec needs ten times as long as `float` for some numbers
+_json_decoder = msgspec.json.Decoder(ErrorRecord, float_hook=float)
 
 
 def decode(data: bytes | memoryview, *, json: bool = False) -> ErrorRecord:
@@ -190,7 +191,8 @@ def _limit_context(data: bytes | memoryview, json: bool) -> bytes | memoryview:
     whole = bytes(data)
     # each map with more than 15 keys begins with one of these bytes
     may_collide = not json and (b"\xde" in whole or b"\xdf" in whole)
-    if not may_collide and (len(whole) <= CONTAINERS or not is_crowded(whole)):
+    # JSON may repeat `time` with a number that is slow to read
+    if not may_collide and (len(whole) <= CONTAINERS or not (json or is_crowded(whole))):
         return data
     codec = msgspec.json if json else msgspec.msgpack
     fields = codec.decode(data, type=dict[str, msgspec.Raw])

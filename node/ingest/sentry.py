@@ -53,6 +53,7 @@ _HALF_CHARACTER = re.compile(
     rb"\\u[dD][89abAB]..(?!\\u[dD][c-fC-F]..)|(?<!\\u[dD][89abAB]..)\\u[dD][c-fC-F].."
 )
 _ID = re.compile(r"[0-9a-f]{32}")
+_decoder = msgspec.json.Decoder(float_hook=float)  # msgspec needs ten times as long for some numbers
 
 
 def load_key(directory: Path) -> str:
@@ -238,12 +239,12 @@ def decode_map(data: bytes) -> Map:
         raise BadRequest(413, f"event is too large: at most {BRACKETS} lists and maps")
     try:
         try:
-            found = msgspec.json.decode(data)
+            found = _decoder.decode(data)
         except msgspec.DecodeError:  # the text may contain one half of an emoji, or bytes of a file name
             text = data.decode(errors="replace").encode()
             # a backslash that stands for itself begins no character; JSON never contains a zero byte
             text = _HALF_CHARACTER.sub(b"?", text.replace(rb"\\", b"\0")).replace(b"\0", rb"\\")
-            found = msgspec.json.decode(text)
+            found = _decoder.decode(text)
     except UNREADABLE as error:
         raise BadRequest(400, f"event cannot be read: {error}") from None
     return cast("Map", found) if isinstance(found, dict) else {}

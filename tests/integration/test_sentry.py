@@ -7,6 +7,8 @@ import os
 import socket
 import stat
 import threading
+import time
+import timeit
 import zlib
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import ExitStack, asynccontextmanager
@@ -674,3 +676,20 @@ async def test_brotli_does_not_block_the_event_loop(
         answer = await shop.send(brotli.compress(event()), **{"Content-Encoding": "br"})
     assert answer.json() == {"id": ID}
     assert threading.current_thread() not in threads
+
+
+@pytest.mark.parametrize(
+    ("read", "field"),
+    [
+        (sentry.decode_map, b'"extra":%s,'),
+        (partial(decode, json=True), b'"time":%s,'),
+        (partial(decode, json=True), b'"context":{"a":[%s]},'),
+    ],
+)
+def test_number_that_is_hard_to_round_costs_about_as_much_as_others(read: Any, field: bytes) -> None:
+    def measure(number: bytes) -> float:
+        many = field % b",".join([number] * 5_000) if b"[" in field else field % number * 5_000
+        call = partial(read, b'{%s"message":"a"}' % many)
+        return min(timeit.repeat(call, timer=time.thread_time, number=1))
+
+    assert measure(b"2.47032822920623272088e-324") < 10 * measure(b"2.47032822920623272088e-300")

@@ -6,6 +6,9 @@ import json
 import os
 import socket
 import stat
+import threading
+import time
+import timeit
 import zlib
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import ExitStack, asynccontextmanager
@@ -637,3 +640,56 @@ async def test_only_a_complete_body_counts_in_each_form_of_http(
                 answers = b"".join([data async for data in stream])
         assert [int(each[:3]) for each in answers.split(b"HTTP/1.1 ")[1:]] == statuses
         assert sum(shop.node.counts().values()) == statuses.count(200)
+
+
+async def test_flood_of_connections_leaves_the_queue_of_the_kernel_quickly(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr("node.ingest.http.CONNECTIONS", 2)
+    monkeypatch.setattr("node.clock.SECONDS", PATIENCE)
+    with bind_loopback("127.0.0.1:0") as bound, ExitStack() as stack:
+        bound.setblocking(True)  # as the socket from systemd is
+        for _ in range(100):
+            stack.enter_context(socket.create_connection(bound.getsockname()))
+        async with trio.open_nursery() as nursery:
+            await nursery.start(HttpServer(Mock()).run, bound)
+            before = trio.lowlevel.current_statistics().tasks_living
+            for _ in range(10):
+                await trio.lowlevel.checkpoint()
+                assert trio.lowlevel.current_statistics().tasks_living <= before + 3
+            with pytest.raises(BlockingIOError):
+                bound.accept()[0].close()
+            nursery.cancel_scope.cancel()
+
+
+async def test_brotli_does_not_block_the_event_loop(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    stream, threads = brotli.Decompressor(), set[threading.Thread]()
+
+    def process(data: bytes, **limit: int) -> bytes:
+        threads.add(threading.current_thread())
+        return stream.process(data, **limit)
+
+    monkeypatch.setattr(brotli, "Decompressor", lambda: Mock(process=process))
+    async with receiving(tmp_path) as shop:
+        answer = await shop.send(brotli.compress(event()), **{"Content-Encoding": "br"})
+    assert answer.json() == {"id": ID}
+    assert threading.current_thread() not in threads
+
+
+@pytest.mark.parametrize(
+    ("read", "field"),
+    [
+        (sentry.decode_map, b'"extra":%s,'),
+        (partial(decode, json=True), b'"time":%s,'),
+        (partial(decode, json=True), b'"context":{"a":[%s]},'),
+    ],
+)
+def test_number_that_is_hard_to_round_costs_about_as_much_as_others(read: Any, field: bytes) -> None:
+    def measure(number: bytes) -> float:
+        many = field % b",".join([number] * 5_000) if b"[" in field else field % number * 5_000
+        call = partial(read, b'{%s"message":"a"}' % many)
+        return min(timeit.repeat(call, timer=time.thread_time, number=1))
+
+    assert measure(b"2.47032822920623272088e-324") < 10 * measure(b"2.47032822920623272088e-300")

@@ -16,6 +16,7 @@ ELSEWHERE = {
     "pip install": "needs a package index; `make setup` installs the same from here",
     "sudo ": "needs root and systemd; `make show-install` does it on a machine that boots for it",
     "systemctl ": "needs systemd; `make show-install`",
+    "echo 1 | tee /sys/": "would disconnect all FUSE file systems of this machine",
     "getent ": "needs the service",
     "loginctl ": "needs systemd; `make show-install`",
     "mkdir -p ~/.config/systemd": "needs systemd; tests/integration/test_units.py looks at the units",

@@ -53,7 +53,7 @@ def test_node_exits_with_one_line_if_it_gets_a_wrong_socket(tmp_path: Path) -> N
     done = subprocess.run(command, env=node.environment, capture_output=True, text=True)
     assert done.returncode == 1
     (line,) = done.stderr.splitlines()
-    assert "which was passed to this node, does not listen" in line
+    assert "cannot use socket ingest of systemd (it does not listen" in line
 
 
 PASS_A_DEAF_SOCKET = """

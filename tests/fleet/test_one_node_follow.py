@@ -120,7 +120,7 @@ def test_open_issue_is_updated_without_a_comment_when_its_count_gains_a_digit(bu
     bug.occur(4)
     bug.node.bundles()
     assert count_in(bug.issue(number)) == 3  # a change from 7 does not add a digit
-    words = bug.issue(number)["body"].replace("Filed by", "Seen by alice, too. Filed by")
+    words = bug.issue(number)["body"] + "\nSeen by alice, too."
     bug.shop.act("edit", number, body=words)
     bug.occur(5)
     issue = bug.wait(number, lambda issue: count_in(issue) == 12, "12 occurrences in the body")

@@ -42,7 +42,7 @@ def test_reload_lists_applied_settings_and_those_that_need_a_restart(start: Star
     changed = changed.replace("[filing]", '[retention]\nsamples = "3d"\n[filing]')
     node.config.write_text(changed)
     output = node.run_cli("reload").stdout
-    assert "filing.scan_missing: in effect" in output
+    assert "filing.scan_missing: the node uses the new value" in output
     assert "retention.samples: takes effect when the node restarts" in output
     node.config.write_text("[bundle]\nthreshold = 0\n")
     refused = node.run_cli("reload")

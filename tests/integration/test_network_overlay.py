@@ -65,6 +65,9 @@ async def test_nodes_with_one_crowded_seed_stay_connected_after_its_death(
         }
         nodes = [await fleet.start(f"node {number}", **known, **options) for number in range(others)]
         await until(lambda: len(seed.peers()) <= 2 and in_one_piece([seed, *nodes]), LOADED)
+        # The last node has only just connected. It needs the seed's answer, which names other nodes.
+        books = [node._book for node in nodes]  # pyright: ignore[reportPrivateUsage]
+        await until(lambda: all(len(book.peers) > 2 for book in books), LOADED)
         await fleet.stop(seed)
         await until(lambda: in_one_piece(nodes), LOADED)
         await reaches(nodes[0], nodes[-1])

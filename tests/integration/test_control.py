@@ -276,7 +276,7 @@ async def test_merged_errors_share_one_issue_until_split(tmp_path: Path):
         merged = await ask(client.show, name(3))
         assert (merged.group, merged.joined) == (name(2), [name(3)])
         assert {row.issue.number for row in merged.errors if row.issue} == {12}
-        with pytest.raises(Refused, match="merged already"):
+        with pytest.raises(Refused, match="already merged"):
             await ask(client.decide, DecisionRequest(action="merge", subject=name(3), other=name(2)))
         await ask(client.decide, DecisionRequest(action="refile", subject=name(2)))
         # though the issue belonged to the other one

@@ -11,6 +11,8 @@ import pytest
 
 from aggregator import limits
 from aggregator.issues import render
+from aggregator.pulls.fix import Checkout
+from aggregator.pulls.fixers import find_fix
 from aggregator.records.parse_traceback import parse_traceback
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.records.sample import redact_in_steps
@@ -224,3 +226,14 @@ def test_time_to_write_an_issue_is_bounded():
 
     short = seconds(lambda: write(2 * render.LOG_BYTES // render.LOG_LINES), 5)
     assert any(seconds(lambda: write(limits.LOG_LINE_CHARS), 1) < 3 * short for _ in range(5))
+
+
+def test_fixers_read_empty_lines_in_linear_time():
+    """An expression blocks the event loop even in a thread."""
+
+    def work(lines: int) -> Callable[[], object]:
+        record = ErrorRecord(message="`--fix`", logs=["\n" * limits.LOG_LINE_CHARS] * lines)
+        return lambda: find_fix(record, Checkout({}))
+
+    short = seconds(work(1), 5)
+    assert any(seconds(work(TIMES), 1) < LINEAR * short for _ in range(5))

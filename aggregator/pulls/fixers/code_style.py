@@ -33,7 +33,7 @@ _FOR_PYTHON = (
         ("ruff", "check", "--no-fix"),
         ("ruff", "check", "--fix", "--no-unsafe-fixes"),
         "`--fix`",
-        r"^(?:\s*--> )?([^\s:]+\.\w+):\d+:\d+",
+        r"^(?:[ \t]*--> )?([^\s:]+\.\w+):\d+:\d+",
     ),
     _Tool(("black", "--check"), ("black",), "would be reformatted", r"^would reformat (.+)$"),
 )

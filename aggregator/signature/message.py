@@ -182,7 +182,7 @@ _NAME_CHARS = 200
 
 _PROSE = re.compile(
     r"""(['"])(?=[^'"]*\b(?:not|no|is|are|was|must|missing|invalid|cannot|unknown|failed|required|expected|already"""
-    r"""|unable|exists?|too|without)\b)(?:[^'"\\]|\\.)+? (?:[^'"\\]|\\.)+\1"""
+    r"""|unable|exists?|too|without)\b)(?>(?:[^'"\\]|\\.)+? )(?:[^'"\\]|\\.)+\1"""
 )
 SAID = re.compile(
     r"""(['"])(message|error|detail|details|reason|msg|code|error_description|title)\1: ?"""

@@ -19,7 +19,7 @@ from aggregator.records.sample import redact_in_steps
 from aggregator.records.severity import severity_of
 from aggregator.redact import hide_keys, redact_text
 from aggregator.signature import explain
-from aggregator.signature.message import find_values
+from aggregator.signature.message import find_values, unquote
 from aggregator.signature.values import compile_values
 from node.ingest.sentry import decode_map
 from tests.unit.expressions import expressions_of, hostile_texts, modules_of, possessive_groups
@@ -67,6 +67,10 @@ def is_linear(pattern: re.Pattern[str], text: str) -> bool:
     return any(seconds(lambda: read(SIZE), 1) < LINEAR * short for _ in range(5))
 
 
+def unquote_without_end(text: str) -> str:
+    return unquote(f"'{text}")
+
+
 def hide_keys_in(text: str) -> list[str]:
     return hide_keys(text.splitlines())
 
@@ -77,8 +81,9 @@ def hide_keys_in(text: str) -> list[str]:
         (redact_text, "cookie: optional ", SIZE),
         (hide_keys_in, "Comment:PRIVATE KEY-----END\n", SIZE),
         (find_values.__wrapped__, "b'", SIZE // 16),
+        (unquote_without_end, "no ", SIZE // 4),
     ],
-    ids=["headers", "ends of keys", "apostrophes"],
+    ids=["headers", "ends of keys", "apostrophes", "open quote"],
 )
 def test_repeated_pieces_take_linear_time(work: Callable[[str], object], piece: str, size: int):
     """Each of these texts once delayed the node by a tenth of a second, though all expressions are linear."""

@@ -13,6 +13,7 @@ import libp2p.pubsub.gossipsub as gossipsub
 import libp2p.pubsub.pubsub as pubsub
 import pytest
 import trio
+import trio.testing
 from libp2p.abc import INetStream
 from libp2p.custom_types import TProtocol
 from libp2p.host.exceptions import StreamFailure
@@ -26,6 +27,7 @@ from libp2p.network.exceptions import SwarmException
 from libp2p.peer.envelope import seal_record
 from libp2p.peer.peer_record import PeerRecord
 from libp2p.pubsub.pb import rpc_pb2
+from libp2p.security.secure_session import SecureSession
 from libp2p.stream_muxer.yamux.yamux import TYPE_DATA, YAMUX_HEADER_FORMAT, Yamux
 from libp2p.utils import encode_varint_prefixed
 from multiaddr import Multiaddr
@@ -106,6 +108,14 @@ async def test_a_stranger_cannot_fill_the_memory_with_a_stream_that_nobody_reads
                 await stream.muxed_conn.secured_conn.write(frame)
         await until(lambda: alice.statistics().rejected["too much unread"] == 1)
         await until(lambda: not alice.peers())
+
+
+async def test_other_tasks_run_between_frames_that_arrived_together() -> None:
+    session: Any = SecureSession.__new__(SecureSession)
+    session._reset_internal_buffer()
+    session._fill(bytes(60_000))
+    with trio.testing.assert_checkpoints():
+        await session.read(struct.calcsize(YAMUX_HEADER_FORMAT))
 
 
 async def test_a_peer_cannot_fill_the_memory_with_what_it_says_about_itself(tmp_path: Path) -> None:

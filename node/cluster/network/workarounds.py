@@ -111,6 +111,8 @@ async def _read_or_end(connection: RawConnection, n: int | None = None) -> bytes
 
 
 async def _read_and_note(session: SecureSession, n: int | None = None) -> bytes:
+    """One encrypted message may hold 5,000 frames. The library would read all of them while other tasks wait."""
+    await trio.lowlevel.checkpoint()
     data = await _read(session, n)
     cast("Any", session).heard_at = trio.current_time()
     return data

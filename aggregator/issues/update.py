@@ -185,6 +185,10 @@ def follow_duplicate(work: Work, issue: Issue) -> Steps[Outcome]:
     for _ in range(STEPS):
         if original is None or not is_duplicate(original):
             break
+        if not group_of(work, original):  # its author can close it as a duplicate of any issue
+            rights = yield from ask(ReadRights(original.repository, original.closed_by))
+            if not rights.triage:
+                return (yield from reopen(work, issue))
         original = yield from read_original(original)
     if original is None or is_duplicate(original):
         return work.task.outcome("filed", Reason.DUPLICATE_LOST, issue.number)

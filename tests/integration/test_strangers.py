@@ -163,6 +163,18 @@ async def test_a_stranger_cannot_silence_a_bug_by_closing_that_issue_as_a_duplic
     assert (outcome.reason, outcome.number) == (Reason.REOPENED, 3)
 
 
+async def test_a_stranger_cannot_mute_a_bug_through_another_issue_of_ours(world: World) -> None:
+    await world.person("open", title="It breaks", body="Help!", login="mallory")
+    process = started(world)
+    await process.file([1, 2])
+    await world.person("close", number=2, login="alice", state_reason="not_planned")
+    await world.person("close", number=3, login="alice", duplicate_of=1)
+    await world.person("close", number=1, login="mallory", duplicate_of=2)
+    await world.control("POST", "/clock", advance=HOUR)
+    (outcome,) = await process.file([2])
+    assert (outcome.reason, outcome.number) == (Reason.REOPENED, 3)
+
+
 async def test_long_hidden_lines_of_strangers_are_not_kept(world: World) -> None:
     await world.person(
         "open", body=f"<!-- error-aggregator {60_000 * 'a'} -->", login="mallory", labels=[OWN_LABEL]

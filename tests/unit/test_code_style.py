@@ -111,3 +111,9 @@ def test_style_is_left_alone_if_the_tool_or_its_version_is_not_known() -> None:
         ("Traceback (most recent call last):\n  app/main.py:1:1", pinned),
     ]:
         assert find_fix(failed(output), Checkout(files)) is None
+
+
+def test_style_is_left_alone_if_the_output_names_too_many_files() -> None:
+    lines = "".join(f"Would reformat: {number}/app/main.py\n" for number in range(1_000))
+    files = {**PYTHON, "requirements.txt": "ruff==0.4.8\n"}
+    assert find_fix(failed(lines + RUFF_FORMAT), Checkout(files)) is None

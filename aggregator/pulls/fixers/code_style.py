@@ -14,6 +14,8 @@ from aggregator.pulls.fixers.own_code import find_file, folders_above
 from aggregator.pulls.fixers.shell import script, use_environment
 from aggregator.records.record import ErrorRecord
 
+MOST_NAMES = 1_000  # each one costs a search of the repository; the sandbox changes no more files
+
 
 class _Tool(NamedTuple):
     check: Command
@@ -74,6 +76,8 @@ def repair_style(record: ErrorRecord, checkout: Checkout) -> Fix | None:
         if tool.hint not in output:
             continue
         names = set(re.findall(tool.reported, output, re.MULTILINE))
+        if len(names) > MOST_NAMES:
+            continue
         paths = sorted(path for name in names if (path := find_file(name, files)))
         if not names or len(paths) < len(names):
             continue

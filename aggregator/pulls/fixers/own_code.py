@@ -30,6 +30,8 @@ def find_file(file: str, files: Mapping[str, str]) -> str | None:
     wanted = file[installed.end() if installed else 0 :].split("/")
     best, found = 0, list[str]()
     for path in files:
+        if not path.endswith(wanted[-1]):
+            continue
         common = _count_common(wanted, path.split("/"))
         if common > best:
             best, found = common, [path]

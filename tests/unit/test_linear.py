@@ -11,13 +11,15 @@ import pytest
 
 from aggregator import limits
 from aggregator.issues import render
+from aggregator.pulls.fix import Checkout
+from aggregator.pulls.fixers import find_fix
 from aggregator.records.parse_traceback import parse_traceback
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.records.sample import redact_in_steps
 from aggregator.records.severity import severity_of
 from aggregator.redact import hide_keys, redact_text
 from aggregator.signature import explain
-from aggregator.signature.message import find_values
+from aggregator.signature.message import find_values, unquote
 from aggregator.signature.values import compile_values
 from node.ingest.sentry import decode_map
 from tests.unit.expressions import expressions_of, hostile_texts, modules_of, possessive_groups
@@ -65,6 +67,10 @@ def is_linear(pattern: re.Pattern[str], text: str) -> bool:
     return any(seconds(lambda: read(SIZE), 1) < LINEAR * short for _ in range(5))
 
 
+def unquote_without_end(text: str) -> str:
+    return unquote(f"'{text}")
+
+
 def hide_keys_in(text: str) -> list[str]:
     return hide_keys(text.splitlines())
 
@@ -75,8 +81,9 @@ def hide_keys_in(text: str) -> list[str]:
         (redact_text, "cookie: optional ", SIZE),
         (hide_keys_in, "Comment:PRIVATE KEY-----END\n", SIZE),
         (find_values.__wrapped__, "b'", SIZE // 16),
+        (unquote_without_end, "no ", SIZE // 4),
     ],
-    ids=["headers", "ends of keys", "apostrophes"],
+    ids=["headers", "ends of keys", "apostrophes", "open quote"],
 )
 def test_repeated_pieces_take_linear_time(work: Callable[[str], object], piece: str, size: int):
     """Each of these texts once delayed the node by a tenth of a second, though all expressions are linear."""
@@ -224,3 +231,14 @@ def test_time_to_write_an_issue_is_bounded():
 
     short = seconds(lambda: write(2 * render.LOG_BYTES // render.LOG_LINES), 5)
     assert any(seconds(lambda: write(limits.LOG_LINE_CHARS), 1) < 3 * short for _ in range(5))
+
+
+def test_fixers_read_empty_lines_in_linear_time():
+    """An expression blocks the event loop even in a thread."""
+
+    def work(lines: int) -> Callable[[], object]:
+        record = ErrorRecord(message="`--fix`", logs=["\n" * limits.LOG_LINE_CHARS] * lines)
+        return lambda: find_fix(record, Checkout({}))
+
+    short = seconds(work(1), 5)
+    assert any(seconds(work(TIMES), 1) < LINEAR * short for _ in range(5))

@@ -57,6 +57,7 @@ def _key(sent: Sent, stack: bytes, user: int) -> Hashable:
     texts = (
         sent.message,
         stack,
+        bytes(sent.stack_trace),
         bytes(sent.messages),
         sent.type,
         sent.service,
@@ -112,7 +113,7 @@ class KnownErrors:
         """The error that `sent` reports; made from `frame` if it is new. Raises `BadRecord`."""
         if not 1 <= sent.count <= limits.COUNT or len(sent.user) > limits.USER_CHARS:
             sent.check()  # all other fields with a limit are in the key
-        stack = bytes(sent.exceptions or sent.stack_trace)
+        stack = bytes(sent.exceptions)
         key = _key(sent, stack, user)
         known = self._young.get(key)
         if known is None and b"variables" in stack:

@@ -104,3 +104,14 @@ def test_large_map_with_keys_that_may_collide_is_left_out() -> None:
     context = {**kept, "a": [{"b": colliding}], "numbers": dict.fromkeys(range(500), 0)}
     record = decode(encode(ErrorRecord(message="a", context=context)))
     assert record.context == {**kept, "a": [{"b": "[cut]"}], "numbers": "[cut]"}
+
+
+def test_stack_traces_keep_errors_apart_beside_an_empty_list_of_exceptions() -> None:
+    known, signatures = KnownErrors(), set[str]()
+    for kind in ("KeyError", "OSError"):
+        trace = f'Traceback (most recent call last):\n  File "a.py", line 1, in pay\n{kind}: gone\n'
+        data = memoryview(
+            msgspec.msgpack.encode({"message": "a", "exceptions": [], "stack_trace": trace})
+        )
+        signatures.add(known.find(messages.decode(data), data, json=False, user=0).template.signature)
+    assert len(signatures) == 2

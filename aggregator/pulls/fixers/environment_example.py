@@ -11,8 +11,8 @@ from aggregator.records.record import ErrorRecord
 _NAME = r"[A-Z][A-Z0-9]*(?:_[A-Z0-9]+)+"
 # `os.environ["REDIS_URL"]` says only the name. Most projects write a message of their own.
 _MESSAGE = re.compile(
-    rf"(?:environment variable|env var)s?\b[^\n]*\b(?:not set|missing|required|not defined|undefined)\b"
-    rf"|\b(?:missing|required|undefined|unset)\b[^\n]*\b(?:environment variable|env var)"
+    rf"(?:environment variable|env var)s?\b[^\n]{{0,200}}\b(?:not set|missing|required|not defined|undefined)\b"
+    rf"|\b(?:missing|required|undefined|unset)\b[^\n]{{0,200}}\b(?:environment variable|env var)"
     rf"|\A{_NAME} (?:is )?(?:not set|missing|required|not defined|undefined|must be set)\b",
     re.IGNORECASE,
 )

@@ -7,10 +7,10 @@ from aggregator.pulls.fixers.own_code import find_file
 from aggregator.records.record import ErrorRecord
 
 _PYTHON = re.compile(r"\[Errno 13\] Permission denied: '([^'\n]+)'")
-_SHELL = re.compile(r"(?:[^\n]*: )?(?:line )?\d+: ([^\s:]+): Permission denied")
+_SHELL = re.compile(r"^(?:[^\n]*: )?(?:line )?\d+: ([^\s:]+): Permission denied")
 _NODE = re.compile(r"\bspawn(?:Sync)? (\S+) EACCES$", re.MULTILINE)
 _DENIED = re.compile(r"(?:^| )([^\s:]+): Permission denied$")
-_SHEBANG = re.compile(r"#![^\r\n]+\n")  # with the line end of Windows, the script still cannot start
+_SHEBANG = re.compile(r"^#![^\r\n]+\n")  # with the line end of Windows, the script still cannot start
 _NOT_RUNNABLE = 126  # the exit status of a shell
 
 

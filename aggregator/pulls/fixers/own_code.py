@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from aggregator.records.record import ErrorRecord
 from aggregator.signature.frames import INTERPRETER, place_of
 
-_INSTALLED = re.compile(r".*/(?:site|dist)-packages/")
+_INSTALLED = re.compile(r"^.*/(?:site|dist)-packages/")
 # Files that a program does not need when it runs.
 _FOR_DEVELOPMENT = re.compile(
     r"(?:^|/)(?:tests?|testing|__tests__|docs?|examples?|samples?|benchmarks?|tools?|scripts?|notebooks?|\.[^/]+)/"

@@ -33,12 +33,12 @@ class Unreadable(ValueError):
 
 _LONGEST = 500  # characters of a requirement
 _REQUIREMENT = re.compile(  # possessive, because a long line of spaces must not take seconds
-    r"(?P<name>[A-Za-z0-9][\w.-]*+)(?:\s*+\[[^\]]*+\])?+"
-    r"(?P<specifier>\s*+\(?+\s*+(?:[<>=!~]=?+=?+\s*+[\w.*+-]++\s*+(?:,\s*+)?+)*+\)?+)\s*+(?:@.*|;.*)?"
+    r"^(?P<name>[A-Za-z0-9][\w.-]*+)(?>(?:\s*+\[[^\]]*+\])?)"
+    r"(?P<specifier>\s*+\(?+\s*+(?>(?:[<>=!~]=?+=?+\s*+[\w.*+-]++\s*+(?:,\s*+)?)*)\)?+)\s*+(?:@.*|;.*)?"
 )
 _COMMENT = re.compile(r"(?:^|\s)#.*")
 _FOR_ANYTHING = re.compile(r"\b(?:misc|other|util|common|general|core|base|third.party)", re.IGNORECASE)
-_VERSION = re.compile(r"(?P<operator>[<>=~^!]*)(?P<space>\s*)(?P<version>\d[\w.*+-]*)")
+_VERSION = re.compile(r"(?P<operator>[<>=~^!]{0,3})(?P<space>\s{0,8})(?P<version>\d[\w.*+-]*)")
 # The operators of specifiers that a new dependency can copy. An empty operator is an exact version of Poetry.
 _STYLES = {("==",), (">=",), ("~=",), ("^",), ("~",), ("",), (">=", "<")}
 

@@ -3,6 +3,7 @@
 import argparse
 import contextlib
 import os
+import resource
 import signal
 import sys
 from pathlib import Path
@@ -24,6 +25,7 @@ from node.store import StoreError
 PROBLEM = 1
 WRONG_SETTINGS = 2
 BUG = 70  # EX_SOFTWARE of sysexits.h; Python's own would be 1
+OPEN_FILES = 8_192  # as in the unit for systemd
 
 
 def main(arguments: list[str] | None = None) -> int:
@@ -43,6 +45,7 @@ def main(arguments: list[str] | None = None) -> int:
     logs.configure(loaded.config.log.level, loaded.config.log.format, SystemClock())
     for warning in loaded.warnings:
         logs.log.warning("settings", reason=warning)
+    raise_file_limit()
     status = 0
     try:
         manager = manager_in(os.environ, os.getpid())
@@ -55,6 +58,12 @@ def main(arguments: list[str] | None = None) -> int:
         logs.log.critical("the node failed: report this as a bug", exc_info=errors)
         status = BUG
     return status
+
+
+def raise_file_limit() -> None:
+    """A shell usually allows 1,024 open files, and the connections of one user could take all of them."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(OPEN_FILES, hard)), hard))
 
 
 def print_error(error: BaseException) -> None:

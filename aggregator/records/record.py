@@ -276,10 +276,14 @@ def _cut_messages(messages: list[str]) -> list[str]:
     return [message[:share] for message in messages]
 
 
-def _cut_exceptions(exceptions: list[ExceptionInfo]) -> list[ExceptionInfo]:
+def frames_per_exception(stacks: list[list[Any]]) -> int:
     """If there are too many frames, each exception keeps the same number of innermost ones."""
-    frames = sum(len(exception.frames) for exception in exceptions)
-    share = limits.ALL_FRAMES // len(exceptions) if frames > limits.ALL_FRAMES else limits.FRAMES
+    too_many = sum(map(len, stacks)) > limits.ALL_FRAMES
+    return limits.ALL_FRAMES // len(stacks) if too_many else limits.FRAMES
+
+
+def _cut_exceptions(exceptions: list[ExceptionInfo]) -> list[ExceptionInfo]:
+    share = frames_per_exception([exception.frames for exception in exceptions])
     return [_cut_exception(exception, share) for exception in exceptions]
 
 

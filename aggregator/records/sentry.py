@@ -18,7 +18,7 @@ import msgspec
 from msgspec.structs import replace
 
 from aggregator import limits
-from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, Link
+from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, Link, frames_per_exception
 from aggregator.redact import hide_queries
 
 Map = Mapping[str, Any]
@@ -42,7 +42,7 @@ _CAUSE = re.compile(r"[\w)\]] from [\w.]+$")  # the end of `raise … from error
 _CRASH = re.compile(r"excepthook|uncaught", re.IGNORECASE)
 # how Python shows objects, classes and dataclasses
 _CLASS = re.compile(
-    r"<(?P<object>[\w.<>]+) object at 0x|<class '(?P<class>[\w.<>]+)'>|(?P<dataclass>[A-Z]\w*)\((?:\w+=|\)$)"
+    r"^<(?P<object>[\w.<>]+) object at 0x|^<class '(?P<class>[\w.<>]+)'>|^(?P<dataclass>[A-Z]\w*)\((?:\w+=|\)$)"
 )
 
 
@@ -125,6 +125,8 @@ def _read_exceptions(raised: list[Map], is_python: bool) -> list[ExceptionInfo]:
     """`raised`: parents come before their children."""
     exceptions: list[ExceptionInfo] = []
     places: dict[object, int] = {}  # indexes by Sentry's ids
+    stacks = [_find_stack(each) for each in raised]
+    share = frames_per_exception(stacks)
     for index, each in enumerate(raised):
         mechanism = _map(each.get("mechanism"))
         source = _text(mechanism.get("source"))
@@ -133,9 +135,6 @@ def _read_exceptions(raised: list[Map], is_python: bool) -> list[ExceptionInfo]:
         if parent is None or source.startswith("__"):
             parent = max(index - 1, 0)
         places[_text(mechanism.get("exception_id"))] = index
-        frames = _maps(_map(each.get("stacktrace")).get("frames"))
-        if len(frames) > limits.FRAMES:
-            frames = frames[:HALF] + frames[-HALF:]
         link = _find_link(source, raised[parent], is_python)
         exceptions.append(
             ExceptionInfo(
@@ -143,10 +142,15 @@ def _read_exceptions(raised: list[Map], is_python: bool) -> list[ExceptionInfo]:
                 module=_text(each.get("module")),
                 link=link if index else "",
                 parent=parent,
-                frames=_read_frames(frames, is_python),
+                frames=_read_frames(stacks[index], share, is_python),
             )
         )
     return exceptions
+
+
+def _find_stack(exception: Map) -> list[Map]:
+    frames = _maps(_map(exception.get("stacktrace")).get("frames"))
+    return frames[:HALF] + frames[-HALF:] if len(frames) > limits.FRAMES else frames
 
 
 def _find_link(source: str, parent: Map, is_python: bool) -> Link:
@@ -171,9 +175,9 @@ def _raises_from(frame: Map) -> bool:
     return False
 
 
-def _read_frames(frames: list[Map], is_python: bool) -> list[Frame]:
+def _read_frames(frames: list[Map], most: int, is_python: bool) -> list[Frame]:
     is_marked = any(frame.get("in_app") is True for frame in frames)
-    return [_read_frame(frame, is_python, is_marked) for frame in frames]
+    return [_read_frame(frame, is_python, is_marked) for frame in frames[-most:]]
 
 
 def _read_frame(frame: Map, is_python: bool, is_marked: bool) -> Frame:
@@ -206,7 +210,7 @@ def _add_class(function: str, frame: Map) -> str:
     shown = _CLASS.match(_text(variables.get(name))) if name in ("self", "cls") else None
     if not shown:
         return function
-    module = f"{frame.get('module')}."
+    module = f"{_text(frame.get('module'))}."
     path = shown["object"] or shown["class"] or module + shown["dataclass"]
     return f"{path.removeprefix(module)}.{function}" if path.startswith(module) else function
 

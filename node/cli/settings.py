@@ -148,11 +148,14 @@ def enable_sentry(cli: Cli) -> Answer:
 
 def let_systemd_keep_port(address: str) -> bool:
     """Enable the socket unit, and restart the service so that it uses the unit. Returns whether it worked."""
+    systemctl = shutil.which("systemctl")
+    if not systemctl:
+        return False
+    show = [systemctl, "show", "--property=Listen", "--value", SENTRY_UNIT.name]
+    if address not in subprocess.run(show, capture_output=True, text=True, check=False).stdout.split():  # noqa: S603  # fixed words
+        return False
     if SENTRY_UNIT.exists():
         return True
-    systemctl = shutil.which("systemctl")
-    if not systemctl or address != SENTRY_ADDRESS:
-        return False
     steps = (("enable", SENTRY_UNIT.name), ("try-restart", "error-aggregator.service"))
     return all(subprocess.call([systemctl, "--quiet", *step]) == 0 for step in steps)  # noqa: S603  # fixed words
 

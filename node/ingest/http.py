@@ -21,7 +21,7 @@ from node.identity import user_of_tcp
 
 log = structlog.get_logger("ingest")
 
-CONNECTIONS = 256  # beyond that, the user with the most connections loses the oldest one
+CONNECTIONS = 512  # beyond that, the user with the most connections loses the oldest one
 BACKLOG = 4_096  # connections that wait in the kernel; it drops further ones, whoever opens them
 PAUSE = 1.0  # seconds after a connection could not be accepted
 SECONDS = 60.0  # of a connection; SDKs wait for 30

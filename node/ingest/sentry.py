@@ -35,11 +35,12 @@ from node.ingest.messages import decode_json
 KEY_FILE = "sentry.key"
 KEY_CHARS = 32  # as in other DSNs
 READ_AT_ONCE = 4  # requests of one user; each may need 16 MiB for Brotli
-WAITING = 128  # further requests of that user, fewer than connections may be open
+WAITING = 500  # further requests of that user, fewer than connections may be open
 PATIENCE = 10.0  # seconds, for a turn and then for the request; SDKs wait for 30
 RETRY_AFTER = 5  # seconds
 SHORT = 0.003  # seconds of computing that nobody notices
 BRACKETS = 30_000  # of an event: to read so many takes 20 ms
+NUMBERS = 30_000  # if an event may have more, its decimal numbers stay text, which is faster
 REMEMBERED = 100_000  # ids of events
 Map = dict[str, Any]
 
@@ -54,6 +55,7 @@ _HALF_CHARACTER = re.compile(
 )
 _ID = re.compile(r"[0-9a-f]{32}")
 _decoder = msgspec.json.Decoder(float_hook=float)  # msgspec needs ten times as long for some numbers
+_text_decoder = msgspec.json.Decoder(float_hook=str)
 
 
 def load_key(directory: Path) -> str:
@@ -96,7 +98,7 @@ class SentryReceiver:
         self._turns = defaultdict[int, trio.Semaphore](lambda: trio.Semaphore(READ_AT_ONCE))  # by user
         self._next_to_compute = defaultdict[int, trio.Lock](trio.Lock)  # by user
         self._computing = trio.Lock()
-        self._events: OrderedDict[str, Delivery | None] = OrderedDict()  # by id; None: counted
+        self._events = OrderedDict[tuple[int, str], Delivery | None]()  # by user and id; None: counted
 
     def load_key(self) -> None:
         """Raises `IdentityError`."""
@@ -116,7 +118,7 @@ class SentryReceiver:
                 taken = [await self._take(event, service, user) for event in events]
             names = [name for name in taken if name]
             for name in names:
-                await self._wait_stored(name)
+                await self._wait_stored((user, name))
         except BadRequest as error:
             if error.status == BUSY:
                 self._batcher.count_dropped(service, 1)  # SDKs do not report these losses
@@ -184,10 +186,11 @@ class SentryReceiver:
         """Count an event in the growing batch, unless it was sent before. Returns its id; empty for a transaction."""
         async with self._compute(user):
             name, head, frame = self._read(payload, service)
-        known = self._events.get(name)
-        if not name or (name in self._events and not (known and known.failure)):
+        key = user, name
+        known = self._events.get(key)
+        if not name or (key in self._events and not (known and known.failure)):
             return name
-        delivery = self._events[name] = Delivery(user)
+        delivery = self._events[key] = Delivery(user)
         if len(self._events) > REMEMBERED:
             self._events.popitem(last=False)
         try:
@@ -198,7 +201,7 @@ class SentryReceiver:
                 self._batcher.take(decode_json(head), memoryview(frame), True, {"uid": user})
                 self._batcher.reply_to(delivery)
         except BaseException as error:
-            self._events.pop(name, None)
+            self._events.pop(key, None)
             delivery.on_failure("not counted")
             if isinstance(error, BadRecord):
                 raise BadRequest(400, str(error)) from None
@@ -210,18 +213,18 @@ class SentryReceiver:
         event = decode_map(payload)
         if event.get("type") == "transaction":
             return "", b"", b""
-        name = str(event.get("event_id")).replace("-", "").lower()
-        if not _ID.fullmatch(name):
-            name = secrets.token_hex(16)
         try:
             record = read_event(event, service, self._salt)
         except BadRecord as error:
             raise BadRequest(400, str(error)) from None
+        name = record.id.replace("-", "").lower()
+        if not _ID.fullmatch(name):
+            name = secrets.token_hex(16)
         head, frame = msgspec.json.encode(shorten(record)), msgspec.json.encode(record)
         return name, head, frame if len(frame) <= limits.FRAME_BYTES else head
 
-    async def _wait_stored(self, name: str) -> None:
-        delivery = self._events.get(name)
+    async def _wait_stored(self, key: tuple[int, str]) -> None:
+        delivery = self._events.get(key)
         if delivery is None:
             return
         await delivery.done.wait()
@@ -229,22 +232,23 @@ class SentryReceiver:
             raise BadRequest(
                 NOT_STORED, f"event was not stored ({delivery.failure}): see `aggregator status`"
             )
-        if name in self._events:
-            self._events[name] = None
+        if key in self._events:
+            self._events[key] = None
 
 
 def decode_map(data: bytes) -> Map:
     """The JSON map in `data`. Raises `BadRequest`."""
     if data.count(b"{") + data.count(b"[") > BRACKETS:
         raise BadRequest(413, f"event is too large: at most {BRACKETS} lists and maps")
+    decoder = _text_decoder if data.count(b",") > NUMBERS else _decoder
     try:
         try:
-            found = _decoder.decode(data)
+            found = decoder.decode(data)
         except msgspec.DecodeError:  # the text may contain one half of an emoji, or bytes of a file name
             text = data.decode(errors="replace").encode()
             # a backslash that stands for itself begins no character; JSON never contains a zero byte
             text = _HALF_CHARACTER.sub(b"?", text.replace(rb"\\", b"\0")).replace(b"\0", rb"\\")
-            found = _decoder.decode(text)
+            found = decoder.decode(text)
     except UNREADABLE as error:
         raise BadRequest(400, f"event cannot be read: {error}") from None
     return cast("Map", found) if isinstance(found, dict) else {}

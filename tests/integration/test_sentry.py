@@ -319,6 +319,28 @@ async def begin_request(shop: Shop, user: int) -> trio.SocketStream:
     return stream
 
 
+async def test_user_cannot_hide_an_event_by_sending_its_id_first(tmp_path: Path) -> None:
+    async with receiving(tmp_path) as shop, await begin_request(shop, 2001) as victim:
+        await shop.send(event("all is well"))
+        await victim.send_all(event())
+        assert await victim.receive_some(12) == b"HTTP/1.1 200"
+        assert list(shop.node.counts().values()) == [1, 1]
+
+
+async def test_hundreds_of_workers_can_fail_at_once(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(sentry, "PATIENCE", PATIENCE)
+    async with receiving(tmp_path) as shop:
+        workers = [await begin_request(shop, 2001) for _ in range(400)]
+        for number, stream in enumerate(workers):
+            await stream.send_all(event(id=f"{number:032x}"))
+        for stream in workers:
+            async with stream:
+                assert await stream.receive_some(12) == b"HTTP/1.1 200"
+        assert list(shop.node.counts().values()) == [400]
+
+
 async def test_full_queue_of_one_user_keeps_no_other_user_out(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -546,11 +568,15 @@ def test_enable_lets_systemd_keep_the_port_of_the_service_or_warns(
     monkeypatch.setattr(settings, "SENTRY_UNIT", tmp_path / "enabled")
     monkeypatch.setenv("PATH", str(tmp_path))
     assert "can take the port" in home.do(settings.enable, sentry=True).out
-    (tmp_path / "systemctl").write_text(f'#!/bin/sh\necho "$2" >>{tmp_path}/enabled\n')
+    (tmp_path / "systemctl").write_text(
+        f'#!/bin/sh\n[ "$1" = show ] && echo "{settings.SENTRY_ADDRESS} (Stream)" || echo "$2" >>{tmp_path}/enabled\n'
+    )
     (tmp_path / "systemctl").chmod(0o700)
     for _ in range(2):
         assert "can take the port" not in home.do(settings.enable, sentry=True).out
     assert (tmp_path / "enabled").read_text().split() == ["enable", "try-restart"]
+    home.config.write_text('[sentry]\nlisten = "127.0.0.1:1"\n')
+    assert "can take the port" in home.do(settings.enable, sentry=True).out
 
 
 def test_key_is_private_and_stays_the_same(tmp_path: Path) -> None:

@@ -16,6 +16,7 @@ from aggregator.pulls.fixers import find_fix
 from aggregator.records.parse_traceback import parse_traceback
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.records.sample import redact_in_steps
+from aggregator.records.sentry import read_event
 from aggregator.records.severity import severity_of
 from aggregator.redact import hide_keys, redact_text
 from aggregator.signature import explain
@@ -27,18 +28,15 @@ from tests.unit.test_render import BUNDLE, NOW, SETTINGS
 
 # Everything that reads the text of errors or issues, which strangers can write.
 MODULES = modules_of(
-    *("aggregator.redact", "aggregator.signature", "aggregator.issues"),
-    *(
-        "aggregator.text",
-        "aggregator.issues.render",
-        "aggregator.issues.render",
-        "aggregator.records.severity",
-        "aggregator.records.parse_traceback",
-        "aggregator.records.python_traceback",
-        "aggregator.client.ending",
-        "aggregator.client.python_names",
-    ),
+    "aggregator.redact",
+    "aggregator.signature",
+    "aggregator.issues",
+    "aggregator.text",
+    "aggregator.records",
+    "aggregator.client.ending",
+    "aggregator.client.python_names",
 )
+FIXERS = modules_of("aggregator.pulls.fixers")  # they also build expressions from names
 SIZE = 8_192
 # a text that is eight times as long takes 8 times the time if that is linear, and 64 times if it is quadratic
 TIMES = 8
@@ -99,7 +97,7 @@ def patterns_of(module: str) -> dict[str, re.Pattern[str]]:
     return patterns
 
 
-@pytest.mark.parametrize("module", MODULES)
+@pytest.mark.parametrize("module", MODULES + FIXERS)
 def test_every_expression_takes_linear_time(module: str):
     for name, pattern in patterns_of(module).items():
         for text in hostile_texts(pattern, SIZE):
@@ -111,7 +109,7 @@ def test_no_expression_has_possessive_groups():
 
     Debian 12 has Python 3.11.2. There, secrets stayed in the text, and each value led to a separate error.
     """
-    for module in MODULES:
+    for module in MODULES + FIXERS:
         for name, pattern in patterns_of(module).items():
             assert not possessive_groups(pattern), f"{name}: write (?>(?:...)*) instead of (?:...)*+"
 
@@ -220,6 +218,22 @@ def test_an_event_with_many_backslashes_takes_little_time():
 
     short = seconds(work(b"a"), 5)
     assert any(seconds(work(rb"\\a"), 1) < 4 * short for _ in range(5))
+
+
+def test_event_with_very_many_numbers_keeps_decimals_as_text():
+    """Converting them would take a tenth of a second."""
+    assert decode_map(b'{"a":[1.5,2]}') == {"a": [1.5, 2]}
+    assert decode_map(b'{"a":[%s2]}' % (b"1.5," * 200_000))["a"][-2:] == ["1.5", 2]
+
+
+def test_frames_beyond_the_limit_cost_little_time():
+    def work(frames: int) -> Callable[[], object]:
+        frame = {"in_app": True, "vars": dict.fromkeys("abcdefghij", 1)}
+        exception = {"type": "E", "stacktrace": {"frames": [frame] * frames}}
+        return lambda: read_event({"exception": [exception] * limits.EXCEPTIONS})
+
+    short = seconds(work(limits.ALL_FRAMES // limits.EXCEPTIONS), 5)
+    assert any(seconds(work(limits.FRAMES), 1) < 3 * short for _ in range(5))
 
 
 def test_time_to_write_an_issue_is_bounded():

@@ -19,6 +19,8 @@ from node.sandbox.start import LIMITS, Limits, SandboxError, open_sandbox
 MIB = 1024**2
 MAX_ARCHIVE = 512 * MIB
 MAX_ANSWER = 16 * MIB
+# The runner sends no more. A forged answer beyond these would block the node for many seconds.
+MAX_CHANGES, MAX_PATH, MAX_OUTPUT = 1000, 4096, 16 * 1024
 OUTPUT_CHARS = 8_000
 SHORTEST = 8  # characters of a secret; "false" is none
 
@@ -89,6 +91,8 @@ def read_answer(line: bytes) -> Checked:
         raise SandboxError(f"the sandbox sent no valid answer: {brief(error)}") from None
     if answer.checked is None:
         raise SandboxError(brief(answer.error))
+    if is_too_large(answer.checked):
+        raise SandboxError("the sandbox sent an answer that is too large")
     for change in answer.checked.changes:
         if not is_safe(change.path):
             raise SandboxError(
@@ -97,11 +101,22 @@ def read_answer(line: bytes) -> Checked:
     return answer.checked
 
 
+def is_too_large(checked: Checked) -> bool:
+    texts = (checked.output, checked.output_before, checked.explanation)
+    return (
+        len(checked.changes) > MAX_CHANGES
+        or any(len(change.path) > MAX_PATH for change in checked.changes)
+        or any(len(text) > MAX_OUTPUT for text in texts)
+    )
+
+
 def private(checked: Checked, environment: Mapping[str, str]) -> Checked:
     """`checked` with short texts without secrets. Raises `SandboxError` if a changed file contains one."""
     secrets = list(find_secrets(environment))
     for name, value in secrets:
         for change in checked.changes:
+            if value in change.path:
+                raise SandboxError(f"the fix writes the value of {name} into a file name")
             if value.encode() in change.content:
                 raise SandboxError(f"the fix writes the value of {name} into {change.path}")
 

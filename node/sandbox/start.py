@@ -84,7 +84,9 @@ async def run_bubblewrap(network: bool, limits: Limits) -> AsyncGenerator[trio.S
     try:
         yield stream
     except (trio.BrokenResourceError, EOFError):
-        reason = os.read(process.stderr.fileno(), 2000).decode(errors="replace").strip()
+        # A hostile program can shut the connection down and keep running.
+        os.set_blocking(process.stderr.fileno(), False)
+        reason = (process.stderr.read(2000) or b"").decode(errors="replace").strip()
         if reason.startswith("bwrap:"):
             raise NoSandbox(
                 f"bubblewrap cannot make a sandbox ({reason[6:].strip()}): {REMEDY}"

@@ -11,6 +11,7 @@ import tarfile
 from collections.abc import Generator, Iterable
 from pathlib import Path
 
+import msgspec
 import pytest
 import trio
 
@@ -18,7 +19,8 @@ from aggregator.pulls.fix import Change, Checked, Checkout, Command, Fix
 from node import sandbox
 from node.ops.doctor.case import OK, PROBLEM
 from node.ops.doctor.machine import check_sandbox
-from node.sandbox import LIMITS, Limits, SandboxError, checkout, read_checkout, start
+from node.sandbox import LIMITS, Limits, SandboxError, checkout, read_checkout, runner, start
+from node.sandbox.check import read_answer
 from tests.integration.programs import ROOT
 
 MIB = 1024**2
@@ -460,3 +462,39 @@ async def test_missing_sandbox_is_explained(tmp_path: Path, monkeypatch: pytest.
     refuses.chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path))
     assert "(No permissions to create new namespace): " in await sandbox.why_not()
+
+
+async def test_node_does_not_wait_for_a_sandbox_that_hangs_up_and_keeps_running(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Without Yama, a program can take the runner's socket with pidfd_getfd."""
+    hostile = tmp_path / "runner.py"
+    hostile.write_text(
+        "import socket, sys, time\nsocket.socket(fileno=1).shutdown(1)\ntime.sleep(20)\nsys.exit('late')"
+    )
+    monkeypatch.setattr(start, "RUNNER", hostile)
+    with pytest.raises(SandboxError, match="ended early: it was killed"):
+        await run(repository(tmp_path))
+
+
+def test_forged_answer_beyond_the_limits_of_the_runner_is_refused() -> None:
+    text = "\n" * runner.OUTPUT_BYTES
+    largest = Checked(True, True, (ADDED,) * runner.CHANGED_FILES, text, text, text)
+    assert read_answer(msgspec.json.encode({"checked": largest})) == largest
+    for field, value in [
+        ("output", text + "a"),
+        ("output_before", text + "a"),
+        ("explanation", text + "a"),
+        ("changes", (*largest.changes, ADDED)),
+        ("changes", (Change("a" * 5_000, b""),)),
+    ]:
+        forged = msgspec.structs.replace(largest, **{field: value})
+        with pytest.raises(SandboxError, match="too large"):
+            read_answer(msgspec.json.encode({"checked": forged}))
+
+
+async def test_fix_with_a_secret_in_a_file_name_is_refused(tmp_path: Path) -> None:
+    for line in ('touch "$API_KEY"', 'echo "$API_KEY" >"$API_KEY"'):
+        fix = fix_of(FIXED, changes=[ADDED], edit=[sh(line)])
+        with pytest.raises(SandboxError, match="API_KEY into a file name"):
+            await sandbox.check(fix, repository(tmp_path), {"API_KEY": SECRET}, (), False)

@@ -58,7 +58,9 @@ def read_event(event: Map, service: str = "", salt: bytes = b"") -> ErrorRecord:
     share = limits.MESSAGES_CHARS // max(len(raised), 1)
     mechanism = _map(raised[0].get("mechanism") if raised else None)
     message, call = _read_message(event)
-    package, at, version = _text(event.get("release")).rpartition("@")
+    release = _text(event.get("release"))
+    # Redaction finds the password of an address only before its `@`.
+    package, at, version = ("", "", release) if "://" in release else release.rpartition("@")
     record = ErrorRecord(
         message=_long_text(raised[0].get("value")) if raised else message,
         type=_text(raised[0].get("type")) if raised else "",
@@ -220,6 +222,10 @@ def _read_variables(frame: Map) -> dict[str, str]:
 
 
 def _show(value: object) -> str:
+    items = _items(value)
+    if set(map(type, items)) == {str} and items[0].startswith("'"):
+        # Python's SDK sends the `repr` of each item. Redaction knows command lines as Python shows them.
+        value = f"[{', '.join(items)}]"
     text = value if isinstance(value, str) else msgspec.json.encode(value).decode()
     return _long_text(text, VARIABLE_CHARS)
 

@@ -119,7 +119,7 @@ _EMPTY = lazy_pattern(
     r"|failed|failure|denied|unknown|must|is|was|has|field|this|the|too|cannot|can't|bad|str|string|int|bytes|bool|optional\[?.{0,256})?[.,:!?]?)\Z"
 )
 _MASK = lazy_pattern(
-    r"\A(?:[*•.xX#]{3,}|\[redacted\]|<[^<>]*>?|\$\{?[A-Z_]+\}?|\$?\{\{?[^{}]*\}?\}?|%s|%\(\w+\)s|\\+[nrt]?)\Z"
+    r"\A(?:[*•.xX#]{3,}|\[redacted\]|<[^<>]*>?|\$\{?[A-Z_]+\}?|\$?\{(?![\s\\]*+[\"'])\{?[^{}]*\}?\}?|%s|%\(\w+\)s|\\+[nrt]?)\Z"
 )
 _CALL = lazy_pattern(
     r"\A(?:(?:await )?[A-Za-z_][A-Za-z_.]*(?:\([^()]*\)?|\[[^\[\]]*\]?)[\w.()\[\]\"']*|self\.[\w.]+|os\.[\w.]+)\Z"

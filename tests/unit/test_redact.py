@@ -387,3 +387,10 @@ def test_everyday_words_are_not_secret_names():
         assert not is_secret_name(name)
     for name in ("KEY", "apiKey", "X-Auth", "authorization", "dbPass", "db_pass", "Set-Cookie", "dsn"):
         assert is_secret_name(name)
+
+
+def test_map_after_a_secret_name_is_not_taken_for_a_placeholder() -> None:
+    settings = {"secrets": {"db": "Zebra7Horse"}}
+    for text in (repr(settings), json.dumps(settings, indent=2), json.dumps(json.dumps(settings))):
+        assert "Zebra7Horse" not in redact_text(text)
+    assert redact_text("password={password}") == "password={password}"

@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 from aggregator import limits
 from aggregator.records.record import BadRecord, ErrorRecord
 from aggregator.records.sentry import count_dropped, read_event, shorten
+from aggregator.redact import redact_text
 from aggregator.signature import sign
 from tests.unit.strategies import hostile
 
@@ -339,3 +340,15 @@ def test_only_errors_that_the_program_wanted_to_send_are_losses() -> None:
     assert lost(category="transaction") == 0
     assert lost(quantity=-5) == lost(quantity="many") == lost(quantity=None) == 0
     assert count_dropped({}) == 0
+
+
+def test_password_in_a_variable_with_a_command_line_can_be_redacted() -> None:
+    frame = {"in_app": True, "vars": {"command": ["'mysql'", "'--password'", "'Zebra7Horse'"]}}
+    record = read_event({"exception": [{"type": "Error", "stacktrace": {"frames": [frame]}}]})
+    shown = record.exceptions[0].frames[0].variables["command"]
+    assert redact_text(shown) == "['mysql', '--password', '[redacted]']"
+
+
+def test_password_of_an_address_in_the_release_can_be_redacted() -> None:
+    record = read_event({"message": "failed", "release": "https://ci:Zebra7Horse@git.example/shop"})
+    assert "Zebra7Horse" not in redact_text(record.service) + redact_text(record.release)

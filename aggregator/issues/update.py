@@ -169,7 +169,8 @@ def needs_nothing(work: Work, listed: Issue) -> bool:
 def occurred_after(work: Work, issue: Issue) -> bool:
     """Whether the error occurred later than closing plus the grace, and in a release that may have the merged fix."""
     bundle = work.task.bundle
-    if bundle.unfixed and bundle.unfixed.issuperset(bundle.total.releases):
+    # An occurrence without a release may come from the fixed code.
+    if sum(bundle.total.releases.get(name, 0) for name in bundle.unfixed) >= bundle.total.count:
         return False
     return bundle.total.last > issue.closed_at + work.settings.closing_grace
 

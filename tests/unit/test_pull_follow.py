@@ -127,3 +127,20 @@ def test_error_of_an_old_release_does_not_reopen_an_issue_whose_fix_was_merged()
         desk.see(release=release)
         desk.tick()
         assert desk.github.issues[number].issue.open is is_open, release
+
+
+def test_release_of_another_user_does_not_silence_a_program_without_releases() -> None:
+    from tests.unit.desk import github, is_filed
+
+    desk = Desk(github())
+    desk.see()
+    desk.see(release="x", user=2003)
+    desk.settle()
+    number = is_filed(desk)
+    merged = {"state": "merged", "number": 2, "releases": ["x"]}
+    desk.rule("pull", f"{name(1)} {desk.github.repository}", merged)
+    desk.github.close(number, "completed")
+    desk.world.now += 3600
+    desk.see()
+    desk.tick()
+    assert desk.github.issues[number].issue.open

@@ -1,10 +1,10 @@
 """When a fix is held back: people like few, small and right pull requests."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from fnmatch import fnmatch
 
 from aggregator.issues.listing import DAY, HOUR
-from aggregator.pulls.calls import BRANCHES, Pulls
+from aggregator.pulls.calls import BRANCHES, Pulls, branch_of
 from aggregator.pulls.classify import Cause
 from aggregator.pulls.fix import Change
 from aggregator.state import PullRecord, SharedState, read_pull
@@ -39,9 +39,15 @@ def records(shared: SharedState, repository: str = "") -> dict[str, PullRecord]:
     return found
 
 
-def room(listed: Pulls) -> int:
-    """How many new pull requests a repository may get now. Counted from GitHub's list, so for the whole fleet."""
-    ages = [listed.at - pull.created_at for pull in listed.pulls if pull.branch.startswith(BRANCHES)]
+def room(listed: Pulls, recorded: Mapping[str, PullRecord]) -> int:
+    """How many new pull requests a repository may get now. `recorded`: our own ones, by group.
+
+    Strangers can push ours off GitHub's list, or open further ones from our branches. So each branch counts once, and
+    its record decides.
+    """
+    created = {pull.branch: pull.created_at for pull in listed.pulls if pull.branch.startswith(BRANCHES)}
+    created |= {branch_of(group): each.at for group, each in recorded.items() if each.number}
+    ages = [listed.at - at for at in created.values()]
     return min(PER_HOUR - sum(age < HOUR for age in ages), PER_DAY - sum(age < DAY for age in ages))
 
 

@@ -174,7 +174,9 @@ class PullService:
         await self._propose_all(repository, listed, await self._follow_all(repository, listed))
 
     async def _propose_all(self, repository: str, listed: Pulls, failed: list[OpenPull]) -> None:
-        room = restraint.room(listed) if repository not in self._flooded else 0
+        records = restraint.records(self._known.shared, repository)
+        own = {group: each for group, each in records.items() if each.fixer != copilot.COPILOT}
+        room = restraint.room(listed, own) if repository not in self._flooded else 0
         due = list(islice(self._due(repository), AT_ONCE)) if room > 0 else []
         if not failed and not due:
             return

@@ -481,3 +481,25 @@ async def test_issue_loses_its_label_when_it_gets_a_fix_after_all(node: Repairin
         await node.state.decide("pull", issue_subject(name(1), PLACE), None)
         await node.work(1)
         assert node.hub.labels[1] == labels
+
+
+async def test_pull_requests_of_a_stranger_from_our_branch_do_not_use_up_the_limit(
+    node: Repairing,
+) -> None:
+    await node.work(1)
+    (ours,) = node.hub.pulls.values()
+    for number in (ours.number, *range(100, 110)):
+        node.hub.pulls[number] = replace(ours, number=number, open=False)
+    await node.work(2)
+    assert node.states(1, 2) == ["rejected", "draft"]
+
+
+async def test_pull_requests_count_for_the_limit_after_others_pushed_them_off_the_list(
+    node: Repairing,
+) -> None:
+    await node.work(2)  # sets the clock of GitHub
+    for number in (7, 8):
+        record = {"state": "merged", "number": number, "at": int(node.hub.world.now)}
+        await node.state.decide("pull", issue_subject(name(number), PLACE), record)
+    await node.work(1)
+    assert node.record(1) is None

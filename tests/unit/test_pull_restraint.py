@@ -53,11 +53,11 @@ def test_breaker_counts_all_repositories_and_begins_anew_after_a_reset() -> None
 
 def test_three_pull_requests_an_hour_and_ten_a_day() -> None:
     def listed(*ages: float, branch: str = "error-aggregator/fix/x") -> Pulls:
-        def pull(age: float) -> Pull:
+        def pull(number: int, age: float) -> Pull:
             return Pull(
                 number=1,
                 node_id="",
-                branch=branch,
+                branch=f"{branch}{number}",
                 head="",
                 open=False,
                 draft=False,
@@ -66,14 +66,14 @@ def test_three_pull_requests_an_hour_and_ten_a_day() -> None:
                 closed_at=0,
             )
 
-        return Pulls(tuple(map(pull, ages)), 1e9)
+        return Pulls(tuple(pull(*each) for each in enumerate(ages)), 1e9)
 
-    assert room(listed()) == 3
-    assert room(listed(10, 20, 30)) == 0
-    assert room(listed(10, 4000)) == 2
-    assert room(listed(*[5000] * 9)) == 1
-    assert room(listed(*[90_000] * 50)) == 3
-    assert room(listed(10, 20, 30, branch="feature")) == 3
+    assert room(listed(), {}) == 3
+    assert room(listed(10, 20, 30), {}) == 0
+    assert room(listed(10, 4000), {}) == 2
+    assert room(listed(*[5000] * 9), {}) == 1
+    assert room(listed(*[90_000] * 50), {}) == 3
+    assert room(listed(10, 20, 30, branch="feature"), {}) == 3
 
 
 def test_operator_approves_large_and_risky_changes() -> None:

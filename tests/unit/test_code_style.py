@@ -1,5 +1,7 @@
 """The fixer that runs the formatters and linters of a project."""
 
+from collections.abc import Iterator
+
 import pytest
 
 from aggregator.pulls.fix import Checkout, show
@@ -117,3 +119,17 @@ def test_style_is_left_alone_if_the_output_names_too_many_files() -> None:
     lines = "".join(f"Would reformat: {number}/app/main.py\n" for number in range(1_000))
     files = {**PYTHON, "requirements.txt": "ruff==0.4.8\n"}
     assert find_fix(failed(lines + RUFF_FORMAT), Checkout(files)) is None
+
+
+def test_search_ends_at_the_first_file_that_the_repository_lacks() -> None:
+    class Files(dict[str, str]):
+        searches = 0
+
+        def __iter__(self) -> Iterator[str]:
+            self.searches += 1
+            return super().__iter__()
+
+    files = Files(PYTHON)
+    lines = "".join(f"Would reformat: {number}/\n" for number in range(900))
+    assert find_fix(failed(lines + RUFF_FORMAT), Checkout(files)) is None
+    assert files.searches < 10

@@ -5,6 +5,7 @@ Only the reported files are changed, because maintainers do not like pull reques
 
 import re
 from collections.abc import Mapping
+from itertools import takewhile
 from shlex import join
 from typing import NamedTuple
 
@@ -78,7 +79,8 @@ def repair_style(record: ErrorRecord, checkout: Checkout) -> Fix | None:
         names = set(re.findall(tool.reported, output, re.MULTILINE))
         if len(names) > MOST_NAMES:
             continue
-        paths = sorted(path for name in names if (path := find_file(name, files)))
+        found = takewhile(bool, (find_file(name, files) or "" for name in names))
+        paths = sorted(found)
         if not names or len(paths) < len(names):
             continue
         name = tool.repair[0]

@@ -1,4 +1,4 @@
-# Two commands do all set-up: `make demo` runs the main job, `make test` passes the tests.
+# `make demo` runs the demo and `make test` runs the tests. Both install what they need.
 PYTHON ?= python3
 VENV ?= .venv
 BIN := $(VENV)/bin
@@ -6,7 +6,7 @@ STAMP := $(VENV)/.installed
 FRAMEWORKS := $(VENV)/compatibility/.installed
 REQUIREMENTS := tests/compatibility/requirements
 QUIET := --quiet --disable-pip-version-check
-# Tests mostly wait, for daemons and for deadlines: two workers, a file each, in order: the long ones of fleets come first.
+# Tests mostly wait for daemons and deadlines. Two workers each run one file at a time, starting with the long fleet tests.
 TEST_WORKERS ?= 2
 PREFIX ?= /usr/local
 DESTDIR ?=
@@ -28,7 +28,7 @@ demo: $(STAMP) ## show with three local nodes that each bug gets exactly one iss
 	@sh tools/check_namespaces.sh
 	@$(BIN)/python -m tests.demo $(DEMO_ARGS)
 
-test: check ## style, types and every test (under 15 minutes)
+test: check ## check style and types, and run all but the slow tests (under 15 minutes)
 	@sh tools/check_namespaces.sh
 	@$(BIN)/python -m pytest -n $(TEST_WORKERS) --dist loadfile --no-loadscope-reorder $(TEST_ARGS)
 
@@ -36,21 +36,21 @@ faults: $(STAMP) ## kill, freeze and disconnect real nodes (under an hour): make
 	@sh tools/check_namespaces.sh
 	@$(BIN)/python -m tests.faults --faults "$(FAULTS)" --rounds $(ROUNDS) --jobs $(JOBS) --seed $(SEED_START) --log "$(LOG)" $(FAULT_ARGS)
 
-slow: $(STAMP) ## the long forms of tests: more kills, more errors, fixers with real packages (under an hour)
+slow: $(STAMP) ## run the slow tests: more kills, more errors, fixers with real packages (under an hour)
 	@$(BIN)/python -m pytest -m slow $(TEST_ARGS)
 
-simulate: $(STAMP) ## many seeds of the simulator: make simulate SEEDS=200 SEED_START=1
+simulate: $(STAMP) ## run the simulator with many seeds: make simulate SEEDS=200 SEED_START=1
 	@$(BIN)/python -m tests.simulation all $(SEEDS) $(SEED_START)
 
-soak: $(STAMP) ## good, bad and stopped clients at two nodes, for as long as you like: make soak MINUTES=60
+soak: $(STAMP) ## run valid, hostile and stalled clients against two nodes: make soak MINUTES=60
 	@$(BIN)/python -m tests.soak $(MINUTES)
 
-compatibility: $(FRAMEWORKS) ## count the errors of real frameworks and Sentry SDKs (15 minutes)
+compatibility: $(FRAMEWORKS) ## count errors from real frameworks and Sentry SDKs (15 minutes)
 	@$(BIN)/python -m tests.compatibility $(SITUATION)
 	@$(if $(SITUATION),,$(BIN)/python -m tests.compatibility.sentry)
 	@$(if $(SITUATION),,$(BIN)/python -m tests.compatibility.issues)
 
-# They have an environment of their own, and each version of sentry-sdk has a folder.
+# The frameworks have their own environment, and each version of sentry-sdk has a folder.
 $(FRAMEWORKS): $(STAMP) $(wildcard $(REQUIREMENTS)/*.lock)
 	@echo "installing the frameworks (about a minute, once)"
 	@$(PYTHON) -m venv $(VENV)/compatibility
@@ -59,29 +59,29 @@ $(FRAMEWORKS): $(STAMP) $(wildcard $(REQUIREMENTS)/*.lock)
 		--target $(VENV)/compatibility/$$sdk --require-hashes -r $(REQUIREMENTS)/$$sdk.lock || exit 1; done
 	@touch $@
 
-fuzz: $(STAMP) ## random input for everything that reads data of others: make fuzz MINUTES=60 TARGETS="page spool"
+fuzz: $(STAMP) ## fuzz everything that reads untrusted data: make fuzz MINUTES=60 TARGETS="page spool"
 	@$(BIN)/python -m tests.fuzz $(MINUTES) $(TARGETS)
 
-trace: $(STAMP) ## follow one error through a node: the files and functions that it enters, in order
+trace: $(STAMP) ## follow one error through a node, and print the files and functions that it enters, in order
 	@$(BIN)/python -m tests.trace
 
-check: $(STAMP) ## style and strict types only
+check: $(STAMP) ## check only style and types
 	@$(BIN)/ruff check .
 	@$(BIN)/ruff format --check .
 	@$(BIN)/pyright --warnings --pythonpath $(BIN)/python
 
-format: $(STAMP) ## rewrite the code in house style
+format: $(STAMP) ## format the code
 	@$(BIN)/ruff check --fix .
 	@$(BIN)/ruff format .
 
-setup: $(STAMP) ## create the virtual environment and install everything (the others do it by themselves)
+setup: $(STAMP) ## create the virtual environment and install everything (other targets do this automatically)
 
-# libp2p pulls in fastecdsa, which is built from source: look for what that needs before pip fails on it.
+# libp2p pulls in fastecdsa, which is built from source: check for its build dependencies before running pip.
 $(STAMP): pyproject.toml requirements.lock tools/check_headers.sh
 	@sh tools/check_headers.sh $(PYTHON)
 	@echo "setting up $(VENV) (about a minute, once)"
 	@$(PYTHON) -m venv $(VENV)
-	@# The constraints hold for the tools that build a dependency from source. Pip 25.3 and later read the second variable.
+	@# The constraints apply to the tools that build a dependency from source. Pip 25.3 and later read the second variable.
 	@grep == requirements.lock | tr -d '\\' >$(VENV)/constraints.txt
 	@PIP_CONSTRAINT=$(VENV)/constraints.txt PIP_BUILD_CONSTRAINT=$(VENV)/constraints.txt \
 		$(BIN)/pip install --quiet --disable-pip-version-check -r requirements.lock
@@ -104,7 +104,7 @@ install: ## install the service on this machine: PREFIX (/usr/local), DESTDIR (d
 show-install: ## test install and uninstall on a clean Debian, with restarts under load (root; about five minutes)
 	@sh tests/machine/show.sh
 
-uninstall: ## remove the service; data and settings stay
+uninstall: ## remove the service; keep data and settings
 	@PREFIX='$(PREFIX)' DESTDIR='$(DESTDIR)' sh tools/install.sh uninstall
 
 clean: ## remove the virtual environment and caches

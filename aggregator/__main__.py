@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 USAGE = "usage: aggregator exec [--service NAME] -- CMD [ARGUMENT...]"
 HELP = f"""{USAGE}
 
-Run CMD, and report how it ended if it failed. The exit status is that of CMD.
+Run CMD, report an error if it fails, and exit with its status.
 
   --service NAME  the name that errors are reported under (default: the name of CMD)
 """
@@ -67,7 +67,7 @@ def execute(arguments: Sequence[str]) -> int:
 
         return run(command, service=service)
     except Exception as error:  # raised only before the command has started
-        _tell(f"errors of this command are not reported: {type(error).__name__}: {error}")
+        _tell(f"cannot report errors from this command: {type(error).__name__}: {error}")
         return _replace_process(command)
 
 

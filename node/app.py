@@ -154,7 +154,7 @@ async def run(
                 manager.ready()
                 task_status.started()
                 await stop.wait()
-                log.info("node stops")
+                log.info("node stopping")
                 manager.stopping()
                 inner.cancel_scope.cancel()
             outer.cancel_scope.cancel()

@@ -119,8 +119,8 @@ async def run_command(command: Sequence[str], body: bytes, environment: Mapping[
             with trio.move_on_after(KILLED, shield=True):
                 await process.wait()
     if scope.cancelled_caught:
-        return f"{command[0]} did not end within {SECONDS:g} s and was killed"
-    return f"{command[0]} ended with status {process.returncode}" if process.returncode else ""
+        return f"{command[0]} did not exit within {SECONDS:g} s and was killed"
+    return f"{command[0]} exited with status {process.returncode}" if process.returncode else ""
 
 
 async def _write(process: trio.Process, body: bytes) -> None:
@@ -146,7 +146,7 @@ async def post(address: Secret, body: bytes) -> str:
                 reason = f"no answer within {SECONDS:g} s"
             # UnicodeError: an address such as `https://a..b`
             except (httpx.HTTPError, httpx.InvalidURL, OSError, UnicodeError) as error:
-                reason = f"no connection ({type(error).__name__})"
+                reason = f"connection failed ({type(error).__name__})"
             else:
                 if status < 300:
                     return ""
@@ -270,7 +270,10 @@ class Notifier:
                 self.sent[target, "failed" if trouble else "sent"] += 1
                 if trouble:
                     log.warning(
-                        "a notification did not arrive", place=target, reason=trouble, events=len(events)
+                        "could not deliver a notification",
+                        place=target,
+                        reason=trouble,
+                        events=len(events),
                     )
             self.last = troubles
 
@@ -292,7 +295,7 @@ class Notifier:
                 await self._context.store.commit([put_value(STORED, self._dedup.rows())])
             except StoreError as error:
                 log.error(
-                    "cannot store which notifications were sent; some may repeat", reason=str(error)
+                    "cannot record which notifications were sent; some may repeat", reason=str(error)
                 )
 
     def _find_new(self) -> Slowly[None]:

@@ -80,7 +80,7 @@ BAD = (
     Bad("a_session_that_is_no_hex", line({"hello": 1, "session": "x" * 32}), "session: expected 16 bytes", SENT),
     Bad("a_later_hello", line({**HELLO, "hello": 2}), "this node supports only version 1", SENT),
     Bad("a_hello_of_4000_digits", line(HELLO).replace(b":1,", b":" + b"9" * 4000 + b","), "version 1", SENT),
-    Bad("hello_twice", line(HELLO) * 2, "a second hello", SENT),
+    Bad("hello_twice", line(HELLO) * 2, "hello was sent twice", SENT),
     Bad("a_gap", line(HELLO) + line({"seq": 7, **error(1)}), "gap", SENT),
     Bad("a_huge_number", line(HELLO) + line({"seq": 2**63, **error(1)}), "gap", SENT),
     Bad("a_negative_number", line(HELLO) + line({"seq": -1, **error(1)}), "gap", SENT),

@@ -78,7 +78,7 @@ def install(
         _client.configure(settings)
     except Exception as error:  # the program must start without us
         sys.stderr.write(
-            f"error-aggregator: install() failed, nothing is reported: {type(error).__name__}: {error}\n"
+            f"error-aggregator: install() failed, so nothing is reported: {type(error).__name__}: {error}\n"
         )
 
 

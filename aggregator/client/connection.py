@@ -154,7 +154,7 @@ class Connection:
         try:
             return self._codec.split(self._in)
         except (ValueError, RecursionError):
-            self.closed = "this is not a node"
+            self.closed = "the program on this socket is not a node"
             return []
 
     def wait(self, seconds: float) -> None:

@@ -61,7 +61,7 @@ class Spool:
         start, end = self._ends[index : index + 2]
         frame = os.pread(self._fd, end - start, start)
         if len(frame) != end - start:
-            raise OSError(errno.EIO, "somebody else has changed the spool")
+            raise OSError(errno.EIO, "another process changed the spool file")
         return frame
 
     def remove(self) -> None:

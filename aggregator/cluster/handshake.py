@@ -59,7 +59,9 @@ def admit(replica: Replica, peer: str, hello: Hello | None, now: float) -> Membe
     if hello.protocol != NUMBER:
         return Refusal(Reason.OTHER_PROTOCOL)
     if hello.length != length:
-        return Refusal(Reason.OTHER_WINDOW, f"its windows last {hello.length} s, ours {length} s")
+        return Refusal(
+            Reason.OTHER_WINDOW, f"its window length is {hello.length} s, but ours is {length} s"
+        )
     shown = decode_member(hello.chain)
     if shown is None or shown.peer != peer:
         return Refusal(Reason.FORGED, "it sent no proof of its own membership")

@@ -114,10 +114,10 @@ def read_token(text: str, verify: Verify, is_address: Callable[[str], bool]) -> 
     """The token in `text`. `is_address`: whether a text is the address of a node. Raises `BadToken`."""
     text = "".join(text.split())
     if not text.startswith(PREFIX):
-        hint = f"it begins with {PREFIX}"
+        hint = f"it must begin with {PREFIX}"
         if text.startswith("ea"):
             hint = "a newer version created it: upgrade this machine"
-        raise BadToken(f"this version cannot read such an invitation ({hint})")
+        raise BadToken(f"this version cannot read the invitation ({hint})")
     encoded = text.removeprefix(PREFIX)
     try:
         data = base64.b64decode(encoded + "=" * (-len(encoded) % 4), altchars=b"-_", validate=True)

@@ -297,7 +297,7 @@ def plain(value: Any) -> str:
 
 def _related(bundle: Bundle) -> str:
     """Other errors of the same type and place. The number is a link that we make, the title comes from an error."""
-    text = "Similar errors, in the same place:\n" if bundle.related else ""
+    text = "Similar errors in the same place:\n" if bundle.related else ""
     for other in bundle.related:
         issue = f" (#{other.number})" if other.number else ""
         line = f"\n- {inline(redact_text(other.title))}{issue}: {plural(other.occurrences, 'time')}"

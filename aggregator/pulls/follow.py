@@ -122,7 +122,7 @@ def try_again(
 def give_up(this: OpenPull, settings: FilingSettings) -> Steps[PullRecord]:
     """No further attempt makes sense: tell a person, once."""
     text = (
-        "The checks of this pull request are failing, and trying again would not help. Please look at it: "
+        "The checks on this pull request are failing, and another attempt would not help. Please "
         "push to its branch, or close it. If the checks turn green, it becomes ready for review."
     )
     yield from comment(this, settings, "failed", text)

@@ -282,7 +282,7 @@ def body(proposal: Proposal) -> str:
         f"{'Fixes' if fix.closes else 'Related to'} #{proposal.task.number}",
         f"{prose(redact_text(fix.reason))} This changes {where}, and nothing else.",
         explanation and f"The tool explains its change:\n\n> {prose(explanation)}",
-        "This check ran in a new copy of the repository:",
+        "This check ran in a fresh copy of the repository:",
         fenced(redact_text("\n".join(map(show, fix.check)))),
         _with_output(f"{without}, it **fails**", checked.output_before),
         _with_output("With the change, it **passes**", checked.output),

@@ -20,9 +20,9 @@ SURE = 0.5  # confidence from which the cause of an error counts
 OUTSIDE = {
     "environment_variable": "a variable or a credential is missing",
     "permission_denied": "a permission is missing",
-    "network_timeout": "another machine does not answer",
-    "rate_limited": "a service refuses further requests",
-    "resource_exhausted": "memory, disk or another resource is used up",
+    "network_timeout": "another machine is not responding",
+    "rate_limited": "a service is rate-limiting requests",
+    "resource_exhausted": "memory, disk or another resource is exhausted",
 }
 
 OPEN = frozenset({"draft", "ready", "failed"})
@@ -91,7 +91,9 @@ def is_off(outcomes: Iterable[bool]) -> bool:
 def why_off(fixer: str, shared: SharedState) -> str:
     """Why the breaker has stopped a fixer; empty: it has not."""
     if is_off(record.checks == "green" for record in _since_reset(fixer, shared) if record.checks):
-        return f"too many pull requests of {fixer} failed; to try again: aggregator pulls reset {fixer}"
+        return (
+            f"too many pull requests from {fixer} failed; to try again: aggregator pulls reset {fixer}"
+        )
     return ""
 
 
@@ -104,7 +106,7 @@ def why_wait(fixer: str, shared: SharedState, repository: str) -> str:
     undecided = [f"#{each.number}" for each in own if not each.checks and each.state == "draft"]
     if len(undecided) >= UNDECIDED:
         names = ", ".join(undecided[:UNDECIDED])
-        return f"the checks of {names} have not finished; if no checks run there, merge or close one"
+        return f"the checks on {names} have not finished; if no checks run there, merge or close one"
     return ""
 
 
@@ -112,7 +114,7 @@ def why_rest(fixer: str, shared: SharedState, now: float) -> str:
     """Why a fixer makes no further attempt today; empty: it does. Each attempt of an engine costs money."""
     recent = (each for each in _since_reset(fixer, shared) if now - each.at < DAY)
     if sum(each.state == "refused" for each in recent) >= PER_DAY:
-        return f"{PER_DAY} fixes of {fixer} failed their check within a day, so it pauses"
+        return f"{PER_DAY} fixes from {fixer} failed their check within a day, so it is paused"
     return ""
 
 

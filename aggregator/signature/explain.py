@@ -50,7 +50,7 @@ def explain(record: ErrorRecord) -> Explanation:
 
 def _explain_types(record: ErrorRecord) -> list[Step]:
     if not record.exceptions:
-        return [Step("type", f"{record.type_name}, without exceptions: the message decides")]
+        return [Step("type", f"{record.type_name}, without exceptions: grouped by message")]
     chain = find_chain(record.exceptions)
     types = [type_of(exception) for exception in record.exceptions]
     steps = [Step("type", types[index]) for index in chain.causes]
@@ -78,7 +78,7 @@ def _explain_place(place: Place, path: list[Place]) -> str:
     if place in path:
         return "counts"
     if not place.function:
-        return "part of the function around it"
+        return "part of the enclosing function"
     if place.rank != path[-1].rank:
         return f"{RANKS[place.rank]}, and {RANKS[path[-1].rank]} frames take precedence"
     return "only wraps other functions" if place.around else "part of a recursion"

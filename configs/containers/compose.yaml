@@ -3,12 +3,12 @@
 services:
   shop:
     image: shop:1.4.2
-    user: "10001:10001"                   # not root, who could also use the commands of the node
+    user: "10001:10001"                   # not root, because root can also control the node
     group_add:
       - "${AGGREGATOR_GROUP}"             # may report at once; others wait a few seconds
     environment:
       AGGREGATOR_SOCKET: /run/error-aggregator/ingest.sock
-      AGGREGATOR_HOST: "${HOSTNAME}"      # else it is the id of the container
+      AGGREGATOR_HOST: "${HOSTNAME}"      # default: the container ID
     volumes:
       - /run/error-aggregator:/run/error-aggregator:ro
       - /var/spool/error-aggregator:/var/spool/error-aggregator

@@ -11,7 +11,7 @@ spec:
       labels: {app: shop}
     spec:
       securityContext:
-        runAsUser: 10001                  # not root, who could also use the commands of the node
+        runAsUser: 10001                  # not root, because root can also control the node
         runAsGroup: 10001
         supplementalGroups: [970]         # the group error-aggregator, with the same number on each machine
       containers:
@@ -20,7 +20,7 @@ spec:
           env:
             - name: AGGREGATOR_SOCKET
               value: /run/error-aggregator/ingest.sock
-            - name: AGGREGATOR_HOST       # else it is the name of the pod
+            - name: AGGREGATOR_HOST       # default: the pod name
               valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
           volumeMounts:
             - {name: socket, mountPath: /run/error-aggregator, readOnly: true}

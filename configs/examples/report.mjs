@@ -1,4 +1,4 @@
-// Reports JavaScript errors to error-aggregator. `import "./report.mjs"` reports what ends your program.
+// Reports JavaScript errors to error-aggregator. `import "./report.mjs"` reports uncaught errors.
 import { connect } from "node:net";
 
 const socket = process.env.AGGREGATOR_SOCKET ?? "/run/error-aggregator/ingest.sock";

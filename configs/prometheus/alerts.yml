@@ -1,4 +1,4 @@
-# Alerts to begin with. Prometheus: rule_files: [alerts.yml], and each node's control.metrics as a target of the job
+# Starter alerts. In Prometheus, set rule_files: [alerts.yml], and add each node's control.metrics as a target of the job
 # "error-aggregator". Times are generous: a node restarts in seconds, and looks every 15 minutes for errors
 # that need an issue.
 groups:
@@ -8,7 +8,7 @@ groups:
         expr: up{job="error-aggregator"} == 0
         for: 5m
         annotations:
-          summary: "{{ $labels.instance }}: no node answers; programs keep their errors on disk"
+          summary: "{{ $labels.instance }}: the node is not responding; programs keep their errors on disk"
       - alert: RecordsNotStored
         expr: increase(error_aggregator_batches_failed_total[10m]) > 0
         annotations:
@@ -17,7 +17,7 @@ groups:
         expr: sum by (instance, service, reason) (increase(error_aggregator_records_refused_total[15m])) > 100
         for: 15m
         annotations:
-          summary: "{{ $labels.instance }}: the node refuses many errors of {{ $labels.service }}: {{ $labels.reason }}"
+          summary: "{{ $labels.instance }}: the node is refusing many errors from {{ $labels.service }}: {{ $labels.reason }}"
       - alert: NobodyMayFile
         expr: max(error_aggregator_filing_enabled) == 1 and on () max(error_aggregator_candidate) == 0
         for: 15m
@@ -41,17 +41,17 @@ groups:
         expr: error_aggregator_lag_seconds > 120
         for: 5m
         annotations:
-          summary: "{{ $labels.instance }}: has lacked counts of another machine for two minutes"
+          summary: "{{ $labels.instance }}: has been out of sync with another machine for two minutes"
       - alert: GitHubLimitNearlyUsedUp
         expr: error_aggregator_github_remaining / error_aggregator_github_limit < 0.1
         for: 10m
         annotations:
-          summary: "{{ $labels.instance }}: less than a tenth of GitHub's {{ $labels.resource }} limit is left"
+          summary: "{{ $labels.instance }}: less than a tenth of GitHub's {{ $labels.resource }} rate limit is left"
       - alert: LoopLate
         expr: error_aggregator_loop_delay_seconds > 1
         for: 10m
         annotations:
-          summary: "{{ $labels.instance }}: the event loop is late by more than a second"
+          summary: "{{ $labels.instance }}: the event loop is delayed by more than a second"
       - alert: NotificationsDoNotArrive
         expr: increase(error_aggregator_notifications_total{outcome="failed"}[1h]) > 0
         annotations:

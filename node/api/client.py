@@ -44,11 +44,11 @@ BUNDLE_SECONDS = 600.0  # the node talks to GitHub, which may ask for a pause
 DOCTOR_SECONDS = 120.0  # the node asks GitHub about each repository
 NOTIFY_SECONDS = 900.0  # the node may try several times
 ROTATE_SECONDS = 60.0  # the node waits for the members to confirm
-REMEDY = "start one with `aggregator node`, or name its socket with --socket"
+REMEDY = "start one with `aggregator node`, or specify its socket with --socket"
 OTHER_USER = "run this as the user that runs the node, or as root"
 SEE_LOG = "see its log (journalctl -u error-aggregator for the service), and restart it if it still does not answer"
 OTHER_VERSION = (
-    "restart it with the version that is installed (systemctl restart error-aggregator for the service)"
+    "restart it with the installed version (systemctl restart error-aggregator for the service)"
 )
 
 
@@ -196,7 +196,7 @@ def connect(path: Path) -> socket.socket:
         stream.connect(str(path))
     except PermissionError:
         stream.close()
-        raise Forbidden(path, "this user may not talk to the node", OTHER_USER) from None
+        raise Forbidden(path, "this user may not access the node", OTHER_USER) from None
     except OSError as error:
         stream.close()
         raise Unreachable(path, f"no node answers there ({error.strerror or error})") from None
@@ -212,4 +212,4 @@ def _error_in(content: bytes) -> str:
     try:
         return msgspec.json.decode(content, type=dict[str, str])["error"]
     except (msgspec.DecodeError, KeyError):
-        return "the node answered with an error that it does not explain: see its log"
+        return "the node returned an error without details: see its log"

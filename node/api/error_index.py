@@ -57,9 +57,7 @@ class ErrorIndex:
         if not found:
             raise UnknownNameError(f"there is no error {name}: {SEE_NAMES}")
         if len(found) > 1:
-            raise UnknownNameError(
-                f"{len(found):,} errors begin with {name}: type more characters of the name"
-            )
+            raise UnknownNameError(f"{len(found):,} errors begin with {name}: type more of the name")
         return found.pop()
 
     def canonical(self, group: str) -> str:

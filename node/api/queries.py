@@ -82,7 +82,7 @@ def find_losses(losses: Mapping[tuple[str, str], "Loss"], now: float) -> list[Fi
     for service, count in sorted(dropped.items()):
         text = f"dropped {plural(count, 'error')}, because too many were waiting or the node was down"
         only = f" --service {quote(service)}" if service else ""
-        remedy = f"aggregator errors{only}, and fix the most frequent one"
+        remedy = f"run `aggregator errors{only}` and fix the most frequent one"
         found.append(Finding("program", service, "problem", text, remedy))
     for service, count in sorted(refused.items()):
         text = f"lost {plural(count, 'error')}, which this node refused: {answers[service]}"
@@ -165,7 +165,7 @@ class Queries:
         if self._store.trouble:
             return f"not accepting errors: {self._store.trouble}"
         machines = len(self._cluster.neighbours()) + 1 if self._cluster else 1
-        filing = "creates issues" if self._github.candidates() else "creates no issues"
+        filing = "creating issues" if self._github.candidates() else "not creating issues"
         return f"{plural(machines, 'machine')}; {plural(self._count_errors(), 'error')}; {filing}"
 
     def _count_errors(self) -> int:
@@ -369,7 +369,7 @@ class Queries:
         group = self._errors.canonical(self._errors.find(name))
         plan = await self._plan(group, self._errors.judge(group)[0])
         if plan is None:
-            raise UnknownNameError(f"{name}: the node has forgotten this error")
+            raise UnknownNameError(f"{name}: the node no longer has data for this error")
         return plan
 
     async def _plan(self, group: str, verdict: Verdict) -> Planned | None:

@@ -175,7 +175,7 @@ async def _read_body(request: Request) -> bytes:
         async for chunk in stream:
             data += chunk
             if len(data) > BODY_BYTES:
-                raise BadRequestError(f"the request has more than {BODY_BYTES} bytes")
+                raise BadRequestError(f"the request is larger than {BODY_BYTES} bytes")
     return bytes(data)
 
 
@@ -202,7 +202,7 @@ def _endpoint(run: Handler) -> Callable[[Request], Awaitable[Response]]:
         except StoreError as error:
             return _json({"error": str(error)}, 507)
         except ClientDisconnect:
-            return _json({"error": "the request is not complete"}, 400)
+            return _json({"error": "the request is incomplete"}, 400)
         except Exception as error:  # a bug in one request must not end the others
             _log.error(
                 "request failed", reason=type(error).__name__, place=request.url.path, exc_info=True

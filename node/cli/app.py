@@ -86,9 +86,7 @@ class Verbs:
         """A decision about one error."""
         verb = self.add(name, "decisions.decide", text)
         verb.set_defaults(action=name)
-        verb.text(
-            "name", "its name in `aggregator errors`, or the beginning of the name", metavar="ERROR"
-        )
+        verb.text("name", "its name in `aggregator errors`, or a prefix of the name", metavar="ERROR")
         return verb
 
     def add_bare(self, name: str, run: str, text: str, **options: Any) -> Verb:
@@ -118,16 +116,16 @@ def add_queries(verbs: Verbs) -> None:
     verbs.add_query(
         "status", "queries.status", "show whether everything works, and how many errors there are"
     )
-    verb = verbs.add_query("errors", "queries.errors", "list the errors, the worst first")
+    verb = verbs.add_query("errors", "queries.errors", "list errors, most severe first")
     verb.choice("--state", "only errors in this state", STATES)
-    verb.text("--service", "only errors of this service")
+    verb.text("--service", "only errors from this service")
     verb.text("--environment", "only errors in this environment, such as production", metavar="NAME")
     verb.choice("--severity", "only errors of this severity", limits.SEVERITIES)
     verb.number("--limit", "show at most N errors")
     verb = verbs.add(
-        "show", "queries.show", "show one error: where and since when it occurs, and its stack trace"
+        "show", "queries.show", "show one error: where it occurs, when it began, and its stack trace"
     )
-    verb.text("name", "its name in `aggregator errors`, or the beginning of the name", metavar="ERROR")
+    verb.text("name", "its name in `aggregator errors`, or a prefix of the name", metavar="ERROR")
     verb = verbs.add(
         "explain",
         "preview.explain",
@@ -142,8 +140,8 @@ def add_queries(verbs: Verbs) -> None:
 
 
 def add_decisions(verbs: Verbs) -> None:
-    verbs.title("Decide about an error")
-    verb = verbs.add_decision("mute", "create no issue for an error")
+    verbs.title("Triage an error")
+    verb = verbs.add_decision("mute", "do not create an issue for an error")
     verb.number("--until-rate", "until more than N occur in 15 minutes")
     verb.text("--until-release", "until it occurs in this release", metavar="RELEASE")
     verb.text(
@@ -163,18 +161,18 @@ def add_decisions(verbs: Verbs) -> None:
 
 
 def add_pulls(verbs: Verbs) -> None:
-    verbs.title("Repair an error")
+    verbs.title("Fix an error")
     verb = verbs.add("panic", "pulls.panic", "stop everything on GitHub, on all machines at once")
-    verb.flag("--close", "also close the pull requests of this fleet")
+    verb.flag("--close", "also close this fleet's pull requests")
     verb.flag("--end", "let all machines write to GitHub again")
-    verbs = Verbs(verbs.add_bare("pulls", "", "see and control the pull requests that repair errors"))
+    verbs = Verbs(verbs.add_bare("pulls", "", "view and manage the pull requests that fix errors"))
     verbs.add_query("list", "pulls.pulls", "list the pull requests, and why an error has none")
     verb = verbs.add("show", "pulls.show", "show one pull request")
     verb.text("name", "the name of the error, or the number of the pull request", metavar="NAME")
     verbs.add("log", "pulls.log", "show what this machine has changed on GitHub, and who decided what")
     for name, text, about in (
         ("approve", "propose a fix that changes many files or protected ones", "the name of the error"),
-        ("reset", "look for a fix again, or let a fixer propose again", "an error, or a fixer"),
+        ("reset", "look for a fix again, or re-enable a stopped fixer", "an error, or a fixer"),
     ):
         verb = verbs.add(name, "pulls.decide", text)
         verb.set_defaults(action=name)
@@ -194,14 +192,14 @@ def add_reports(verbs: Verbs) -> None:
     verb.text("--service", "the name of the program")
     verb.text("--release", "the version of the program")
     verb.text("--environment", "where the program runs, such as production", metavar="NAME")
-    verb.choice("--severity", "how bad it is", limits.SEVERITIES)
+    verb.choice("--severity", "the severity of the error", limits.SEVERITIES)
     verb.text(
         "--fingerprint",
         "group by this, not by the message; may be repeated",
         action="append",
         default=None,
     )
-    verb.number("--count", "how often it occurred", most=limits.COUNT, default=1)
+    verb.number("--count", "the number of occurrences", most=limits.COUNT, default=1)
     verb.text(
         "--context",
         "extra context for the error; may be repeated",
@@ -217,7 +215,7 @@ def add_reports(verbs: Verbs) -> None:
 
 def add_fleet(verbs: Verbs) -> None:
     verbs.title("Connect machines")
-    verb = verbs.add("init", "init.init", "set up this machine, as the first one of a fleet")
+    verb = verbs.add("init", "init.init", "set up this machine as the first in a new fleet")
     verb.text("--name", "the name of the fleet (default: the name of this machine)")
     verb = verbs.add("invite", "invite.invite", "print an invitation for another machine")
     verb.text(
@@ -234,42 +232,38 @@ def add_fleet(verbs: Verbs) -> None:
     verb = verbs.add("join", "join.join", "join a fleet; asks for the invitation")
     verb.add_argument("arguments", nargs=argparse.REMAINDER, help=argparse.SUPPRESS)
     verb.flag("--untested", "join even if no machine answers now")
-    verbs.add_query("machines", "queries.machines", "list the machines of the fleet", aliases=["peers"])
+    verbs.add_query("machines", "queries.machines", "list the machines in the fleet", aliases=["peers"])
     verbs.add_query(
         "leader", "queries.leader", "show which machine creates the issues, and why the others do not"
     )
     verb = verbs.add("ban", "decisions.ban", "exclude a machine from the fleet")
-    verb.text(
-        "name", "its ID in `aggregator machines`, or the beginning of an invitation's id", metavar="ID"
-    )
-    verb.flag("--lift", "end the ban")
-    verb = verbs.add(
-        "rotate-key", "decisions.rotate_key", "replace the network key of the fleet in one hour"
-    )
-    verb.flag("--now", "replace it at once, because it was stolen")
+    verb.text("name", "its ID in `aggregator machines`, or a prefix of an invitation ID", metavar="ID")
+    verb.flag("--lift", "lift the ban")
+    verb = verbs.add("rotate-key", "decisions.rotate_key", "replace the fleet's network key in one hour")
+    verb.flag("--now", "replace it immediately (for a stolen key)")
 
 
 def add_operation(verbs: Verbs) -> None:
     verbs.title("Run the node")
     verbs.add("node", "operate.node", "run the node in the foreground until SIGTERM or Ctrl-C")
     verb = verbs.add("doctor", "doctor.doctor", "find problems on this machine, and say how to fix them")
-    verb.flag("--offline", "do not ask GitHub")
+    verb.flag("--offline", "do not contact GitHub")
     verb.flag("--verbose", "show all findings, not only the problems")
     verb = verbs.add("enable", "settings.enable", "create issues on GitHub")
     verb.text("--github-repo", "the repository for the issues", metavar="OWNER/REPO")
-    verb.flag("--sentry", "count the errors of programs with a Sentry SDK instead, and print their DSN")
+    verb.flag("--sentry", "accept errors from Sentry SDKs instead, and print the DSN")
     verb.text(
         "--github-token", "show how to give the token to the node; it is not stored", metavar="TOKEN"
     )
-    verbs.add("disable", "settings.disable", "create no issues; errors are still counted")
+    verbs.add("disable", "settings.disable", "stop creating issues; errors are still counted")
     verbs.add("pause", "settings.disable", "the same as `disable`")
     verbs.add("resume", "settings.resume", "create issues again after `pause`")
     verb = verbs.add("bundle", "operate.bundle", "create the waiting issues now, or show them")
     verb.flag("--now", "do not wait for the next scheduled run")
     verb.flag("--dry-run", "show the issues, but do not create them")
-    verb = verbs.add("notify", "operate.notify", "show the notifications")
-    verb.flag("--test", "send a test now")
-    verbs.add("reload", "operate.reload", "read the settings and the token again")
+    verb = verbs.add("notify", "operate.notify", "show notification settings and results")
+    verb.flag("--test", "send a test notification")
+    verbs.add("reload", "operate.reload", "reload the settings and the token")
     verbs = Verbs(verbs.add_bare("config", "", "show and change settings"))
     verbs.add("show", "settings.show_settings", "show every setting, its value and its source")
     verb = verbs.add("get", "settings.get_setting", "print the value of one setting")

@@ -9,7 +9,7 @@ EFFECTS = {
     "unmute": "{0} may get an issue again.",
     "forget": "{0} must reach its threshold again to get an issue.",
     "refile": "{0} will get a new issue soon.",
-    "merge": "Both errors are one bug now. To undo this: aggregator split {0}",
+    "merge": "The two errors are now merged. To undo this: aggregator split {0}",
     "split": "{0} is a separate error again.",
 }
 
@@ -65,7 +65,7 @@ def rotated_text(rotated: Rotated, now: bool) -> str:
         for name, peer in zip(rotated.machines, rotated.unconfirmed, strict=True):
             lines.append(f"  {name} ({peer})")
         if now:
-            lines.append("Those that are not connected need a new invitation (aggregator invite).")
+            lines.append("Machines that are not connected need a new invitation (aggregator invite).")
         else:
             lines.append(
                 "Start them before that time. Otherwise they need a new invitation (aggregator invite)."

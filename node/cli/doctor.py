@@ -61,16 +61,17 @@ def explain(cli: Cli, error: Unreachable | Refused) -> Finding:
     socket = str(cli.node.socket)
     if isinstance(error, Refused):
         return problem(
-            "node", f"runs, but cannot examine itself: {error}", f"{OTHER_VERSION}, or {SEE_LOG}", socket
+            "node",
+            f"is running, but cannot run its checks: {error}",
+            f"{OTHER_VERSION}, or {SEE_LOG}",
+            socket,
         )
     if isinstance(error, Forbidden):
-        return unknown(
-            "node", "belongs to another user", "to examine it: sudo aggregator doctor", socket
-        )
+        return unknown("node", "belongs to another user", "to check it: sudo aggregator doctor", socket)
     if isinstance(error, Silent):
         return problem("node", error.found, error.remedy)
     if os.path.exists(socket):
-        return problem("node", "does not answer any more: it crashed or was killed", START, socket)
+        return problem("node", "no longer responds: it crashed or was killed", START, socket)
     return unknown("node", "is not running here", START, socket)
 
 
@@ -104,5 +105,5 @@ def findings_text(found: list[Finding], verbose: bool) -> str:
                 lines.append(f"         To fix it: {safe(each.mend)}")
     count = sum(each.state == case.PROBLEM for each in found)
     return "\n".join(
-        [*lines, "", f"{plural(count, 'problem')} found." if count else "No problem found."]
+        [*lines, "", f"{plural(count, 'problem')} found." if count else "No problems found."]
     )

@@ -20,7 +20,7 @@ from node.config.load import SYSTEM_FILE
 from node.identity import MARKER_KEY, Identity, IdentityError
 
 FOR_ROOT = """\
-You are root, so these paths are for the whole machine.
+You are root, so these paths are system-wide.
 To use your home directory instead, run this as another user."""
 FILES = (fleet_file.NODE_KEY, MARKER_KEY, fleet_file.KEY_NAME, fleet_file.NAME)
 
@@ -112,7 +112,7 @@ def made_text(made: Made) -> str:
             if made.running
             else ("aggregator node", "starts counting errors"),
             ("aggregator invite", "lets the next machine join"),
-            ("aggregator enable", "turns on GitHub issues, which are off now"),
+            ("aggregator enable", "turns on GitHub issues, which are currently off"),
         ]
     )
     return f"{title}\n\n{places}\n\n{following}"

@@ -25,7 +25,7 @@ TEST_SECONDS = 10.0  # for one address; all are tested at once
 PASTE_SECONDS = 1.0  # without a further character, until the last line is believed to be complete
 CTRL_D = b"\x04"
 EXPOSED = (
-    "an invitation is a secret: other users see arguments in the process list, and the shell stores them. Make a "
+    "an invitation is a secret: other users see arguments in the process list, and the shell stores them. Create a "
     "new one (aggregator invite), run `aggregator join` without an argument, and paste it"
 )
 
@@ -123,7 +123,7 @@ def ask_terminal() -> str:
 
 def parse_invitation(text: str) -> Token:
     if not text.strip():
-        raise Usage("no invitation was given: make one with `aggregator invite`, and paste it here")
+        raise Usage("no invitation was given: create one with `aggregator invite`, and paste it here")
     try:
         return read_token(text, verify_key, is_node_address)
     except BadToken as error:
@@ -169,10 +169,10 @@ def require_answer(tested: Sequence[Tested]) -> None:
         return
     reasons = "".join(f"\n  {each.why}" for each in tested) or "\n  the invitation has no address"
     raise Problem(
-        f"no machine of the fleet answers, so this one did not join:{reasons}\n"
-        "start the node there (aggregator node) and open its port, or make an invitation with an address that this "
-        "machine reaches (aggregator invite --address). `aggregator doctor` there finds other causes. To join anyway: "
-        "--untested"
+        f"no machine in the fleet responded, so this one did not join:{reasons}\n"
+        "start the node there (aggregator node) and open its port, or create an invitation with an address that this "
+        "machine can reach (aggregator invite --address). `aggregator doctor` there finds other causes. "
+        "To join anyway: --untested"
     )
 
 

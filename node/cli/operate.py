@@ -79,7 +79,7 @@ def notify(cli: Cli, test: bool = False) -> Answer:
     """The exit code is 1 if the last notification did not arrive."""
     state = cli.node.notify() if test else cli.node.notified()
     if test and not state.targets:
-        raise Problem(state.trouble or f"nobody is notified: {TO_NOTIFY}")
+        raise Problem(state.trouble or f"notifications are off: {TO_NOTIFY}")
     has_failed = state.trouble or any(each.trouble for each in state.last)
     return Answer(state, lambda: notified_text(state), PROBLEM if has_failed else DONE)
 

@@ -133,8 +133,8 @@ def shown(row: PullRow) -> str:
 def log(cli: Cli) -> Answer:
     found = cli.node.actions()
     rows = [(each.at, each.machine, each.action, each.subject) for each in found]
-    columns = ("TIME", "MACHINE", "ACTION", "ABOUT")
-    return Answer(found, lambda: table(columns, rows, "This machine has changed nothing yet."))
+    columns = ("TIME", "MACHINE", "ACTION", "SUBJECT")
+    return Answer(found, lambda: table(columns, rows, "This machine has not changed anything yet."))
 
 
 EFFECTS = {
@@ -154,5 +154,7 @@ def panic(cli: Cli, close: bool = False, end: bool = False) -> Answer:
         raise Usage("use --close first, and --end when the pull requests are closed")
     done = cli.node.panic(Panic(close, end))
     closes = " The fleet's pull requests are being closed." if close else ""
-    stopped = f"No machine changes anything on GitHub now.{closes} To continue: aggregator panic --end"
-    return Answer(done, lambda: "All machines continue." if end else stopped)
+    stopped = (
+        f"Writing to GitHub is stopped on all machines.{closes} To continue: aggregator panic --end"
+    )
+    return Answer(done, lambda: "All machines may write to GitHub again." if end else stopped)

@@ -92,7 +92,7 @@ def problems_in(status: Status) -> list[str]:
         f"{each.about or 'a program'} {each.found}. To fix it: {each.mend}" for each in status.losses
     ]
     if status.told_to_wait:
-        found.append(f"programs have to wait ({safe(status.told_to_wait)}); they try again")
+        found.append(f"programs have to wait ({safe(status.told_to_wait)}); they will retry")
     return found
 
 
@@ -220,7 +220,7 @@ def error_text(row: ErrorRow) -> str:
 
 def bundles(cli: Cli) -> Answer:
     found = cli.node.bundles()
-    columns = ("ERROR", "TIMES", "DUE SINCE", "WAITS FOR", "TITLE")
+    columns = ("ERROR", "TIMES", "DUE SINCE", "WAITING FOR", "TITLE")
     rows: list[tuple[object, ...]] = []
     for row in found:
         reason = (
@@ -280,7 +280,7 @@ def leading_text(each: Leading) -> str:
     creator = names.get(each.leader) or each.leader or "no machine"
     rows = [(runner.machine, turn_text(runner)) for runner in each.runners]
     head = paint(safe(f"{each.repository}: {creator} creates the issues"), BOLD)
-    return f"{head}\n{table(('MACHINE', 'CREATES ISSUES'), rows, 'No machine is known.')}"
+    return f"{head}\n{table(('MACHINE', 'CREATES ISSUES'), rows, 'No known machines.')}"
 
 
 def turn_text(runner: Runner) -> str:

@@ -23,7 +23,7 @@ def addresses_to_offer(network: Network, given: Sequence[str], peer: str, loopba
         offered = [f"{each}/p2p/{peer}" for each in own_addresses(network, loopback)]
     if not offered:
         raise Problem(
-            "this machine has no address that others could reach: set network.announce, or give --address "
+            "this machine has no address that others can reach: set network.announce, or give --address "
             "/ip4/192.0.2.1/tcp/4001 (for a demo on one machine, --allow-loopback)"
         )
     return list(dict.fromkeys(offered))
@@ -44,7 +44,7 @@ def check_given(text: str, peer: str, loopback: bool) -> str:
         raise Usage(f"--address {text}: {EXPECTED}")
     if not is_reachable(address, loopback):
         raise Usage(
-            f"--address {text}: another machine cannot reach this one there (for a demo: --allow-loopback)"
+            f"--address {text}: other machines cannot reach this address (for a demo: --allow-loopback)"
         )
     return whole
 

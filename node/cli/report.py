@@ -15,7 +15,7 @@ from node.cli.tables import safe
 
 SECONDS = 5.0  # for an answer
 ANSWER_BYTES = 64 * 1024
-START = "start one with `aggregator node`, or name its socket with AGGREGATOR_SOCKET"
+START = "start one with `aggregator node`, or specify its socket with AGGREGATOR_SOCKET"
 
 
 class Reported(msgspec.Struct, frozen=True):

@@ -189,8 +189,8 @@ def change(cli: Cli, values: Mapping[str, object], warnings: Sequence[str] = ())
     other = other_file(files_of_node(cli), path)
     if other and not cli.config_path:
         raise Problem(
-            f"nothing was written, because the node at {cli.node.socket} reads {other}, not {path}: name the file to "
-            f"write with --config {other} (or --config {path}, which that node does not read)"
+            f"nothing was written, because the node at {cli.node.socket} reads {other}, not {path}: specify the "
+            f"file to write with --config {other} (or --config {path}, which that node does not read)"
         )
     set_values(path, values)
     overridden = [

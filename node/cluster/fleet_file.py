@@ -82,7 +82,7 @@ def load_fleet(directory: Path, peer: str) -> FleetFile | None:
     if reason:
         raise FleetError(f"{path}: the membership in it cannot be used ({reason.value}): {RESTORE}")
     if not all(key.is_genuine(file.id, verify_key) for key in file.network_keys):
-        raise FleetError(f"{path}: a network key in it was not made with this fleet's key: {RESTORE}")
+        raise FleetError(f"{path}: a network key in it is not signed with this fleet's key: {RESTORE}")
     if file.member.peer != peer:
         raise FleetError(
             f"{path}: belongs to the node {file.member.peer}, but this is {peer} (a replaced key, or a copied file?): "
@@ -150,7 +150,7 @@ def load_fleet_key(directory: Path, fleet: bytes) -> Identity:
         raise FleetError(str(error)) from None
     if key.public != fleet:
         raise FleetError(
-            f"{path}: is the key of another fleet: restore the one that `aggregator init` made here"
+            f"{path}: is the key of another fleet: restore the one that `aggregator init` created here"
         )
     return key
 

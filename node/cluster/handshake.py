@@ -30,7 +30,7 @@ PATIENCE = 3.0  # further seconds in which a neighbour may show its membership
 BARRED = 30.0  # seconds for which a refused peer may not come back
 # strangers in this time: far more than a machine with a wrong invitation causes
 CROWD, CROWD_SECONDS = 50, 600.0
-REMEDY = "ask for a new invitation (aggregator invite), then aggregator join, and restart this node"
+REMEDY = "ask for a new invitation (aggregator invite), run aggregator join, and restart this node"
 
 log = structlog.get_logger("handshake")
 
@@ -104,7 +104,7 @@ class Handshake:
         try:
             refused = await self._exchange_memberships(peer)
         except OSError as error:
-            log.debug("no handshake", peer=peer, reason=str(error))
+            log.debug("could not exchange memberships", peer=peer, reason=str(error))
         except StoreError as error:
             log.error(
                 "could not save a member",
@@ -144,7 +144,7 @@ class Handshake:
             reason = (
                 Reason[refused].value
                 if refused in Reason.__members__
-                else "was refused without a known reason"
+                else "was refused for an unknown reason"
             )
             log.warning(
                 "refused by a node of the fleet", peer=peer, reason=f"this node {reason}", remedy=REMEDY
@@ -160,7 +160,7 @@ class Handshake:
         self.refused[found.reason.name] += 1
         if found.reason is not Reason.NOT_LET_IN:  # a node that may become a member soon
             self._strangers.add(peer)
-            log.warning("stranger refused", peer=peer, reason=found.text or found.reason.value)
+            log.warning("refused a non-member", peer=peer, reason=found.text or found.reason.value)
         return found
 
     async def _join(self, member: Member | None) -> None:

@@ -128,7 +128,7 @@ async def ask_to_join(request: Member, length: int, addresses: Sequence[str], as
         reason = read_refusal(answer)
         if reason in Reason.__members__ and reason != Reason.NOT_LET_IN.name:
             raise FleetError(
-                f"the fleet refuses this node: it {Reason[reason].value}; ask for a new invitation (aggregator invite)"
+                f"the fleet refused this node: it {Reason[reason].value}; ask for a new invitation (aggregator invite)"
             )
         hello = decode_hello(answer)
         member = decode_member(hello.member) if hello else None
@@ -169,7 +169,7 @@ def own_fleet(directory: Path, node: Identity) -> FleetFile:
     file = load_fleet(directory, node.peer)
     if file is None:
         raise FleetError(
-            f"{directory / NAME}: this node belongs to no fleet: `aggregator init` starts one, `aggregator join` joins "
+            f"{directory / NAME}: this node is not in a fleet: `aggregator init` starts one, `aggregator join` joins "
             "one"
         )
     return file

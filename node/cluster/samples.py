@@ -94,5 +94,5 @@ class SampleExchange:
                 peer, PROTOCOL, msgspec.msgpack.encode(question), DEADLINE
             )
         except OSError as error:
-            log.debug("no answer", peer=peer, reason=str(error))
+            log.debug("could not send or fetch a sample", peer=peer, reason=str(error))
             return b""

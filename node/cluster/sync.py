@@ -106,19 +106,19 @@ class Sync:
             await self._intake.commit(validated)
         except OSError as error:
             self.counts["unanswered"] += 1
-            log.debug("no answer", peer=peer, reason=str(error))
+            log.debug("could not sync with a neighbour", peer=peer, reason=str(error))
         except (BadAnswer, *UNREADABLE) as error:
             self.counts["bad_answers"] += 1
             self._turns.postpone(peer, began + TIMEOUT)
             log.warning(
-                "cannot read the answer of a neighbour",
+                "cannot read a neighbour's response",
                 peer=peer,
                 reason=brief(error),
                 remedy="the node asks again in a minute",
             )
         except StoreError as error:
             log.error(
-                "could not save what a neighbour sent",
+                "could not save data from a neighbour",
                 reason=str(error),
                 remedy="the node fetches it again in a few seconds",
             )

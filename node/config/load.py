@@ -46,7 +46,7 @@ TOKEN = re.compile(
 )
 SECRET_KEY = re.compile(r"token|secret|passw|credential|private_?key", re.IGNORECASE)
 NO_TOKENS = (
-    "this file must not hold tokens. Remove it, revoke it if others could read it, and use a systemd credential, "
+    "this file must not contain tokens. Remove it, revoke it if others could read it, and use a systemd credential, "
     "GITHUB_TOKEN, GH_TOKEN or `gh auth login`"
 )
 
@@ -162,7 +162,7 @@ def convert(setting: Setting, value: object) -> Any:
     except ValueError:  # Python writes no number of more than 4,300 digits
         raise ConfigError(f"{setting.key}: this number is too long. {setting.effect}") from None
     if TOKEN.search(text):
-        raise ConfigError(f"{setting.key} holds a token, and {NO_TOKENS}")
+        raise ConfigError(f"{setting.key} contains a token, and {NO_TOKENS}")
     try:
         return msgspec.convert(value, setting.type, strict=False, dec_hook=decode)
     except ValueError as error:  # msgspec's error is one

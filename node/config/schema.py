@@ -70,16 +70,14 @@ class Ingest(Struct, frozen=True):
     ] = ""
     spool: Annotated[
         tuple[Text, ...],
-        "Directories in which programs leave errors while no node runs. Empty: $AGGREGATOR_SPOOL, else "
+        "Directories where programs store errors while no node is running. Empty: $AGGREGATOR_SPOOL, else "
         "/var/spool/error-aggregator and $XDG_STATE_HOME/error-aggregator/spool.",
     ] = ()
-    spool_interval: Annotated[Duration, "For tests: time between two scans of the spool."] = Duration(
-        "5s"
-    )
+    spool_interval: Annotated[Duration, "For tests: interval between spool scans."] = Duration("5s")
 
 
 class Control(Struct, frozen=True):
-    """The socket of the command line."""
+    """The control socket, which the CLI uses."""
 
     metrics: Annotated[
         LoopbackPort,
@@ -100,16 +98,16 @@ class Bundle(Struct, frozen=True):
     """When an error gets an issue."""
 
     interval: Annotated[
-        Interval, "Time between two runs that create and update issues. 15m: at :00, :15, :30 and :45."
+        Interval, "Interval between runs that create and update issues. 15m: at :00, :15, :30 and :45."
     ] = Interval("15m")
     window: Annotated[Duration, "For tests: length of a window on a node without a fleet."] = Duration(
         "15m"
     )
     threshold: Annotated[
-        Threshold, "An error gets an issue after this number of occurrences within `lookback`."
+        Threshold, "An error gets an issue after this many occurrences within `lookback`."
     ] = 3
     lookback: Annotated[
-        Lookback, "Older occurrences do not count for the threshold. At most a week."
+        Lookback, "Older occurrences do not count towards the threshold. At most a week."
     ] = Lookback("24h")
     thresholds: Annotated[
         Mapping[Severity, Threshold],
@@ -122,9 +120,7 @@ class Filing(Struct, frozen=True):
     """Issues on GitHub."""
 
     issues: Annotated[bool, "Create issues."] = False
-    paused: Annotated[bool, "Write nothing to GitHub for now. All other settings keep their values."] = (
-        False
-    )
+    paused: Annotated[bool, "Pause all writes to GitHub. All other settings keep their values."] = False
     public_repositories: Annotated[
         tuple[Repository, ...],
         "Public repositories that may get issues. Any other public repository gets none.",
@@ -133,7 +129,7 @@ class Filing(Struct, frozen=True):
         FILING.labels
     )
     title: Annotated[Text, "Title of a new issue."] = FILING.title
-    stack_trace: Annotated[bool, "Put stack traces into issues."] = FILING.stack_trace
+    stack_trace: Annotated[bool, "Include stack traces in issues."] = FILING.stack_trace
     closing_grace: Annotated[
         Duration, "An error that occurs within this time after its issue was closed does not reopen it."
     ] = Duration(FILING.closing_grace)
@@ -148,36 +144,36 @@ class Filing(Struct, frozen=True):
     ] = Duration(FILING.takeover_age)
     relist_gap: Annotated[
         Duration,
-        "For tests: time between two searches before the node concludes that an issue is missing.",
+        "For tests: time between searches before the node concludes that an issue is missing.",
     ] = Duration(FILING.relist_gap)
     scan_missing: Annotated[
-        Threshold, "For tests: the search for an issue ends after this number of missing issue numbers."
+        Threshold, "For tests: the search for an issue ends after this many missing issue numbers."
     ] = FILING.missing_in_a_row
     update_interval: Annotated[
-        Duration, "For tests: minimum time between two updates of the counts in an issue."
+        Duration, "For tests: minimum time between updates of the counts in an issue."
     ] = Duration(FILING.update_interval)
 
 
 class Github(Struct, frozen=True):
-    """Where GitHub is, and which repository gets which errors. Tokens are never kept in this file."""
+    """The GitHub API, and which repository gets which errors. Tokens are never kept in this file."""
 
     api_url: Annotated[
-        str, Meta(pattern=r"^https?://[!-?A-~]+\Z"), "Address of GitHub's API, without user or password."
+        str, Meta(pattern=r"^https?://[!-?A-~]+\Z"), "URL of the GitHub API, without credentials."
     ] = "https://api.github.com"
     repository: Annotated[
         RepositoryOrNone,
-        '"owner/repository" of all services without a route. Empty: they get no issues.',
+        '"owner/repository" for all services without a route. Empty: they get no issues.',
     ] = ""
     routes: Annotated[Mapping[Text, Repository], '"owner/repository" for individual services.'] = {}
     app_id: Annotated[
-        Number, "Id of a GitHub App that creates the issues, instead of a token. 0: none."
+        Number, "ID of a GitHub App that creates the issues, instead of a token. 0: none."
     ] = 0
-    installation_id: Annotated[Number, "Id of that App's installation."] = 0
+    installation_id: Annotated[Number, "Installation ID of that App."] = 0
     app_key_file: Annotated[
         Text, "The App's private key, mode 0600. Empty: the systemd credential github-app-key."
     ] = ""
-    write_interval: Annotated[Duration, "For tests: minimum time between two writes to GitHub."] = (
-        Duration("1s")
+    write_interval: Annotated[Duration, "For tests: minimum time between writes to GitHub."] = Duration(
+        "1s"
     )
 
 
@@ -213,7 +209,7 @@ class Pulls(Struct, frozen=True):
 
 
 class Notify(Struct, frozen=True):
-    """Messages to people, besides the issues."""
+    """Notifications by command or webhook."""
 
     command: Annotated[
         tuple[Text, ...],
@@ -221,22 +217,24 @@ class Notify(Struct, frozen=True):
     ] = ()
     webhook: Annotated[
         Webhook,
-        "An https address that gets each notification as JSON. It is a secret, so prefer the systemd credential "
+        "An HTTPS URL that receives each notification as JSON. It is a secret, so prefer the systemd credential "
         "notify-webhook, which takes precedence, or AGGREGATOR_NOTIFY_WEBHOOK.",
     ] = Webhook("")
     events: Annotated[
         tuple[EventKind, ...], f"Events that cause a notification: {', '.join(get_args(EventKind))}."
     ] = get_args(EventKind)
-    interval: Annotated[Duration, "Minimum time between two notifications."] = Duration("10s")
+    interval: Annotated[Duration, "Minimum time between notifications."] = Duration("10s")
 
 
 class Client(Struct, frozen=True):
     """Data that programs on this machine attach to their errors."""
 
     max_log_lines: Annotated[
-        int, Meta(ge=0, le=limits.LOG_LINES), f"Log lines before the error, at most {limits.LOG_LINES}."
+        int,
+        Meta(ge=0, le=limits.LOG_LINES),
+        f"Number of recent log lines to include, at most {limits.LOG_LINES}.",
     ] = 100
-    include_stack_trace: Annotated[bool, "The stack trace."] = True
+    include_stack_trace: Annotated[bool, "Include the stack trace."] = True
 
 
 class Retention(Struct, frozen=True):
@@ -245,7 +243,7 @@ class Retention(Struct, frozen=True):
     samples: Annotated[Days, "How long the node keeps stack traces and log lines."] = Days("30d")
     size: Annotated[
         Size,
-        "Size of the database above which the node deletes stack traces and log lines. Counts stay.",
+        "Database size above which the node deletes stack traces and log lines. Counts are kept.",
     ] = Size("1GiB")
 
 
@@ -256,13 +254,13 @@ class Log(Struct, frozen=True):
         Literal["debug", "info", "warning", "error"],
         "Least severe level to log: debug, info, warning or error.",
     ] = "info"
-    format: Annotated[Literal["text", "json"], "Format of a line: text or json."] = "text"
+    format: Annotated[Literal["text", "json"], "Log format: text or json."] = "text"
 
 
 class Network(Struct, frozen=True):
-    """Other nodes. Nothing happens before `init` or `join`."""
+    """Connections to other nodes. These settings apply only after `init` or `join`."""
 
-    enabled: Annotated[bool, "Talk to the other nodes of the fleet."] = True
+    enabled: Annotated[bool, "Connect to the other nodes in the fleet."] = True
     listen: Annotated[tuple[ListenAddress, ...], "Addresses to listen on."] = (
         ListenAddress("/ip4/0.0.0.0/tcp/4001"),
     )
@@ -272,7 +270,7 @@ class Network(Struct, frozen=True):
     ] = ()
     seeds: Annotated[
         tuple[NodeAddress, ...],
-        'Nodes to contact first, such as "/ip4/192.0.2.1/tcp/4001/p2p/12D3KooW…", besides those of the invitation.',
+        'Nodes to contact first, such as "/ip4/192.0.2.1/tcp/4001/p2p/12D3KooW…", besides those in the invitation.',
     ] = ()
     mdns: Annotated[bool, "Look for nodes on the local network."] = False
 

@@ -241,7 +241,7 @@ class GitHubAccess:
                 changed = self.settings.reload()
             except ConfigError as error:
                 log.error(
-                    "could not reload the settings; the old ones stay", reason=str(error), asked=True
+                    "could not reload the settings; keeping the old ones", reason=str(error), asked=True
                 )
                 raise
             new_token = await self.find_token()

@@ -68,7 +68,7 @@ def failure_of(error: Exception, *, write: bool, now: float) -> Failure:
         return error
     if isinstance(error, Moved):
         return Elsewhere(
-            Reason.GITHUB_AWAY, "the repository was renamed; its new name is looked up at the next try"
+            Reason.GITHUB_AWAY, "the repository was renamed; the next attempt looks up its new name"
         )
     if isinstance(error, GithubException):
         return _read_answer(error, write, now)
@@ -113,7 +113,7 @@ def about_moved_issue(number: int) -> Generator[None]:
         failure = _read_answer(error, False, 0.0)
         if isinstance(failure, Rejected) and failure.reason is not Reason.GONE:
             raise Rejected(
-                Reason.TRANSFERRED, f"issue #{number}: its new location answers {text_of(error)}"
+                Reason.TRANSFERRED, f"issue #{number}: its new location returned {text_of(error)}"
             ) from None
         raise
 

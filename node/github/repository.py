@@ -88,7 +88,7 @@ class Repositories:
         if known is None:
             if not NAME.fullmatch(name):
                 raise Rejected(
-                    Reason.REPOSITORY_MISSING, f"{name[:100]!r} is not a name such as owner/repository"
+                    Reason.REPOSITORY_MISSING, f"{name[:100]!r} is not in the form owner/repository"
                 )
             known = self._known[key] = await self._client.read(lambda g: _load(g, name))
             self._read_at[key] = now

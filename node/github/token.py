@@ -141,5 +141,5 @@ def _read(path: Path) -> str:
         return path.read_bytes().decode(errors="replace")
     except OSError as error:
         raise TokenError(
-            f"{path}: cannot be read ({error.strerror}); make it readable for this user"
+            f"{path}: cannot be read ({error.strerror}); make it readable by this user"
         ) from None

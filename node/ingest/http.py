@@ -145,7 +145,7 @@ class Request:
             data = await self._stream.receive_some(READ_BYTES)
         await self.wait_turn()
         if not data:
-            raise BadRequest(400, "request is not complete")
+            raise BadRequest(400, "request is incomplete")
         self._rest += data
 
     async def _send(self, data: bytes) -> None:

@@ -161,7 +161,7 @@ class RecordStream:
             self._end(str(error))
             return
         if hello and session:
-            self._end("a second hello")
+            self._end("hello was sent twice")
         elif hello:
             self.hello = hello
         elif session is None:

@@ -43,7 +43,7 @@ BRACKETS = 30_000  # of an event: to read so many takes 20 ms
 REMEMBERED = 100_000  # ids of events
 Map = dict[str, Any]
 
-UNKNOWN = "address is unknown: this node takes envelopes and events"
+UNKNOWN = "address is unknown: this node accepts only envelopes and events"
 BUSY, NOT_STORED = 429, 503  # the SDK is not at fault
 
 # The DSN names the service: `http://KEY@127.0.0.1:9465/SERVICE/1`, or with the name in place of the number.

@@ -88,7 +88,7 @@ class IngestService:
                 with trio.move_on_after(ENDING, shield=True):
                     await receiver.stop()
                 committing.cancel()
-                log.info("ingest ended", **self.statistics())
+                log.info("ingest stopped", **self.statistics())
 
     async def _commit(self, scope: trio.CancelScope) -> None:
         with scope:

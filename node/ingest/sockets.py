@@ -194,7 +194,7 @@ def _lock(path: Path) -> int:
     except OSError:
         os.close(handle)
         raise SocketError(
-            f"{path}: another node listens there: stop it, or give this one another path"
+            f"{path}: another node is listening there: stop it, or give this one another path"
         ) from None
     return handle
 
@@ -215,7 +215,9 @@ def _check_free(path: Path, kind: socket.SocketKind) -> None:
             why = error.strerror or str(error)
         else:
             why = "it answers"
-    raise SocketError(f"{path}: another program listens there ({why}): stop it, or choose another path")
+    raise SocketError(
+        f"{path}: another program is listening there ({why}): stop it, or choose another path"
+    )
 
 
 def group_name(number: int) -> str:
@@ -231,5 +233,5 @@ def _group(name: str) -> int:
         return grp.getgrnam(name).gr_gid
     except KeyError:
         raise SocketError(
-            f"ingest.group: there is no group {name!r}: create it, or name another"
+            f"ingest.group: there is no group {name!r}: create it, or choose another"
         ) from None

@@ -125,7 +125,7 @@ class SpoolReader:
         stream.feed(bytearray(data), len(data), Slice())
         if stream.hello:
             if stream.hello.hex() != path.stem:
-                raise BadSpool("its name differs from its session")
+                raise BadSpool("its name does not match its session")
             (session,) = await self._batcher.sessions.open([(stream.hello, stream.user)])
             stream.resume(session)
         await self._batcher.wait_answered(lambda client: client is stream)
@@ -170,9 +170,9 @@ class SpoolReader:
             self._stuck.add(path)
             log.error("could not set a spool file aside", place=str(path), reason=error.strerror)
             return
-        remedy = f"delete it, or rename it to {path.name} and the node reads it again"
+        remedy = f"delete it, or rename it to {path.name} so that the node reads it again"
         log.error(
-            "spool file set aside", place=str(aside), reason="it killed the node twice", remedy=remedy
+            "spool file set aside", place=str(aside), reason="it crashed the node twice", remedy=remedy
         )
 
 

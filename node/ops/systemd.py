@@ -55,7 +55,7 @@ def passed_in(environment: MutableMapping[str, str], pid: int, first: int = FIRS
                 if role in found:
                     raise ValueError(f"it is a second {role} socket")
             except (OSError, ValueError) as error:
-                problem = f"cannot use socket {name or number + 1} of systemd ({error})"
+                problem = f"cannot use socket {name or number + 1} from systemd ({error})"
                 raise SocketError(
                     f"{problem}: check the .socket units, or start the node without them"
                 ) from None
@@ -75,7 +75,7 @@ def _role_of(sock: socket.socket, name: str) -> str:
     if sock.family != family or sock.type != KINDS[role]:
         raise ValueError("it has the wrong type")
     if sock.type == socket.SOCK_STREAM and not sock.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN):
-        raise ValueError("it does not listen: Accept= must be no")
+        raise ValueError("it is not a listening socket: set Accept=no")
     return role
 
 

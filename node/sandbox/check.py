@@ -47,7 +47,7 @@ async def check(
         raise SandboxError("the check needs the package index, and pulls.network is false")
     size = (await trio.Path(archive).stat()).st_size
     if size > MAX_ARCHIVE:
-        raise SandboxError(f"the archive of the repository is larger than {MAX_ARCHIVE // MIB} MiB")
+        raise SandboxError(f"the repository archive is larger than {MAX_ARCHIVE // MIB} MiB")
     job = {
         "fix": fix,
         "extra": extra,

@@ -43,7 +43,7 @@ def read_checkout(archive: Path) -> Checkout:
                     files[path] = text_of(file.read())
                     texts += len(files[path])
     except (tarfile.TarError, zlib.error, EOFError, OSError) as error:
-        raise SandboxError(f"cannot read the archive of the repository: {error}") from error
+        raise SandboxError(f"cannot read the repository archive: {error}") from error
     return Checkout(files, frozenset(executable))
 
 

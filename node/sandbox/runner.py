@@ -69,7 +69,7 @@ def receive(size: int, file: Any) -> None:
     while size:
         part = sys.stdin.buffer.read(min(size, 1024**2))
         if not part:
-            sys.exit("the node hung up")
+            sys.exit("the node disconnected")
         file.write(part)
         size -= len(part)
 
@@ -224,7 +224,7 @@ class Copy:
         removed = sorted(original.keys() - now.keys())
         if removed:
             raise Refused(
-                f"the fix removes {removed[0]}, and the node proposes only new and changed files"
+                f"the fix removes {removed[0]}, but the node proposes only new and changed files"
             )
         changed = sorted(path for path in now if now[path] != original.get(path))
         size = sum(os.path.getsize(os.path.join(self.code, path)) for path in changed)

@@ -22,7 +22,7 @@ GIB = 1024**3
 SOCKET = Path("/run/error-aggregator/sandbox.sock")
 UNIT = "error-aggregator-sandbox"
 REMEDY = (
-    f"if the node is the service of this machine, run `systemctl enable --now {UNIT}.socket`; "
+    f"if the node runs as a system service, run `systemctl enable --now {UNIT}.socket`; "
     "otherwise see 'Sandbox' in docs/pulls.md"
 )
 RUNNER = Path(__file__).with_name("runner.py")
@@ -69,7 +69,7 @@ async def open_sandbox(network: bool, limits: Limits) -> AsyncGenerator[trio.Soc
         try:
             yield stream
         except (trio.BrokenResourceError, EOFError):
-            raise SandboxError(f"the sandbox ended early: journalctl -u '{UNIT}@*' says why") from None
+            raise SandboxError(f"the sandbox exited early: see journalctl -u '{UNIT}@*'") from None
 
 
 @asynccontextmanager
@@ -87,9 +87,9 @@ async def run_bubblewrap(network: bool, limits: Limits) -> AsyncGenerator[trio.S
         reason = os.read(process.stderr.fileno(), 2000).decode(errors="replace").strip()
         if reason.startswith("bwrap:"):
             raise NoSandbox(
-                f"bubblewrap cannot make a sandbox ({reason[6:].strip()}): {REMEDY}"
+                f"bubblewrap cannot create a sandbox ({reason[6:].strip()}): {REMEDY}"
             ) from None
-        raise SandboxError(f"the sandbox ended early: {reason or 'it was killed'}") from None
+        raise SandboxError(f"the sandbox exited early: {reason or 'it was killed'}") from None
     finally:
         with trio.CancelScope(shield=True):
             # The first process of the sandbox takes all others with it, and bubblewrap waits for it.

@@ -127,7 +127,7 @@ class CountStore:
                 self._begin_incarnation()
                 log.warning(
                     "continuing with a new incarnation",
-                    reason="this machine was cloned while it ran",
+                    reason="this machine was cloned while it was running",
                 )
 
     async def remove_pages(self, keys: Sequence[PageKey]) -> None:
@@ -206,7 +206,10 @@ class CountStore:
         if ids:
             await self._store.commit([remove_samples(ids)])
             log.warning(
-                "removed samples", reason="retention.size is reached", bytes=size, samples=len(ids)
+                "removed samples",
+                reason="the database reached retention.size",
+                bytes=size,
+                samples=len(ids),
             )
 
 

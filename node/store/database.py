@@ -23,7 +23,7 @@ class Trouble(Enum):
 
     FULL = "the disk is full: free some space; until then, programs keep their errors"
     DISK = (
-        "the disk refused the data: a quota or a limit on file sizes (ulimit -f) is reached, or the disk is failing "
+        "the write failed: a quota or file size limit (ulimit -f) was reached, or the disk is failing "
         "(see the kernel's log); until you fix this, programs keep their errors"
     )
     READ_ONLY = (
@@ -168,7 +168,7 @@ def _check_version(connection: sqlite3.Connection, path: Path) -> None:
         raise StoreError(Trouble.FOREIGN, path, "it has no version")
     if found[0] != VERSION:
         raise StoreError(
-            Trouble.OTHER_VERSION, path, f"its version is {found[0]}, this program needs {VERSION}"
+            Trouble.OTHER_VERSION, path, f"its version is {found[0]}, but this program needs {VERSION}"
         )
 
 

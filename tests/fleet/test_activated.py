@@ -53,7 +53,7 @@ def test_node_exits_with_one_line_if_it_gets_a_wrong_socket(tmp_path: Path) -> N
     done = subprocess.run(command, env=node.environment, capture_output=True, text=True)
     assert done.returncode == 1
     (line,) = done.stderr.splitlines()
-    assert "cannot use socket ingest of systemd (it does not listen" in line
+    assert "cannot use socket ingest from systemd (it is not a listening socket" in line
 
 
 PASS_A_DEAF_SOCKET = """
@@ -75,7 +75,7 @@ def test_node_notifies_the_service_manager_of_start_reload_and_stop(tmp_path: Pa
             assert manager.until("READY=1")[-1] == "READY=1"
             with socket.socket(socket.AF_UNIX) as program:
                 program.connect(str(node.socket))  # ready is ready
-            assert "1 machine; 0 errors; creates no issues" in manager.until("STATUS=")[-1]
+            assert "1 machine; 0 errors; not creating issues" in manager.until("STATUS=")[-1]
             os.kill(node.pid, signal.SIGHUP)
             assert manager.until("RELOADING=1")[-1].startswith("RELOADING=1\nMONOTONIC_USEC=")
             manager.until("READY=1")

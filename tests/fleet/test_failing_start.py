@@ -196,7 +196,7 @@ CASES = {
         listener("ingest.sock", STREAM), "ingest.sock", "listens", "stop it"
     ),
     "ingest socket of a node": Case(
-        another_node("ingest.sock"), "ingest.sock", "another node listens", "stop it"
+        another_node("ingest.sock"), "ingest.sock", "another node is listening", "stop it"
     ),
     "datagram socket of a program": Case(
         listener("datagram.sock", DATAGRAM), "datagram.sock", "listens", "stop it"

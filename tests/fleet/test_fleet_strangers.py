@@ -69,7 +69,7 @@ async def test_node_without_key_membership_or_valid_invitation_has_no_effect(
             await alice.report(error(2))
             await some.agree({name(2): 1})
             for each in (trudy, eve):
-                assert alice.lines("stranger refused", each.mesh.network.peer_id)
+                assert alice.lines("refused a non-member", each.mesh.network.peer_id)
         warnings = alice.lines("level=warning", "handshake failed")
         # a repetition once a minute is fine
         assert len([line for line in warnings if "repeated=" not in line]) == 1

@@ -112,7 +112,7 @@ def test_a_socket_that_cannot_be_used_is_an_error_with_a_remedy(tmp_path: Path, 
         (tmp_path / "file").open("w") as file,
     ):
         for given, reason in (
-            ([("ingest", deaf)], "does not listen"),
+            ([("ingest", deaf)], "is not a listening socket"),
             ([("ingest", two)], "wrong type"),
             ([("ingest", tcp)], "wrong type"),
             ([("ingest", file.fileno())], "non-socket"),

@@ -81,7 +81,7 @@ async def test_two_machines_become_a_fleet(tmp_path: Path):
         ran = await bob.run("join", "--json", given=asked.json["token"].encode())
     assert ran.code == 0, ran.err
     assert [each["answered"] for each in ran.json["addresses"]] == [False, True]
-    assert "nothing listens" in ran.json["addresses"][0]["why"]
+    assert "nothing is listening" in ran.json["addresses"][0]["why"]
     assert (ran.json["name"], ran.json["window"], ran.json["running"]) == ("shop", 300, False)
     assert (bob.fleet.id, bob.fleet.length) == (alice.fleet.id, 300)
     assert bob.fleet.seeds == [there, dead]
@@ -97,7 +97,7 @@ async def test_join_hides_the_log_of_the_network_library(tmp_path: Path):
     async with another_program() as where:
         ran = await bob.run("join", given=token(alice, where, loopback=True).encode())
     assert (ran.code, ran.out) == (1, "")
-    assert ran.err.startswith("aggregator: no machine of the fleet answers"), ran.err
+    assert ran.err.startswith("aggregator: no machine in the fleet responded"), ran.err
     assert "libp2p" not in ran.err
     assert "multiselect" not in ran.err.lower()
 
@@ -128,7 +128,7 @@ def test_join_needs_an_answer_unless_it_is_untested(tmp_path: Path):
     line = token(alice, "127.0.0.1:9", loopback=True)
     ran = bob.do(join, stdin=line)
     assert ran.code == 1
-    assert "nothing listens" in ran.err
+    assert "nothing is listening" in ran.err
     assert "aggregator invite --address" in ran.err
     assert line[4:40] not in ran.err
     assert not (bob.state / fleet_file.NAME).exists()

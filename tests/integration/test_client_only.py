@@ -73,7 +73,7 @@ def test_exec_runs_the_command_if_the_library_is_broken(installed: Path, tmp_pat
     done = run(f"{installed}/bin/aggregator", "exec", "sh", "-c", "cat; exit 3", folder=tmp_path)
     assert (done.returncode, done.stdout) == (3, "given")
     assert (
-        done.stderr == "aggregator exec: errors of this command are not reported: RuntimeError: broken\n"
+        done.stderr == "aggregator exec: cannot report errors from this command: RuntimeError: broken\n"
     )
     missing = run(f"{installed}/bin/aggregator", "exec", "no-such-command", folder=tmp_path)
     assert missing.returncode == 127

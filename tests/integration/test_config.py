@@ -297,7 +297,7 @@ def test_a_bad_value_is_not_written(tmp_path: Path) -> None:
         ("max_log_lines", "3"): r"Did you mean client\.max_log_lines\?",
         ("bundle.thresholds.fatal", "2"): "bundle.thresholds is",
         ("github.routes.web", "shop"): "owner/repository",
-        ("github.repository", TOKEN): "must not hold tokens",
+        ("github.repository", TOKEN): "must not contain tokens",
     }
     for (key, value), words in cases.items():
         with pytest.raises(ConfigError, match=words):

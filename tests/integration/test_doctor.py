@@ -113,7 +113,7 @@ def permissions(**levels: str) -> Setup:
 @pytest.mark.parametrize(
     ("setup", "check", "words", "remedy"),
     [
-        (revoked_token, "token", "does not accept the token", "make a new one"),
+        (revoked_token, "token", "does not accept the token", "create a new one"),
         (
             token_of_a_stranger,
             "repository",
@@ -225,7 +225,7 @@ async def test_the_machine_with_the_wrong_clock_is_named(tmp_path: Path) -> None
     for clocks, wrong in cases:
         found = about(await examine(make_case(tmp_path, node=NodeFacts(clocks=clocks))), "clock")
         assert {
-            each.about: each.found.removesuffix(" most clocks of the fleet") for each in problems(found)
+            each.about: each.found.removesuffix(" most clocks in the fleet") for each in problems(found)
         } == wrong
         if not wrong:
             assert [each.state for each in found] == ["unknown"]
@@ -279,7 +279,7 @@ async def test_dead_nodes_and_wrong_network_keys_are_found_by_connecting(tmp_pat
         right = await find(PSK, alice.addresses[0])
     assert [each.state for each in (wrong_key, dead, right)] == ["problem", "problem", "ok"]
     assert "different network key" in wrong_key.found
-    assert "nothing listens" in dead.found
+    assert "nothing is listening" in dead.found
     assert "start the node" in dead.mend
 
 
@@ -443,7 +443,7 @@ async def test_users_are_never_advised_to_change_files_of_the_service(tmp_path: 
     found = await examine(case)
     bound.close()
     assert problems(found) == []
-    assert about(found, "socket")[0].found.startswith("belongs to the node of")
+    assert about(found, "socket")[0].found.startswith("belongs to a node run by")
     assert str(spool) not in {each.about for each in found}
     named = load(tmp_path / "config.toml", {"AGGREGATOR_INGEST_SPOOL": str(spool)})
     assert "ingest.spool" in (await only_problem(replace(case, loaded=named), "spool")).mend
@@ -472,7 +472,7 @@ async def test_a_socket_with_another_mode_group_or_kind_is_a_problem(tmp_path: P
         str(places.datagram),
     ]
     os.chmod(tmp_path, 0o777)
-    assert "every user can replace" in (await socket_problems(case))[0].found
+    assert "any user can replace" in (await socket_problems(case))[0].found
     os.chmod(tmp_path, 0o700)
     found = await socket_problems(
         make_case(tmp_path, '[ingest]\nsocket_mode = "0666"\n', node=NodeFacts())
@@ -481,7 +481,7 @@ async def test_a_socket_with_another_mode_group_or_kind_is_a_problem(tmp_path: P
     for each in bound:
         each.close()
     assert {each.found for each in await socket_problems(case)} == {
-        "does not exist, although the node runs"
+        "does not exist, although the node is running"
     }
     places.control.write_text("")
     assert "is not a socket" in (await socket_problems(case))[-1].found
@@ -621,7 +621,7 @@ async def test_a_running_node_examines_itself(tmp_path: Path) -> None:
         (
             Refused("the disk is full"),
             "problem",
-            "runs, but cannot examine itself: the disk is full",
+            "is running, but cannot run its checks: the disk is full",
             "see its log",
         ),
     ],

@@ -55,7 +55,7 @@ def test_a_founder_is_a_member_of_its_own_fleet(tmp_path: Path) -> None:
 
 def test_node_without_a_fleet_file_is_alone(tmp_path: Path) -> None:
     assert fleet_file.load_fleet(tmp_path, node(tmp_path).peer) is None
-    with pytest.raises(FleetError, match="belongs to no fleet"):
+    with pytest.raises(FleetError, match="is not in a fleet"):
         own_fleet(tmp_path, node(tmp_path))
 
 

@@ -574,7 +574,7 @@ def test_a_socket_that_a_dead_node_left_is_replaced(tmp_path: Path) -> None:
 def test_a_socket_of_a_running_node_is_not_replaced(tmp_path: Path) -> None:
     path = tmp_path / "ingest.sock"
     bound = bind(path, socket.SOCK_STREAM, 0o600)
-    with pytest.raises(SocketError, match="another node listens there"):
+    with pytest.raises(SocketError, match="another node is listening there"):
         bind(path, socket.SOCK_STREAM, 0o600)
     bound.close()
 

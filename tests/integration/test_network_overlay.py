@@ -104,7 +104,7 @@ async def test_newest_of_two_connections_stays_open(tmp_path: Path) -> None:
         bob = await fleet.start("bob", second_for=0.5)
         for one, other in ((alice, bob), (bob, alice)):
             await stack_of(one).swarm.dial_addr(Multiaddr(address_of(other)), library_id(other.peer_id))
-        await until(lambda: fleet.events("second connection closed"))
+        await until(lambda: fleet.events("duplicate connection closed"))
         await until(
             lambda: all(len(stack_of(each).swarm.get_connections()) == 1 for each in (alice, bob))
         )
@@ -161,5 +161,5 @@ async def test_an_unreachable_seed_is_logged_once_and_tried_again(tmp_path: Path
             for line in fleet.events("cannot reach peer")
             if line["log_level"] == "warning"
         ]
-        assert "nothing listens" in warnings[0]
+        assert "nothing is listening" in warnings[0]
         assert len(warnings) == len(set(warnings))

@@ -26,10 +26,10 @@ async def test_each_failure_has_its_own_message(tmp_path: Path) -> None:
         there, address = alice.addresses[0], address_of(alice)
         for where, psk, name, why in (
             (there, PSK, "carol", "None"),
-            (f"/ip4/127.0.0.1/tcp/9/p2p/{alice.peer_id}", PSK, "carol", "nothing listens"),
+            (f"/ip4/127.0.0.1/tcp/9/p2p/{alice.peer_id}", PSK, "carol", "nothing is listening"),
             (f"{address}/p2p/{id_of('bob')}", PSK, "carol", "another node answers"),
             (there, PSK, "alice", "this node itself"),
-            (address, PSK, "carol", "not an address of a node"),
+            (address, PSK, "carol", "not a node address"),
             (there, OTHER_PSK, "carol", "different network key"),
         ):
             assert why in str(await probe(where, psk, key_of(name), PATIENCE))

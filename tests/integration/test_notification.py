@@ -72,7 +72,7 @@ async def test_a_command_that_hangs_is_killed_with_everything_it_started(
     for seconds in (1.5, 15.0, 60.0):  # a busy machine may not have started it by then
         monkeypatch.setattr(service, "SECONDS", seconds)
         reason = await run_command(("/bin/sh", "-c", shell), b"{}", FEW)
-        assert reason == f"/bin/sh did not end within {seconds:g} s and was killed"
+        assert reason == f"/bin/sh did not exit within {seconds:g} s and was killed"
         if started.exists():
             break
     child = int(started.read_text())
@@ -88,7 +88,7 @@ async def test_a_command_that_the_node_may_not_kill_is_only_reported(
     monkeypatch.setattr(os, "killpg", refuse)
     monkeypatch.setattr(service, "SECONDS", 0.1)
     monkeypatch.setattr(service, "KILLED", PATIENCE)
-    assert "did not end" in await run_command(("/bin/sleep", "1"), b"", FEW)
+    assert "did not exit" in await run_command(("/bin/sleep", "1"), b"", FEW)
 
 
 def runs(process: int) -> bool:
@@ -108,8 +108,8 @@ async def test_a_failed_command_has_a_reason_without_its_output() -> None:
     cases = {
         ("/nowhere/to/be/found",): "cannot start /nowhere/to/be/found (No such file or directory)",
         (__file__,): f"cannot start {__file__} (Permission denied)",
-        python(noisy): f"{sys.executable} ended with status 3",
-        ("/bin/sh", "-c", "kill -9 $$"): "/bin/sh ended with status -9",
+        python(noisy): f"{sys.executable} exited with status 3",
+        ("/bin/sh", "-c", "kill -9 $$"): "/bin/sh exited with status -9",
     }
     for command, reason in cases.items():
         assert await run_command(command, b"y" * 1_000_000, FEW) == reason

@@ -175,7 +175,7 @@ def test_checkout_that_is_too_large_or_damaged_is_refused(
     data = archive.read_bytes()
     for damaged in (b"", b"no archive", data[: len(data) // 2]):
         archive.write_bytes(damaged)
-        with pytest.raises(SandboxError, match="cannot read the archive"):
+        with pytest.raises(SandboxError, match="cannot read the repository archive"):
             read_checkout(archive)
 
 

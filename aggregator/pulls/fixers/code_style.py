@@ -90,7 +90,7 @@ def repair_style(record: ErrorRecord, checkout: Checkout) -> Fix | None:
         what = paths[0] if len(paths) == 1 else f"{len(paths)} files"
         return Fix(
             fixer="code-style",
-            title=f"Repair the style of {what} with {name}",
+            title=f"Fix the style of {what} with {name}",
             reason=f"`{' '.join(tool.check)}` fails. `{' '.join(tool.repair)}` repaired the reported "
             "files, with the version and the settings of the project.",
             edit=(launcher.run(tool.repair, paths),),

@@ -48,7 +48,7 @@ def add_to_environment_example(record: ErrorRecord, checkout: Checkout) -> Fix |
     return Fix(
         fixer="environment-example",
         title=f"Add {name} to {example}",
-        reason=f"`{reading}` needs the environment variable `{name}`, but `{example}` does not name it. "
+        reason=f"`{reading}` needs the environment variable `{name}`, but `{example}` does not list it. "
         "You still have to set its value where the program runs.",
         changes=(Change(example, content.encode(), example in checkout.executable),),
         check=(("grep", "-Eq", f"^(export )?{name}=", example),),

@@ -224,8 +224,8 @@ async def check_key(caller: ReadWriteCloser, psk: str, nonces: deque[bytes]) -> 
         raise SaidNothing
     nonce = shown[:NONCE_BYTES]
     if len(shown) < SHOWN_BYTES or _decrypt(psk, nonce, shown[NONCE_BYTES:]) != HELLO:
-        raise NetworkError(f"{caller.get_remote_address()} has not shown the network key")
+        raise NetworkError(f"{caller.get_remote_address()} did not use the network key")
     if nonce in nonces:
-        raise NetworkError(f"{caller.get_remote_address()} repeats the greeting of another connection")
+        raise NetworkError(f"{caller.get_remote_address()} replayed another connection's handshake")
     nonces.append(nonce)
     return KnownCaller(caller, shown)

@@ -140,7 +140,7 @@ class Network:
     async def disconnect(self, peer_id: str) -> None:
         """Cut a peer off and do not dial it for a minute. To keep it away, do not `accept` it."""
         if self._overlay is not None:
-            await self._overlay.disconnect(peer_id, "asked to")
+            await self._overlay.disconnect(peer_id, "requested by this node")
 
     def statistics(self) -> NetworkStatistics:
         inbox = self.messages.statistics()

@@ -152,11 +152,11 @@ class Overlay:
                 for peer_id in self._dialler.choose(wanted):
                     nursery.start_soon(self._dialler.dial, self._stack.swarm, peer_id)
                 await trio.sleep(TICK_SECONDS)
-            raise NetworkError("a service of libp2p ended")
+            raise NetworkError("a libp2p service stopped")
 
     async def disconnect(self, peer_id: str, reason: str) -> None:
         """Cut a link and leave the peer alone for a while."""
-        log.info("link cut", peer=peer_id, reason=reason)
+        log.info("link closed", peer=peer_id, reason=reason)
         self._dialler.leave_alone(peer_id, CUT_SECONDS)
         await close_all(self._links.connections_of(peer_id))
 
@@ -186,7 +186,7 @@ class Overlay:
     def _cut_links(self, nursery: trio.Nursery) -> None:
         for link in self._links.all():
             if not self._links.may_link(link.peer_id):
-                nursery.start_soon(self.disconnect, link.peer_id, "the peer may not connect any more")
+                nursery.start_soon(self.disconnect, link.peer_id, "the peer may no longer connect")
         for link in self._surplus():
             nursery.start_soon(self.disconnect, link.peer_id, "too many links")
 
@@ -217,7 +217,7 @@ class Overlay:
                 patience *= HIGHER_ID
             since = self._doubled[peer_id] = before.get(peer_id, now)
             if now - since >= patience:
-                log.info("second connection closed", peer=peer_id)
+                log.info("duplicate connection closed", peer=peer_id)
                 older = self._links.connections_of(peer_id)[:-1]
                 nursery.start_soon(close_all, older)
 
@@ -235,7 +235,7 @@ class Overlay:
         try:
             repaired = await pubsub.ensure_peer_stream(library_id(peer_id), timeout=REPAIR_SECONDS)
             if not repaired:
-                log.info("link cut", peer=peer_id, reason="connected, but not in pubsub")
+                log.info("link closed", peer=peer_id, reason="connected, but not in pubsub")
                 await close_all(self._links.connections_of(peer_id))
         finally:
             self._repairing.discard(peer_id)

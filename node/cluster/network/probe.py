@@ -58,7 +58,7 @@ async def _visit(
     pair = split_peer(multiaddr)
     if pair is None:
         raise NetworkError(
-            f"not an address of a node: {multiaddr!r} (expected /ip4/10.0.0.1/tcp/4001/p2p/<peer id>)"
+            f"not a node address: {multiaddr!r} (expected /ip4/10.0.0.1/tcp/4001/p2p/<peer id>)"
         )
     address, peer_id = pair
     keys = key_pair(key)
@@ -90,7 +90,7 @@ def explain_failure(error: BaseException, address: str, *, listens: bool = False
     if find(PeerIDMismatchesPubkey):
         return f"another node answers at {address}: its peer id is not the one in the address"
     if find(ConnectionRefusedError):
-        return f"connection refused: nothing listens at {address}"
+        return f"connection refused: nothing is listening at {address}"
     if not listens and not find(ConnectionResetError, BrokenPipeError):
         if failure := find(OSError):
             return f"{address} cannot be reached: {failure}"

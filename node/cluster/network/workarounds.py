@@ -80,7 +80,7 @@ async def _read_protocol(reader: Reader) -> bytes:
     """The name of a protocol may have any length, so one caller could fill the memory during its handshake."""
     name = await read_varint_prefixed_bytes_limited(reader, PROTOCOL_BYTES)
     if not name.endswith(b"\n"):
-        raise ParseError("the name of a protocol does not end in a line break")
+        raise ParseError("the protocol name does not end in a newline")
     return name[:-1]
 
 

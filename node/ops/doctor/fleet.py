@@ -18,22 +18,23 @@ CLOCK_OFF = 60.0  # seconds; GitHub refuses tokens of an app whose clock is a mi
 LARGE = 200  # members; a fleet works well up to about this size
 TESTED = 4  # addresses that are tried at most
 TEST_SECONDS = 5.0  # for one address
-ROTATE = "on the first machine: aggregator rotate-key. An hour later, make new invitations"
-SET_CLOCK = "let the system set the clock: timedatectl set-ntp true"
+ROTATE = "on the first machine: aggregator rotate-key. An hour later, create new invitations"
+SET_CLOCK = "enable time synchronisation: timedatectl set-ntp true"
 NO_ANSWER = (
-    "start the node there, and open its port for this machine. If it runs, its network key may differ: run `aggregator "
-    "invite` there, and `aggregator join` here"
+    "start the node there, and open its port for this machine. "
+    "If it is running, its network key may differ: "
+    "run `aggregator invite` there, and `aggregator join` here"
 )
 
 
 async def check_clock(case: Case) -> list[Finding]:
-    """Compare all clocks with GitHub's, else with most clocks of the fleet."""
+    """Compare all clocks with GitHub's, else with most clocks in the fleet."""
     clocks: Mapping[str, float] = case.node.clocks if case.node else {}
     standard, ahead = "GitHub's clock", await seconds_ahead_of_github(case)
     if ahead is None and clocks:
-        standard, ahead = "most clocks of the fleet", seconds_ahead_of_most(clocks.values())
+        standard, ahead = "most clocks in the fleet", seconds_ahead_of_most(clocks.values())
         if ahead is None:
-            found = "the clocks of the machines differ, and no majority shows which are right"
+            found = "the machines' clocks differ, and no majority agrees on the time"
             return [
                 unknown(
                     "clock",
@@ -105,7 +106,7 @@ async def check_machines(case: Case) -> list[Finding]:
         found = "network.enabled is off, so this machine is alone"
         return [unknown("machines", found, "aggregator config set network.enabled true")]
     if node and node.crowded:
-        found = "strangers with an old invitation connect all the time, and may keep new machines out"
+        found = "non-members keep connecting with an old invitation, and may block new machines"
         return [problem("machines", found, ROTATE)]
     if node and node.neighbours:
         return check_size(len(node.neighbours), node.others)

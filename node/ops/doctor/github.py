@@ -28,7 +28,7 @@ async def check_token(case: Case) -> list[Finding]:
     if not case.token:
         if case.files_issues or case.repositories:
             return [problem("token", "no GitHub token was found", LOG_IN)]
-        return [ok("token", "there is none, and none is needed before `aggregator enable`")]
+        return [ok("token", "not found; not needed before `aggregator enable`")]
     if case.github is None:
         return [unknown("token", f"{case.token}; not checked with GitHub")]
     try:
@@ -115,7 +115,7 @@ def explain(failure: Failure, check: str, name: str, case: Case) -> Finding:
         case Reason.BAD_CREDENTIALS:
             found = "GitHub does not accept the token: it expired or was revoked"
             return problem(
-                check, found, f"make a new one at {TOKENS}, and give it to the node: {LOG_IN}", name
+                check, found, f"create a new one at {TOKENS}, and give it to the node: {LOG_IN}", name
             )
         case Reason.REPOSITORY_MISSING:
             remedy = f"check the name, or give the token access to it at {TOKENS}"
@@ -128,7 +128,7 @@ def explain(failure: Failure, check: str, name: str, case: Case) -> Finding:
             )
         case Reason.GITHUB_AWAY:
             url = case.config.github.api_url
-            remedy = f"check whether this machine reaches {url} (DNS, proxy, firewall), or correct github.api_url"
+            remedy = f"check whether this machine can reach {url} (DNS, proxy, firewall), or correct github.api_url"
             return unknown(check, str(failure), remedy, name)
         case _:
             return unknown(check, str(failure), "try again later", name)
@@ -142,7 +142,7 @@ def check_routes(case: Case) -> list[Finding]:
     missing = sorted(service for service in case.node.services if not repository_of(service))
     if not missing:
         return [ok("route", "every service has a repository")]
-    found = "errors of this service get no issues, because it has no repository"
+    found = "errors from this service get no issues, because it has no repository"
     remedy = "aggregator config set github.repository OWNER/REPOSITORY for all, or add this service to github.routes"
     return [problem("route", found, remedy, service or "(no name)") for service in missing[:NAMED]]
 

@@ -41,18 +41,18 @@ def check_directory(case: Case) -> list[Finding]:
             file.flush()
     except OSError as error:
         remedy = "free some space" if error.errno in DISK_FULL else remedy
-        return [problem("directory", f"cannot be written: {error.strerror}", remedy, about)]
+        return [problem("directory", f"is not writable: {error.strerror}", remedy, about)]
     free = free_bytes(path)
     if free < LEAST_FREE:
         return [
             problem(
                 "directory",
-                f"only {free // MIB} MiB are free",
+                f"only {free // MIB} MiB free",
                 "free some space, or lower retention.size",
                 about,
             )
         ]
-    return [ok("directory", f"can be written, {free // MIB:,} MiB are free", about)]
+    return [ok("directory", f"is writable, {free // MIB:,} MiB free", about)]
 
 
 def free_bytes(path: Path) -> int:
@@ -140,7 +140,7 @@ def check_spool(path: Path, case: Case) -> list[Finding]:
         return [
             unknown(
                 "spool",
-                f"this user cannot see it ({error.strerror})",
+                f"this user cannot access it ({error.strerror})",
                 "run this as the node's user",
                 about,
             )
@@ -154,7 +154,11 @@ def check_spool(path: Path, case: Case) -> list[Finding]:
         if case.is_service:
             return [problem("spool", found, f"as root: chown {user}: {path}", about)]
         if case.config.ingest.spool:
-            return [problem("spool", found, "set ingest.spool to directories of the node's user", about)]
+            return [
+                problem(
+                    "spool", found, "set ingest.spool to directories that the node's user owns", about
+                )
+            ]
         return []  # the spool of another node, where this one looks only by default
     is_shared = bool(mode & 0o022)
     others_can_remove = is_shared and not mode & stat.S_ISVTX
@@ -182,6 +186,6 @@ async def check_sandbox(repositories: Collection[str], network: bool) -> list[Fi
     if not repositories:
         return []
     if reason := await why_no_sandbox(network):
-        remedy = "see 'Sandbox' in docs/pulls.md. Until then this machine proposes no pull request"
+        remedy = "see 'Sandbox' in docs/pulls.md. Until then this machine cannot open pull requests"
         return [problem("sandbox", reason, remedy)]
     return [ok("sandbox", "fixes can be checked")]

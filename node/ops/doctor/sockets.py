@@ -41,11 +41,16 @@ def check_socket(role: str, mode: int, group: str, case: Case) -> Finding:
         seen = path.lstat()
     except PermissionError as error:
         return unknown(
-            "socket", f"this user cannot see it ({error.strerror})", "run this as the node's user", about
+            "socket",
+            f"this user cannot access it ({error.strerror})",
+            "run this as the node's user",
+            about,
         )
     except OSError:
         if case.node:
-            return problem("socket", "does not exist, although the node runs", "restart the node", about)
+            return problem(
+                "socket", "does not exist, although the node is running", "restart the node", about
+            )
         parent = next(each for each in path.parents if each.exists())
         if not os.access(parent, os.W_OK | os.X_OK):
             return unknown(
@@ -57,7 +62,9 @@ def check_socket(role: str, mode: int, group: str, case: Case) -> Finding:
             "socket", "is not a socket", "remove it, or set ingest.socket to another path", about
         )
     if seen.st_uid not in (case.user, 0):
-        return unknown("socket", f"belongs to the node of {user_name(seen.st_uid)}", OTHER_PLACE, about)
+        return unknown(
+            "socket", f"belongs to a node run by {user_name(seen.st_uid)}", OTHER_PLACE, about
+        )
     remedy = "restart the node, which sets mode and group"
     if role in case.places.passed:
         remedy = remedy_of({role: path})
@@ -80,7 +87,7 @@ def check_folder(folder: Path, mode: int, case: Case) -> list[Finding]:
         return []
     if seen.st_mode & 0o002 and not seen.st_mode & stat.S_ISVTX:
         remedy = f"set ingest.socket to a folder of its own; or, if nothing else uses this one, chmod 0755 {folder}"
-        return [problem("socket", "every user can replace the sockets in it", remedy, str(folder))]
+        return [problem("socket", "any user can replace the sockets in it", remedy, str(folder))]
     is_for_others = case.config.ingest.group or mode & 0o006
     closed = [each for each in (folder, *folder.parents) if not each.stat().st_mode & 0o001]
     if not is_for_others or not closed:
@@ -111,24 +118,24 @@ def check_sentry(case: Case) -> list[Finding]:
 
 
 def check_client(environment: Mapping[str, str], ingest: Path, running: bool) -> list[Finding]:
-    """Whether programs of this user reach the node. `ingest`: the socket of the node."""
+    """Whether this user's programs can reach the node. `ingest`: the socket of the node."""
     silent: list[Path] = []
     for each in socket_paths(Settings(environ=environment), environment):
         path = Path(each)
         error = try_to_connect(path)
         if error is None:
-            return [ok("client", "programs of this user reach the node there", each)]
+            return [ok("client", "this user's programs can reach the node there", each)]
         if isinstance(error, PermissionError):
             return [problem("client", *explain_denied(path, environment.get("XDG_RUNTIME_DIR")), each)]
         silent.append(path)
     if not running or ingest in silent:
         return []  # the findings about the node and its socket say it
     tried = ", ".join(map(str, silent))
-    remedy = f"set AGGREGATOR_SOCKET={ingest} in the environment of the programs"
+    remedy = f"set AGGREGATOR_SOCKET={ingest} in the programs' environment"
     return [
         problem(
             "client",
-            f"programs of this user report to {tried}, but the node listens at {ingest}",
+            f"this user's programs report to {tried}, but the node listens at {ingest}",
             remedy,
         )
     ]
@@ -170,9 +177,14 @@ def check_client_spool(environment: Mapping[str, str], watched: Sequence[str]) -
     path = spool_directory(settings, environment)
     if settings.on_absent == "drop" or not watched or path in watched:
         return []
-    remedy = f"set AGGREGATOR_SPOOL={watched[0]} in the environment of the programs"
+    remedy = f"set AGGREGATOR_SPOOL={watched[0]} in the programs' environment"
     if path != SYSTEM_SPOOL:  # which belongs to another node
         remedy += ", or add this directory to ingest.spool"
     return [
-        problem("spool", "programs of this user leave errors where the node does not look", remedy, path)
+        problem(
+            "spool",
+            "this user's programs write errors to a spool that the node does not read",
+            remedy,
+            path,
+        )
     ]

@@ -33,7 +33,7 @@ METRICS: Mapping[str, Kind] = {
     # reports of programs
     "records": Kind("counter", "Records that programs reported."),
     "records_refused": Kind("counter", "Records that the node refused.", ("service", "reason")),
-    "errors_dropped": Kind("counter", "Errors dropped by programs because too many were waiting.", ("service",)),
+    "errors_dropped": Kind("counter", "Errors that programs dropped: queue full or node down.", ("service",)),
     "connections": Kind("counter", "Connections to the ingest socket."),
     "connections_ended": Kind("counter", "Connections closed by the node.", ("reason",)),
     "batches_failed": Kind("counter", "Batches of records that the node could not store. Clients send them again."),

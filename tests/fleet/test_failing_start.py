@@ -193,19 +193,19 @@ CASES = {
         a_file("ingest.sock"), "ingest.sock", "not a socket", "remove it"
     ),
     "ingest socket of a program": Case(
-        listener("ingest.sock", STREAM), "ingest.sock", "listens", "stop it"
+        listener("ingest.sock", STREAM), "ingest.sock", "is listening", "stop it"
     ),
     "ingest socket of a node": Case(
         another_node("ingest.sock"), "ingest.sock", "another node is listening", "stop it"
     ),
     "datagram socket of a program": Case(
-        listener("datagram.sock", DATAGRAM), "datagram.sock", "listens", "stop it"
+        listener("datagram.sock", DATAGRAM), "datagram.sock", "is listening", "stop it"
     ),
     "socket of another kind": Case(
-        listener("ingest.sock", DATAGRAM), "ingest.sock", "listens", "stop it"
+        listener("ingest.sock", DATAGRAM), "ingest.sock", "is listening", "stop it"
     ),
     "control socket of a program": Case(
-        listener("control.sock", STREAM), "control.sock", "listens", "stop it"
+        listener("control.sock", STREAM), "control.sock", "is listening", "stop it"
     ),
     "port in use": Case(port_in_use, "", "cannot listen on 127.0.0.1", "choose another"),
     "port of the network in use": Case(

@@ -154,7 +154,7 @@ def test_a_damaged_invitation_is_refused(tmp_path: Path):
     line = token(alice).strip()
     for wrong, says in (
         (line[:-9], "cut off"),
-        ("hello", "begins with ea1_"),
+        ("hello", "must begin with ea1_"),
         ("ea7_" + line[4:], "upgrade"),
     ):
         ran = bob.do(join, stdin=wrong)
@@ -168,7 +168,7 @@ async def test_an_invitation_as_an_argument_is_refused_and_not_repeated(tmp_path
     for arguments in ((line,), (line[:90], f"-{line[90:]}"), ("--untested", line)):
         ran = await CommandLine(tmp_path / "bob").run("join", *arguments, given=line.encode())
         assert (ran.code, ran.out) == (2, "")
-        assert "Make a new one (aggregator invite)" in ran.err
+        assert "Create a new one (aggregator invite)" in ran.err
         assert line[10:40] not in ran.err
     assert not (tmp_path / "bob" / "state").exists()
 

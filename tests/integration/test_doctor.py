@@ -173,7 +173,7 @@ async def test_check_without_an_answer_from_github_is_unknown_and_names_the_addr
     assert problems(found) == []
     for check in ("token", "repository"):
         (finding,) = about(found, check)
-        assert (finding.state, "reaches https://api.github.com" in finding.mend) == ("unknown", True)
+        assert (finding.state, "can reach https://api.github.com" in finding.mend) == ("unknown", True)
     limited = github.explain(NotSent(Reason.RATE_LIMITED, "", 90), "token", "", make_case(tmp_path))
     assert limited.mend == "try again in 90 s"
 

@@ -170,7 +170,8 @@ def occurred_after(work: Work, issue: Issue) -> bool:
     """Whether the error occurred later than closing plus the grace, and in a release that may have the merged fix."""
     bundle = work.task.bundle
     # An occurrence without a release may come from the fixed code.
-    if sum(bundle.total.releases.get(name, 0) for name in bundle.unfixed) >= bundle.total.count:
+    unfixed = sum(bundle.total.releases.get(name, 0) for name in bundle.unfixed)
+    if unfixed and unfixed >= bundle.total.count:
         return False
     return bundle.total.last > issue.closed_at + work.settings.closing_grace
 

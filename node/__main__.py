@@ -14,9 +14,8 @@ import trio
 from node import app
 from node.clock import SystemClock
 from node.cluster import NetworkError
-from node.cluster.fleet_file import FleetError
 from node.config import ConfigError, Loaded, load
-from node.identity import IdentityError
+from node.identity import FleetError, IdentityError
 from node.ingest.sockets import Passed, SocketError
 from node.ops import logs
 from node.ops.systemd import Manager, manager_in, passed_in

@@ -40,6 +40,10 @@ class IdentityError(Exception):
     """A key file cannot be used. The text says which, why, and what to do."""
 
 
+class FleetError(Exception):
+    """The fleet file cannot be used; the text says where, why, and after the last colon what to do."""
+
+
 class Identity:
     """A private key and its peer id."""
 

@@ -35,12 +35,6 @@ CLIENT_USES = {
 FOR_ALL = {"clock", "config", "context", "identity", "store"}
 SERVICES = {"api", "cluster", "github", "ingest", "jobs", "notify", "sandbox"}
 FRONT_ENDS = ("node/__main__.py", "node/app.py", "node/cli/", "node/ops/")
-# These imports still break the rule and must be removed. Do not add any.
-EXCEPTIONS = {
-    "node/api/server.py": {"cluster"},
-    "node/cluster/key_rotation.py": {"api"},
-    "node/cluster/members.py": {"api"},
-}
 
 OWNERS = {
     "libp2p": "node/cluster/network/",
@@ -127,4 +121,4 @@ def test_services_of_the_node_do_not_import_each_other() -> None:
         used = {each.split(".")[1] for each in modules(name) if each.startswith("node.")}
         if used - allowed:
             found[name] = used - allowed
-    assert found == EXCEPTIONS
+    assert not found

@@ -5,9 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from aggregator.redact.assignments import hide_assigned, may_name_secret
-from aggregator.redact.commands import hide_in_lists, may_show_command
-from aggregator.redact.shapes import REDACTED, find_shapes, hide_shapes
+from aggregator.redact.assignments import hide_assigned, is_secret_name, may_name_secret
+from aggregator.redact.shapes import REDACTED, find_shapes, hide_shapes, lazy_pattern
 
 ROUNDS = 5  # two are nearly always enough; the bound keeps hostile text from costing more
 KEY_HEADERS = ("Proc-Type:", "DEK-Info:", "Comment:")
@@ -74,3 +73,81 @@ def _hide_key_before(lines: list[str], last_end: int, end: int) -> None:
 
 def _may_be_key(line: str) -> bool:
     return " " not in line.strip() or line.startswith(KEY_HEADERS)
+
+
+# Secrets in command lines: in lists of arguments, and in texts that show such a list, as `CalledProcessError` does.
+
+
+_ASSIGNMENT = lazy_pattern(r"\A(-{0,2}([A-Za-z_][\w.\-]{0,100}+)=).")
+OPTION_CHARS = 100  # a longer argument is not an option
+USER_OPTIONS = ("-u", "--user", "--proxy-user")
+USER_PROGRAMS = ("curl", "wget", "http", "https")  # their user options take `user:password`
+PASSWORD_PROGRAMS = (  # `-p` takes a password
+    *("sshpass", "docker", "podman", "helm", "ldapsearch", "smbclient"),
+    *("mongo", "mongosh", "mongodump", "mongorestore", "mongoexport", "mongoimport"),
+)
+KNOWN_PROGRAMS = (*USER_PROGRAMS, *PASSWORD_PROGRAMS, "redis-cli")
+# and all that begin so: the password follows `-p` without a space
+JOINED_PROGRAMS = ("mysql", "mariadb")
+
+_ITEM = r"(?:'(?>(?:[^'\\]|\\.)*)'?|\"(?>(?:[^\"\\]|\\.)*)\"?)"
+_LIST = lazy_pattern(rf"(?s)(?<=\[){_ITEM}(?>(?:, {_ITEM})+)")
+_ITEMS = lazy_pattern(rf"(?s){_ITEM}")
+
+
+def may_show_command(text: str) -> bool:
+    """Whether `text` may contain a list of arguments with an option."""
+    return "['" in text and ", '-" in text
+
+
+def hide_in_lists(text: str) -> str:
+    """`text` without the secrets in the command lines that it shows as lists."""
+    return _LIST().sub(_replace_list, text)
+
+
+def _replace_list(match: re.Match[str]) -> str:
+    items = _ITEMS().findall(match[0])
+    hidden = hide_options([item.strip(item[0]) for item in items])
+    return ", ".join(
+        item if argument == item.strip(item[0]) else f"{item[0]}{argument}{item[0]}"
+        for item, argument in zip(items, hidden, strict=True)
+    )
+
+
+def hide_options(arguments: Sequence[str]) -> list[str]:
+    """Hide the values of options that take a secret."""
+    hidden = list(arguments)
+    program = ""
+    for number, argument in enumerate(arguments):
+        name = argument[-OPTION_CHARS:].lower().replace("\\", "/").rpartition("/")[2]
+        if not number or name in KNOWN_PROGRAMS or name.startswith(JOINED_PROGRAMS):
+            program = name  # `sudo`, `docker exec` and others start another program
+        option = arguments[number - 1] if number else ""
+        assignment = _ASSIGNMENT().match(argument)
+        if _takes_secret(option, program) and not (argument.startswith("-") and len(argument) < 3):
+            hidden[number] = _hide_password(argument) if option in USER_OPTIONS else REDACTED
+        elif program.startswith(JOINED_PROGRAMS) and argument.startswith("-p") and len(argument) > 2:
+            hidden[number] = f"-p{REDACTED}"
+        elif program in USER_PROGRAMS and argument.startswith(("-u", "--user=", "--proxy-user=")):
+            hidden[number] = _hide_password(argument)
+        elif assignment and is_secret_name(assignment[2]):
+            hidden[number] = f"{assignment[1]}{REDACTED}"
+    return hidden
+
+
+def _takes_secret(option: str, program: str) -> bool:
+    if not option.startswith("-") or "=" in option or len(option) > OPTION_CHARS:
+        return False
+    if option in USER_OPTIONS:
+        return program in USER_PROGRAMS
+    if option == "-p":
+        return program in PASSWORD_PROGRAMS
+    if option == "-a":
+        return program == "redis-cli"
+    name = option.lstrip("-")
+    return is_secret_name(name) or name.lower() == "pass"
+
+
+def _hide_password(argument: str) -> str:
+    user, colon, _ = argument.partition(":")
+    return f"{user}:{REDACTED}" if colon else argument

@@ -9,9 +9,8 @@ from functools import partial
 
 from aggregator import limits
 from aggregator.redact.assignments import is_quantity, is_secret_name, is_secret_variable
-from aggregator.redact.commands import hide_options
 from aggregator.redact.shapes import REDACTED, lazy_pattern
-from aggregator.redact.text import redact_text
+from aggregator.redact.text import hide_options, redact_text
 
 TYPE_CHECKING = False  # importing `typing` would take longer than everything else here
 if TYPE_CHECKING:

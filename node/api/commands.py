@@ -178,14 +178,14 @@ class Commands:
         context, cluster = self._services.context, self._services.cluster
         if cluster is None:
             raise NoFleetError
-        members = cluster.members.members()
+        members = cluster.replica.roster.members()
         subject = self._find_member(request.subject, members)
         banned = sorted(each.peer for each in members if subject in _names(each))
         if context.peer in banned and not request.lift:
             raise BadRequestError(
                 "this machine cannot ban itself: copy fleet.key to another one, and run the command there"
             )
-        seal = await cluster.members.seal()
+        seal = await cluster.rotation.make_seal()
         # a full second: all nodes agree about it
         since = None if request.lift else math.ceil(context.clock.now())
         await self._services.state.decide_for_operator(
@@ -215,9 +215,9 @@ class Commands:
         """Make a new network key. Raises `NoFleetError` and `FleetError`."""
         if self._services.cluster is None:
             raise NoFleetError
-        rotated = await self._services.cluster.members.rotate_key(request.now)
-        machines = [machine_name(self._state, peer) for peer in rotated.unconfirmed]
-        return Rotated(rotated.generation, rotated.starts, rotated.unconfirmed, machines)
+        key, unconfirmed = await self._services.cluster.rotation.rotate(request.now)
+        machines = [machine_name(self._state, peer) for peer in unconfirmed]
+        return Rotated(key.generation, rfc3339(key.starts), unconfirmed, machines)
 
 
 def _names(member: Member) -> tuple[str, str]:

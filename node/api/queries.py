@@ -23,6 +23,7 @@ from aggregator.state import FactKey, is_stopped, joined, machine_name
 from aggregator.steps import Slowly
 from aggregator.text import plural, rfc3339
 from node.api.error_index import ErrorIndex, UnknownNameError
+from node.api.fleet import MemberList
 from node.api.schemas import (
     Action,
     BundleRow,
@@ -56,7 +57,7 @@ ACTIONS = {"due": "create", "waiting": "create", "filed": "update"}  # on GitHub
 ENDED = ("storage", "busy", "full", "slow")  # counters of ended connections whose clients come back
 
 if TYPE_CHECKING:
-    from node.ingest.losses import Loss
+    from node.ingest.batcher import Loss
     from node.jobs.issues import BundleResult
 
 RARE = [Verdict("new", Reason.BELOW_THRESHOLD)]
@@ -412,7 +413,7 @@ class Queries:
         """All nodes of the fleet, this one first. Raises `NoFleetError`."""
         if self._cluster is None:
             raise NoFleetError
-        rows = self._cluster.members.peers()
+        rows = MemberList(self._cluster, self._clock).peers()
         return [msgspec.structs.replace(row, machine=self._machine(row.peer)) for row in rows]
 
     async def pulls(self) -> list[PullRow]:
@@ -454,7 +455,7 @@ class Queries:
     def _leading(self) -> list[Leading]:
         leading: list[Leading] = []
         if self._cluster:
-            for each in self._cluster.members.leading():
+            for each in MemberList(self._cluster, self._clock).leading():
                 runners = [
                     msgspec.structs.replace(r, machine=self._machine(r.peer)) for r in each.runners
                 ]

@@ -10,13 +10,14 @@ import re
 import socket
 from collections.abc import Awaitable, Callable
 from contextlib import aclosing
-from typing import TypeVar, cast
+from typing import Any, TypeVar, cast
 
 import msgspec
 import structlog
 import trio
 from hypercorn.config import Config as ServerConfig
 from hypercorn.trio import serve as hypercorn_serve  # pyright: ignore[reportUnknownVariableType]  # see Serve
+from hypercorn.trio.tcp_server import TCPServer
 from starlette.applications import Starlette
 from starlette.requests import ClientDisconnect, Request
 from starlette.responses import Response
@@ -27,13 +28,12 @@ from aggregator.steps import Slowly
 from aggregator.text import UNREADABLE, brief
 from node.api.commands import BadRequestError, Commands
 from node.api.error_index import UnknownNameError
-from node.api.hypercorn_patch import isolate_connections
 from node.api.metrics import CONTENT_TYPE, Metrics
 from node.api.queries import NoFleetError, Queries
 from node.api.schemas import Ban, DecisionRequest, ErrorFilter, Panic, Rotate
 from node.clock import run_in_slices
-from node.cluster.fleet_file import FleetError
 from node.config import ConfigError
+from node.identity import FleetError
 from node.store import StoreError
 
 BODY_BYTES = 64 * 1024  # of a request; a decision is far smaller
@@ -240,3 +240,36 @@ def _encode(rows: list[object]) -> Slowly[list[bytes]]:
 
 def _json(value: object, status: int = 200) -> Response:
     return Response(msgspec.json.encode(value), status, media_type="application/json")
+
+
+# One connection must not end or block the node.
+#
+# hypercorn lets every error of a connection climb up to its caller. An example is a client that disconnects
+# in the middle of a body while the application answers.
+
+
+_run = TCPServer.run
+
+
+async def _run_alone(connection: TCPServer) -> None:
+    try:
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(_close_when_cancelled, connection)
+            await _run(connection)
+            nursery.cancel_scope.cancel()
+    except* trio.BusyResourceError:
+        _log.debug("client disconnected in the middle of a request")
+    except* Exception as errors:
+        reason = ", ".join(type(each).__name__ for each in errors.exceptions)
+        _log.error("connection failed", reason=reason, exc_info=True)
+
+
+async def _close_when_cancelled(connection: TCPServer) -> None:
+    """hypercorn shields its writes, so a client that reads nothing could keep the node from stopping."""
+    async with connection.stream:
+        await trio.sleep_forever()
+
+
+def isolate_connections() -> None:
+    """Change the class for the whole process. A second call changes nothing."""
+    cast("Any", TCPServer).run = _run_alone

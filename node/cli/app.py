@@ -84,7 +84,7 @@ class Verbs:
 
     def add_decision(self, name: str, text: str) -> Verb:
         """A decision about one error."""
-        verb = self.add(name, "decisions.decide", text)
+        verb = self.add(name, "operate.decide", text)
         verb.set_defaults(action=name)
         verb.text("name", "its name in `aggregator errors`, or a prefix of the name", metavar="ERROR")
         return verb
@@ -236,10 +236,10 @@ def add_fleet(verbs: Verbs) -> None:
     verbs.add_query(
         "leader", "queries.leader", "show which machine creates the issues, and why the others do not"
     )
-    verb = verbs.add("ban", "decisions.ban", "exclude a machine from the fleet")
+    verb = verbs.add("ban", "operate.ban", "exclude a machine from the fleet")
     verb.text("name", "its ID in `aggregator machines`, or a prefix of an invitation ID", metavar="ID")
     verb.flag("--lift", "lift the ban")
-    verb = verbs.add("rotate-key", "decisions.rotate_key", "replace the fleet's network key in one hour")
+    verb = verbs.add("rotate-key", "operate.rotate_key", "replace the fleet's network key in one hour")
     verb.flag("--now", "replace it immediately (for a stolen key)")
 
 

@@ -13,11 +13,10 @@ from node.cli.command import Answer, Cli, Problem, become_owner
 from node.cli.settings import target
 from node.cli.tables import fields
 from node.cluster import fleet_file
-from node.cluster.fleet_file import FleetError
 from node.cluster.join import make_fleet
 from node.config.edit import replace, sample
 from node.config.load import SYSTEM_FILE
-from node.identity import MARKER_KEY, Identity, IdentityError
+from node.identity import MARKER_KEY, FleetError, Identity, IdentityError
 
 FOR_ROOT = """\
 You are root, so these paths are system-wide.

@@ -14,12 +14,11 @@ from aggregator.cluster.invitation import BadToken, Token, key_in_use, read_toke
 from aggregator.cluster.membership import Member
 from node.cli.command import Answer, Cli, Problem, Usage, become_owner
 from node.cli.init import is_running, make_config, make_directory, own_identity
-from node.cli.reachable import is_node_address
+from node.cli.invite import is_node_address
 from node.cli.settings import target
 from node.cli.tables import fields
-from node.cluster.fleet_file import FleetError
 from node.cluster.join import ask_to_join, check_joinable, membership_for, save_fleet
-from node.identity import Identity, verify_key
+from node.identity import FleetError, Identity, verify_key
 
 TEST_SECONDS = 10.0  # for one address; all are tested at once
 PASTE_SECONDS = 1.0  # without a further character, until the last line is believed to be complete

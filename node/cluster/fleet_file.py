@@ -22,6 +22,7 @@ from aggregator.reason import Reason
 from aggregator.text import UNREADABLE
 from node.identity import (
     MARKER_KEY,
+    FleetError,
     Identity,
     IdentityError,
     load,
@@ -36,10 +37,6 @@ KEY_NAME = "fleet.key"
 NODE_KEY = "key"  # of this node, beside the fleet file
 FINGERPRINT = b"error-aggregator marker key\0"
 RESTORE = "restore it, or move it away and join again"
-
-
-class FleetError(Exception):
-    """The fleet file cannot be used; the text says where, why, and after the last colon what to do."""
 
 
 class FleetFile(msgspec.Struct, frozen=True, kw_only=True):

@@ -25,7 +25,6 @@ from aggregator.text import rfc3339
 from node.cluster.fleet_file import (
     KEY_NAME,
     NAME,
-    FleetError,
     FleetFile,
     fingerprint,
     load_fleet,
@@ -35,6 +34,7 @@ from node.cluster.fleet_file import (
 )
 from node.identity import (
     MARKER_KEY,
+    FleetError,
     Identity,
     IdentityError,
     from_seed,

@@ -15,7 +15,6 @@ from aggregator.cluster.invitation import NetworkKey, NetworkKeys, key_in_use, m
 from aggregator.cluster.membership import sign_ban
 from aggregator.cluster.replica import Replica
 from aggregator.text import rfc3339
-from node.api.schemas import Rotated
 from node.clock import Clock
 from node.cluster.fleet_file import FleetFile, load_fleet_key, save_keys
 from node.cluster.handshake import Handshake
@@ -71,8 +70,11 @@ class KeyRotation:
                     if self._told.get(peer) != self.keys:
                         nursery.start_soon(self._tell, peer, self.keys)
 
-    async def rotate(self, at_once: bool) -> Rotated:
-        """Make the next key, unless one waits for its start already. Raises `FleetError`."""
+    async def rotate(self, at_once: bool) -> tuple[NetworkKey, list[str]]:
+        """Make the next key, unless one waits for its start already.
+
+        Returns it with the members that have not confirmed it. Raises `FleetError`.
+        """
         now = self._clock.now()
         if at_once or self.keys[0].starts <= now:
             fleet_key = await trio.to_thread.run_sync(load_fleet_key, self._directory, self._fleet)
@@ -82,8 +84,7 @@ class KeyRotation:
         with trio.move_on_after(CONFIRM):
             while self._unconfirmed() & self._here():  # noqa: ASYNC110
                 await trio.sleep(LOOK / 4)
-        newest = self.keys[0]
-        return Rotated(newest.generation, rfc3339(newest.starts), sorted(self._unconfirmed()))
+        return self.keys[0], sorted(self._unconfirmed())
 
     async def make_seal(self) -> Seal:
         """Returns a function that signs bans. Raises `FleetError` if the fleet's key is not here."""

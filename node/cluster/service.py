@@ -6,7 +6,7 @@ A node counts and files without it. If the network is down, the node goes on alo
 from collections import Counter
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import NamedTuple
+from typing import NamedTuple, Protocol
 
 import structlog
 import trio
@@ -17,13 +17,14 @@ from aggregator.cluster.messages import Presence
 from aggregator.cluster.presence import FirstSync, pulse_of
 from aggregator.cluster.replica import LocalNode, Replica
 from aggregator.counts.page import PageKey
+from aggregator.issues.election import ranked
+from aggregator.reason import Reason
 from aggregator.state import Decision, Fact, FactKey
 from node.cluster import key_rotation, samples, sync
 from node.cluster.fleet_file import FleetFile
 from node.cluster.gossip import Gossip, Intake
 from node.cluster.handshake import Handshake
 from node.cluster.key_rotation import KeyRotation
-from node.cluster.members import Election, Eligibility, MemberList
 from node.cluster.network import Network, NetworkSettings
 from node.cluster.network.requests import Handler
 from node.cluster.samples import SampleExchange
@@ -48,6 +49,67 @@ class Membership(NamedTuple):
     directory: Path
     identity: Identity
     file: FleetFile
+
+
+class Eligibility(Protocol):
+    """Says for which repositories this node may file, by its settings and its token."""
+
+    def candidates(self) -> list[str]: ...
+
+    def trouble(self) -> dict[str, str]:
+        """By repository: name of the reason why this node may not file for it."""
+        ...
+
+    def why_no_candidate(self, repository: str) -> Reason | None: ...
+
+
+class Ranking(NamedTuple):
+    """The candidates of a repository, as this node sees them."""
+
+    order: list[str]  # peer ids, first in rank first
+    reason: Reason | None  # why this node is not a candidate
+
+
+class Election:
+    def __init__(
+        self, replica: Replica, first_sync: FirstSync, context: Context, eligibility: Eligibility
+    ) -> None:
+        self._replica = replica
+        self._first_sync = first_sync
+        self._eligibility = eligibility
+        self._clock, self._store = context.clock, context.store
+
+    def is_synced(self) -> bool:
+        """Whether this node knows enough of the fleet to file."""
+        return self._first_sync.is_done(self._clock.elapsed())
+
+    def candidates(self) -> list[str]:
+        """The repositories for which this node can file."""
+        return [] if self._store.trouble else self._eligibility.candidates()
+
+    def trouble(self) -> dict[str, str]:
+        """By repository: name of the reason why this node cannot file there although it is meant to."""
+        if self._store.trouble:
+            return dict.fromkeys(self._eligibility.candidates(), Reason.DISK_FAILS.name)
+        return self._eligibility.trouble()
+
+    def rank_candidates(self, repository: str) -> Ranking:
+        reason = self._eligibility.why_no_candidate(repository)
+        if reason is None and self._store.trouble:
+            reason = Reason.DISK_FAILS
+        if reason is None and not self.is_synced():
+            reason = Reason.NOT_SYNCED
+        candidates = self._replica.peers.candidates(repository, self._clock.elapsed())
+        if reason is None:
+            candidates.append(self._replica.peer)
+        return Ranking(ranked(repository, candidates), reason)
+
+    def why_not(self, repository: str) -> Reason | None:
+        """Why this node does not file for a repository now; None: it does."""
+        order, reason = self.rank_candidates(repository)
+        if reason is None and order[0] != self._replica.peer:
+            return Reason.NOT_ELECTED
+        return reason
 
 
 class Cluster:
@@ -83,9 +145,6 @@ class Cluster:
         self.samples = SampleExchange(context.store, self.network, self.neighbours)
         self.election = Election(self.replica, self.first_sync, context, eligibility)
         self.rotation = KeyRotation(directory, file, self.replica, self.handshake, self.network, clock)
-        self.members = MemberList(
-            self.replica, clock, self.network, self.sync, self.election, self.rotation
-        )
 
     def publish_pages(self, keys: Sequence[PageKey]) -> None:
         self.gossip.add_pages(keys)

@@ -1,7 +1,6 @@
-"""Settings: `schema` lists them, `load` reads and checks them, `edit` changes the file, `paths` finds the sockets."""
+"""Settings: `schema` lists them, `load` reads and checks them, `edit` changes the file."""
 
-from node.config.load import ConfigError, Loaded, load
-from node.config.paths import Places, places
+from node.config.load import ConfigError, Loaded, Places, load, places
 from node.config.schema import SETTINGS, Config, Setting, value_of
 
 __all__ = [

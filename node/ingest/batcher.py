@@ -9,7 +9,7 @@ one. Programs keep what was not acknowledged.
 
 import re
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
@@ -19,10 +19,11 @@ import trio
 from aggregator import limits
 from aggregator.counts.affected import bit_of
 from aggregator.counts.history import DAY
+from aggregator.counts.tally import OTHER, counted_name
+from aggregator.redact import redact_text
 from node.clock import Clock
 from node.config.schema import Client as ClientSettings
 from node.ingest.known_errors import KnownError, KnownErrors
-from node.ingest.losses import DROPPED, Losses
 from node.ingest.messages import Sent
 from node.ingest.sampler import Sampler
 from node.ingest.sessions import Session, Sessions
@@ -35,6 +36,47 @@ log = structlog.get_logger("ingest")
 ROOM = 512  # errors, answers and clients of one batch: to count and answer them takes a few milliseconds
 # seconds for which sessions are remembered, and back to which a record's own time is believed
 MEMORY = 30 * DAY
+
+SERVICES = 32  # further ones are counted together
+DROPPED = "dropped"  # by the program; every other reason is the first word of an answer
+
+
+@dataclass(slots=True)
+class Loss:
+    """Errors of one service that were lost for one reason."""
+
+    count: int = 0
+    last: float = 0.0  # Unix seconds
+    answer: str = ""  # the last one, if the node refused them
+
+
+class Losses:
+    """Errors that were not counted: programs dropped them, or the node refused them.
+
+    Each program is counted apart, so that an operator sees which one loses errors.
+    Counts grow from the start of the node.
+    """
+
+    def __init__(self) -> None:
+        self._found: dict[tuple[str, str], Loss] = {}
+        self._services: set[str] = set()
+
+    @property
+    def found(self) -> Mapping[tuple[str, str], Loss]:
+        """By service and reason. An empty service stands for programs without a name."""
+        return self._found
+
+    def add(self, service: str, reason: str, count: int, now: float, answer: str = "") -> None:
+        # the record may have been refused because of this name, and to redact a long one takes half a second
+        service = counted_name(service) if len(service) <= limits.NAME_CHARS else OTHER
+        if service and service not in self._services:
+            if len(self._services) >= SERVICES:
+                service = OTHER
+            self._services.add(service)
+        loss = self._found.setdefault((service, reason), Loss())
+        loss.count += count
+        loss.last = now
+        loss.answer = redact_text(answer)
 
 
 @dataclass(slots=True)

@@ -10,10 +10,8 @@ import trio
 
 from node.clock import Clock
 from node.config import Config, Places
-from node.ingest.batcher import Batcher
-from node.ingest.connection import IssueUrl
-from node.ingest.losses import DROPPED, Loss
-from node.ingest.receiver import Receiver
+from node.ingest.batcher import DROPPED, Batcher, Loss
+from node.ingest.receiver import IssueUrl, Receiver
 from node.ingest.sockets import NOTHING, Bound, Passed, bind, on_alarm
 from node.ingest.spool import SpoolReader
 from node.store import Store

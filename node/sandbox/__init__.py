@@ -3,8 +3,7 @@
 `start` opens a sandbox, of systemd or of bubblewrap. `runner` is the program that runs inside.
 """
 
-from node.sandbox.check import check, why_not
-from node.sandbox.checkout import read_checkout
+from node.sandbox.check import check, read_checkout, why_not
 from node.sandbox.start import LIMITS, Limits, SandboxError
 
 __all__ = ["LIMITS", "Limits", "SandboxError", "check", "read_checkout", "why_not"]

@@ -9,10 +9,10 @@ from typing import Any
 from unittest.mock import patch
 
 from node.cli.command import Cli, execute
-from node.cli.decisions import ban, rotate_key
 from node.cli.init import init
 from node.cli.invite import invite
 from node.cli.join import join
+from node.cli.operate import ban, rotate_key
 from node.cli.queries import machines
 from node.cluster import fleet_file
 from tests.fleet.founding import reserve

@@ -123,7 +123,7 @@ async def test_status_names_the_programs_that_lose_errors_and_the_remedy(tmp_pat
         text = (await home.run("status")).out
         plain = (await home.run("status", "--json")).json
     assert "! check out dropped 1,400 errors, because" in text
-    assert "To fix it: aggregator errors --service 'check out', and" in text
+    assert "To fix it: run `aggregator errors --service 'check out'` and" in text
     assert "! mailer lost 4 errors, which this node refused: count is 0: expected 1 to 1000000." in text
     assert [each["about"] for each in plain["losses"]] == ["check out", "mailer"]  # of the last day
 

@@ -5,6 +5,7 @@ import subprocess
 import sys
 import threading
 import tomllib
+from importlib import import_module
 from pathlib import Path
 
 import pytest
@@ -325,7 +326,7 @@ def test_two_edits_at_the_same_time_are_both_kept(tmp_path: Path) -> None:
 
 
 def test_root_and_the_service_user_use_the_paths_of_the_service(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("node.config.paths.service_user", lambda: 997)
+    monkeypatch.setattr(import_module("node.config.load"), "service_user", lambda: 997)
     environment = {"HOME": "/root", "XDG_RUNTIME_DIR": "/run/user/0"}
     for user in (0, 997):
         place = places(Config(), environment, user=user)

@@ -7,7 +7,7 @@ import trio
 from hypercorn.trio.tcp_server import TCPServer
 from structlog.testing import capture_logs
 
-from node.api import hypercorn_patch
+from node.api import server
 from tests.integration.test_control import ask, serving
 from tests.integration.view import some_view
 
@@ -36,7 +36,7 @@ async def test_failed_connection_is_logged_and_affects_no_other(
     with capture_logs() as events:
         async with serving(some_view(tmp_path), path) as client:
             with monkeypatch.context() as patched:
-                patched.setattr(hypercorn_patch, "_run", fail)
+                patched.setattr(server, "_run", fail)
                 async with await trio.open_unix_socket(str(path)) as stream:
                     await stream.receive_some(1)
             assert await ask(client.leader)

@@ -23,7 +23,7 @@ from aggregator.issues.due import Knowledge
 from aggregator.issues.election import ranked
 from aggregator.reason import Reason
 from aggregator.state import Fact, FactKey, SharedState
-from node.cluster.members import Election
+from node.cluster.service import Election
 from node.context import Context
 from node.github.access import GitHub
 from node.jobs.issues import IssueService, OtherNodes

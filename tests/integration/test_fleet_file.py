@@ -8,7 +8,7 @@ import pytest
 from aggregator.cluster.invitation import Token, make_key, read_token
 from aggregator.reason import Reason
 from node.cluster import fleet_file
-from node.cluster.fleet_file import FleetError, FleetFile
+from node.cluster.fleet_file import FleetFile
 from node.cluster.join import (
     check_joinable,
     make_fleet,
@@ -17,7 +17,7 @@ from node.cluster.join import (
     own_fleet,
     save_fleet,
 )
-from node.identity import MARKER_KEY, Identity, load_or_make, verify_key
+from node.identity import MARKER_KEY, FleetError, Identity, load_or_make, verify_key
 from tests.unit.people import ADDRESS
 
 NOW = 1_800_000_000.0

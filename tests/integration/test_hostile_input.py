@@ -19,7 +19,7 @@ from aggregator import limits, signature
 from aggregator.records.record import BadRecord, ErrorRecord
 from aggregator.signature import Signed
 from node import clock
-from node.ingest import connection, known_errors, messages, receiver, sockets
+from node.ingest import known_errors, messages, receiver, sockets
 from node.ingest.known_errors import GENERATION, KnownErrors
 from node.ingest.receiver import HELD_BYTES
 from node.ingest.sampler import FairQueue
@@ -182,7 +182,7 @@ def from_users(monkeypatch: pytest.MonkeyPatch, users: list[int]) -> None:
     def peer(sock: socket.socket) -> Peer:
         return peer_of(sock)._replace(uid=users.pop(0) if len(users) > 1 else users[0])
 
-    monkeypatch.setattr(connection, "peer_of", peer)
+    monkeypatch.setattr(receiver, "peer_of", peer)
 
 
 async def test_incomplete_frames_of_a_user_use_bounded_memory(

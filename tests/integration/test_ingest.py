@@ -19,8 +19,8 @@ from aggregator.counts.tally import OTHER
 from aggregator.records.record import ErrorRecord, decode
 from node.api.queries import Queries
 from node.ingest import batcher, known_errors, receiver
+from node.ingest.batcher import SERVICES, Losses
 from node.ingest.known_errors import KnownError, KnownErrors
-from node.ingest.losses import SERVICES, Losses
 from node.ingest.messages import decode as decode_sent
 from node.ingest.messages import decode_json
 from node.ingest.sockets import SocketError, bind

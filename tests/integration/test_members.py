@@ -5,21 +5,23 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Any, NamedTuple, cast
+from typing import Any, NamedTuple
 
 import trio
 
+from aggregator.cluster.invitation import NetworkKey, make_key
 from aggregator.cluster.membership import Member, sign_ban
 from aggregator.cluster.messages import Presence
 from aggregator.cluster.presence import FirstSync
 from aggregator.issues.election import ranked
 from aggregator.reason import Reason
 from aggregator.text import rfc3339
-from node.api.schemas import PeerRow, Rotated
-from node.cli.decisions import ban, rotate_key
+from node.api.fleet import MemberList
+from node.api.schemas import PeerRow
+from node.cli.operate import ban, rotate_key
 from node.cli.queries import leader, machines
-from node.cluster.fleet_file import FleetError
-from node.cluster.members import Election, MemberList
+from node.cluster.service import Election
+from node.identity import FleetError
 from node.store.state import Seal
 from tests.integration.command_line import CommandLine
 from tests.integration.run_cli import Ran
@@ -34,8 +36,10 @@ PEERS = {name: key(name).peer for name in NAMES}
 
 
 class FixedClock:
+    time = NOW
+
     def now(self) -> float:
-        return NOW
+        return self.time
 
     def elapsed(self) -> float:
         return ELAPSED
@@ -63,6 +67,7 @@ class Situation:
     rotated: list[bool] = field(default_factory=list[bool])  # whether the next key is used at once
 
     def __post_init__(self) -> None:
+        self.clock = FixedClock()
         self.replica = replica("alice", *map(some_member, NAMES))
 
     def hear(self, name: str, ago: float = 1.0, **says: object) -> None:
@@ -85,6 +90,10 @@ class Situation:
 
     @property
     def members(self) -> MemberList:
+        return MemberList(self.cluster, self.clock)
+
+    @property
+    def cluster(self) -> Any:
         eligibility: Any = SimpleNamespace(
             candidates=self.candidates,
             why_no_candidate=self.why_no_candidate,
@@ -97,16 +106,18 @@ class Situation:
         first_sync = FirstSync(ELAPSED)
         first_sync.on_complete(ELAPSED, ELAPSED)
         election = Election(self.replica, first_sync, context, eligibility)
-        return MemberList(self.replica, FixedClock(), network, sync, election, rotation)
+        return SimpleNamespace(
+            replica=self.replica, network=network, sync=sync, election=election, rotation=rotation
+        )
 
     async def make_seal(self) -> Seal:
         if not self.fleet_key:
             raise FleetError("fleet.key: is not here")
         return lambda decision: sign_ban(decision, FLEET.public, FLEET.sign)
 
-    async def rotate(self, at_once: bool) -> Rotated:
+    async def rotate(self, at_once: bool) -> tuple[NetworkKey, list[str]]:
         self.rotated.append(at_once)
-        return Rotated(generation=2, starts="", unconfirmed=[PEERS["bob"]])
+        return make_key(2, NOW, bytes(32), FLEET.sign), [PEERS["bob"]]
 
     def row(self, name: str) -> PeerRow:
         return next(row for row in self.members.peers() if row.peer == PEERS[name])
@@ -196,8 +207,8 @@ async def node(tmp_path: Path, there: Situation | None) -> AsyncGenerator[tuple[
         view.services = replace(
             view.services,
             known=view.known._replace(shared=there.replica.state),
-            cluster=cast("Any", SimpleNamespace(members=there.members)),
-            context=view.services.context._replace(peer=PEERS["alice"]),
+            cluster=there.cluster,
+            context=view.services.context._replace(peer=PEERS["alice"], clock=there.clock),
         )
     async with serving(view, desk.socket):
         yield desk, view
@@ -244,8 +255,8 @@ async def test_ban_accepts_the_end_of_a_peer_id_or_the_beginning_of_an_invitatio
 
 async def test_a_ban_starts_with_the_next_full_second(tmp_path: Path) -> None:
     there, bob = Situation(), PEERS["bob"]
-    async with node(tmp_path, there) as (desk, view):
-        view.clock.time = NOW + 0.6
+    async with node(tmp_path, there) as (desk, _):
+        there.clock.time = NOW + 0.6
         await ask(desk, ban, name=bob)
     assert there.replica.roster.counts_until(bob) == NOW + 1
 

@@ -10,7 +10,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from aggregator.cluster.invitation import make_key
 from node.clock import SystemClock
 from node.cluster import fleet_file, key_rotation
-from node.cluster.fleet_file import FleetError
+from node.identity import FleetError
 from tests.integration.meshes import Founders, MeshNode, node
 from tests.integration.network_fleet import until
 
@@ -48,8 +48,8 @@ async def test_all_members_get_a_new_key_and_use_it_from_the_same_moment(
             give_fleet_key(founders, tmp_path / "alice")
             await until(lambda: len(alice.mesh.replica.peers.here(SystemClock().elapsed())) == 2)
             before = {link.peer_id: link.connected_since for link in bob.mesh.network.peers()}
-            rotated = await alice.mesh.rotation.rotate(at_once=False)
-            assert (rotated.generation, rotated.unconfirmed) == (2, [])
+            rotated, unconfirmed = await alice.mesh.rotation.rotate(at_once=False)
+            assert (rotated.generation, unconfirmed) == (2, [])
             new = alice.mesh.rotation.keys[0].psk
             await until(lambda: all(key_of(each) == new for each in (alice, bob, carol)))
             after = {link.peer_id: link.connected_since for link in bob.mesh.network.peers()}
@@ -68,11 +68,11 @@ async def test_the_command_lists_members_that_have_not_confirmed_and_makes_no_se
         give_fleet_key(founders, tmp_path / "alice")
         away = founders.file("12D3KooWPT98FXMfDQYavZm66EeVjqQP9Nnehn1gyaydqV8L8BQw").member
         alice.mesh.replica.roster.add(away)
-        first = await alice.mesh.rotation.rotate(at_once=False)
-        assert (first.generation, first.unconfirmed) == (2, [away.peer])
-        assert await alice.mesh.rotation.rotate(at_once=False) == first
+        first, unconfirmed = await alice.mesh.rotation.rotate(at_once=False)
+        assert (first.generation, unconfirmed) == (2, [away.peer])
+        assert await alice.mesh.rotation.rotate(at_once=False) == (first, unconfirmed)
         assert key_of(alice) == founders.network_key.psk
-        assert (await alice.mesh.rotation.rotate(at_once=True)).generation == 3
+        assert (await alice.mesh.rotation.rotate(at_once=True))[0].generation == 3
         await until(lambda: key_of(alice) == alice.mesh.rotation.keys[0].psk)
 
 
@@ -89,7 +89,7 @@ async def test_a_banned_node_does_not_get_the_new_key(tmp_path: Path) -> None:
             await alice.state.decide_for_operator(
                 "ban", peer, [("ban", peer, int(SystemClock().now()))], founders.ban
             )
-            assert (await alice.mesh.rotation.rotate(at_once=True)).unconfirmed == []
+            assert (await alice.mesh.rotation.rotate(at_once=True))[1] == []
             await until(lambda: not alice.mesh.network.peers())
             assert generation(bob) == 1
 

@@ -9,6 +9,7 @@ import subprocess
 import sys
 import tarfile
 from collections.abc import Generator, Iterable
+from importlib import import_module
 from pathlib import Path
 
 import msgspec
@@ -19,7 +20,7 @@ from aggregator.pulls.fix import Change, Checked, Checkout, Command, Fix
 from node import sandbox
 from node.ops.doctor.case import OK, PROBLEM
 from node.ops.doctor.machine import check_sandbox
-from node.sandbox import LIMITS, Limits, SandboxError, checkout, read_checkout, runner, start
+from node.sandbox import LIMITS, Limits, SandboxError, read_checkout, runner, start
 from node.sandbox.check import read_answer
 from tests.integration.programs import ROOT
 
@@ -171,7 +172,7 @@ def test_checkout_that_is_too_large_or_damaged_is_refused(
     archive = repository(tmp_path, a="x" * 100, b="y" * 100)
     for limit, value in (("MAX_ENTRIES", 2), ("MAX_UNPACKED", 199), ("MAX_TEXTS", 99)):
         with monkeypatch.context() as changed:
-            changed.setattr(checkout, limit, value)
+            changed.setattr(import_module("node.sandbox.check"), limit, value)
             with pytest.raises(SandboxError, match="too large"):
                 read_checkout(archive)
     data = archive.read_bytes()
@@ -351,6 +352,7 @@ async def test_killed_node_leaves_no_process(tmp_path: Path) -> None:
     repository(tmp_path)
     program = """
 import os, trio
+from importlib import import_module
 from pathlib import Path
 from aggregator.pulls.fix import Fix
 from node.sandbox import check
@@ -473,7 +475,7 @@ async def test_node_does_not_wait_for_a_sandbox_that_hangs_up_and_keeps_running(
         "import socket, sys, time\nsocket.socket(fileno=1).shutdown(1)\ntime.sleep(20)\nsys.exit('late')"
     )
     monkeypatch.setattr(start, "RUNNER", hostile)
-    with pytest.raises(SandboxError, match="ended early: it was killed"):
+    with pytest.raises(SandboxError, match="exited early: it was killed"):
         await run(repository(tmp_path))
 
 

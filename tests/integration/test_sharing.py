@@ -10,7 +10,7 @@ from aggregator.issues.due import Knowledge, Policy, bundle
 from aggregator.issues.task import FilingSettings
 from aggregator.records.record import decode
 from aggregator.state import SharedState
-from node.ingest import connection
+from node.ingest import receiver
 from node.ingest.sockets import Peer
 from node.store.store import newest_samples
 from tests.integration.kit import NOW, ingesting
@@ -29,7 +29,7 @@ async def test_no_log_line_of_one_service_appears_in_the_repository_of_another(
     def peer_of(_sock: socket.socket) -> Peer:
         return Peer(1, next(users), 1)
 
-    monkeypatch.setattr(connection, "peer_of", peer_of)
+    monkeypatch.setattr(receiver, "peer_of", peer_of)
     async with ingesting(tmp_path) as node:
         for service, count in (("api", 3), ("web", 1_000_000)):
             talker = await node.talk()

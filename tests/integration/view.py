@@ -32,7 +32,7 @@ from node.config.values import Secret
 from node.context import Context
 from node.github.access import GitHubAccess
 from node.github.token import GitHubToken, TokenKind
-from node.ingest.losses import Losses
+from node.ingest.batcher import Losses
 from node.jobs.issues import BundleResult, IssueService, OtherNodes
 from node.notify import Notifier
 from node.store import Operation, StoreError

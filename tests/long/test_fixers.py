@@ -8,9 +8,8 @@ import shutil
 
 import pytest
 
-from aggregator.pulls.fix import Checkout, Fix
+from aggregator.pulls.fix import Checkout, Fix, script, use_environment
 from aggregator.pulls.fixers import find_fix
-from aggregator.pulls.fixers.shell import script, use_environment
 from aggregator.records.record import ErrorRecord
 from tests.integration.projects import EXEC, changed_files, check_fix, record_crash
 from tests.unit import test_code_style as style

@@ -11,7 +11,7 @@ from aggregator.client.connection import choose_codec
 from aggregator.client.counters import Counters
 from aggregator.client.transport import Transport
 from node.clock import Slice
-from node.ingest.connection import Connection
+from node.ingest.receiver import Connection
 from tests.simulation.truth import Truth
 from tests.simulation.world import World
 from tests.unit.factories import name

@@ -36,7 +36,7 @@ MODULES = modules_of(
     "aggregator.client.ending",
     "aggregator.client.python_names",
 )
-FIXERS = modules_of("aggregator.pulls.fixers")  # they also build expressions from names
+FIXERS = modules_of("aggregator.pulls.fix", "aggregator.pulls.fixers")
 SIZE = 8_192
 # a text that is eight times as long takes 8 times the time if that is linear, and 64 times if it is quadratic
 TIMES = 8

@@ -9,10 +9,16 @@ from itertools import takewhile
 from shlex import join
 from typing import NamedTuple
 
-from aggregator.pulls.fix import Checkout, Command, Fix
+from aggregator.pulls.fix import (
+    Checkout,
+    Command,
+    Fix,
+    find_file,
+    folders_above,
+    script,
+    use_environment,
+)
 from aggregator.pulls.fixers.node_package import plan_installation
-from aggregator.pulls.fixers.own_code import find_file, folders_above
-from aggregator.pulls.fixers.shell import script, use_environment
 from aggregator.records.record import ErrorRecord
 
 MOST_NAMES = 1_000  # each one costs a search of the repository; the sandbox changes no more files

@@ -3,9 +3,15 @@
 import re
 from collections.abc import Mapping
 
-from aggregator.pulls.fix import Change, Checkout, Fix
+from aggregator.pulls.fix import (
+    Change,
+    Checkout,
+    Fix,
+    find_raising_file,
+    folders_above,
+    is_for_development,
+)
 from aggregator.pulls.fixers.insert import insert_line
-from aggregator.pulls.fixers.own_code import find_raising_file, folders_above, is_for_development
 from aggregator.records.record import ErrorRecord
 
 _NAME = r"[A-Z][A-Z0-9]*(?:_[A-Z0-9]+)+"

@@ -2,8 +2,7 @@
 
 import re
 
-from aggregator.pulls.fix import Change, Checkout, Fix
-from aggregator.pulls.fixers.own_code import find_file
+from aggregator.pulls.fix import Change, Checkout, Fix, find_file
 from aggregator.records.record import ErrorRecord
 
 _PYTHON = re.compile(r"\[Errno 13\] Permission denied: '([^'\n]+)'")

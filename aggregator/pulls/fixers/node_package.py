@@ -9,16 +9,20 @@ from typing import NamedTuple
 
 import msgspec
 
-from aggregator.pulls.fix import Change, Checkout, Command, Fix
-from aggregator.pulls.fixers.insert import insert_item
-from aggregator.pulls.fixers.own_code import (
+from aggregator.pulls.fix import (
+    Change,
+    Checkout,
+    Command,
+    Fix,
     find_file,
     find_raising_file,
     folders_above,
     is_for_development,
+    run_in,
+    script,
 )
+from aggregator.pulls.fixers.insert import insert_item
 from aggregator.pulls.fixers.python_manifest import choose_specifier
-from aggregator.pulls.fixers.shell import run_in, script
 from aggregator.records.record import ErrorRecord
 from aggregator.text import UNREADABLE
 

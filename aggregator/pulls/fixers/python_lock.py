@@ -5,10 +5,8 @@ import shlex
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
-from aggregator.pulls.fix import Command
-from aggregator.pulls.fixers.own_code import folders_above
+from aggregator.pulls.fix import Command, folders_above, script, use_environment
 from aggregator.pulls.fixers.python_manifest import Kind
-from aggregator.pulls.fixers.shell import script, use_environment
 
 
 class Plan(NamedTuple):

@@ -3,14 +3,16 @@
 import re
 from collections.abc import Iterator, Mapping
 
-from aggregator.pulls.fix import Change, Checkout, Fix
-from aggregator.pulls.fixers.distributions import DISTRIBUTIONS, Distribution
-from aggregator.pulls.fixers.own_code import (
+from aggregator.pulls.fix import (
+    Change,
+    Checkout,
+    Fix,
     find_needed_modules,
     find_raising_file,
     folders_above,
     is_for_development,
 )
+from aggregator.pulls.fixers.distributions import DISTRIBUTIONS, Distribution
 from aggregator.pulls.fixers.python_lock import plan_check
 from aggregator.pulls.fixers.python_manifest import (
     Kind,

@@ -3,9 +3,7 @@
 import re
 from shlex import quote
 
-from aggregator.pulls.fix import Change, Checkout, Fix
-from aggregator.pulls.fixers.own_code import find_file
-from aggregator.pulls.fixers.shell import script, use_environment
+from aggregator.pulls.fix import Change, Checkout, Fix, find_file, script, use_environment
 from aggregator.records.record import ErrorRecord
 
 # The parsers of Python and Ruby, of Go, and of JavaScript.

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from node.api.schemas import Finding
 from node.config import Config, Loaded, Places
-from node.config.paths import service_user
+from node.config.load import service_user
 from node.github.access import GitHub, GitHubAccess
 from node.store import StoreError
 
@@ -111,7 +111,7 @@ def node_facts(
         losses=losses,
         sentry=sentry,
         neighbours=cluster.neighbours(),
-        others=len(cluster.members.members()) - 1,
+        others=len(cluster.replica.roster.members()) - 1,
         crowded=cluster.handshake.is_crowded(),
         addresses=cluster.addresses(),
         clocks=cluster.clocks(),

@@ -9,8 +9,8 @@ from pathlib import Path
 
 from aggregator.github import Failure
 from node.api.schemas import Finding
-from node.cluster.fleet_file import NODE_KEY, FleetError, load_fleet
-from node.identity import COPIED, IdentityError, load, remedy_for_copy
+from node.cluster.fleet_file import NODE_KEY, load_fleet
+from node.identity import COPIED, FleetError, IdentityError, load, remedy_for_copy
 from node.notify import find_targets
 from node.ops.doctor.case import Case, ok, problem, unknown
 

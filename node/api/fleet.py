@@ -1,4 +1,4 @@
-"""The fleet as this node sees it: which node files where, and the answers for `machines`, `leader` and `ban`.
+"""The fleet as this node sees it: the answers for `machines` and `leader`.
 
 Another node may see it differently: a peer that is away here may be there elsewhere. If two nodes see different
 candidates, each may name another leader for a while. That is harmless, because the claim decides. The rules of the
@@ -6,118 +6,30 @@ election are in `aggregator/issues/election.py`.
 """
 
 from collections.abc import Mapping
-from typing import NamedTuple, Protocol
+from typing import TYPE_CHECKING
 
 from aggregator import __version__
-from aggregator.cluster.membership import Member
-from aggregator.cluster.presence import FirstSync
-from aggregator.cluster.replica import Replica
-from aggregator.issues.election import ranked
 from aggregator.reason import Reason
 from aggregator.text import rfc3339
-from node.api.schemas import Leading, PeerRow, Rotated, Runner
+from node.api.schemas import Leading, PeerRow, Runner
 from node.clock import Clock
-from node.cluster.key_rotation import KeyRotation
-from node.cluster.network import Network
-from node.cluster.network.links import PeerLink
-from node.cluster.sync import Sync
-from node.context import Context
-from node.store.state import Seal
 
-
-class Eligibility(Protocol):
-    """Says for which repositories this node may file, by its settings and its token."""
-
-    def candidates(self) -> list[str]: ...
-
-    def trouble(self) -> dict[str, str]:
-        """By repository: name of the reason why this node may not file for it."""
-        ...
-
-    def why_no_candidate(self, repository: str) -> Reason | None: ...
-
-
-class Ranking(NamedTuple):
-    """The candidates of a repository, as this node sees them."""
-
-    order: list[str]  # peer ids, first in rank first
-    reason: Reason | None  # why this node is not a candidate
-
-
-class Election:
-    def __init__(
-        self, replica: Replica, first_sync: FirstSync, context: Context, eligibility: Eligibility
-    ) -> None:
-        self._replica = replica
-        self._first_sync = first_sync
-        self._eligibility = eligibility
-        self._clock, self._store = context.clock, context.store
-
-    def is_synced(self) -> bool:
-        """Whether this node knows enough of the fleet to file."""
-        return self._first_sync.is_done(self._clock.elapsed())
-
-    def candidates(self) -> list[str]:
-        """The repositories for which this node can file."""
-        return [] if self._store.trouble else self._eligibility.candidates()
-
-    def trouble(self) -> dict[str, str]:
-        """By repository: name of the reason why this node cannot file there although it is meant to."""
-        if self._store.trouble:
-            return dict.fromkeys(self._eligibility.candidates(), Reason.DISK_FAILS.name)
-        return self._eligibility.trouble()
-
-    def rank_candidates(self, repository: str) -> Ranking:
-        reason = self._eligibility.why_no_candidate(repository)
-        if reason is None and self._store.trouble:
-            reason = Reason.DISK_FAILS
-        if reason is None and not self.is_synced():
-            reason = Reason.NOT_SYNCED
-        candidates = self._replica.peers.candidates(repository, self._clock.elapsed())
-        if reason is None:
-            candidates.append(self._replica.peer)
-        return Ranking(ranked(repository, candidates), reason)
-
-    def why_not(self, repository: str) -> Reason | None:
-        """Why this node does not file for a repository now; None: it does."""
-        order, reason = self.rank_candidates(repository)
-        if reason is None and order[0] != self._replica.peer:
-            return Reason.NOT_ELECTED
-        return reason
+if TYPE_CHECKING:
+    from node.cluster.network.links import PeerLink
+    from node.cluster.service import Cluster
 
 
 class MemberList:
-    """The answers of this node about its fleet."""
-
-    def __init__(
-        self,
-        replica: Replica,
-        clock: Clock,
-        network: Network,
-        sync: Sync,
-        election: Election,
-        rotation: KeyRotation,
-    ) -> None:
-        self._replica = replica
+    def __init__(self, cluster: "Cluster", clock: Clock) -> None:
+        self._replica, self._network = cluster.replica, cluster.network
+        self._sync, self._election = cluster.sync, cluster.election
         self._clock = clock
-        self._network = network
-        self._sync = sync
-        self._election, self._rotation = election, rotation
-
-    def members(self) -> list[Member]:
-        return self._replica.roster.members()
-
-    async def rotate_key(self, at_once: bool) -> Rotated:
-        return await self._rotation.rotate(at_once)
-
-    async def seal(self) -> Seal:
-        return await self._rotation.make_seal()
 
     def peers(self) -> list[PeerRow]:
         """This node, then those that are here, then the others."""
         links = {link.peer_id: link for link in self._network.peers()}
         known = {*links, *self._replica.peers.seen}
-        known.update(member.peer for member in self.members())
+        known.update(member.peer for member in self._replica.roster.members())
         known.discard(self._replica.peer)
         rows = [self._peer_row(peer, links.get(peer)) for peer in known]
         rows.sort(key=lambda row: (row.state != "here", not row.link, row.peer))
@@ -151,7 +63,7 @@ class MemberList:
             reason="" if member else Reason.NOT_LET_IN.name,
         )
 
-    def _peer_row(self, peer: str, link: PeerLink | None) -> PeerRow:
+    def _peer_row(self, peer: str, link: "PeerLink | None") -> PeerRow:
         now = self._clock.now()
         elapsed = self._clock.elapsed()
         seen = self._replica.peers.seen.get(peer)

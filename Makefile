@@ -6,7 +6,7 @@ STAMP := $(VENV)/.installed
 FRAMEWORKS := $(VENV)/compatibility/.installed
 REQUIREMENTS := tests/compatibility/requirements
 QUIET := --quiet --disable-pip-version-check
-# Tests mostly wait for daemons and deadlines. Two workers each run one file at a time, starting with the long fleet tests.
+# Two workers each run one file at a time, starting with the long fleet tests.
 TEST_WORKERS ?= 2
 PREFIX ?= /usr/local
 DESTDIR ?=

@@ -22,7 +22,7 @@ from node.identity import user_of_tcp
 log = structlog.get_logger("ingest")
 
 CONNECTIONS = 512  # beyond that, the user with the most connections loses the oldest one
-BACKLOG = 4_096  # connections that wait in the kernel; it drops further ones, whoever opens them
+BACKLOG = 4_096  # connections that wait in the kernel; it drops further ones from all users
 PAUSE = 1.0  # seconds after a connection could not be accepted
 SECONDS = 60.0  # of a connection; SDKs wait for 30
 HEADERS, HEADER_BYTES = 64, 8_192  # SDKs send about 8 headers with 400 bytes
@@ -183,7 +183,7 @@ class HttpServer:
     def _accept(self, listening: socket.socket, nursery: trio.Nursery) -> None:
         """Accept connections for a slice of time, because all users share the queue of the kernel.
 
-        A task costs more than a connection does. So a user who has just lost a connection gets no further one.
+        A task costs more than a connection does. So a displaced user gets no new connection in this slice.
         """
         time, greedy = Slice(), set[int]()
         while not time.is_over():

@@ -40,7 +40,7 @@ PATIENCE = 10.0  # seconds, for a turn and then for the request; SDKs wait for 3
 RETRY_AFTER = 5  # seconds
 SHORT = 0.003  # seconds of computing that nobody notices
 BRACKETS = 30_000  # of an event: to read so many takes 20 ms
-NUMBERS = 30_000  # if an event may have more, its decimal numbers stay text, which is faster
+NUMBERS = 30_000  # an event with more commas keeps its decimal numbers as text, which is faster
 REMEMBERED = 100_000  # ids of events
 Map = dict[str, Any]
 

@@ -300,7 +300,7 @@ async def test_program_in_the_sandbox_finds_no_secret(
         # The secret is put together, so that the search does not find itself.
         search = [
             f"start={SECRET[:20]}; secret=${{start}}{SECRET[20:]}",
-            # Of the system's own folders only the names are of interest.
+            # Only the names of the system's own folders matter.
             'find() { grep -rslaF -D skip --exclude-dir=lib -- "$secret" "$@" || true; }',
             "find /proc/[0-9]*/environ /proc/[0-9]*/cmdline /proc/[0-9]*/fd",
             "find /proc/[0-9]*/root/run /proc/[0-9]*/root/var /proc/[0-9]*/cwd/../../../var",

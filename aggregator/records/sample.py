@@ -55,6 +55,7 @@ def redact_in_steps(record: ErrorRecord, sender: Mapping[str, Any]) -> Slowly[Er
     redacted = msgspec.structs.replace(
         _redact_fields(record, "message", "type", "service", "release", "environment", "id"),
         user="",  # it is counted, not kept
+        time=make_private(record.time) if isinstance(record.time, str) else record.time,
         messages=messages,
         exceptions=exceptions,
         fingerprint=[make_private(part) for part in record.fingerprint],

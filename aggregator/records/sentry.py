@@ -228,7 +228,7 @@ def _read_variables(frame: Map) -> dict[str, str]:
 def _show(value: object) -> str:
     items = _items(value)
     if set(map(type, items)) == {str} and items[0].startswith("'"):
-        # Python's SDK sends the `repr` of each item. Redaction knows command lines as Python shows them.
+        # Python's SDK sends the `repr` of each item.
         value = f"[{', '.join(items)}]"
     text = value if isinstance(value, str) else msgspec.json.encode(value).decode()
     return _long_text(text, VARIABLE_CHARS)

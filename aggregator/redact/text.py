@@ -90,14 +90,15 @@ KNOWN_PROGRAMS = (*USER_PROGRAMS, *PASSWORD_PROGRAMS, "redis-cli")
 # and all that begin so: the password follows `-p` without a space
 JOINED_PROGRAMS = ("mysql", "mariadb")
 
+QUOTES = "'\""
 _ITEM = r"(?:'(?>(?:[^'\\]|\\.)*)'?|\"(?>(?:[^\"\\]|\\.)*)\"?)"
-_LIST = lazy_pattern(rf"(?s)(?<=\[){_ITEM}(?>(?:, {_ITEM})+)")
+_LIST = lazy_pattern(rf"(?s)[\[({{]\s*+{_ITEM}(?>(?:,\s*+{_ITEM})+)")
 _ITEMS = lazy_pattern(rf"(?s){_ITEM}")
 
 
 def may_show_command(text: str) -> bool:
     """Whether `text` may contain a list of arguments with an option."""
-    return "['" in text and ", '-" in text
+    return "'-" in text or '"-' in text
 
 
 def hide_in_lists(text: str) -> str:
@@ -106,12 +107,16 @@ def hide_in_lists(text: str) -> str:
 
 
 def _replace_list(match: re.Match[str]) -> str:
-    items = _ITEMS().findall(match[0])
-    hidden = hide_options([item.strip(item[0]) for item in items])
-    return ", ".join(
-        item if argument == item.strip(item[0]) else f"{item[0]}{argument}{item[0]}"
-        for item, argument in zip(items, hidden, strict=True)
-    )
+    # Python's Sentry SDK sends the `repr` of each item, so an item may have two pairs of quotes.
+    hidden = iter(hide_options([item.strip(QUOTES) for item in _ITEMS().findall(match[0])]))
+
+    def replace_item(item: re.Match[str]) -> str:
+        argument, quote = next(hidden), item[0][0]
+        if argument == item[0].strip(QUOTES):
+            return hide_in_lists(item[0])  # it may quote another command line
+        return f"{quote}{argument}{quote}"
+
+    return _ITEMS().sub(replace_item, match[0])
 
 
 def hide_options(arguments: Sequence[str]) -> list[str]:

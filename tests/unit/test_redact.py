@@ -328,6 +328,24 @@ def test_arguments_in_a_list_are_a_command_line():
     assert redact_value(["tool", "--password", "x"]) == ["tool", "--password", REDACTED]
 
 
+@pytest.mark.parametrize(
+    "text",
+    [
+        "Command '('mysql', '-pZebra7Horse')' returned non-zero exit status 1.",
+        '{"args":["mysql","--password","Zebra7Horse"]}',
+        "spawnargs: [\n  'mysql',\n  '--password',\n  'Zebra7Horse'\n]",
+        """JobError('backup', "Command '['mysql', '-pZebra7Horse']' failed")""",
+        '[]string{"mysql", "-pZebra7Horse"}',
+        """{"steps":[["'mysql'","'-pZebra7Horse'"]]}""",
+    ],
+)
+def test_command_line_loses_its_password_however_a_language_prints_it(text: str):
+    redacted = redact_text(text)
+    assert "Zebra7Horse" not in redacted
+    assert "mysql" in redacted
+    assert redact_text(redacted) == redacted
+
+
 class Broken:
     def __repr__(self) -> str:
         raise RuntimeError("no")

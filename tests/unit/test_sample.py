@@ -90,6 +90,6 @@ def test_samples_contain_no_secrets_or_home_directories() -> None:
     assert decode(data) == kept
 
 
-def test_id_of_a_record_is_redacted_too() -> None:
-    record = ErrorRecord(message="a", id="password=hunter2hunter2")
-    assert "hunter2" not in finish(redact_in_steps(record, {})).id
+def test_id_and_time_of_a_record_are_redacted_too() -> None:
+    record = ErrorRecord(message="a", id="password=hunter2hunter2", time="password=hunter2hunter2")
+    assert b"hunter2" not in encode(finish(redact_in_steps(record, {})))

@@ -50,6 +50,7 @@ MANUAL = "needs-manual-fix"  # label
 NO_FIXER = "no fixer is certain of the cause"
 NO_SAMPLE = "no reachable machine has the details of the error"
 FIXER = re.compile(r"\nFixer: ([\w-]{1,40})$")  # the last line of our commit messages
+SKIP_CHECKS = re.compile(r"\[((?:skip|no)[ -](?:ci|actions)|(?:ci|actions)[ -]skip)\]", re.IGNORECASE)
 TITLE_CHARS = 100
 OUTPUT_BYTES, OUTPUT_LINES, EXPLANATION_BYTES = 8_000, 25, 1_000
 FILES, PATH_CHARS = 10, 200  # that a record names, because other nodes refuse a large decision
@@ -221,7 +222,7 @@ def commit_of(proposal: Proposal, previous: str = "") -> PushCommit:
         base=proposal.head.sha,
         previous=previous,
         changes=proposal.checked.changes,
-        message=f"{title(proposal)}\n\n{reason}\n\nFixer: {proposal.fix.fixer}\n",
+        message=f"{title(proposal)}\n\n{_keep_checks(reason)}\n\nFixer: {proposal.fix.fixer}\n",
         # all nodes know this moment, so all of them would make the same commit
         at=int(task.bundle.since),
     )
@@ -267,7 +268,12 @@ def save(group: str, repository: str, record: PullRecord) -> Steps[PullRecord]:
 
 
 def title(proposal: Proposal) -> str:
-    return truncate(one_line(redact_text(proposal.fix.title)), TITLE_CHARS)
+    return truncate(_keep_checks(one_line(redact_text(proposal.fix.title))), TITLE_CHARS)
+
+
+def _keep_checks(text: str) -> str:
+    """GitHub runs no checks for a commit whose message says `[skip ci]`."""
+    return SKIP_CHECKS.sub(r"(\1)", text)
 
 
 def body(proposal: Proposal) -> str:

@@ -6,7 +6,7 @@ import tarfile
 import tempfile
 import zlib
 from collections.abc import Iterator, Mapping
-from pathlib import Path, PurePosixPath
+from pathlib import Path
 
 import msgspec
 import trio
@@ -204,8 +204,8 @@ def read_checkout(archive: Path) -> Checkout:
 
 def is_safe(path: str) -> bool:
     """Whether `path` names a file below the repository's folder, and not one of git itself."""
-    parts = PurePosixPath(path).parts
-    return bool(parts) and not path.startswith("/") and ".." not in parts and parts[0].lower() != ".git"
+    parts = path.lower().split("/")
+    return {"", ".", "..", ".git"}.isdisjoint(parts)
 
 
 def text_of(data: bytes) -> str:

@@ -500,3 +500,10 @@ async def test_fix_with_a_secret_in_a_file_name_is_refused(tmp_path: Path) -> No
         fix = fix_of(FIXED, changes=[ADDED], edit=[sh(line)])
         with pytest.raises(SandboxError, match="API_KEY into a file name"):
             await sandbox.check(fix, repository(tmp_path), {"API_KEY": SECRET}, (), False)
+
+
+@pytest.mark.parametrize("path", ["./.github/x", "/x", "a//x", "a/../x", "a/.git/config", "a/", ""])
+def test_forged_answer_cannot_disguise_a_path(path: str) -> None:
+    checked = Checked(True, True, (Change(path, b""),), "")
+    with pytest.raises(SandboxError, match="not a file in the repository"):
+        read_answer(msgspec.json.encode({"checked": checked}))

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from aggregator.github import Failure
 from aggregator.pulls.fix import Change, Checkout
 from aggregator.pulls.fixers.environment_example import add_to_environment_example
-from aggregator.pulls.propose import MANUAL, body, title
+from aggregator.pulls.propose import MANUAL, body, commit_of, title
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.state import PullRecord, issue_subject
 from tests.unit.desk import Killed
@@ -153,3 +153,9 @@ def test_entry_in_an_example_file_does_not_close_the_issue() -> None:
     fix = add_to_environment_example(error, Checkout(files))
     assert fix
     assert body(PullDesk(PullGitHub()).proposal(fix=fix)).startswith("Related to #1\n")
+
+
+def test_error_text_cannot_turn_off_the_checks_of_a_commit() -> None:
+    fix = replace(FIX, title="Fix Error: [skip ci]", reason="It says [Actions  Skip].")
+    message = commit_of(PullDesk(PullGitHub()).proposal(fix=fix)).message
+    assert message.startswith("Fix Error: (skip ci)\n\nIt says (Actions Skip).")

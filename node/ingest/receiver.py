@@ -13,6 +13,7 @@ import select
 import socket
 from collections import Counter
 from collections.abc import Callable
+from time import thread_time_ns
 
 import structlog
 import trio
@@ -160,7 +161,7 @@ class Receiver:
         self._view = memoryview(self._buffer)
         self._epoll = select.epoll()
         self._ready: FairQueue[int] = FairQueue()  # descriptors
-        self._heavy: set[int] = set()  # users who used up their last slice of time
+        self._heavy: set[int] = set()  # users who took the largest part of their last slice of time
         self._greeting: list[Connection] = []  # said hello in this round
         self._connections: dict[int, Connection] = {}  # by descriptor
         self._places: Counter[int] = Counter()  # connections by user
@@ -207,8 +208,9 @@ class Receiver:
     def _take_turns(self) -> bool:
         """Read from sockets for one slice of time. Returns whether that was enough for all of them."""
         time = Slice()
+        spent = Counter[int]()  # nanoseconds by user
         while self._ready and self._batcher.batch.room > 0:
-            handle = self._ready.take()
+            handle, began = self._ready.take(), thread_time_ns()
             connection = self._connections.get(handle)
             if connection:
                 self._serve(connection, time)
@@ -217,10 +219,11 @@ class Receiver:
             elif handle == self._stream.socket.fileno():
                 self._accept()
             user = connection.user if connection else -handle
-            if time.is_over():
-                self._heavy.add(user)
-                return False
+            spent[user] += thread_time_ns() - began
             self._heavy.discard(user)
+            if time.is_over():
+                self._heavy.add(max(spent, key=spent.__getitem__))
+                return False
         return True
 
     def _accept(self) -> None:

@@ -118,7 +118,7 @@ class PullRecord(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown
     why: str = ""
     after: int = 0
     reopened: bool = False  # by a person, so we do not close it for its age
-    releases: tuple[str, ...] = ()  # that do not have the fix, because they failed before it was merged
+    releases: tuple[tuple[int, str], ...] = ()  # that failed before the merge, each with its user id
 
 
 def join(a: Fact, b: Fact) -> Fact:

@@ -152,6 +152,10 @@ def clip(text: str, size: int) -> str:
     return data[:size].decode(errors="ignore")
 
 
+# A release with the id of the user who reported it, because nobody may name the releases of another user.
+UserRelease = tuple[int, str]
+
+
 class Total(msgspec.Struct, frozen=True):
     """The sum of several tallies of one error."""
 
@@ -168,6 +172,7 @@ class Total(msgspec.Struct, frozen=True):
     users: frozenset[int] = frozenset()  # who reported it
     environments: Mapping[str, int] = {}
     affected: bytes = b""
+    user_releases: frozenset[UserRelease] = frozenset()
 
 
 def total(parts: Iterable[tuple[str, Tally]]) -> Total | None:
@@ -185,6 +190,7 @@ def total(parts: Iterable[tuple[str, Tally]]) -> Total | None:
         nodes=frozenset(peer for peer, _ in pairs),
         services=_sum_by_name({tally.service: tally.count} for tally in tallies if tally.service),
         users=frozenset(tally.user for tally in tallies),
+        user_releases=frozenset((tally.user, name) for tally in tallies for name in tally.releases),
     )
 
 
@@ -201,6 +207,7 @@ def combine(totals: Iterable[Total]) -> Total:
         nodes=frozenset(peer for part in parts for peer in part.nodes),
         services=_sum_by_name(part.services for part in parts),
         users=frozenset(user for part in parts for user in part.users),
+        user_releases=frozenset(each for part in parts for each in part.user_releases),
     )
 
 
@@ -209,6 +216,7 @@ def _sum(
     nodes: frozenset[str],
     services: dict[str, int],
     users: frozenset[int],
+    user_releases: frozenset[UserRelease],
 ) -> Total:
     first = parts[0]
     samples = dict.fromkeys(sample for part in parts for sample in part.samples)
@@ -224,6 +232,7 @@ def _sum(
         releases=_sum_by_name(part.releases for part in parts),
         samples=tuple(samples),
         users=users,
+        user_releases=user_releases,
         environments=_sum_by_name(part.environments for part in parts),
         affected=reduce(affected.merge, (part.affected for part in parts)),
     )

@@ -18,7 +18,7 @@ import msgspec
 from aggregator import limits
 from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
-from aggregator.counts.tally import Total
+from aggregator.counts.tally import Total, UserRelease
 from aggregator.counts.writer import OVERFLOW
 from aggregator.reason import Reason
 from aggregator.state import (
@@ -230,7 +230,7 @@ class Bundle(msgspec.Struct, frozen=True):
     related: tuple[Related, ...] = ()
     machines: tuple[str, ...] = ()  # names of those that counted it, the busiest first
     generations: Mapping[str, int] = {}  # of the groups that are joined with it, where above 0
-    unfixed: frozenset[str] = frozenset()  # releases that failed before a fix was merged
+    unfixed: frozenset[UserRelease] = frozenset()  # releases that failed before a fix was merged
 
     @property
     def key(self) -> FactKey:

@@ -168,12 +168,12 @@ def needs_nothing(work: Work, listed: Issue) -> bool:
 
 def occurred_after(work: Work, issue: Issue) -> bool:
     """Whether the error occurred later than closing plus the grace, and in a release that may have the merged fix."""
-    bundle = work.task.bundle
+    total = work.task.bundle.total
     # An occurrence without a release may come from the fixed code.
-    unfixed = sum(bundle.total.releases.get(name, 0) for name in bundle.unfixed)
-    if unfixed and unfixed >= bundle.total.count:
+    all_named = sum(total.releases.values()) >= total.count
+    if all_named and total.user_releases and total.user_releases <= work.task.bundle.unfixed:
         return False
-    return bundle.total.last > issue.closed_at + work.settings.closing_grace
+    return total.last > issue.closed_at + work.settings.closing_grace
 
 
 # The issue was closed as a duplicate

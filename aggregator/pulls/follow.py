@@ -5,6 +5,7 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
+from aggregator.counts.tally import UserRelease
 from aggregator.github import EditIssue, ReadIssue, Rejected, Steps, ask, event_marker
 from aggregator.issues.listing import DAY, comment_once
 from aggregator.issues.task import FilingSettings
@@ -22,6 +23,7 @@ from aggregator.pulls.restraint import why_ask
 from aggregator.state import PullRecord
 
 ATTEMPTS = 3
+RELEASES = 10  # that a record names, because other nodes refuse a large decision
 STALE = 14 * DAY
 GOOD = frozenset({"success", "neutral", "skipped"})
 # these need a person or more time, and say nothing about the change
@@ -46,7 +48,7 @@ class OpenPull(NamedTuple):
     repository: str
     group: str
     record: PullRecord
-    releases: tuple[str, ...]  # in which the error has occurred
+    releases: frozenset[UserRelease]  # in which the error has occurred
 
 
 def resume(old: PullRecord, pull: Pull) -> PullRecord | None:
@@ -71,7 +73,8 @@ def follow(this: OpenPull, pull: Pull, settings: FilingSettings, now: float) -> 
     untouched = pull.head == record.head
     if pull.merged:
         state = "merged" if untouched or record.state == "assigned" else "merged-changed"
-        return Followed((yield from update(this, state=state, releases=this.releases[-10:])))
+        releases = tuple(sorted(this.releases)[:RELEASES])
+        return Followed((yield from update(this, state=state, releases=releases)))
     if not pull.open:
         # We close only drafts without commits of people. The answer to that may have been lost.
         ignored = pull.draft and untouched and pull.closed_at - record.at >= STALE

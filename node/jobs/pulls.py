@@ -210,7 +210,7 @@ class PullService:
             if record.state not in (*restraint.OPEN, "assigned"):
                 continue
             total = known_total(group, self._known)
-            this = OpenPull(repository, group, record, tuple(total.releases) if total else ())
+            this = OpenPull(repository, group, record, total.user_releases if total else frozenset())
             try:
                 if red := await self._follow(this, listed):
                     failed.append(this._replace(record=red))

@@ -324,12 +324,12 @@ async def test_rejected_fix_does_not_come_back_for_a_merged_error(
 
 async def test_merged_errors_share_the_releases_that_lack_the_fix(node: Repairing) -> None:
     node.see(1, 2)
-    merged = {"state": "merged", "number": 3, "releases": ["1.0"]}
+    merged = {"state": "merged", "number": 3, "releases": [[0, "1.0"]]}
     await node.state.decide("pull", issue_subject(name(2), PLACE), merged)
     await node.state.decide("merge", merge_subject(name(1), name(2)), True)
     made = bundle(name(1), PLACE, 0, node.known, node.settings.policy)
     assert made
-    assert made.unfixed == {"1.0"}
+    assert made.unfixed == {(0, "1.0")}
 
 
 async def test_draft_is_followed_after_a_partition_replaced_its_record(node: Repairing) -> None:

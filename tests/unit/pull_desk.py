@@ -220,7 +220,7 @@ class PullDesk(Desk):
 
     def open_pull(self) -> OpenPull:
         assert self.record
-        return OpenPull("acme/app", name(1), self.record, ("1.0",))
+        return OpenPull("acme/app", name(1), self.record, frozenset({(0, "1.0")}))
 
     def follow(self) -> Followed:
         """Follow the pull request once."""

@@ -119,7 +119,7 @@ def test_error_of_an_old_release_does_not_reopen_an_issue_whose_fix_was_merged()
     desk.see(release="1.0")
     desk.settle()
     number = is_filed(desk)
-    merged = {"state": "merged", "number": 2, "releases": ["1.0"]}
+    merged = {"state": "merged", "number": 2, "releases": [[0, "1.0"]]}
     desk.rule("pull", f"{name(1)} {desk.github.repository}", merged)
     desk.github.close(number, "completed")
     for release, is_open in (("1.0", False), ("1.1", True)):
@@ -129,18 +129,18 @@ def test_error_of_an_old_release_does_not_reopen_an_issue_whose_fix_was_merged()
         assert desk.github.issues[number].issue.open is is_open, release
 
 
-def test_release_of_another_user_does_not_silence_a_program_without_releases() -> None:
+@pytest.mark.parametrize("release", ["", "x"])
+def test_release_of_another_user_does_not_keep_an_issue_closed(release: str) -> None:
     from tests.unit.desk import github, is_filed
 
     desk = Desk(github())
-    desk.see()
     desk.see(release="x", user=2003)
     desk.settle()
     number = is_filed(desk)
-    merged = {"state": "merged", "number": 2, "releases": ["x"]}
+    merged = {"state": "merged", "number": 2, "releases": [[2003, "x"]]}
     desk.rule("pull", f"{name(1)} {desk.github.repository}", merged)
     desk.github.close(number, "completed")
     desk.world.now += 3600
-    desk.see()
+    desk.see(release=release)
     desk.tick()
     assert desk.github.issues[number].issue.open

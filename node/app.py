@@ -21,7 +21,7 @@ from node.api.commands import Commands
 from node.api.metrics import Metrics
 from node.api.queries import Queries, find_losses
 from node.api.schemas import Finding
-from node.api.server import control_application, serve, serve_metrics
+from node.api.server import control_application, serve
 from node.api.services import Services
 from node.clock import Clock, LoopDelay, SystemClock
 from node.cluster.fleet_file import load_fleet
@@ -29,6 +29,7 @@ from node.config import Config, ConfigError, Loaded, Places, places
 from node.config.live import LiveSettings
 from node.context import Context
 from node.github.access import GitHubAccess
+from node.http_server import HttpServer
 from node.identity import (
     MARKER_KEY,
     IdentityError,
@@ -36,7 +37,6 @@ from node.identity import (
     load_or_make_marker_key,
     remember_machine,
 )
-from node.ingest.http import HttpServer
 from node.ingest.sentry import SentryReceiver
 from node.ingest.service import IngestService
 from node.ingest.sockets import NOTHING, Bound, Passed, SocketError, bind, bind_loopback
@@ -136,7 +136,7 @@ async def run(
                 await inner.start(notifier.run)
                 await inner.start(serve_socket, passed.get("control"), paths.control, control)
                 if config.control.metrics:
-                    await inner.start(serve_port, config.control.metrics, metrics)
+                    await inner.start(metrics.serve, bind_loopback(config.control.metrics))
                 await inner.start(ingest.run, passed)
                 await inner.start(serve_sentry, settings, sentry, passed.get("sentry"))
                 if reloads:
@@ -183,14 +183,6 @@ async def serve_socket(
     """Answer on the control socket. Raises `SocketError` before it has started."""
     with contextlib.closing(passed or bind(path, socket.SOCK_STREAM, CONTROL_MODE)) as bound:
         await serve(bound.socket, control, task_status)
-
-
-async def serve_port(
-    address: str, metrics: Metrics, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
-) -> None:
-    """Serve the metrics on a loopback port. Raises `SocketError` before it has started."""
-    with bind_loopback(address) as bound:
-        await serve_metrics(bound, metrics, task_status)
 
 
 async def serve_sentry(

@@ -4,6 +4,7 @@
 only the names of services, and further ones are counted together.
 """
 
+import socket
 import threading
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
@@ -16,7 +17,10 @@ from prometheus_client.registry import Collector
 
 from aggregator import __version__
 from node.api.services import Services
+from node.http_server import BadRequest, HttpServer, Request, Response
+from node.store import StoreError
 
+PORT_CONNECTIONS = 8
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 PREFIX = "error_aggregator_"
 
@@ -114,6 +118,21 @@ class Metrics:
     def __init__(self, services: Services) -> None:
         self._services = services
         self._started = services.context.clock.now()
+
+    async def serve(
+        self, listening: socket.socket, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
+    ) -> None:
+        """Answer `GET /metrics` on a port until cancelled, and then close it."""
+        await HttpServer(self._answer, PORT_CONNECTIONS).run(listening, task_status)
+
+    async def _answer(self, request: Request) -> Response:
+        if (request.method, request.path) != ("GET", "/metrics"):
+            raise BadRequest(404, "this port only answers GET /metrics")
+        try:
+            async with request.turn:
+                return Response(200, await self.exposition(), {"Content-Type": CONTENT_TYPE})
+        except StoreError as error:
+            raise BadRequest(507, str(error)) from None
 
     async def exposition(self) -> bytes:
         """The text that Prometheus reads."""

@@ -4,9 +4,7 @@ Every answer is a struct of `schemas.py`, or `{"error": text}`. Then the status 
 unknown name, 409 the settings, 507 the disk, 500 a bug. A request that fails ends no other one.
 """
 
-import contextlib
 import os
-import re
 import socket
 from collections.abc import Awaitable, Callable
 from contextlib import aclosing
@@ -40,9 +38,6 @@ BODY_BYTES = 64 * 1024  # of a request; a decision is far smaller
 GRACE = 2.0  # seconds that open requests get at the end
 PART = 100  # rows of a list that are encoded and sent at once
 BACKLOG = 512  # connections that wait to be accepted
-PORT_CONNECTIONS = 2  # to the port of the metrics that are served at once
-PORT_SECONDS = 5.0  # for which one of them is served
-HEAD_BYTES = 8_192  # of a request to that port
 
 Handler = Callable[[Request], Awaitable[object]]
 Serve = Callable[..., Awaitable[None]]  # hypercorn's own type leaves parts unknown
@@ -67,55 +62,6 @@ async def serve(
     async with trio.open_nursery() as nursery:
         await nursery.start(cast("Serve", hypercorn_serve), application, config)
         task_status.started()
-
-
-async def serve_metrics(
-    listening: socket.socket,
-    metrics: Metrics,
-    task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
-) -> None:
-    """Answer `GET /metrics` on a port, which the caller closes, until cancelled.
-
-    Every user of the machine may connect, and hypercorn would serve all of them at once, for any time. Here a
-    connection gets one answer, few are served at once, and the others wait in the kernel.
-    """
-    listener = trio.SocketListener(trio.socket.from_stdlib_socket(listening))
-    accepting = trio.Lock()
-    async with trio.open_nursery() as nursery:
-        for _ in range(PORT_CONNECTIONS):
-            nursery.start_soon(_serve_in_turn, listener, accepting, metrics)
-        task_status.started()
-
-
-async def _serve_in_turn(listener: trio.SocketListener, accepting: trio.Lock, metrics: Metrics) -> None:
-    while True:
-        try:
-            async with accepting:
-                stream = await listener.accept()
-        except OSError as error:  # most likely no descriptors are left
-            _log.warning("could not accept a connection", reason=error.strerror)
-            await trio.sleep(PORT_SECONDS)
-            continue
-        with trio.move_on_after(PORT_SECONDS), contextlib.suppress(trio.BrokenResourceError):
-            async with stream:
-                await stream.send_all(await _answer_with_metrics(stream, metrics))
-
-
-async def _answer_with_metrics(stream: trio.SocketStream, metrics: Metrics) -> bytes:
-    request = b""
-    while b"\r\n\r\n" not in request and len(request) < HEAD_BYTES:
-        received = await stream.receive_some(HEAD_BYTES)
-        if not received:
-            break
-        request += received
-    status, body = "404 Not Found", b""
-    if re.match(rb"GET /metrics[ ?]", request):
-        try:
-            status, body = "200 OK", await metrics.exposition()
-        except StoreError as error:
-            status, body = "507 Insufficient Storage", str(error).encode()
-    kind = f"Content-Type: {CONTENT_TYPE}\r\nContent-Length: {len(body)}\r\nConnection: close"
-    return f"HTTP/1.1 {status}\r\n{kind}\r\n\r\n".encode() + body
 
 
 def control_application(queries: Queries, commands: Commands, metrics: Metrics) -> Starlette:

@@ -15,7 +15,7 @@ import msgspec
 import trio
 
 from aggregator.text import UNREADABLE
-from node.ingest.http import BadRequest, Request
+from node.http_server import BadRequest, Request
 
 brotli: Any = untyped
 PIECE = 32 * 1024  # bytes that are decompressed at once

@@ -26,10 +26,10 @@ from aggregator import limits
 from aggregator.records.record import BadRecord
 from aggregator.records.sentry import count_dropped, read_event, shorten
 from aggregator.text import UNREADABLE, brief
+from node.http_server import BadRequest, Request, Response
 from node.identity import KEY_BYTES, read_key, write_key
 from node.ingest.batcher import Batcher, Reply
 from node.ingest.envelope import Body, read_items, read_pieces
-from node.ingest.http import BadRequest, Request, Response
 from node.ingest.messages import decode_json
 
 KEY_FILE = "sentry.key"

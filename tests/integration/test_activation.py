@@ -15,7 +15,7 @@ import pytest
 import trio
 
 from node.app import open_port, use_passed_sockets
-from node.ingest.http import HttpServer, Response
+from node.http_server import HttpServer, Response
 from node.ingest.sockets import Bound, SocketError
 from node.ops.systemd import passed_in, remedy_of
 from tests.integration.kit import places_in

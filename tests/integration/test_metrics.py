@@ -11,9 +11,9 @@ import trio
 import trio.testing
 from prometheus_client.parser import text_string_to_metric_families
 
-from node.api.metrics import METRICS, PREFIX, Families, Metrics
-from node.api.server import PORT_CONNECTIONS, PORT_SECONDS, serve_metrics
+from node.api.metrics import METRICS, PORT_CONNECTIONS, PREFIX, Families, Metrics
 from node.clock import LoopDelay
+from node.http_server import SECONDS
 from node.ingest.sockets import SocketError, bind_loopback
 from tests.integration.test_control import serving
 from tests.integration.view import NOW, some_view
@@ -56,7 +56,7 @@ async def test_tcp_port_exports_metrics_but_accepts_no_changes(tmp_path: Path) -
     for host in ("127.0.0.1", "localhost"):
         with bind_loopback(f"{host}:0") as bound:
             async with trio.open_nursery() as nursery:
-                await nursery.start(serve_metrics, bound, Metrics(view.services))
+                await nursery.start(Metrics(view.services).serve, bound)
                 url = f"http://{host}:{bound.getsockname()[1]}"
                 async with httpx.AsyncClient(base_url=url, trust_env=False) as http:
                     assert "error_aggregator_records_total 5.0" in (await http.get("/metrics")).text
@@ -65,7 +65,7 @@ async def test_tcp_port_exports_metrics_but_accepts_no_changes(tmp_path: Path) -
                 nursery.cancel_scope.cancel()
 
 
-async def test_silent_clients_of_the_port_take_few_descriptors_for_a_limited_time(
+async def test_silent_clients_of_the_port_take_few_descriptors_and_delay_nobody(
     tmp_path: Path, mock_clock: trio.testing.MockClock
 ) -> None:
     with bind_loopback("127.0.0.1:0") as bound, contextlib.ExitStack() as clients:
@@ -73,12 +73,14 @@ async def test_silent_clients_of_the_port_take_few_descriptors_for_a_limited_tim
         silent = [clients.enter_context(socket.create_connection(address)) for _ in range(50)]
         before = len(os.listdir("/proc/self/fd"))
         async with trio.open_nursery() as nursery:
-            await nursery.start(serve_metrics, bound, Metrics(some_view(tmp_path).services))
+            await nursery.start(Metrics(some_view(tmp_path).services).serve, bound)
             await trio.testing.wait_all_tasks_blocked(0.01)
             assert len(os.listdir("/proc/self/fd")) - before == PORT_CONNECTIONS
-            mock_clock.jump(PORT_SECONDS)
+            async with httpx.AsyncClient(trust_env=False) as http:
+                assert (await http.get(f"http://127.0.0.1:{address[1]}/metrics")).status_code == 200
+            mock_clock.jump(SECONDS)
             await trio.testing.wait_all_tasks_blocked(0.01)
-            assert silent[0].recv(1) == b""
+            assert all(each.recv(1) == b"" for each in silent)
             nursery.cancel_scope.cancel()
 
 

@@ -35,9 +35,9 @@ from node.app import serve_sentry
 from node.cli import settings
 from node.config import load
 from node.config.live import LiveSettings
+from node.http_server import CONNECTIONS, HttpServer, Request
 from node.identity import IdentityError
 from node.ingest import envelope, sentry
-from node.ingest.http import HttpServer, Request
 from node.ingest.sentry import KEY_FILE, SentryReceiver, load_key
 from node.ingest.sockets import bind_loopback
 from node.store import StoreError, Trouble
@@ -62,13 +62,13 @@ class Shop(NamedTuple):
 
 
 @asynccontextmanager
-async def receiving(folder: Path) -> AsyncGenerator[Shop]:
+async def receiving(folder: Path, connections: int = CONNECTIONS) -> AsyncGenerator[Shop]:
     async with ingesting(folder) as node:
         receiver = SentryReceiver(node.ingest.batcher, node.places.directory, b"salt")
         receiver.load_key()
         with bind_loopback("127.0.0.1:0") as bound:
             async with trio.open_nursery() as nursery:
-                await nursery.start(HttpServer(receiver.answer).run, bound)
+                await nursery.start(HttpServer(receiver.answer, connections).run, bound)
                 auth = {
                     "X-Sentry-Auth": f"Sentry sentry_version=7, sentry_key={load_key(node.places.directory)}"
                 }
@@ -290,11 +290,8 @@ async def test_bombs_are_refused_before_they_fill_memory(
         assert "unpacked" in answer.json()["detail"]
 
 
-async def test_silent_connections_keep_no_program_out(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("node.ingest.http.CONNECTIONS", 2)
-    async with receiving(tmp_path) as shop:
+async def test_silent_connections_keep_no_program_out(tmp_path: Path) -> None:
+    async with receiving(tmp_path, connections=2) as shop:
         port = cast("int", shop.http.base_url.port)
         with trio.fail_after(PATIENCE):
             silent = [await trio.open_tcp_stream("127.0.0.1", port) for _ in range(2)]
@@ -353,11 +350,8 @@ async def test_full_queue_of_one_user_keeps_no_other_user_out(
             await stream.aclose()
 
 
-async def test_many_connections_of_one_user_displace_none_of_another(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("node.ingest.http.CONNECTIONS", 3)
-    async with receiving(tmp_path) as shop, await begin_request(shop, 2001) as oldest:
+async def test_many_connections_of_one_user_displace_none_of_another(tmp_path: Path) -> None:
+    async with receiving(tmp_path, connections=3) as shop, await begin_request(shop, 2001) as oldest:
         many = [await begin_request(shop, 2002) for _ in range(5)]
         assert (await shop.send(b"{}\n")).status_code == 200  # the node has accepted all of them
         await oldest.send_all(event())
@@ -393,8 +387,7 @@ async def test_a_connection_gets_one_answer(tmp_path: Path) -> None:
         assert answers.count(b"HTTP/1.1 404") == 1
 
 
-async def test_displaced_connection_leaves_no_task_behind(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("node.ingest.http.CONNECTIONS", 1)
+async def test_displaced_connection_leaves_no_task_behind() -> None:
     started, ended = trio.Event(), trio.Event()
 
     async def hang(_request: object) -> Any:
@@ -406,7 +399,7 @@ async def test_displaced_connection_leaves_no_task_behind(monkeypatch: pytest.Mo
 
     with bind_loopback("127.0.0.1:0") as bound, trio.fail_after(PATIENCE):
         async with trio.open_nursery() as nursery:
-            await nursery.start(HttpServer(hang).run, bound)
+            await nursery.start(HttpServer(hang, 1).run, bound)
             async with await trio.open_tcp_stream(*bound.getsockname()) as stream:
                 await stream.send_all(HEAD + b"\r\n")
                 await started.wait()
@@ -671,14 +664,13 @@ async def test_only_a_complete_body_counts_in_each_form_of_http(
 async def test_flood_of_connections_leaves_the_queue_of_the_kernel_quickly(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("node.ingest.http.CONNECTIONS", 2)
     monkeypatch.setattr("node.clock.SECONDS", PATIENCE)
     with bind_loopback("127.0.0.1:0") as bound, ExitStack() as stack:
         bound.setblocking(True)  # as the socket from systemd is
         for _ in range(100):
             stack.enter_context(socket.create_connection(bound.getsockname()))
         async with trio.open_nursery() as nursery:
-            await nursery.start(HttpServer(Mock()).run, bound)
+            await nursery.start(HttpServer(Mock(), 2).run, bound)
             before = trio.lowlevel.current_statistics().tasks_living
             for _ in range(10):
                 await trio.lowlevel.checkpoint()

@@ -19,7 +19,7 @@ import trio
 from node.clock import Slice
 from node.identity import user_of_tcp
 
-log = structlog.get_logger("ingest")
+log = structlog.get_logger("http")
 
 CONNECTIONS = 512  # beyond that, the user with the most connections loses the oldest one
 BACKLOG = 4_096  # connections that wait in the kernel; it drops further ones from all users
@@ -44,7 +44,7 @@ class BadRequest(Exception):
 
 class Response(NamedTuple):
     status: int
-    content: Mapping[str, str]  # sent as JSON
+    content: Mapping[str, str] | bytes  # a map is sent as JSON
     headers: Mapping[str, str] = {}
 
 
@@ -90,7 +90,8 @@ class Request:
 
     async def respond(self, response: Response) -> None:
         """Send the answer, and wait until the client closes the connection."""
-        body = msgspec.json.encode(response.content)
+        content = response.content
+        body = content if isinstance(content, bytes) else msgspec.json.encode(content)
         headers = {
             "Content-Type": "application/json",
             "Content-Length": len(body),
@@ -154,10 +155,14 @@ class Request:
 
 
 class HttpServer:
-    """Use `run`. `answer` gets each request when its headers have arrived."""
+    """Use `run`. `answer` gets each request when its headers have arrived. `most` limits the connections."""
 
-    def __init__(self, answer: Callable[[Request], Awaitable[Response]]) -> None:
+    def __init__(
+        self, answer: Callable[[Request], Awaitable[Response]], most: int = CONNECTIONS
+    ) -> None:
         self._answer = answer
+        self._most = most
+        self._warned: set[int] = set()  # users who lost a connection
         self._connections: dict[trio.CancelScope, int] = {}  # with user id; the oldest first
         self._turns = defaultdict[int, trio.Lock](trio.Lock)  # by user
 
@@ -195,7 +200,7 @@ class HttpServer:
             scope = trio.move_on_after(SECONDS)
             self._connections[scope] = user
             nursery.start_soon(self._serve, sock, user, scope)
-            if len(self._connections) > CONNECTIONS:
+            if len(self._connections) > self._most:
                 greedy.add(self._displace_connection())
 
     async def _serve(self, sock: socket.socket, user: int, scope: trio.CancelScope) -> None:
@@ -211,7 +216,7 @@ class HttpServer:
         except BadRequest as error:
             return Response(error.status, {"detail": str(error)})
         except Exception as error:  # a bug in one request must not end the others
-            log.error("request from a Sentry SDK failed", reason=type(error).__name__, exc_info=True)
+            log.error("request failed", reason=type(error).__name__, exc_info=True)
             return Response(500, {"detail": "the node failed: see its log"})
 
     def _displace_connection(self) -> int:
@@ -220,4 +225,8 @@ class HttpServer:
         oldest = next(scope for scope, user in self._connections.items() if user == greedy)
         del self._connections[oldest]
         oldest.cancel()
+        if greedy not in self._warned:
+            self._warned.add(greedy)
+            reason = f"user {greedy} has the most, and the port allows {self._most}"
+            log.warning("closing connections", reason=reason)
         return greedy

@@ -92,7 +92,7 @@ def notification(events: list[Event], omitted: int, node: str, fleet: str, now: 
 def new_error(group: str, known: Knowledge, repository: str, now: float) -> Event:
     """The first occurrence of an error."""
     if group.startswith(OVERFLOW):
-        text = "too many different errors: further ones are only counted"
+        text = "too many different errors: the rest are counted together"
         if repository:
             text += f": {repository}"
         return Event(

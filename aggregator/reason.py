@@ -13,7 +13,7 @@ class Reason(Enum):
     MUTED = "muted; to undo this: aggregator unmute"
     DROPPED = "forgotten; it must reach its threshold again"
     NO_ROUTE = "no repository is configured for its service"
-    STOPPED = "an operator stopped everything on GitHub; to continue: aggregator panic --end"
+    STOPPED = "an operator stopped all writes to GitHub; to continue: aggregator panic --end"
     FILING_OFF = "issues are off; to create them: aggregator enable"
     # which node files, and when
     NOT_ELECTED = "another machine creates the issues for this repository"

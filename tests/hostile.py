@@ -38,7 +38,7 @@ def text(size: int) -> str:
 SENT = "sent"
 BAD = (
     Bad("no_messagepack", raw(b"\xc1\xc1\xc1"), "not a record"),
-    Bad("an_empty_frame", raw(b""), "at least 1", SENT),
+    Bad("an_empty_frame", raw(b""), "0 bytes: expected 1 to", SENT),
     Bad("a_list", raw(b"\x93\x01\x02\x03"), "Expected `object`, got `array`"),
     Bad("no_json", b'{"message": }\n', "not a record"),
     Bad("half_a_line", b'{"message": "x"\n', "not a record"),
@@ -65,10 +65,10 @@ BAD = (
         "frames"),
     Bad("a_cause_of_itself", frame({"message": "x", "exceptions": [{"type": "E", "parent": 7}]}), "parent", "parent"),
     Bad("a_huge_line_number", line({"message": "x", "exceptions": [{"type": "E", "frames": [{"line": 2**64}]}]}),
-        "more than 64 bits", "line"),
+        "does not fit in 64 bits", "line"),
     Bad("a_huge_line_number_with_variables",
         line({"message": "x", "exceptions": [{"type": "E", "frames": [{"line": 7, "variables": {"a": "b"}}]}]}).replace(
-            b"7", b"9" * 30), "more than 64 bits", "line"),
+            b"7", b"9" * 30), "does not fit in 64 bits", "line"),
     Bad("a_huge_time", line(error(1))[:-2] + b',"time":' + b"9" * 400 + b"}\n", r"\$.time"),
     Bad("deep_json", b'{"message":"x","context":{"a":' + b"[" * DEEP + b"]" * DEEP + b"}}\n", "recursion"),
     Bad("deep_json_in_an_unknown_field", b'{"message":"x","zzz":' + b"[" * DEEP + b"]" * DEEP + b"}\n", "recursion"),

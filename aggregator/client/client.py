@@ -97,7 +97,7 @@ class Client:
                 object.__setattr__(exception, MARK, (id, _place_of(exception) if explicit else 0))
             return id
         except Exception:
-            self.worker.counters.drop("cannot be taken")
+            self.worker.counters.drop("capture failed")
             return ""
 
     def report(self, message: str, type: str | None = None, count: int = 1, **options: Any) -> str:
@@ -115,7 +115,7 @@ class Client:
                 id = self.worker.put(key, capture)
             return id
         except Exception:
-            self.worker.counters.drop("cannot be taken")
+            self.worker.counters.drop("capture failed")
             return ""
 
     def _new_capture(self, message: str, type: str, options: dict[str, Any]) -> Capture:

@@ -49,14 +49,14 @@ _RUNS_TEXT = re.compile(r"^-[a-z]{0,5}c$")  # as `sh -ec 'tar x'`
 _SIGNALS = {
     signal.SIGSEGV: ("crashed", "invalid memory access (SIGSEGV)"),
     signal.SIGBUS: ("crashed", "invalid memory access (SIGBUS)"),
-    signal.SIGILL: ("crashed", "the processor does not know an instruction (SIGILL)"),
-    signal.SIGFPE: ("crashed", "invalid arithmetic, such as a division by zero (SIGFPE)"),
-    signal.SIGABRT: ("crashed", "it aborted itself (SIGABRT)"),
+    signal.SIGILL: ("crashed", "illegal instruction (SIGILL)"),
+    signal.SIGFPE: ("crashed", "arithmetic error, such as division by zero (SIGFPE)"),
+    signal.SIGABRT: ("crashed", "aborted (SIGABRT)"),
     signal.SIGSYS: ("was killed", "forbidden system call (SIGSYS)"),
-    signal.SIGXCPU: ("was killed", "it used more processor time than allowed (SIGXCPU)"),
-    signal.SIGXFSZ: ("was killed", "it wrote a larger file than allowed (SIGXFSZ)"),
-    signal.SIGALRM: ("was killed", "its timer ran out (SIGALRM)"),
-    signal.SIGQUIT: ("was killed", "somebody asked it to quit (SIGQUIT)"),
+    signal.SIGXCPU: ("was killed", "CPU time limit exceeded (SIGXCPU)"),
+    signal.SIGXFSZ: ("was killed", "file size limit exceeded (SIGXFSZ)"),
+    signal.SIGALRM: ("was killed", "timer expired (SIGALRM)"),
+    signal.SIGQUIT: ("was killed", "quit signal (SIGQUIT)"),
 }
 
 _ESCAPES = re.compile(

@@ -94,7 +94,7 @@ class Sender:
                 record["dropped"] = dropped
             self._outbox.add(record, capture.answer)
         except Exception:  # whatever an object of the program did, only its record is lost
-            self._counters.drop("cannot be sent", capture.count)
+            self._counters.drop("encoding failed", capture.count)
             if capture.answer:
                 capture.answer.give(False, {})
         else:

@@ -66,7 +66,7 @@ def decode(data: bytes) -> Message:
     if not data or len(data) > MESSAGE_BYTES:
         raise BadMessage(f"{len(data)} bytes: expected 1 to {MESSAGE_BYTES}")
     if data[0] != VERSION:
-        raise BadMessage(f"format {data[0]}: this node reads {VERSION}")
+        raise BadMessage(f"format is {data[0]}: expected {VERSION}")
     try:
         return _messages.decode(memoryview(data)[1:])
     except UNREADABLE as error:

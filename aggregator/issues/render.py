@@ -238,7 +238,7 @@ def body(bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings, n
         _error(bundle, record, settings.stack_trace),
         *(_sections(record, settings.stack_trace) if record else ()),
         _related(bundle),
-        "---\nerror-aggregator filed this issue and keeps its first line up to date. You may edit everything else.\n"
+        "---\nerror-aggregator created this issue and keeps its first line up to date. You may edit everything else.\n"
         f"To mute this error, close the issue as not planned, or run `aggregator mute {bundle.group[:MUTE_CHARS]}`.",
     ]
     return "\n\n".join(part for part in parts if part)
@@ -341,7 +341,7 @@ def flapping_comment(
     bundle: Bundle, settings: FilingSettings, now: float, reopened: int, event: str
 ) -> str:
     """The error came back after `reopened` reopenings. From here a person decides."""
-    text = f"This error came back after each of {reopened} reopenings, so the issue stays closed now: "
+    text = f"This issue was already reopened {reopened} times, so it stays closed. The error occurred again: "
     return _comment(
         settings, event, f"{text}{_counts(bundle, now)}.\n\nReopen it if the error still needs a fix."
     )

@@ -59,7 +59,7 @@ def why_ask(changes: Sequence[Change], protected: Iterable[str]) -> str:
     if len(changes) <= MOST_FILES:
         return f"it changes {names}" if risky else ""
     many = f"it changes {plural(len(changes), 'file')}"
-    return f"{many}, among them {names}" if risky else many
+    return f"{many}, including {names}" if risky else many
 
 
 def why_manual(cause: Cause) -> str:

@@ -135,7 +135,7 @@ class ErrorRecord(_Common, frozen=True, omit_defaults=True, kw_only=True):
             if not 0 <= exception.parent < max(index, 1):
                 raise BadRecord("parent: expected the index of an earlier exception")
             if any(not -limits.INTEGER <= frame.line < limits.INTEGER for frame in exception.frames):
-                raise BadRecord("line: a number of more than 64 bits")
+                raise BadRecord("line number does not fit in 64 bits")
         return self
 
     def cut(self) -> Self:

@@ -42,7 +42,7 @@ METRICS: Mapping[str, Kind] = {
     "database_bytes": Kind("gauge", "Used database space in bytes."),
     # the other nodes
     "members": Kind("gauge", "Nodes in the fleet by state: here, away, left or unknown.", ("state",)),
-    "links": Kind("gauge", "Links to other nodes."),
+    "links": Kind("gauge", "Connections to other nodes."),
     "lag_seconds": Kind("gauge", "Longest time since the node was last in sync with one of its neighbours."),
     "gossip_messages": Kind("counter", "Gossip messages, sent or received.", ("direction",)),
     "gossip_bytes": Kind("counter", "Bytes of gossip that the node sent."),
@@ -52,9 +52,9 @@ METRICS: Mapping[str, Kind] = {
     # filing
     "filing_enabled": Kind("gauge", "1 if the settings and the token allow this node to create issues."),
     "candidate": Kind("gauge", "1 for each repository in which this node may create issues.", ("repository",)),
-    "outcomes": Kind("counter", "Filing results, one per error and run.", ("reason",)),
+    "outcomes": Kind("counter", "Results of creating or updating issues, one per error and run.", ("reason",)),
     "unfiled": Kind("gauge", "Errors that are due and have no issue, by the reason from the last run.", ("reason",)),
-    "bundle_time_seconds": Kind("gauge", "Unix time of the last filing run, or 0 if none has run."),
+    "bundle_time_seconds": Kind("gauge", "Unix time of the last check for errors that need an issue, or 0."),
     "claims": Kind("counter", "Claim attempts by result.", ("outcome",)),
     "github_calls": Kind("counter", "Calls to GitHub."),
     "github_failures": Kind("counter", "Failed calls to GitHub.", ("kind",)),

@@ -97,8 +97,8 @@ class NoFleetError(ValueError):
 
     def __init__(self) -> None:
         super().__init__(
-            "this machine works alone. To add another one: `aggregator init`, then `aggregator invite`. "
-            "To add this one to others: `aggregator join`"
+            "this machine is not in a fleet. To start one: `aggregator init`, then `aggregator invite`. "
+            "To join one: `aggregator join`"
         )
 
 

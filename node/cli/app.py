@@ -162,7 +162,7 @@ def add_decisions(verbs: Verbs) -> None:
 
 def add_pulls(verbs: Verbs) -> None:
     verbs.title("Fix an error")
-    verb = verbs.add("panic", "pulls.panic", "stop everything on GitHub, on all machines at once")
+    verb = verbs.add("panic", "pulls.panic", "stop all machines from writing to GitHub")
     verb.flag("--close", "also close this fleet's pull requests")
     verb.flag("--end", "let all machines write to GitHub again")
     verbs = Verbs(verbs.add_bare("pulls", "", "view and manage the pull requests that fix errors"))
@@ -268,7 +268,7 @@ def add_operation(verbs: Verbs) -> None:
     verbs.add("show", "settings.show_settings", "show every setting, its value and its source")
     verb = verbs.add("get", "settings.get_setting", "print the value of one setting")
     verb.text("key", "such as filing.issues, or bundle.services.web", metavar="KEY")
-    verb = verbs.add("set", "settings.set_setting", "change one setting; a running node uses it at once")
+    verb = verbs.add("set", "settings.set_setting", "change one setting, and reload the running node")
     verb.text("key", "such as filing.issues, or bundle.services.web", metavar="KEY")
     verb.text("value", "lists as a,b,c; tables as a=1,b=2", metavar="VALUE")
     verbs.add("check", "settings.check_settings", "check the file and the environment")

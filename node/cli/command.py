@@ -97,7 +97,8 @@ def execute(
         close_output()
         place = f"{error.filename}: " if error.filename else ""
         return complain(
-            f"{place}{error.strerror or error}: check owner, mode and free space there", PROBLEM
+            f"{place}{error.strerror or error}: check its owner and mode, and the free disk space",
+            PROBLEM,
         )
 
 

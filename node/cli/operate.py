@@ -166,7 +166,7 @@ def rotate_key(cli: Cli, now: bool = False) -> Answer:
 
 
 def rotated_text(rotated: Rotated, now: bool) -> str:
-    lines = [f"All machines use network key {rotated.generation} from {rotated.starts}."]
+    lines = [f"All machines switch to network key {rotated.generation} at {rotated.starts}."]
     if rotated.unconfirmed:
         lines.append("These machines have not confirmed it:")
         for name, peer in zip(rotated.machines, rotated.unconfirmed, strict=True):

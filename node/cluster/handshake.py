@@ -104,7 +104,7 @@ class Handshake:
         try:
             refused = await self._exchange_memberships(peer)
         except OSError as error:
-            log.debug("could not exchange memberships", peer=peer, reason=str(error))
+            log.debug("membership handshake failed", peer=peer, reason=str(error))
         except StoreError as error:
             log.error(
                 "could not save a member",

@@ -64,7 +64,7 @@ class SampleExchange:
         try:
             return decode(found) if found else None
         except BadRecord as error:
-            log.warning("another node sent a sample that cannot be read", reason=str(error))
+            log.warning("another node sent unreadable error details", reason=str(error))
             return None
 
     async def handle(self, peer: str, request: bytes) -> bytes:
@@ -94,5 +94,5 @@ class SampleExchange:
                 peer, PROTOCOL, msgspec.msgpack.encode(question), DEADLINE
             )
         except OSError as error:
-            log.debug("could not send or fetch a sample", peer=peer, reason=str(error))
+            log.debug("could not send or fetch the details of an error", peer=peer, reason=str(error))
             return b""

@@ -208,7 +208,7 @@ class Cluster:
                 self.replica.forget_pages(keys)
             except StoreError as error:
                 log.error(
-                    "could not remove the pages of a banned node",
+                    "could not remove the counts of a banned node",
                     reason=str(error),
                     remedy="the node tries again in a few seconds",
                 )

@@ -85,7 +85,7 @@ def locked(path: Path) -> Generator[None]:
         handle = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
     except OSError as error:
         raise ConfigError(
-            f"{folder}: cannot open this folder ({error.strerror}). Check its owner and mode"
+            f"{folder}: cannot open this directory ({error.strerror}). Check its owner and mode"
         ) from None
     try:
         with contextlib.suppress(OSError):  # some network file systems cannot lock a folder
@@ -113,7 +113,7 @@ def replace(path: Path, text: str) -> None:
             os.fsync(file.fileno())
         Path(file.name).replace(target)
     except OSError as error:
-        remedy = "Check the owner, mode and free space of its folder"
+        remedy = "Check the owner, mode and free space of its directory"
         raise ConfigError(f"{path}: cannot write this file ({error.strerror}). {remedy}") from None
 
 

@@ -37,7 +37,7 @@ FILE = {
     "path": "README",
     "mode": "100644",
     "type": "blob",
-    "content": "error-aggregator uses this ref to create one issue or pull request only once.\n",
+    "content": "error-aggregator uses this ref to prevent duplicate issues and pull requests.\n",
 }
 
 

@@ -152,7 +152,7 @@ def _find_unpacker(encoding: str) -> Unpack:
         case "br":
             return _make_brotli()
         case _:
-            raise BadRequest(415, "encoding of the body is not supported: use gzip, deflate or br")
+            raise BadRequest(415, "encoding is not supported: use gzip, deflate or br")
 
 
 def _make_zlib() -> Unpack:

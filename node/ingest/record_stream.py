@@ -63,7 +63,7 @@ class RecordStream:
         while self.hello is None and self.over is None:
             begin, stop = find(buffer, start, end)
             if not 0 < stop - begin <= most:
-                self._end(f"a message of {stop - begin} bytes: at least 1, at most {limits.FRAME_BYTES}")
+                self._end(f"frame has {stop - begin} bytes: expected 1 to {limits.FRAME_BYTES}")
                 break
             if stop > end:
                 break

@@ -144,7 +144,7 @@ class Sampler:
             reason = str(error)
         except Exception as error:  # one record must not end the counting of all others
             reason = type(error).__name__
-        log.warning("could not store a sample", signature=sample.signature, reason=reason)
+        log.warning("could not store the details of an error", signature=sample.signature, reason=reason)
         return None
 
     def _leave_out(self, record: ErrorRecord) -> ErrorRecord:

@@ -214,7 +214,7 @@ def _check_free(path: Path, kind: socket.SocketKind) -> None:
         except OSError as error:
             why = error.strerror or str(error)
         else:
-            why = "it answers"
+            why = "it accepts connections"
     raise SocketError(
         f"{path}: another program is listening there ({why}): stop it, or choose another path"
     )

@@ -248,7 +248,7 @@ class IssueService:
         try:
             answer = await github.perform(call)
         except Unsure:
-            await self._audit(call, None, "perhaps done")
+            await self._audit(call, None, "unconfirmed")
             raise
         await self._audit(call, answer, "done")
         return answer
@@ -277,7 +277,7 @@ class IssueService:
                 if row is not None:
                     return decode(row)
             except BadRecord as error:
-                log.warning("could not read a sample", sample=sample, reason=str(error))
+                log.warning("could not read the details of an error", sample=sample, reason=str(error))
         return await self._others.read_sample(ids)
 
     async def _summarise(self, at: float, outcomes: list[Outcome], calls: int) -> BundleResult:

@@ -126,7 +126,7 @@ class CountStore:
             if any(key.origin == self.origin for key in newest):
                 self._begin_incarnation()
                 log.warning(
-                    "continuing with a new incarnation",
+                    "counting separately from this machine's clone",
                     reason="this machine was cloned while it was running",
                 )
 
@@ -175,9 +175,7 @@ class CountStore:
             try:
                 self.ledger.put(page, read_body(page.body))
             except BadPage as error:
-                log.error(
-                    "ignored an unreadable page in state.db", reason=str(error), page=str(page.key)
-                )
+                log.error("ignored unreadable counts in state.db", reason=str(error), page=str(page.key))
         self._set_lookback(self._clock.now())
 
     def _begin_incarnation(self) -> None:
@@ -206,7 +204,7 @@ class CountStore:
         if ids:
             await self._store.commit([remove_samples(ids)])
             log.warning(
-                "removed samples",
+                "removed stack traces and log lines",
                 reason="the database reached retention.size",
                 bytes=size,
                 samples=len(ids),

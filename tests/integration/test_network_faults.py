@@ -106,7 +106,7 @@ async def test_a_stranger_cannot_fill_the_memory_with_a_stream_that_nobody_reads
         with suppress(IOException):  # closed before all is sent
             for _ in range(20):
                 await stream.muxed_conn.secured_conn.write(frame)
-        await until(lambda: alice.statistics().rejected["too much unread"] == 1)
+        await until(lambda: alice.statistics().rejected["receive buffer full"] == 1)
         await until(lambda: not alice.peers())
 
 

@@ -53,7 +53,7 @@ async def test_only_members_receive_and_send_messages(tmp_path: Path) -> None:
         await alice.publish(b"for members")
         await alice.flush()
         await bob.publish(b"from a stranger")
-        await until(lambda: alice.statistics().rejected["message invalid"] == 1)
+        await until(lambda: alice.statistics().rejected["invalid message"] == 1)
         members.add(bob.peer_id)
         await alice.publish(b"for bob")
         assert await collect(bob, 1) == [b"for bob"]

@@ -184,7 +184,7 @@ def test_too_many_different_errors_are_reported_as_a_limit() -> None:
     count(known, tally(1, group=OVERFLOW + "shop"))
     event = new_error(OVERFLOW + "shop", known, "", NOW)
     assert event.kind == "breaker"
-    assert "only counted" in event.text
+    assert "counted together" in event.text
 
 
 def presence(**changes: object) -> Presence:

@@ -235,7 +235,7 @@ class Overlay:
         try:
             repaired = await pubsub.ensure_peer_stream(library_id(peer_id), timeout=REPAIR_SECONDS)
             if not repaired:
-                log.info("link closed", peer=peer_id, reason="connected, but not in pubsub")
+                log.info("link closed", peer=peer_id, reason="could not open a gossip stream")
                 await close_all(self._links.connections_of(peer_id))
         finally:
             self._repairing.discard(peer_id)

@@ -95,7 +95,7 @@ def explain_failure(error: BaseException, address: str, *, listens: bool = False
         if failure := find(OSError):
             return f"{address} cannot be reached: {failure}"
         if find(trio.TooSlowError):
-            return f"no answer from {address} in time; it may be a firewall, {_MAYBE}"
+            return f"no answer from {address} in time; the cause may be a firewall, {_MAYBE}"
     return f"{address}: something answers there, but not as a node of this fleet: {_MAYBE}"
 
 

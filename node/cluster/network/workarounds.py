@@ -241,7 +241,7 @@ class GuardedPubsub(Pubsub):
             return True
         if len(message.data) <= MAX_MESSAGE and self._links.is_member(str(origin)):
             return True
-        self._statistics.reject("message invalid", f"from {origin}")
+        self._statistics.reject("invalid message", f"from {origin}")
         return False
 
     async def continuously_read_stream(self, stream: INetStream) -> None:
@@ -396,7 +396,7 @@ class GuardedSwarm(Swarm):
         async def read_if_room(length: int) -> bytes:
             unread = sum(map(len, connection.stream_buffers.values()))
             if unread + length > STRANGER_BYTES and not self._links.is_member(str(muxed_conn.peer_id)):
-                self._statistics.reject("too much unread", f"from {muxed_conn.peer_id}")
+                self._statistics.reject("receive buffer full", f"from {muxed_conn.peer_id}")
                 raise trio.TooSlowError  # then the library closes the connection
             return await read(length)
 

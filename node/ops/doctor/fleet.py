@@ -99,7 +99,7 @@ async def check_machines(case: Case) -> list[Finding]:
         return [
             ok(
                 "machines",
-                "this machine works alone; `aggregator init` starts a fleet, `aggregator join` joins one",
+                "this machine is not in a fleet; `aggregator init` starts one, `aggregator join` joins one",
             )
         ]
     if not case.config.network.enabled:

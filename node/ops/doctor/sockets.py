@@ -86,7 +86,7 @@ def check_folder(folder: Path, mode: int, case: Case) -> list[Finding]:
     if seen.st_uid != case.user and not case.is_service:
         return []
     if seen.st_mode & 0o002 and not seen.st_mode & stat.S_ISVTX:
-        remedy = f"set ingest.socket to a folder of its own; or, if nothing else uses this one, chmod 0755 {folder}"
+        remedy = f"give ingest.socket a directory of its own; or, if nothing else uses this one, chmod 0755 {folder}"
         return [problem("socket", "any user can replace the sockets in it", remedy, str(folder))]
     is_for_others = case.config.ingest.group or mode & 0o006
     closed = [each for each in (folder, *folder.parents) if not each.stat().st_mode & 0o001]
@@ -95,7 +95,10 @@ def check_folder(folder: Path, mode: int, case: Case) -> list[Finding]:
     remedy = "set ingest.socket to a path that they can reach, for example under /run"
     return [
         problem(
-            "socket", "other users cannot enter this folder to reach the socket", remedy, str(closed[0])
+            "socket",
+            "other users cannot enter this directory to reach the socket",
+            remedy,
+            str(closed[0]),
         )
     ]
 

@@ -5,7 +5,7 @@ services:
     image: shop:1.4.2
     user: "10001:10001"                   # not root, because root can also control the node
     group_add:
-      - "${AGGREGATOR_GROUP}"             # may report at once; others wait a few seconds
+      - "${AGGREGATOR_GROUP}"             # without this group, errors arrive a few seconds later
     environment:
       AGGREGATOR_SOCKET: /run/error-aggregator/ingest.sock
       AGGREGATOR_HOST: "${HOSTNAME}"      # default: the container ID

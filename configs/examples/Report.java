@@ -3,7 +3,7 @@ import java.net.UnixDomainSocketAddress;
 import java.nio.ByteBuffer;
 import java.nio.channels.SocketChannel;
 
-/** Reports Java exceptions to error-aggregator. `Report.install("shop")` reports what ends a thread. Java 16 or later. */
+/** Reports Java exceptions to error-aggregator. `Report.install("shop")` reports uncaught ones. Java 16 or later. */
 class Report {
     static void install(String service) {
         Thread.setDefaultUncaughtExceptionHandler((thread, error) -> send(error, service));

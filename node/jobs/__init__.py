@@ -1,1 +1,1 @@
-"""Periodic work: filing issues."""
+"""Periodic work: creating issues and pull requests."""

@@ -277,11 +277,11 @@ async def test_a_frame_that_is_too_long_ends_the_connection_before_it_is_read(tm
     async with ingesting(tmp_path) as node:
         talker = await node.talk()
         await talker.stream.send_all((limits.FRAME_BYTES + 1).to_bytes(4, "big"))
-        assert "at most 262144" in (await talker.answer())["error"]
+        assert "expected 1 to 262144" in (await talker.answer())["error"]
         assert await talker.ended()
         lines = await node.talk()
         await lines.stream.send_all(b'{"message": "' + b"x" * limits.FRAME_BYTES)
-        assert "at most 262144" in (await lines.line())["error"]
+        assert "expected 1 to 262144" in (await lines.line())["error"]
 
 
 async def test_largest_frame_is_accepted(tmp_path: Path) -> None:
@@ -333,7 +333,7 @@ async def test_a_line_that_is_too_long_ends_the_connection_however_it_was_sent(
         for start in range(0, len(line), step):
             with contextlib.suppress(trio.BrokenResourceError):  # the node need not wait for the end
                 await talker.stream.send_all(line[start : start + step])
-        assert "at most 262144" in (await talker.line())["error"]
+        assert "expected 1 to 262144" in (await talker.line())["error"]
         assert await talker.ended()
         assert node.counted("ended") == 1
 

@@ -18,7 +18,7 @@ aggregator.install(service="shop", release="1.4.2")
 
 The program then reports
 
-- every exception that nobody caught, also in threads, asyncio tasks and child processes of `multiprocessing`
+- every uncaught exception, including those in threads, asyncio tasks and child processes of `multiprocessing`
 - every error that it logs with `logging`, loguru or structlog: `logger.error("…")`, `logger.exception("…")`
 - every request and background task that fails
 
@@ -38,13 +38,13 @@ Put these lines where the program starts. Frameworks need nothing else:
 This works with every server, such as gunicorn, uvicorn, hypercorn, waitress, or the framework's own. [A comparison
 with sentry-sdk](compatibility.md) shows what is reported.
 
-- **Not reported:** Ctrl-C, `sys.exit()`, cancelled tasks, and answers such as 404 and 403.
+- **Not reported:** Ctrl-C, `sys.exit()`, cancelled tasks, and HTTP responses such as 404 and 403.
 - **An exception counts once**, even if it is logged, raised again, logged by the framework, and ends the program.
 - **A logged error without an exception** is named after its format string. So write
   `logger.error("order %s failed", id)` rather than `logger.error(f"order {id} failed")`.
 - **A failed request** is sent with its method, its route such as `/orders/<id>`, and its status, but without values.
-  If the framework has loaded the user already, a short hash of the user's id is sent, too. A reader who guesses the id
-  can check the guess.
+  If the framework has loaded the user already, a short hash of the user's id is sent, too. Anybody who sees the hash
+  can test whether it matches a given id.
 - **Requests that succeed cost nothing.** An error costs the program a few microseconds, and a background thread
   sends it. If no node runs, errors wait on disk, in a directory called the spool.
 

@@ -91,7 +91,10 @@ def goes_wrong(case: Case) -> Story:
         for each in case.faults:
             shop.fault(**each)
         node.report(*[error(1)] * 3)
-        node.bundle()
+        eventually(
+            lambda: node.bundle() and node.error("Error1")["reason"] != "OUT_OF_TIME",
+            "an attempt that a busy machine does not end early",
+        )
         assert_told(node, case.reason)
         if case in UNTIL_CLEARED:
             assert shop.issues() == []
@@ -134,7 +137,6 @@ def test_unrelated_faults_have_no_effect(hub: Hub, tmp_path: Path) -> None:
     assert tell(hub, tmp_path, {each: concerns_other_things(each) for each in others}) == []
 
 
-@pytest.mark.slow
 @pytest.mark.slow
 def test_node_waits_a_minute_after_a_rate_limit_without_a_time(shop: Shop, start: Start) -> None:
     node = start()

@@ -174,7 +174,10 @@ def flush(timeout: float = 2.0) -> bool:
     in the memory of this process, which goes on trying to send them.
     """
     client = _client
-    return True if client is None else client.flush(timeout)
+    try:
+        return client is None or client.worker.flush(timeout)
+    except Exception:
+        return False
 
 
 def statistics() -> dict[str, int | dict[str, int]]:

@@ -83,10 +83,7 @@ class ExceptionSnapshot:
         self.notes: list[str] = getattr(exception, "__notes__", [])[:NOTES]
         self.frames: list[FrameSnapshot] = []
         self.left_out = 0  # frames in the middle
-        if with_frames:
-            self._read_frames(exception.__traceback__, with_variables)
-
-    def _read_frames(self, traceback: TracebackType | None, with_variables: bool) -> None:
+        traceback = exception.__traceback__ if with_frames else None
         nodes: list[TracebackType] = []
         while traceback is not None:
             nodes.append(traceback)

@@ -74,15 +74,18 @@ class Client:
             if not isinstance(exception, BaseException):
                 self.worker.counters.drop("not an exception")
                 return ""
-            id = find_report(exception)
-            if id and not (explicit and _is_repeat(exception)):
-                return id
+            # it changes when the exception is raised further out
+            place = id(exception.__traceback__) if explicit else 0
+            record_id = find_report(exception)
+            # the program may report the same exception at the same place again, as in a loop
+            if record_id and not (explicit and _read_mark(exception)[1] == place):
+                return record_id
             chain = follow_chain(exception)
             extra = options.pop("extra", {})
             messages = tuple([read_message(linked[0]) for linked in chain])
             key = (hash_places(chain), _grouping(options), messages)
-            id = self.worker.repeat(key, 1)
-            if not id:
+            record_id = self.worker.repeat(key, 1)
+            if not record_id:
                 capture = self._new_capture(messages[0], type(exception).__qualname__, options)
                 origin, user = find_origin(exception, options["handled"], extra)
                 capture.context = {**origin, **capture.context}
@@ -92,10 +95,10 @@ class Client:
                     ExceptionSnapshot(*each, settings.stack_trace, settings.with_variables)
                     for each in zip(chain, messages, strict=True)
                 ]
-                id = self.worker.put(key, capture)
-            if id:
-                object.__setattr__(exception, MARK, (id, _place_of(exception) if explicit else 0))
-            return id
+                record_id = self.worker.put(key, capture)
+            if record_id:
+                object.__setattr__(exception, MARK, (record_id, place))
+            return record_id
         except Exception:
             self.worker.counters.drop("capture failed")
             return ""
@@ -108,12 +111,12 @@ class Client:
             caller = find_caller()
             place = caller.f_code.co_filename, caller.f_lineno
             key = (place, (type, _grouping(options)), message)
-            id = self.worker.repeat(key, count)
-            if not id:
+            record_id = self.worker.repeat(key, count)
+            if not record_id:
                 capture = self._new_capture(message, type, options)
                 capture.count = count
-                id = self.worker.put(key, capture)
-            return id
+                record_id = self.worker.put(key, capture)
+            return record_id
         except Exception:
             self.worker.counters.drop("capture failed")
             return ""
@@ -133,9 +136,7 @@ class Client:
         answer = None if find_report(exception) else Answer()
         if answer and not self.capture(exception, handled=False, ended=True, answer=answer):
             return None
-        if path := os.environ.get(REPORTED):
-            with contextlib.suppress(OSError):
-                os.close(os.open(path, os.O_CREAT | os.O_EXCL, 0o600))
+        mark_reported(1)  # Python always ends with 1 after an exception
         return answer
 
     def print_notice(self, answer: Answer | None) -> None:
@@ -154,13 +155,6 @@ class Client:
                 "The error aggregator will attempt to fix it where a fix is known.\n"
             )
             sys.stderr.flush()
-
-    def flush(self, seconds: float) -> bool:
-        """See `api.flush`."""
-        try:
-            return self.worker.flush(seconds)
-        except Exception:
-            return False
 
     def remove(self) -> None:
         """Remove the hooks, and hand over what is held."""
@@ -186,6 +180,15 @@ class Client:
             self.log.clear()
             self._begin()
             self.worker.after_fork()
+
+
+def mark_reported(status: int) -> None:
+    """If `aggregator exec` started this program, tell it that the failure with this exit status is reported."""
+    if path := os.environ.get(REPORTED):
+        with contextlib.suppress(OSError):
+            file = os.open(path, os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o600)
+            os.write(file, str(status).encode())
+            os.close(file)
 
 
 def _grouping(options: dict[str, Any]) -> tuple[object, ...]:
@@ -216,16 +219,6 @@ def find_report(exception: BaseException) -> str:
         return own
     ids = [find_report(member) for member in members_of(exception)]
     return ids[0] if all(ids) else ""
-
-
-def _is_repeat(exception: BaseException) -> bool:
-    """Whether the program reports the same exception at the same place again, as in a loop."""
-    return _read_mark(exception)[1] == _place_of(exception)
-
-
-def _place_of(exception: BaseException) -> int:
-    """It changes when the exception is raised further out."""
-    return id(exception.__traceback__)
 
 
 def _read_mark(exception: BaseException) -> tuple[str, int]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import importlib
 import json
 import os
@@ -109,7 +110,7 @@ def _keep_first_exception(record: Map) -> Map:
     """`record` without its causes, log lines and context: a long chain of exceptions may have thousands of frames."""
     return {
         **record,
-        "exceptions": record.get("exceptions", [])[:1],
+        "exceptions": record["exceptions"][:1],
         "messages": [],
         "logs": [],
         "context": {},
@@ -122,11 +123,11 @@ IN_BYTES = 2 * limits.FRAME_BYTES  # read at once: room for a whole answer after
 
 
 class Connection:
-    """A socket that is connected to the node. `closed` says why the connection has ended."""
+    """A socket that is connected to the node."""
 
     def __init__(self, path: str, codec: Codec) -> None:
         self.ready = False  # the node has answered the hello
-        self.closed = ""
+        self.closed = False
         self._codec = codec
         self._out = bytearray()
         self._in = bytearray()
@@ -149,12 +150,17 @@ class Connection:
         """Write and read as much as possible without waiting. Returns the answers."""
         if not self._is_ours():
             return []
-        self._write()
-        self._read()  # even if writing failed: the node may have said why
+        for transfer in (self._write, self._read):  # read even if writing failed: the node may say why
+            try:
+                transfer()
+            except BlockingIOError:
+                continue
+            except OSError:
+                self.closed = True
         try:
             return self._codec.split(self._in)
         except (ValueError, RecursionError):
-            self.closed = "the program on this socket is not a node"
+            self.closed = True  # the program on this socket is not a node
             return []
 
     def wait(self, seconds: float) -> None:
@@ -173,41 +179,28 @@ class Connection:
     def _is_ours(self) -> bool:
         """A program that closes all descriptors may have opened a file that has the number of our socket now."""
         if _identify(self._socket) != self._identity:
-            self.closed = "the program closed the descriptor"
+            self.closed = True
         return not self.closed
 
     def _write(self) -> None:
-        try:
-            while self._out:
-                # The flag is for programs in which SIGPIPE kills.
-                del self._out[: self._socket.send(self._out, socket.MSG_NOSIGNAL)]
-        except BlockingIOError:
-            return
-        except OSError as error:
-            self.closed = str(error)
+        while self._out:
+            # The flag is for programs in which SIGPIPE kills.
+            del self._out[: self._socket.send(self._out, socket.MSG_NOSIGNAL)]
 
     def _read(self) -> None:
-        try:
-            while len(self._in) <= IN_BYTES:
-                data = self._socket.recv(READ_BYTES)
-                if not data:
-                    self.closed = "the node closed the connection"
-                    return
-                self._in += data
-        except BlockingIOError:
-            return
-        except OSError as error:
-            self.closed = str(error)
+        while len(self._in) <= IN_BYTES:
+            data = self._socket.recv(READ_BYTES)
+            if not data:
+                raise ConnectionError("the node closed the connection")
+            self._in += data
 
 
 def connect(paths: list[str], codec: Codec) -> Connection | None:
     """A connection to the first of `paths` where a node listens."""
     for path in paths:
-        try:
+        with contextlib.suppress(OSError):
             if _is_trusted(path):
                 return Connection(path, codec)
-        except OSError:
-            continue
     return None
 
 

@@ -15,7 +15,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-NOT_FOUND, NOT_RUNNABLE, BY_SIGNAL = 127, 126, 128  # exit statuses, as in shells
+BY_SIGNAL = 128  # a shell adds the number of a signal to it
 DEPTH = 8  # commands that start each other
 LATER_LINES = 10  # after a shell has named the program that was killed
 MESSAGE_LINES = 20  # before the first frame of JavaScript and Java

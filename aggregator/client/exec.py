@@ -16,9 +16,9 @@ import time
 
 from aggregator import limits
 from aggregator.client import api
-from aggregator.client.build import describe_command, working_directory
+from aggregator.client.build import describe_command
 from aggregator.client.capture import Answer
-from aggregator.client.client import REPORTED
+from aggregator.client.client import REPORTED, mark_reported
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -58,13 +58,13 @@ def run(arguments: Sequence[str], *, service: str | None = None) -> int:
         status = NOT_FOUND if isinstance(error, FileNotFoundError) else NOT_RUNNABLE
     exit_status = status if status >= 0 else BY_SIGNAL - status
     is_reported = _take_status(reported) == exit_status
-    if is_failure(status):
+    was_interrupted = status == BY_SIGNAL + signal.SIGINT  # the command handled Ctrl-C
+    if status and not was_interrupted and -status not in STOPS:
         try:
             if not is_reported:
                 seconds = time.monotonic() - started
                 _report(arguments, status, tail, seconds, service, count_memory_kills() > kills)
-            if outer := os.environ.get(REPORTED):  # another `aggregator exec` has started this one
-                _write_status(outer, exit_status)
+            mark_reported(exit_status)  # another `aggregator exec` may have started this one
         except Exception as error:  # the exit status matters more
             _print(f"could not report how {name} ended: {type(error).__name__}: {error}")
     return exit_status
@@ -77,12 +77,6 @@ def _explain_start(name: str, error: OSError) -> str:
     return (
         "the interpreter in its first line is missing" if os.path.exists(name) else "command not found"
     )
-
-
-def is_failure(status: int) -> bool:
-    """Whether an exit status is an error. A negative one is that of a signal."""
-    was_interrupted = status == BY_SIGNAL + signal.SIGINT  # the command handled Ctrl-C
-    return status != 0 and not was_interrupted and -status not in STOPS
 
 
 def count_memory_kills() -> int:
@@ -108,15 +102,8 @@ def _take_status(path: str) -> int:
         os.unlink(path)
     except OSError:
         return 0
-    # The library writes nothing, because Python always ends with 1 after an exception.
+    # The file is empty if the disk was full.
     return int(status) if status.isdigit() else 1
-
-
-def _write_status(path: str, status: int) -> None:
-    with contextlib.suppress(OSError):
-        file = os.open(path, os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o600)
-        os.write(file, str(status).encode())
-        os.close(file)
 
 
 def _run(arguments: Sequence[str], tail: bytearray, environment: dict[str, str]) -> int:
@@ -230,7 +217,6 @@ def _report(
         severity="critical" if status < 0 or was_killed else None,
         context={
             **describe_command(arguments),
-            "cwd": working_directory(),
             "exit_status": status,
             "seconds": round(seconds, 3),
         },

@@ -66,10 +66,8 @@ class Frameworks:
             return None
         finders = (finder for finder in list(sys.meta_path) if finder is not self)
         spec = next(filter(None, (finder.find_spec(name, path, target) for finder in finders)), None)
-        self._hook_after_import(name, getattr(spec, "loader", None))
-        return spec
+        loader: Any = getattr(spec, "loader", None)
 
-    def _hook_after_import(self, name: str, loader: Any) -> None:
         def exec_module(module: ModuleType) -> None:
             load(module)
             self._hook(name, module)
@@ -78,6 +76,7 @@ class Frameworks:
         with contextlib.suppress(Exception):
             load = loader.exec_module
             loader.exec_module = exec_module
+        return spec
 
     def _hook(self, name: str, module: ModuleType) -> None:
         with contextlib.suppress(Exception):  # another version of the package

@@ -13,7 +13,9 @@ import re
 import select
 import sys
 import threading
-from types import TracebackType
+from itertools import islice
+from traceback import walk_stack
+from types import FrameType, TracebackType
 
 from aggregator.client.capture import LogLine, find_caller, is_library, members_of
 from aggregator.client.frameworks import Frameworks
@@ -21,7 +23,6 @@ from aggregator.client.frameworks import Frameworks
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Mapping
-    from types import FrameType
     from typing import Any
 
     from aggregator.client.capture import Answer
@@ -237,14 +238,11 @@ def _name_place(frame: FrameType) -> str:
 
 def _find_event() -> tuple[str, str, Any] | None:
     """Message, template and exception as the program gave them to structlog, which makes other text of them."""
-    frame: FrameType | None = sys._getframe(1)  # pyright: ignore[reportPrivateUsage] - `inspect` takes 10 ms to import
-    for _ in range(FRAMES_OF_STRUCTLOG):
-        if frame is None:
-            return None
+    caller = sys._getframe(1)  # pyright: ignore[reportPrivateUsage] - `inspect` takes 10 ms to import
+    for frame, _ in islice(walk_stack(caller), FRAMES_OF_STRUCTLOG):
         if frame.f_code.co_name == "_proxy_to_logger":
             event, fields = frame.f_locals["event"], frame.f_locals["event_kw"]
             arguments = fields.get("positional_args")
             text = event % arguments if arguments else str(event)
             return text, str(event), fields.get("exc_info")
-        frame = frame.f_back
     return None

@@ -117,7 +117,7 @@ def _describe(method: str, route: str | None = None) -> Map:
 
 def _find_task(extra: Map) -> Map:
     """The task of Celery or RQ that this thread works on, or that a log record is about."""
-    try:
+    with contextlib.suppress(Exception):
         if "job_id" in extra:  # RQ has forgotten its failed job already
             return {"name": str(extra.get("func")), "id": extra["job_id"]}
         if state := sys.modules.get("celery._state"):
@@ -126,6 +126,4 @@ def _find_task(extra: Map) -> Map:
         if jobs := sys.modules.get("rq.job"):
             job = jobs.get_current_job()
             return {"name": job.func_name, "id": job.id} if job else {}
-    except Exception:
-        return {}
     return {}

@@ -181,7 +181,6 @@ class Outbox:
         """Give up the first record, and send the others in a new session."""
         record = self._records.popleft()
         self.settled += 1
-        self._bytes -= len(record.frame)
         self._drop(record, reason)
         self.renew()
 

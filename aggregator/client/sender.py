@@ -26,8 +26,6 @@ RETRY_SECONDS = 1.0  # between two looks at errors that wait for room, or for th
 
 
 class Sender:
-    """The work of the sender thread."""
-
     def __init__(
         self, settings: Callable[[], Settings], counters: Counters, waiting: RecordQueue
     ) -> None:

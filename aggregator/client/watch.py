@@ -16,7 +16,6 @@ COROUTINE = 0x80  # inspect.CO_COROUTINE; `inspect` takes 10 ms to import
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
-    from types import TracebackType
     from typing import Any, TypeVar, overload
 
     Main = TypeVar("Main", bound=Callable[..., Any])
@@ -65,12 +64,7 @@ class Watch:
         if api.installed() is None:
             api.install(self._service, self._release)
 
-    def __exit__(
-        self,
-        kind: type[BaseException] | None,
-        exception: BaseException | None,
-        traceback: TracebackType | None,
-    ) -> None:
+    def __exit__(self, kind: object, exception: BaseException | None, traceback: object) -> None:
         client = api.installed()
         if client is not None and exception is not None and not is_stop(exception):
             client.print_notice(client.capture_end(exception))

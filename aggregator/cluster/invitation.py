@@ -13,14 +13,13 @@ later. Until then members tell it to each other over encrypted streams, so that 
 """
 
 import base64
-import binascii
 from collections.abc import Callable, Iterable, Sequence
 from typing import Annotated
 
 import msgspec
 from msgspec.structs import replace
 
-from aggregator.cluster.membership import Invitation, Sign, Verify
+from aggregator.cluster.membership import Invitation, Sign, Verify, unsigned
 from aggregator.text import UNREADABLE
 
 NETWORK_KEY = b"error-aggregator network key 1\0"
@@ -39,7 +38,7 @@ class NetworkKey(msgspec.Struct, frozen=True, array_like=True, order=True):
 
     def is_genuine(self, fleet: bytes, verify: Verify) -> bool:
         """Whether the fleet key signed it."""
-        return verify(fleet, NETWORK_KEY + _unsigned(self), self.signature)
+        return verify(fleet, NETWORK_KEY + unsigned(self), self.signature)
 
     @property
     def psk(self) -> str:
@@ -57,7 +56,7 @@ NetworkKeys = Annotated[list[NetworkKey], msgspec.Meta(min_length=1, max_length=
 def make_key(generation: int, starts: float, secret: bytes, sign: Sign) -> NetworkKey:
     """`sign` signs with the fleet key."""
     bare = NetworkKey(generation, float(starts), secret)
-    return replace(bare, signature=sign(NETWORK_KEY + _unsigned(bare)))
+    return replace(bare, signature=sign(NETWORK_KEY + unsigned(bare)))
 
 
 def merge_keys(keys: Iterable[NetworkKey], others: Iterable[NetworkKey]) -> list[NetworkKey]:
@@ -68,10 +67,6 @@ def merge_keys(keys: Iterable[NetworkKey], others: Iterable[NetworkKey]) -> list
 def key_in_use(keys: Sequence[NetworkKey], now: float) -> NetworkKey:
     """The newest key that has started. `keys`: the newest first."""
     return next((key for key in keys if key.starts <= now), keys[-1])
-
-
-def _unsigned(key: NetworkKey) -> bytes:
-    return msgspec.msgpack.encode(replace(key, signature=b""))
 
 
 PREFIX = "ea1_"
@@ -121,7 +116,7 @@ def read_token(text: str, verify: Verify, is_address: Callable[[str], bool]) -> 
     encoded = text.removeprefix(PREFIX)
     try:
         data = base64.b64decode(encoded + "=" * (-len(encoded) % 4), altchars=b"-_", validate=True)
-    except (binascii.Error, ValueError):
+    except ValueError:
         raise _damaged("it is not base64url") from None
     body = data[:-SIGNATURE_BYTES]
     signature = data[-SIGNATURE_BYTES:]

@@ -20,6 +20,7 @@ import msgspec
 from msgspec.msgpack import encode
 from msgspec.structs import replace
 
+from aggregator.counts.page import VerifyPeer
 from aggregator.reason import Reason
 from aggregator.state import Decision
 from aggregator.text import UNREADABLE
@@ -36,7 +37,6 @@ VERSIONS = 2**53 - 1  # the highest version of a decision
 DEPTH = 64  # memberships from the fleet key to a member, at most
 
 Verify = Callable[[bytes, bytes, bytes], bool]  # (key, message, signature)
-VerifyPeer = Callable[[str, bytes, bytes], bool]  # (peer id, message, signature)
 Sign = Callable[[bytes], bytes]
 # start of each ban (Unix seconds) by peer id, or by key of an invitation in hex
 Bans = Mapping[str, float]
@@ -53,7 +53,7 @@ class Invitation(msgspec.Struct, frozen=True, array_like=True):
 
     def is_genuine(self, verify: Verify) -> bool:
         """Whether the fleet key that it names signed it."""
-        return verify(self.fleet, INVITATION + _unsigned(self), self.signature)
+        return verify(self.fleet, INVITATION + unsigned(self), self.signature)
 
 
 class Member(msgspec.Struct, frozen=True, array_like=True):
@@ -70,7 +70,7 @@ class Member(msgspec.Struct, frozen=True, array_like=True):
 def invite(fleet: bytes, key: bytes, expires: float, uses: int, sign: Sign) -> Invitation:
     """Make an invitation; `sign` signs with the fleet key."""
     bare = Invitation(fleet, key, expires, uses)
-    return replace(bare, signature=sign(INVITATION + _unsigned(bare)))
+    return replace(bare, signature=sign(INVITATION + unsigned(bare)))
 
 
 def request_admission(peer: str, invitation: Invitation, sign: Sign) -> Member:
@@ -81,7 +81,7 @@ def request_admission(peer: str, invitation: Invitation, sign: Sign) -> Member:
 def vouch(request: Member, voucher: str, now: float, sign: Sign) -> Member:
     """Make a member; `sign` signs with the key of `voucher`."""
     bare = replace(request, voucher=voucher, joined=now, signature=b"")
-    return replace(bare, signature=sign(MEMBERSHIP + _unsigned(bare)))
+    return replace(bare, signature=sign(MEMBERSHIP + unsigned(bare)))
 
 
 def check_request(request: Member, fleet: bytes, verify: Verify) -> Reason | None:
@@ -103,7 +103,7 @@ def check_member(member: Member, fleet: bytes, verify: Verify, verify_peer: Veri
         return Reason.NOT_LET_IN
     if not 0 <= member.joined <= min(member.invitation.expires, LATEST):  # NaN fails, too
         return Reason.INVITATION_EXPIRED
-    message = MEMBERSHIP + _unsigned(member)
+    message = MEMBERSHIP + unsigned(member)
     if member.voucher == FLEET_KEY:
         genuine = verify(fleet, message, member.signature)
     else:
@@ -259,5 +259,6 @@ def _admission(peer: str, invitation: Invitation) -> bytes:
     return ADMISSION + encode((peer, invitation))
 
 
-def _unsigned(value: Invitation | Member) -> bytes:
+def unsigned(value: msgspec.Struct) -> bytes:
+    """The bytes that the `signature` of `value` covers."""
     return encode(replace(value, signature=b""))

@@ -17,7 +17,6 @@ from aggregator.cluster.messages import (
     PageMessage,
     Presence,
     StateEntry,
-    StateMessage,
     encode,
     pack_state,
 )
@@ -71,7 +70,7 @@ class Outbox:
     def discard_state(
         self, facts: Iterable[tuple[FactKey, Fact]], decisions: Iterable[Decision]
     ) -> None:
-        """Another node has sent these entries, so this node need not repeat them."""
+        """This node or another one has sent these entries, so they need no further message."""
         for entry in (*facts, *decisions):
             if self._state.get(_name(entry)) == entry:
                 del self._state[_name(entry)]
@@ -86,14 +85,12 @@ class Outbox:
 
     def take(self) -> bytes | None:
         """The next message; None if there is nothing to send."""
-        message = self._take_state() if self._state else self._take_pages()
+        if self._state:
+            message = pack_state(self._state.values(), ROOM)
+            self.discard_state(message.facts, message.decisions)
+        else:
+            message = self._take_pages()
         return encode(message) if message else None
-
-    def _take_state(self) -> StateMessage:
-        message = pack_state(self._state.values(), ROOM)
-        for entry in (*message.facts, *message.decisions):
-            del self._state[_name(entry)]
-        return message
 
     def _take_pages(self) -> PageMessage | None:
         """As many pages as fit. Sync brings those that are larger than a message."""

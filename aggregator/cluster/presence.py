@@ -45,8 +45,11 @@ class Peers:
     def receive(self, peer: str, presence: Presence, now: float) -> bool:
         """Take in a presence. Returns False if it is older than the known one."""
         known = self.seen.get(peer)
-        if known and self._is_stale(known, presence, now):
-            return False
+        if known and presence.at <= known.presence.at:
+            # After a restart with the clock set back every presence seems old. It counts when the known one is away.
+            has_restarted = presence.incarnation != known.presence.incarnation
+            if not has_restarted or not self._is_silent(known, now):
+                return False
         self.seen[peer] = Seen(presence, now)
         return True
 
@@ -72,15 +75,6 @@ class Peers:
             if presence.synced and repository.lower() in names:
                 found.append(peer)
         return found
-
-    def _is_stale(self, known: Seen, presence: Presence, now: float) -> bool:
-        """Whether a presence is older than the known one.
-
-        After a restart with the clock set back every presence seems old. It counts when the known one is away.
-        """
-        if presence.at > known.presence.at:
-            return False
-        return presence.incarnation == known.presence.incarnation or not self._is_silent(known, now)
 
     def _is_silent(self, seen: Seen, now: float) -> bool:
         return now - seen.received > MISSED * period(len(self.seen) + 1, self.pulse)

@@ -71,23 +71,8 @@ def validate_page(
         return Refusal(Reason.BAD_PAGE, str(error))
 
 
-def validate_decisions(
-    decisions: Iterable[Decision], roster: Roster, now: float
-) -> tuple[list[Decision], list[Refusal]]:
-    """The decisions that are accepted, and why the others are refused. Adds new members to the roster."""
-    accepted: list[Decision] = []
-    refused: list[Refusal] = []
-    for decision in decisions:
-        reason = check_decision(decision, roster, now)
-        if reason is None:
-            accepted.append(decision)
-        else:
-            refused.append(Refusal(reason, f"{decision.kind} {decision.subject}"[:100]))
-    return accepted, refused
-
-
 def check_decision(decision: Decision, roster: Roster, now: float) -> Reason | None:
-    """Why a decision is refused; None if it is accepted.
+    """Why a decision is refused; None if it is accepted. Adds a new member to the roster.
 
     Memberships and bans are signed. Any member may make the other decisions, and any other member may change them.
     So their version may not be far ahead of the clock: nobody could change a decision with the highest version.
@@ -95,17 +80,13 @@ def check_decision(decision: Decision, roster: Roster, now: float) -> Reason | N
     if not is_valid_decision(decision) or len(msgspec.msgpack.encode(decision)) > DECISION_BYTES:
         return Reason.BAD_MESSAGE
     if decision.kind == MEMBER_KIND:
-        return _check_member(decision, roster)
+        member = decode_member(decision.value)
+        if member is None or not 0 <= member.joined <= LATEST or member_decision(member) != decision:
+            return Reason.FORGED
+        return roster.add(member)
     if decision.kind == BAN_KIND:
         return check_ban(decision, roster.fleet, roster.verify)
     return Reason.IN_THE_FUTURE if decision.version > (now + FUTURE) * 1000 else None
-
-
-def _check_member(decision: Decision, roster: Roster) -> Reason | None:
-    member = decode_member(decision.value)
-    if member is None or not 0 <= member.joined <= LATEST or member_decision(member) != decision:
-        return Reason.FORGED
-    return roster.add(member)
 
 
 class LocalNode(NamedTuple):
@@ -227,8 +208,6 @@ class Replica:
             # gossip and sync may have brought two versions at once
             if newer(page, self.digest.page(page.key)):
                 self.digest.put(page)
-        for decision in validated.decisions:
-            self._add_member(decision)
         for key, fact in validated.facts:
             if fact.number:
                 self.state.mark_changed(key.group)
@@ -236,7 +215,13 @@ class Replica:
 
     def _validate(self, pages: Iterable[Page], state: StateMessage, now: float) -> Validated:
         """Decisions come first, because they may make the authors of the pages members."""
-        decisions, refused = validate_decisions(state.decisions, self.roster, now)
+        decisions: list[Decision] = []
+        refused: list[Refusal] = []
+        for decision in state.decisions:
+            if reason := check_decision(decision, self.roster, now):
+                refused.append(Refusal(reason, f"{decision.kind} {decision.subject}"[:100]))
+            else:
+                decisions.append(decision)
         facts = [(key, fact) for key, fact in state.facts if self._is_news(key, fact)]
         accepted: list[tuple[Page, list[Tally]]] = []
         for page in pages:
@@ -252,8 +237,3 @@ class Replica:
     def _is_news(self, key: FactKey, fact: Fact) -> bool:
         known = self.state.fact(key)
         return known is None or join(known, fact) != known
-
-    def _add_member(self, decision: Decision) -> None:
-        member = decode_member(decision.value) if decision.kind == MEMBER_KIND else None
-        if member is not None:
-            self._roster.add(member)

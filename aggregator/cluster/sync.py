@@ -147,7 +147,10 @@ def _find_missing(digest: Digest, windows: list[int]) -> Generator[Question, Ans
     after: PageKey | None = None
     while windows and len(missing) <= PULLED:
         versions = _expect(VersionList, (yield ListVersions(windows, after))).versions
-        missing += [version.key for version in versions if _is_newer(version, digest)]
+        for theirs in versions:
+            ours = digest.page(theirs.key)
+            if ours is None or theirs > version_of(ours):
+                missing.append(theirs.key)
         if len(versions) < LISTED:
             break
         after = versions[-1].key
@@ -155,11 +158,6 @@ def _find_missing(digest: Digest, windows: list[int]) -> Generator[Question, Ans
             raise BadAnswer("the answer covers a window that this node did not request")
         windows = windows[windows.index(after.window) :]
     return missing
-
-
-def _is_newer(theirs: Version, digest: Digest) -> bool:
-    ours = digest.page(theirs.key)
-    return ours is None or (theirs.sequence, theirs.hash) > ours.rank()
 
 
 def _fetch(keys: list[PageKey]) -> Generator[Question, Answer, list[Page]]:

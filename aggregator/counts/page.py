@@ -58,7 +58,7 @@ class BadPage(ValueError):
     """A page that is refused. The text says why."""
 
 
-Verifier = Callable[[str, bytes, bytes], bool]  # (peer id, message, signature)
+VerifyPeer = Callable[[str, bytes, bytes], bool]  # (peer id, message, signature)
 
 
 def newer(theirs: Page, ours: Page | None) -> bool:
@@ -94,7 +94,7 @@ def read_body(body: bytes) -> list[Tally]:
     return tallies
 
 
-def check(page: Page, fleet: bytes, length: int, verify: Verifier) -> list[Tally]:
+def check(page: Page, fleet: bytes, length: int, verify: VerifyPeer) -> list[Tally]:
     """The tallies of a page from another node. Raises `BadPage`."""
     origin, window, number = page.key
     if not 0 <= number < PAGES:

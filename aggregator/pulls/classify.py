@@ -6,14 +6,13 @@ adds to the weight of its category. `python -m tests.causes` makes the model fro
 
 import math
 import re
-from collections.abc import Iterable
 from functools import lru_cache
 from itertools import combinations, pairwise
 
 import msgspec
 
 from aggregator.pulls.rules import CATEGORIES, Category, match_rule, normalize
-from aggregator.records.record import ErrorRecord, ExceptionInfo
+from aggregator.records.record import ErrorRecord
 
 START_CHARS, END_CHARS = 1_000, 3_000  # of a text; the middle is left out
 FRAMES, LOG_LINES = 3, 5  # of a record; the last ones
@@ -49,16 +48,12 @@ def text_of(record: ErrorRecord) -> str:
     lines = record.logs[-LOG_LINES:]
     for index in reversed(range(len(record.exceptions))):
         exception = record.exceptions[index]
-        lines += _frames(exception)
+        for frame in exception.frames[-FRAMES:]:
+            lines.append(f'File "{frame.file}", line {frame.line}, in {frame.function}')
+            lines.append(frame.source)
         if index:
             lines.append(f"{exception.type}: {record.message_of(index)}")
     return "\n".join([*lines, f"{record.type_name}: {record.message}"])
-
-
-def _frames(exception: ExceptionInfo) -> Iterable[str]:
-    for frame in exception.frames[-FRAMES:]:
-        yield f'File "{frame.file}", line {frame.line}, in {frame.function}'
-        yield frame.source
 
 
 def cut(text: str) -> str:

@@ -2,7 +2,8 @@
 
 import ast
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from itertools import accumulate, takewhile
 from shlex import join, quote
 from typing import NamedTuple
 
@@ -24,6 +25,10 @@ class Checkout(NamedTuple):
 
     files: Mapping[str, str]  # by path; empty for a file that is not UTF-8, or is larger than 1 MiB
     executable: frozenset[str] = frozenset()  # paths
+
+    def change(self, path: str, text: str) -> "Change":
+        """New text for a file, which keeps its mode."""
+        return Change(path, text.encode(), path in self.executable)
 
 
 class Change(msgspec.Struct, frozen=True):
@@ -107,26 +112,29 @@ def find_raising_file(record: ErrorRecord, files: Mapping[str, str]) -> str | No
 
 def find_file(file: str, files: Mapping[str, str]) -> str | None:
     """The path in the checkout of a `file` on some machine: the only one that has most of its last parts in common."""
-    file = file.replace("\\", "/")
-    installed = _INSTALLED.match(file)
-    wanted = file[installed.end() if installed else 0 :].split("/")
-    best, found = 0, list[str]()
+    return next(find_files([file], files))
+
+
+def find_files(names: Iterable[str], files: Mapping[str, str]) -> Iterator[str | None]:
+    """`find_file` for each name, with one pass over the checkout."""
+    names = [name.replace("\\", "/") for name in names]
+    wanted = {name.rpartition("/")[2] for name in names}
+    by_ending: dict[str, list[str]] = {}
     for path in files:
-        if not path.endswith(wanted[-1]):
-            continue
-        common = _count_common(wanted, path.split("/"))
-        if common > best:
-            best, found = common, [path]
-        elif common and common == best:
-            found.append(path)
-    is_own = not installed or best == len(wanted)
-    return found[0] if len(found) == 1 and is_own else None
+        if path.rpartition("/")[2] in wanted:
+            for ending in _endings(path):
+                by_ending.setdefault(ending, []).append(path)
+    for name in names:
+        inner, is_installed = _INSTALLED.subn("", name)
+        common = takewhile(by_ending.__contains__, _endings(inner))
+        longest = inner if is_installed else max(common, key=len, default=inner)
+        found = by_ending.get(longest, [])
+        yield found[0] if len(found) == 1 else None
 
 
-def _count_common(one: list[str], other: list[str]) -> int:
-    """How many of the last parts are equal."""
-    pairs = zip(reversed(one), reversed(other), strict=False)
-    return next((number for number, (a, b) in enumerate(pairs) if a != b), min(len(one), len(other)))
+def _endings(path: str) -> Iterator[str]:
+    """`a/b/c.py` gives `c.py`, `b/c.py` and `a/b/c.py`."""
+    return accumulate(reversed(path.split("/")), lambda ending, part: f"{part}/{ending}")
 
 
 def is_for_development(path: str) -> bool:

@@ -121,7 +121,7 @@ def test_style_is_left_alone_if_the_output_names_too_many_files() -> None:
     assert find_fix(failed(lines + RUFF_FORMAT), Checkout(files)) is None
 
 
-def test_search_ends_at_the_first_file_that_the_repository_lacks() -> None:
+def test_repository_is_not_searched_once_for_each_name() -> None:
     class Files(dict[str, str]):
         searches = 0
 
@@ -132,4 +132,12 @@ def test_search_ends_at_the_first_file_that_the_repository_lacks() -> None:
     files = Files(PYTHON)
     lines = "".join(f"Would reformat: {number}/\n" for number in range(900))
     assert find_fix(failed(lines + RUFF_FORMAT), Checkout(files)) is None
+    assert files.searches < 10
+
+    names = [f"app/{number}/__init__.py" for number in range(900)]
+    files = Files({**PYTHON, **dict.fromkeys(names, ""), "requirements.txt": "ruff==0.4.8\n"})
+    lines = "".join(f"Would reformat: /srv/{name}\n" for name in names)
+    fix = find_fix(failed(lines + RUFF_FORMAT), Checkout(files))
+    assert fix is not None
+    assert "901 files" in fix.title
     assert files.searches < 10

@@ -5,7 +5,6 @@ Only the reported files are changed, because maintainers do not like pull reques
 
 import re
 from collections.abc import Mapping
-from itertools import takewhile
 from shlex import join
 from typing import NamedTuple
 
@@ -13,7 +12,7 @@ from aggregator.pulls.fix import (
     Checkout,
     Command,
     Fix,
-    find_file,
+    find_files,
     folders_above,
     script,
     use_environment,
@@ -21,7 +20,7 @@ from aggregator.pulls.fix import (
 from aggregator.pulls.fixers.node_package import plan_installation
 from aggregator.records.record import ErrorRecord
 
-MOST_NAMES = 1_000  # each one costs a search of the repository; the sandbox changes no more files
+MOST_NAMES = 1_000  # the sandbox changes no more files
 
 
 class _Tool(NamedTuple):
@@ -85,8 +84,7 @@ def repair_style(record: ErrorRecord, checkout: Checkout) -> Fix | None:
         names = set(re.findall(tool.reported, output, re.MULTILINE))
         if len(names) > MOST_NAMES:
             continue
-        found = takewhile(bool, (find_file(name, files) or "" for name in names))
-        paths = sorted(found)
+        paths = sorted(filter(None, find_files(names, files)))
         if not names or len(paths) < len(names):
             continue
         name = tool.repair[0]

@@ -3,14 +3,7 @@
 import re
 from collections.abc import Mapping
 
-from aggregator.pulls.fix import (
-    Change,
-    Checkout,
-    Fix,
-    find_raising_file,
-    folders_above,
-    is_for_development,
-)
+from aggregator.pulls.fix import Checkout, Fix, find_raising_file, folders_above, is_for_development
 from aggregator.pulls.fixers.insert import insert_line
 from aggregator.records.record import ErrorRecord
 
@@ -56,7 +49,7 @@ def add_to_environment_example(record: ErrorRecord, checkout: Checkout) -> Fix |
         title=f"Add {name} to {example}",
         reason=f"`{reading}` needs the environment variable `{name}`, but `{example}` does not list it. "
         "You still have to set its value where the program runs.",
-        changes=(Change(example, content.encode(), example in checkout.executable),),
+        changes=(checkout.change(example, content),),
         check=(("grep", "-Eq", f"^(export )?{name}=", example),),
         closes=False,
     )

@@ -10,7 +10,6 @@ from typing import NamedTuple
 import msgspec
 
 from aggregator.pulls.fix import (
-    Change,
     Checkout,
     Command,
     Fix,
@@ -160,7 +159,7 @@ def add_node_package(record: ErrorRecord, checkout: Checkout) -> Fix | None:
         fixer="node-package",
         title=f"Add {name} to the dependencies",
         reason=f"`{loading}` loads `{name}`, but `{manifests[0]}` does not list it.{renewed}",
-        changes=(Change(manifests[0], content.encode(), manifests[0] in checkout.executable),),
+        changes=(checkout.change(manifests[0], content),),
         edit=(installation.renew,) if installation.renew else (),
         check=(
             run_in(installation.folder, *installation.install, installation.production),

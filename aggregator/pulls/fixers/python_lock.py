@@ -88,14 +88,13 @@ def plan_check(manifest: str, kind: Kind, module: str, files: Mapping[str, str])
         return None
 
     if kind == "project":
-        listed = (*use_environment("venv"), 'pip install --quiet -r "$TMPDIR/requirements.txt"')
-        return Plan((), script(folder, _LIST_DEPENDENCIES, *listed, f"python {load}"))
-    if kind == "setup.cfg":
-        return Plan((), script(folder, *use_environment("venv", "."), f"python {load}"))
-    return Plan(
-        (),
-        script(folder, *use_environment("venv", "-r", manifest.removeprefix(folder)), f"python {load}"),
-    )
+        install = 'pip install --quiet -r "$TMPDIR/requirements.txt"'
+        setup = (_LIST_DEPENDENCIES, *use_environment("venv"), install)
+    elif kind == "setup.cfg":
+        setup = use_environment("venv", ".")
+    else:
+        setup = use_environment("venv", "-r", manifest.removeprefix(folder))
+    return Plan((), script(folder, *setup, f"python {load}"))
 
 
 def _plan_poetry(folder: str, load: str, lock: str | None) -> Plan | None:

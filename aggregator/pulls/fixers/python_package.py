@@ -4,7 +4,6 @@ import re
 from collections.abc import Iterator, Mapping
 
 from aggregator.pulls.fix import (
-    Change,
     Checkout,
     Fix,
     find_needed_modules,
@@ -71,7 +70,7 @@ def add_python_package(record: ErrorRecord, checkout: Checkout) -> Fix | None:
         fixer="python-package",
         title=f"Add {distribution.name} to the dependencies",
         reason=f"`{importing}` imports `{module}`, but `{path}` does not list {distribution.name}.{renewed}",
-        changes=(Change(path, content.encode(), path in checkout.executable),),
+        changes=(checkout.change(path, content),),
         edit=plan.edit,
         check=(plan.check,),
         network=True,
@@ -156,10 +155,9 @@ def _find_lists(folder: str, files: Mapping[str, str]) -> Iterator[tuple[str, Ki
     elif "dependencies" in project.get("tool", {}).get("poetry", {}):
         yield f"{folder}pyproject.toml", "poetry"
     setup = read_ini(files.get(f"{folder}setup.cfg", ""))
-    if "install_requires" in setup.get("options", {}):
-        is_list = "file:" not in setup["options"]["install_requires"]
-        if is_list:
-            yield f"{folder}setup.cfg", "setup.cfg"
+    required = setup.get("options", {}).get("install_requires")
+    if required is not None and "file:" not in required:
+        yield f"{folder}setup.cfg", "setup.cfg"
     script = files.get(f"{folder}setup.py", "")
     if "install_requires" in script and "requirements" not in script.replace("install_requires", ""):
         yield f"{folder}setup.py", None

@@ -3,7 +3,7 @@
 import re
 from shlex import quote
 
-from aggregator.pulls.fix import Change, Checkout, Fix, find_file, script, use_environment
+from aggregator.pulls.fix import Checkout, Fix, find_file, script, use_environment
 from aggregator.records.record import ErrorRecord
 
 # The parsers of Python and Ruby, of Go, and of JavaScript.
@@ -41,7 +41,7 @@ def replace_yaml_tabs(record: ErrorRecord, checkout: Checkout) -> Fix | None:
         fixer="yaml-tabs",
         title=f"Indent {path} with spaces",
         reason=f"`{path}` cannot be read, because lines begin with tabs. YAML allows only spaces there.",
-        changes=(Change(path, content.encode(), path in checkout.executable),),
+        changes=(checkout.change(path, content),),
         check=(script("", *use_environment("venv", "PyYAML"), f"python -c {parse} {quote(path)}"),),
         network=True,
     )

@@ -221,6 +221,16 @@ def ask(call: Call[T]) -> Steps[T]:
     return answer
 
 
+def try_ask(call: Call[T]) -> Steps[T | None]:
+    """Like `ask`, but None if GitHub rejects only this call, for example because an issue was deleted."""
+    try:
+        return (yield from ask(call))
+    except Rejected as failure:
+        if failure.stops:
+            raise
+        return None
+
+
 class Issue(msgspec.Struct, frozen=True):
     """An issue as GitHub shows it."""
 
@@ -309,8 +319,6 @@ class ListComments(Call[tuple[Comment, ...]], frozen=True):
 
 
 class ReadRights(Call[Rights], frozen=True):
-    """The rights of an account."""
-
     repository: str
     login: str
 

@@ -17,6 +17,7 @@ from msgspec.structs import replace
 
 from aggregator import limits
 from aggregator.cluster.messages import Presence
+from aggregator.counts.history import DAY
 from aggregator.counts.writer import OVERFLOW
 from aggregator.issues.due import Knowledge, known_total
 from aggregator.issues.election import LASTING, ranked
@@ -195,7 +196,6 @@ class NewErrors:
 
 # Results of filing: which are news, once each
 
-DAY = 86_400.0  # seconds
 AGREEMENT = 20.0  # seconds in which nodes hear that others have the same problem
 OUTAGE = 1800.0  # seconds; a shorter outage of GitHub needs nobody
 KEPT = 2000  # problems that are remembered
@@ -210,13 +210,13 @@ REPOSITORY_PROBLEMS: Mapping[Reason, tuple[str, float]] = {  # kind and delay
     Reason.CAP_REACHED: (BREAKER, 0.0),
     Reason.RATE_LIMITED: (BREAKER, 0.0),
 }
-ERROR_PROBLEMS: Mapping[Reason, str] = {
-    Reason.FLAPPING: HUMAN,
-    Reason.DUPLICATE_LOST: HUMAN,
-    Reason.CLAIM_UNREADABLE: HUMAN,
-    Reason.TRANSFERRED: HUMAN,
-    Reason.GONE: HUMAN,
-    Reason.LOCKED: HUMAN,
+NEEDS_HUMAN = {  # problems of a single error
+    Reason.FLAPPING,
+    Reason.DUPLICATE_LOST,
+    Reason.CLAIM_UNREADABLE,
+    Reason.TRANSFERRED,
+    Reason.GONE,
+    Reason.LOCKED,
 }
 
 
@@ -265,8 +265,8 @@ def _find_problems(outcomes: Iterable[Outcome]) -> dict[Key, News]:
     found: dict[Key, News] = {}
     for each in outcomes:
         repository, reason = each.repository.lower(), each.reason
-        if reason in ERROR_PROBLEMS:
-            found[Key(repository, each.group, reason.name)] = News(ERROR_PROBLEMS[reason], each)
+        if reason in NEEDS_HUMAN:
+            found[Key(repository, each.group, reason.name)] = News(HUMAN, each)
         elif reason in REPOSITORY_PROBLEMS:
             key = Key(repository, "", reason.name)
             waiting = found[key].waiting if key in found else 0

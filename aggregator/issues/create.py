@@ -84,23 +84,22 @@ def continue_from(work: Work, head: Claim | None) -> Steps[Outcome]:
         return (yield from record(work, head.number, Reason.FOUND, head))
     if head is not None and head.state == "creating" and head.nonce != work.retry.unsent:
         return (yield from recover(work, head))
-    if not work.listed.has_room(task):
-        return task.outcome("waiting", Reason.CAP_REACHED)
     # No issue of ours exists. The list of this run is new enough for that: an issue that was created since then has
     # moved the claim, and so keeps this process from winning it.
-    sample = yield from ask(ReadSample(task.bundle.total.samples))
-    floor = yield from work.listed.highest_number(task.bundle.repository)
-    return (yield from claim_and_create(work, head, floor, sample))
+    return (yield from claim_and_create(work, head))
 
 
 # Claim and create
 
 
-def claim_and_create(
-    work: Work, head: Claim | None, floor: int, sample: ErrorRecord | None
-) -> Steps[Outcome]:
-    """Create the issue if this process wins the claim. `floor`: its number will be higher."""
+def claim_and_create(work: Work, head: Claim | None, floor: int | None = None) -> Steps[Outcome]:
+    """Create the issue if the caps allow it and this process wins the claim. `floor`: its number will be higher."""
     task = work.task
+    if not work.listed.has_room(task):
+        return task.outcome("waiting", Reason.CAP_REACHED)
+    sample = yield from ask(ReadSample(task.bundle.total.samples))
+    if floor is None:
+        floor = yield from work.listed.highest_number(task.bundle.repository)
     started = yield from ask(Elapsed())
     won = yield from win(claim_for(task, work.settings, head, floor), work.retry)
     if won is None:
@@ -110,9 +109,12 @@ def claim_and_create(
     return (yield from create(work, won, started, sample))
 
 
-def first_claim(task: FilingTask, settings: FilingSettings, floor: int) -> Claim:
-    """The claim of the first attempt of a generation."""
-    return Claim(
+def claim_for(task: FilingTask, settings: FilingSettings, head: Claim | None, floor: int) -> Claim:
+    """The claim of this attempt: the first, the next of the same generation, or the first of a new one.
+
+    `floor`: the highest number in the repository now. It counts unless an earlier attempt may have created an issue.
+    """
+    first = Claim(
         repository=task.bundle.repository,
         group=task.bundle.group,
         nonce=task.nonce,
@@ -125,14 +127,6 @@ def first_claim(task: FilingTask, settings: FilingSettings, floor: int) -> Claim
         generation=task.bundle.generation,
         kind=task.kind,
     )
-
-
-def claim_for(task: FilingTask, settings: FilingSettings, head: Claim | None, floor: int) -> Claim:
-    """The claim of this attempt: the first, the next of the same generation, or the first of a new one.
-
-    `floor`: the highest number in the repository now. It counts unless an earlier attempt may have created an issue.
-    """
-    first = first_claim(task, settings, floor)
     if head is None:
         return first
     if head.generation != task.bundle.generation:
@@ -209,7 +203,7 @@ def release(claim: Claim, now: float) -> Steps[None]:
 
 def recover(work: Work, head: Claim) -> Steps[Outcome]:
     """Continue with a claim that some process, perhaps this one, left at *creating*."""
-    task, retry, settings, listed = work
+    task, retry, settings, _ = work
     elapsed = yield from ask(Elapsed())
     retry.observe(head.sha, elapsed)
     wait = retry.since + settings.takeover_age - elapsed
@@ -219,10 +213,7 @@ def recover(work: Work, head: Claim) -> Steps[Outcome]:
     found = yield from find_newer(task, settings, head)
     if found is not None:
         return (yield from record_found(work, found))
-    if not listed.has_room(task):
-        return task.outcome("waiting", Reason.CAP_REACHED)
-    sample = yield from ask(ReadSample(task.bundle.total.samples))
-    return (yield from claim_and_create(work, head, head.floor, sample))
+    return (yield from claim_and_create(work, head, head.floor))
 
 
 def find_newer(task: FilingTask, settings: FilingSettings, head: Claim) -> Steps[OwnIssue | None]:
@@ -292,7 +283,7 @@ def put_into_claim(
     for _ in range(TRIES):
         head = head or (yield from ask(ReadClaim(task.bundle.repository, task.bundle.group, task.kind)))
         if not is_filed(head, task):
-            base = head or first_claim(task, settings, number - 1)
+            base = head or claim_for(task, settings, None, number - 1)
             filed = base.filed(number, task.now, task.bundle.generation)
             head = yield from ask(AdvanceClaim(filed) if filed.parent else CreateClaim(filed))
         if is_filed(head, task):

@@ -10,7 +10,7 @@ group is due however rarely it occurs. If all counts have left the lookback, tho
 
 import heapq
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from typing import NamedTuple
 
 import msgspec
@@ -18,7 +18,7 @@ import msgspec
 from aggregator import limits
 from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
-from aggregator.counts.tally import Total, UserRelease
+from aggregator.counts.tally import ServiceFilter, Total, UserRelease
 from aggregator.counts.writer import OVERFLOW
 from aggregator.reason import Reason
 from aggregator.state import (
@@ -32,8 +32,6 @@ from aggregator.state import (
     machine_name,
     read_pull,
 )
-
-Services = Callable[[str], bool]  # whether the counts of a service are used
 
 
 class Knowledge(NamedTuple):
@@ -57,7 +55,7 @@ class Policy(msgspec.Struct, frozen=True):
         """Where the errors of a service are filed; empty: nowhere."""
         return self.routes.get(service, self.repository)
 
-    def routed_to(self, repository: str) -> Services:
+    def routed_to(self, repository: str) -> ServiceFilter:
         """Whether the errors of a service are filed in `repository`."""
         return lambda service: self.repository_of(service) == repository
 
@@ -175,7 +173,7 @@ def signatures_of(group: str, known: Knowledge) -> tuple[str, ...]:
     return tuple(sorted(found))
 
 
-def known_total(group: str, known: Knowledge, services: Services | None = None) -> Total | None:
+def known_total(group: str, known: Knowledge, services: ServiceFilter | None = None) -> Total | None:
     """The counts of a canonical group within the lookback, else those that the history kept; None if there are none.
 
     `services`: only their counts.
@@ -194,7 +192,9 @@ def filed_number(group: str, repository: str, shared: SharedState) -> int:
     return min(numbers, default=0)
 
 
-def count_by_window(signatures: tuple[str, ...], ledger: Ledger, services: Services) -> Counter[int]:
+def count_by_window(
+    signatures: tuple[str, ...], ledger: Ledger, services: ServiceFilter
+) -> Counter[int]:
     """The occurrences in each window, on all nodes together."""
     windows = Counter[int]()
     for signature in signatures:
@@ -268,7 +268,7 @@ def bundle(group: str, repository: str, since: float, known: Knowledge, policy: 
 
 
 def machines_of(
-    total: Total, signatures: tuple[str, ...], known: Knowledge, counts: Services
+    total: Total, signatures: tuple[str, ...], known: Knowledge, counts: ServiceFilter
 ) -> tuple[str, ...]:
     """The names of the machines that counted these signatures, the busiest within the lookback first."""
     occurrences = Counter(dict.fromkeys(sorted(total.nodes), 0))
@@ -280,7 +280,7 @@ def machines_of(
 
 
 def related_to(
-    group: str, repository: str, known: Knowledge, services: Services | None = None
+    group: str, repository: str, known: Knowledge, services: ServiceFilter | None = None
 ) -> tuple[Related, ...]:
     """Up to five other groups of the same type and place, the most frequent first."""
     ledger, _, shared = known

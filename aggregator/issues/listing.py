@@ -29,11 +29,12 @@ from aggregator.github import (
     SaveFact,
     Steps,
     ask,
+    event_marker,
     has_event,
     has_marker,
     read_issue_marker,
+    try_ask,
 )
-from aggregator.issues import render
 from aggregator.issues.task import FilingSettings, FilingTask, RetryState
 from aggregator.reason import Reason
 from aggregator.state import Fact, FactKey, IssueState
@@ -188,12 +189,7 @@ def is_own(work: Work, issue: Issue) -> bool:
 
 def read_open(repository: str, number: int) -> Steps[Issue | None]:
     """The issue as it is now; None if it is closed, deleted or in another repository."""
-    try:
-        issue = yield from ask(ReadIssue(repository, number))
-    except Rejected as failure:
-        if failure.stops:
-            raise
-        return None
+    issue = yield from try_ask(ReadIssue(repository, number))
     if issue is None or not issue.open or issue.repository.lower() != repository.lower():
         return None
     return issue
@@ -201,25 +197,29 @@ def read_open(repository: str, number: int) -> Steps[Issue | None]:
 
 def comment_once(
     settings: FilingSettings, issue: Issue, event: str, text: str, settled: set[str]
-) -> Steps[bool]:
-    """Add `text`, which carries the marker of `event`, unless it is there. Returns whether it was added.
+) -> Steps[None]:
+    """Add `text` with the marker of `event`, unless that marker is there.
+
+    The name of an event contains the number of the issue, so a comment that was copied from another issue stops none.
 
     A locked issue takes no comment; that is not a failure. `settled`: events for which nothing is left to do. So the
     comments are not read at each run, because strangers can make their list long.
     """
     if event in settled:
-        return False
-    comments = yield from ask(ListComments(issue.repository, issue.number))
-    added = not any(has_event(settings.marker_key, comment.body, event) for comment in comments)
-    if added:
+        return
+    if not (yield from has_comment(settings, issue, event)):
+        marked = f"{event_marker(settings.marker_key, event)}\n{text}"
         try:
-            yield from ask(AddComment(issue.repository, issue.number, text))
+            yield from ask(AddComment(issue.repository, issue.number, marked))
         except Rejected as failure:
             if failure.reason is not Reason.LOCKED:
                 raise
-            added = False
     settled.add(event)
-    return added
+
+
+def has_comment(settings: FilingSettings, issue: Issue, event: str) -> Steps[bool]:
+    comments = yield from ask(ListComments(issue.repository, issue.number))
+    return any(has_event(settings.marker_key, comment.body, event) for comment in comments)
 
 
 # Duplicates
@@ -263,12 +263,7 @@ def choose_original(repository: str, numbers: list[int], groups: Iterable[str]) 
     """The number that stays."""
     named: list[int] = []
     for group in groups:
-        try:
-            head = yield from ask(ReadClaim(repository, group))
-        except Rejected as failure:
-            if failure.stops:
-                raise
-            continue  # the ref holds something else
+        head = yield from try_ask(ReadClaim(repository, group))  # the ref may hold something else
         if head is not None and head.number in numbers:
             named.append(head.number)
     return min(named or numbers)
@@ -294,7 +289,7 @@ def close_duplicate(
         fact = Fact(IssueState.FILED, now, original)
         yield from ask(SaveFact(FactKey(repository, other.group, other.generation), fact))
     event = event_of(number, original)
-    comment = render.duplicate_comment(settings, original, event)
+    comment = f"This is the same error as #{original}, which stays open."
     yield from comment_once(settings, ours.issue, event, comment, set())
     yield from ask(
         EditIssue(repository, number, open=False, state_reason="duplicate", duplicate_of=original)

@@ -1,4 +1,4 @@
-"""The text of an issue and of its comments. It is the same on every node.
+"""The text of an issue. It is the same on every node.
 
 The title is the one that `aggregator errors` shows. It is written once, when the issue is created, and belongs to its
 readers from then on.
@@ -18,9 +18,6 @@ The body begins with the status line and the error with the place where it was r
 context follow in sections that readers open. Each section has a budget of bytes, which together stay below GitHub's
 limit, so a body is never cut as a whole. Text of a record is redacted once more, and made inert.
 
-Each comment carries the marker of its event, so that it is written once. The name of an event contains the number of
-the issue, so nobody can copy a comment from another issue to keep this program from commenting.
-
 The first line of the body is the status: how often the error occurred, where, and since when. It is the only part of an
 issue that this program writes again. A hidden comment at the end of the line carries the numbers, and only that comment
 is read, so people may edit everything that they see. The rest of the body stays as it is, byte for byte.
@@ -36,8 +33,9 @@ from msgspec.structs import replace
 
 from aggregator import limits
 from aggregator.counts.affected import estimate, users
+from aggregator.counts.history import DAY
 from aggregator.counts.tally import MAX_COUNT, MAX_TIME, Total
-from aggregator.github import event_marker, issue_marker
+from aggregator.github import issue_marker
 from aggregator.issues.due import Bundle
 from aggregator.issues.task import OWN_LABEL, FilingSettings
 from aggregator.records.record import ErrorRecord
@@ -49,7 +47,6 @@ from aggregator.text import clock_time, fenced, inline, one_line, plural, word
 BODY_CHARS = 65_536  # of an issue or a comment: GitHub takes no more
 NAMES = 3  # of machines, services or releases in the line; further ones are counted
 NAME_CHARS = 60
-DAY = 86_400.0  # seconds
 # seconds after which the line is written again while the error occurs: at most a day with the tick
 STALE = 20 * 3600.0
 
@@ -163,7 +160,7 @@ def replace_status(body: str, line: str) -> str:
     return new if len(new) <= BODY_CHARS else body
 
 
-# Title, labels, body and comments
+# Title, labels and body
 
 TITLE_CHARS = 256  # GitHub takes no more
 MESSAGE_CHARS = 80
@@ -328,33 +325,3 @@ def _cut(text: str, size: int, head: float, left_out: str) -> str:
     """`size` characters from both ends of `text`, with `left_out` between them."""
     start = int(size * head)
     return f"{text[:start]}{left_out}{text[len(text) - (size - start) :]}"
-
-
-def regression_comment(bundle: Bundle, settings: FilingSettings, now: float, event: str) -> str:
-    """The error occurred again after its issue was closed."""
-    return _comment(
-        settings, event, f"This error occurred again after the issue was closed: {_counts(bundle, now)}."
-    )
-
-
-def flapping_comment(
-    bundle: Bundle, settings: FilingSettings, now: float, reopened: int, event: str
-) -> str:
-    """The error came back after `reopened` reopenings. From here a person decides."""
-    text = f"This issue was already reopened {reopened} times, so it stays closed. The error occurred again: "
-    return _comment(
-        settings, event, f"{text}{_counts(bundle, now)}.\n\nReopen it if the error still needs a fix."
-    )
-
-
-def duplicate_comment(settings: FilingSettings, canonical: int, event: str) -> str:
-    """Two issues of ours are about one error."""
-    return _comment(settings, event, f"This is the same error as #{canonical}, which stays open.")
-
-
-def _counts(bundle: Bundle, now: float) -> str:
-    return summary(bundle, status_of(bundle, now))
-
-
-def _comment(settings: FilingSettings, event: str, text: str) -> str:
-    return f"{event_marker(settings.marker_key, event)}\n{text}"

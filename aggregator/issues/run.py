@@ -5,7 +5,7 @@ error costs 5 more: claim (2), create, record (2). An error that is filed and wa
 none if the list shows that nothing is to be done. An error that waits under a cap costs none.
 """
 
-from collections.abc import Callable, Iterable, Mapping, MutableMapping
+from collections.abc import Callable, MutableMapping
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -44,11 +44,15 @@ def run(
     forget(retries, listed)
     outcomes: list[Outcome] = []
     stopped: Failure | None = None
-    for task in in_order(job.tasks, retries):
+    # GitHub may always fail for one issue. That must not hold up all others, so it goes last.
+    stopping = {group for group, retry in retries.items() if retry.stopped_run}
+    for task in sorted(job.tasks, key=lambda task: task.bundle.group in stopping):
         if stopped is not None:
             outcomes.append(failure_outcome(task, stopped))
             continue
-        retry = retry_state(retries, task)
+        retry = retries.get(task.bundle.group)
+        if retry is None or retry.generation != task.bundle.generation:
+            retry = retries[task.bundle.group] = RetryState(task.bundle.generation)
         try:
             outcomes.append((yield from do_task(Work(task, retry, settings, listed))))
             retry.stopped_run = False
@@ -57,15 +61,6 @@ def run(
             stopped = failure if failure.stops else None
             retry.stopped_run = failure.stops
     return outcomes
-
-
-def in_order(tasks: Iterable[FilingTask], retries: Mapping[str, RetryState]) -> list[FilingTask]:
-    """The tasks in the given order, but those that stopped an earlier run go last.
-
-    GitHub may always fail for one issue. That must not hold up all others.
-    """
-    stopping = {group for group, retry in retries.items() if retry.stopped_run}
-    return sorted(tasks, key=lambda task: task.bundle.group in stopping)
 
 
 def do_task(work: Work) -> Steps[Outcome]:
@@ -78,14 +73,6 @@ def do_task(work: Work) -> Steps[Outcome]:
         return done
     updated = yield from update_known(work)
     return updated if updated.reason is not Reason.UP_TO_DATE else done._replace(again=updated.again)
-
-
-def retry_state(retries: MutableMapping[str, RetryState], task: FilingTask) -> RetryState:
-    """The state of the task's group. That of an earlier generation does not count any more."""
-    known = retries.get(task.bundle.group)
-    if known is None or known.generation != task.bundle.generation:
-        known = retries[task.bundle.group] = RetryState(task.bundle.generation)
-    return known
 
 
 def forget(retries: MutableMapping[str, RetryState], listed: IssueList) -> None:

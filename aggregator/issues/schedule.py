@@ -80,7 +80,8 @@ class Schedule:
 
     def tasks(self, tick: Tick) -> Slowly[dict[str, list[FilingTask]]]:
         """The tasks of a tick by repository."""
-        return self._tasks(tick, tick.changed)
+        refused = {place for place, outcome in self.outcomes.items() if outcome.state == "refused"}
+        return filing_tasks(self._known, tick, tick.changed, refused)
 
     def own_tasks(
         self, tick: Tick, repository: str, tasks: list[FilingTask]
@@ -93,7 +94,8 @@ class Schedule:
         if repository in self._led:
             return tasks
         self._led.add(repository)
-        every = yield from self._tasks(tick, {*tick.changed, *self._known.ledger.groups()})
+        groups = tick.changed | self._known.ledger.groups()
+        every = yield from self.tasks(tick._replace(changed=groups))
         return every.get(repository, [])
 
     def leave(self, repository: str, tasks: list[FilingTask], reason: Reason) -> list[Outcome]:
@@ -139,10 +141,6 @@ class Schedule:
         self.outcomes = {
             place: outcome for place, outcome in self.outcomes.items() if outcome.group in kept
         }
-
-    def _tasks(self, tick: Tick, changed: Iterable[str]) -> Slowly[dict[str, list[FilingTask]]]:
-        refused = {place for place, outcome in self.outcomes.items() if outcome.state == "refused"}
-        return filing_tasks(self._known, tick, changed, refused)
 
     def _rules(self, tick: Tick) -> object:
         """Everything besides counts that makes errors due."""
@@ -203,7 +201,7 @@ def newly_due(
             repository = verdict.repository
             if waiting[repository] >= WAITING:
                 if repository not in backlogs:
-                    backlogs[repository] = yield from _count_by_user(known, policy, repository)
+                    backlogs[repository] = yield from _count_by_user(known, policy, repository, is_open)
                 users = _users_of(known, policy, group, repository)
                 backlog = backlogs[repository]
                 if users and min(backlog[user] for user in users) >= max(backlog.values(), default=0):
@@ -214,11 +212,13 @@ def newly_due(
     return out
 
 
-def _count_by_user(known: Knowledge, policy: Policy, repository: str) -> Slowly[Counter[int]]:
-    """How many groups of each user wait in a repository."""
+def _count_by_user(
+    known: Knowledge, policy: Policy, repository: str, accepts: Callable[[Fact], bool]
+) -> Slowly[Counter[int]]:
+    """How many groups of each user have such a fact in a repository."""
     counts = Counter[int]()
     for key, fact in list(known.shared.facts()):
-        if key.repository == repository and is_open(fact):
+        if key.repository == repository and accepts(fact):
             yield
             counts.update(_users_of(known, policy, key.group, repository))
     return counts
@@ -272,6 +272,10 @@ def filing_tasks(
     Errors that GitHub `refused` at the last run go last, or else a few of them could hold up all others. A repository
     with issues of ours has an entry even without tasks, because its run closes duplicates.
     """
+
+    def is_recent(fact: Fact) -> bool:
+        return not is_open(fact) and tick.now - fact.since < DAY
+
     tasks: dict[str, list[FilingTask]] = {}
     for key, fact in known.shared.facts():
         if fact.state is not IssueState.PENDING:
@@ -279,10 +283,13 @@ def filing_tasks(
     for group in (yield from canonical_names(known.shared, changed)):
         yield
         for verdict in judge(group, known, tick.policy):
-            if verdict.state == "filed":
-                number = filed_number(group, verdict.repository, known.shared)
-                task = filing_task(known, tick, verdict.repository, group, number=number)
-                tasks.setdefault(verdict.repository, []).extend(task)
+            if verdict.state != "filed":
+                continue
+            repository = verdict.repository
+            if made := bundle(group, repository, tick.now, known, tick.policy):
+                number = filed_number(group, repository, known.shared)
+                task = FilingTask(made, tick.now, tick.nonce(), number)
+                tasks.setdefault(repository, []).append(task)
     due: dict[str, list[Waiting]] = {}
     for key, verdict in (yield from pending(known, tick.policy)):
         yield
@@ -291,11 +298,7 @@ def filing_tasks(
             due.setdefault(key.repository, []).append(waiting(key.group, verdict, total))
     for repository, some in sorted(due.items()):
         # One user may have used up the cap. So one error of each user who asks for less may exceed it.
-        filed = Counter[int]()
-        for key, fact in list(known.shared.facts()):
-            if key.repository == repository and not is_open(fact) and tick.now - fact.since < DAY:
-                yield
-                filed.update(_users_of(known, tick.policy, key.group, repository))
+        filed = yield from _count_by_user(known, tick.policy, repository, is_recent)
         demand = filed + Counter(user for each in some for user in each.users)
         entitled = {user for user, count in demand.items() if count < max(demand.values())}
         # else a person with two user ids could use up the reserve, too
@@ -305,8 +308,9 @@ def filing_tasks(
             yield
             reserved = not entitled.isdisjoint(each.users)
             entitled -= each.users
-            task = filing_task(known, tick, repository, each.group, since=each.since, reserved=reserved)
-            tasks.setdefault(repository, []).extend(task)
+            if made := bundle(each.group, repository, each.since or tick.now, known, tick.policy):
+                task = FilingTask(made, tick.now, tick.nonce(), reserved=reserved)
+                tasks.setdefault(repository, []).append(task)
     return tasks
 
 
@@ -323,23 +327,3 @@ def in_turns(due: Iterable[Waiting], last: Container[str] = ()) -> list[Waiting]
         places.append((each.group in last, turn, each))
         turns.update(each.users)
     return [each for _, _, each in sorted(places)]
-
-
-def filing_task(
-    known: Knowledge,
-    tick: Tick,
-    repository: str,
-    group: str,
-    *,
-    number: int = 0,
-    since: float = 0.0,
-    reserved: bool = False,
-) -> list[FilingTask]:
-    """The task for one group; none if nothing is known any more that an issue could say.
-
-    `number`: of its issue. `since`: when it became due, Unix seconds. `reserved`: see `FilingTask`.
-    """
-    made = bundle(group, repository, since or tick.now, known, tick.policy)
-    if made is None:
-        return []
-    return [FilingTask(made, tick.now, tick.nonce(), number=number, reserved=reserved)]

@@ -102,7 +102,7 @@ class RetryState:
     # elapsed seconds when GitHub did not show the known issue for the first time
     missing_at: float | None = None
     unrecorded: int = 0  # number of an issue that its claim does not name yet
-    stopped_run: bool = False  # this task ended the last run; see `run.in_order`
+    stopped_run: bool = False  # this task ended the last run, so it goes last in the next one
     # for these, no comments need to be read any more
     settled_events: set[str] = field(default_factory=set[str])
 

@@ -24,7 +24,6 @@ from aggregator.github import (
     EditIssue,
     Elapsed,
     Issue,
-    ListComments,
     ReadClaim,
     ReadIssue,
     ReadRights,
@@ -32,10 +31,10 @@ from aggregator.github import (
     SaveDecision,
     Steps,
     ask,
-    has_event,
+    try_ask,
 )
 from aggregator.issues import render
-from aggregator.issues.listing import Work, comment_once, event_of, group_of, is_own
+from aggregator.issues.listing import Work, comment_once, event_of, group_of, has_comment, is_own
 from aggregator.issues.render import needs_update, read_status, replace_status, status_line, status_of
 from aggregator.issues.task import Outcome
 from aggregator.reason import Reason
@@ -76,11 +75,8 @@ def update_known(work: Work) -> Steps[Outcome]:
     if wait > 0:
         return task.outcome("waiting", Reason.UNCONFIRMED, task.number, again=wait)
     for group in sorted(bundle.groups, key=lambda each: (bundle.generation_of(each) > 0, each)):
-        yield from ask(
-            SaveDecision(
-                "generation", issue_subject(group, bundle.repository), bundle.generation_of(group) + 1
-            )
-        )
+        subject = issue_subject(group, bundle.repository)
+        yield from ask(SaveDecision("generation", subject, bundle.generation_of(group) + 1))
     return task.outcome("waiting", Reason.REFILED, again=SOON)
 
 
@@ -139,9 +135,8 @@ def update_open(work: Work, issue: Issue) -> Steps[Outcome]:
 def never_file(work: Work, reason: Reason) -> Steps[Outcome]:
     """Decide that this group is never filed again by itself in this repository."""
     task = work.task
-    yield from ask(
-        SaveDecision("suppress", issue_subject(task.bundle.group, task.bundle.repository), reason.name)
-    )
+    subject = issue_subject(task.bundle.group, task.bundle.repository)
+    yield from ask(SaveDecision("suppress", subject, reason.name))
     return task.outcome("refused", reason, task.number)
 
 
@@ -210,12 +205,7 @@ def read_original(issue: Issue) -> Steps[Issue | None]:
     number = yield from ask(DuplicateOf(issue.repository, issue.number))
     if not number:
         return None
-    try:
-        return (yield from ask(ReadIssue(issue.repository, number)))
-    except Rejected as failure:
-        if failure.stops:
-            raise
-        return None  # deleted
+    return (yield from try_ask(ReadIssue(issue.repository, number)))
 
 
 def was_split(work: Work, issue: Issue, original: Issue) -> Steps[bool]:
@@ -230,8 +220,7 @@ def was_split(work: Work, issue: Issue, original: Issue) -> Steps[bool]:
     by_person = f"not-{event}-{int(issue.closed_at)}"
     if by_person in settled:
         return False
-    comments = yield from ask(ListComments(issue.repository, issue.number))
-    by_us = any(has_event(work.settings.marker_key, comment.body, event) for comment in comments)
+    by_us = yield from has_comment(work.settings, issue, event)
     if not by_us:
         settled.add(by_person)
     return by_us
@@ -245,19 +234,22 @@ def reopen(work: Work, issue: Issue) -> Steps[Outcome]:
     task, retry, settings, _ = work
     if not occurred_after(work, issue):
         return leave_alone(work, issue)
-    event, flapping = (
-        f"{name}-{issue.number}-{int(issue.closed_at)}" for name in ("recurred", "flapping")
-    )
+    closing = f"{issue.number}-{int(issue.closed_at)}"
+    flapping = f"flapping-{closing}"
     if flapping in retry.settled_events:
         return task.outcome("filed", Reason.FLAPPING, issue.number)
     old = read_status(issue.body)
     reopened = old.reopened if old else 0
+    counts = render.summary(task.bundle, status_of(task.bundle, task.now))
     if reopened >= settings.flap_limit:
-        text = render.flapping_comment(task.bundle, settings, task.now, reopened, flapping)
+        text = (
+            f"This issue was already reopened {reopened} times, so it stays closed. "
+            f"The error occurred again: {counts}.\n\nReopen it if the error still needs a fix."
+        )
         yield from comment_once(settings, issue, flapping, text, retry.settled_events)
         return task.outcome("filed", Reason.FLAPPING, issue.number)
-    text = render.regression_comment(task.bundle, settings, task.now, event)
-    yield from comment_once(settings, issue, event, text, retry.settled_events)
+    text = f"This error occurred again after the issue was closed: {counts}."
+    yield from comment_once(settings, issue, f"recurred-{closing}", text, retry.settled_events)
     body = None  # the text of an issue that is not about this group is left alone
     if is_own(work, issue):
         status = replace(status_of(task.bundle, task.now, old), reopened=reopened + 1)

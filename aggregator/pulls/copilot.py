@@ -8,7 +8,7 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
-from aggregator.github import Rejected, Steps, Unsure, ask
+from aggregator.github import Rejected, Steps, Unsure, ask, try_ask
 from aggregator.issues.create import put_into_claim
 from aggregator.issues.listing import DAY, HOUR
 from aggregator.issues.task import FilingSettings, FilingTask, RetryState
@@ -67,9 +67,5 @@ def verify(
             return (yield from save(group, repository, replace(record, number=pull.number)))
     if task.now - record.at < PATIENCE:
         return record
-    try:
-        yield from ask(UnassignCopilot(repository, task.number))
-    except Rejected as failure:  # the issue may be gone
-        if failure.stops:
-            raise
+    yield from try_ask(UnassignCopilot(repository, task.number))  # the issue may be gone
     return (yield from explain(task, replace(record, state="refused", why=NOT_STARTED), settings))

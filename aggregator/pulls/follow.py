@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 from msgspec.structs import replace
 
 from aggregator.counts.tally import UserRelease
-from aggregator.github import EditIssue, ReadIssue, Rejected, Steps, ask, event_marker
+from aggregator.github import EditIssue, ReadIssue, Rejected, Steps, ask
 from aggregator.issues.listing import DAY, comment_once
 from aggregator.issues.task import FilingSettings
 from aggregator.pulls.calls import AddLabels, MarkReady, Pull, ReadChecks, RemoveLabel
@@ -138,8 +138,7 @@ def comment(this: OpenPull, settings: FilingSettings, event: str, text: str) -> 
     issue = yield from ask(ReadIssue(this.repository, this.record.number))
     if issue is not None:
         event = f"pull-{event}-{this.record.number}"
-        marked = f"{event_marker(settings.marker_key, event)}\n{text}"
-        yield from comment_once(settings, issue, event, marked, set())
+        yield from comment_once(settings, issue, event, text, set())
 
 
 def update(this: OpenPull, **changes: Any) -> Steps[PullRecord]:

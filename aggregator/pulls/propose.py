@@ -11,21 +11,9 @@ from collections.abc import Iterable
 import msgspec
 from msgspec.structs import replace
 
-from aggregator.github import (
-    Claim,
-    Elapsed,
-    Failure,
-    Issue,
-    ReadClaim,
-    ReadIssue,
-    Rejected,
-    SaveDecision,
-    Steps,
-    ask,
-    event_marker,
-)
-from aggregator.issues.create import GONE, claim_for, is_filed, put_into_claim, win
-from aggregator.issues.listing import comment_once
+from aggregator.github import Claim, Elapsed, Failure, ReadClaim, Rejected, SaveDecision, Steps, ask
+from aggregator.issues.create import claim_for, is_filed, put_into_claim, win
+from aggregator.issues.listing import comment_once, read_open
 from aggregator.issues.render import MUTE_CHARS
 from aggregator.issues.task import OWN_LABEL, FilingSettings, FilingTask, RetryState
 from aggregator.pulls.calls import (
@@ -94,7 +82,7 @@ def settle(
 def explain(task: FilingTask, held: PullRecord, settings: FilingSettings) -> Steps[PullRecord]:
     """Record that a fix waits or is refused, and say why in the issue, once."""
     repository, group = task.bundle.repository, task.bundle.group
-    issue = yield from read_open_issue(task)
+    issue = yield from read_open(repository, task.number)
     if issue is not None:
         text = f"A fix for this error {held.why}."
         if held.state == "refused":
@@ -102,8 +90,7 @@ def explain(task: FilingTask, held: PullRecord, settings: FilingSettings) -> Ste
             text = f"This error gets no pull request, because {held.why}.\n\n{again}"
             yield from ask(AddLabels(repository, task.number, (MANUAL,)))
         event = f"pull-{held.state}-{task.number}-{held.after}"
-        marked = f"{event_marker(settings.marker_key, event)}\n{text}"
-        yield from comment_once(settings, issue, event, marked, set())
+        yield from comment_once(settings, issue, event, text, set())
     return (yield from save(group, repository, held))
 
 
@@ -119,18 +106,6 @@ def leave_to_people(
         if why == NO_FIXER:
             yield from ask(AddLabels(repository, task.number, (MANUAL,)))
         yield from save(group, repository, none)
-
-
-def read_open_issue(task: FilingTask) -> Steps[Issue | None]:
-    """The issue of a task. None: a person has closed, moved or deleted it."""
-    repository = task.bundle.repository
-    try:
-        issue = yield from ask(ReadIssue(repository, task.number))
-    except Rejected as failure:
-        if failure.reason in GONE:
-            return None
-        raise
-    return issue if issue and issue.open and issue.repository == repository else None
 
 
 def hold_back(proposal: Proposal, shared: SharedState, protected: Iterable[str]) -> PullRecord | None:

@@ -20,7 +20,7 @@ from msgspec.structs import replace
 
 from aggregator.github import Call, EditIssue, Failure, NotSent, Rejected, Steps, ask
 from aggregator.issues.due import Knowledge, bundle, filed_number, judge, known_total
-from aggregator.issues.listing import DAY
+from aggregator.issues.listing import DAY, read_open
 from aggregator.issues.schedule import Place
 from aggregator.issues.task import FilingTask, Outcome, RetryState
 from aggregator.pulls import copilot, restraint
@@ -35,7 +35,6 @@ from aggregator.pulls.propose import (
     NO_SAMPLE,
     Proposal,
     leave_to_people,
-    read_open_issue,
     save,
     settle,
 )
@@ -296,7 +295,9 @@ class PullService:
         """Propose a fix, or record why there is none. Returns whether there is a new pull request."""
         place, settings = (repository, group), self._issues.filing_settings
         task = self._task(repository, group)
-        issue = await self._drive(read_open_issue(task)) if task and not self._is_muted(group) else None
+        issue = None
+        if task and not self._is_muted(group):
+            issue = await self._drive(read_open(repository, task.number))
         self._tried[place] = self._context.clock.elapsed()
         if not task or not issue:
             self._seen.discard(place)

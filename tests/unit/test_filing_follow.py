@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from aggregator.github import EditIssue, ReadIssue
+from aggregator.github import EditIssue, ReadIssue, has_event
 from aggregator.issues.render import read_status
 from aggregator.reason import Reason
 from tests.unit.desk import Desk, Event, Killed, github, is_filed
@@ -188,6 +188,16 @@ def test_issue_stays_closed_after_the_flap_limit() -> None:
         assert desk.file().reason is Reason.FLAPPING
         assert not desk.github.issues[1].issue.open
     assert len(comments(desk)) == 2 + 2  # one for each time that it was closed
+
+
+def test_each_comment_carries_the_marker_of_its_event() -> None:
+    desk = filed(flap_limit=1)
+    for kind in ("recurred", "flapping"):
+        closed_and_back(desk)
+        event = f"{kind}-1-{int(desk.github.issues[1].issue.closed_at)}"
+        desk.file()
+        assert has_event(desk.settings.marker_key, comments(desk)[-1], event)
+        assert not has_event(desk.settings.marker_key, comments(desk)[-1], "other")
 
 
 def test_issue_is_reopened_once_after_a_kill_at_any_call() -> None:

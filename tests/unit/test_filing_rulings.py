@@ -2,7 +2,7 @@
 
 import pytest
 
-from aggregator.github import issue_marker
+from aggregator.github import has_event, issue_marker
 from aggregator.issues.due import Policy
 from aggregator.issues.render import read_status
 from aggregator.reason import Reason
@@ -240,7 +240,8 @@ def test_merging_two_filed_errors_closes_the_higher_issue_as_a_duplicate(first: 
     desk.tick()  # no error has occurred
     assert open_numbers(desk) == [1]
     assert desk.github.issues[2].duplicate_of == 1
-    assert len(desk.github.issues[2].comments) == 1
+    (comment,) = desk.github.issues[2].comments
+    assert has_event(desk.settings.marker_key, comment.body, "duplicate-2-1")
     later(desk, 4000)
     desk.see(1, count=50)
     assert desk.file().reason is Reason.UPDATED

@@ -9,7 +9,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from aggregator.counts.tally import Total
-from aggregator.github import has_event, read_issue_marker
+from aggregator.github import read_issue_marker
 from aggregator.issues import render
 from aggregator.issues.due import Bundle, Related
 from aggregator.issues.render import BODY_CHARS
@@ -394,13 +394,3 @@ def test_issue_has_the_expected_labels(
 ):
     bundle = msgspec.structs.replace(BUNDLE, total=msgspec.structs.replace(TOTAL, severity=severity))
     assert render.labels(bundle, msgspec.structs.replace(SETTINGS, labels=templates)) == expected
-
-
-def test_each_comment_carries_the_marker_of_its_event():
-    for text, event in (
-        (render.duplicate_comment(SETTINGS, 7, "duplicate-8-7"), "duplicate-8-7"),
-        (render.regression_comment(BUNDLE, SETTINGS, NOW, "regression-1"), "regression-1"),
-        (render.flapping_comment(BUNDLE, SETTINGS, NOW, 3, "flapping-3"), "flapping-3"),
-    ):
-        assert has_event(KEY, text, event)
-        assert not has_event(KEY, text, "other")

@@ -99,8 +99,12 @@ def parse_traceback(text: str) -> StackTrace | None:
             index += 1
             continue
         raised, index = reader(lines, index)
-        end = index if raised else end
-        if raised and not (last and _is_about_thread(raised)):
+        if raised is None:
+            continue
+        end = index
+        # A Rust program may only say that one of its threads panicked. The panic of the thread says why.
+        is_about_thread = raised.type == "panic" and raised.message.endswith("value: Any { .. }")
+        if last is None or not is_about_thread:
             last = raised
     later = sum(1 for line in lines[end:] if line.strip())
     return _flatten(last) if last and later <= LATER_LINES else None
@@ -118,11 +122,6 @@ def _choose_reader(line: str) -> Reader | None:
     if ":in " in line and _RUBY_HEAD.match(line):
         return _read_ruby
     return None
-
-
-def _is_about_thread(raised: Raised) -> bool:
-    """Whether a Rust program only says that one of its threads panicked. The panic of the thread says why."""
-    return raised.type == "panic" and raised.message.endswith("value: Any { .. }")
 
 
 def _flatten(raised: Raised) -> StackTrace:
@@ -335,15 +334,15 @@ def _read_ruby(lines: list[str], start: int) -> Read:
     first = raised = Raised()
     index = start
     while index < len(lines) and (head := _RUBY_HEAD.match(lines[index])):
-        cause = Raised()
         if index > start:
+            cause = Raised()
             raised.children.append(("context", cause))
             raised = cause
-        message, index = [head["message"]], index + 1
+        index += 1
         kind = _RUBY_TYPE.search(head["message"])
         if not kind:
             break
-        message[0] = head["message"][: kind.start()]
+        message = [head["message"][: kind.start()]]
         raised.type = kind["type"]
         raised.frames = [_make_ruby_frame(head)]
         while index < len(lines) and not _RUBY_HEAD.match(lines[index]):

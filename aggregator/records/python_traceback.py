@@ -4,7 +4,8 @@
 """
 
 import re
-from typing import NamedTuple
+
+import msgspec
 
 from aggregator import limits
 from aggregator.records.record import Frame, Link
@@ -38,9 +39,7 @@ _OTHERS = re.compile(
 
 def is_start(line: str) -> bool:
     """Whether a traceback begins with `line`. Some exceptions have no frames, but the text of another process."""
-    is_header = (
-        line.startswith(("Traceback ", "  + Exception Group ")) and line.removeprefix("  + ") in HEADERS
-    )
+    is_header = line in (HEADERS[0], f"  + {HEADERS[1]}")
     return is_header or line.startswith('  File "') or line.endswith("RemoteTraceback: ")
 
 
@@ -49,23 +48,14 @@ def is_other(line: str) -> bool:
     return bool(_OTHERS.match(line))
 
 
-class Raised:
+class Raised(msgspec.Struct):
     """One exception of a traceback. `children` are its causes, contexts and members."""
 
-    def __init__(self, type: str = "", module: str = "", message: str = "") -> None:
-        self.type = type
-        self.module = module
-        self.message = message
-        self.frames: list[Frame] = []  # outermost first
-        self.children: list[tuple[Link, Raised]] = []
-
-
-class _Place(NamedTuple):
-    """A frame without its source line, which follows it."""
-
-    file: str
-    line: int
-    function: str
+    type: str = ""
+    module: str = ""
+    message: str = ""
+    frames: list[Frame] = []  # outermost first
+    children: list[tuple[Link, "Raised"]] = []
 
 
 class _Chain:
@@ -75,7 +65,7 @@ class _Chain:
         self.raised = Raised()
         self.is_message = False  # the frames have ended
         self._link: Link = ""
-        self._place: _Place | None = None
+        self._place: Frame | None = None  # without its source line, which follows it
         self._lines: list[str] = []
         self._is_quoted = False  # the message is the traceback of another process
 
@@ -126,7 +116,7 @@ class _Chain:
         found = _FRAME.match(line)
         if found:
             self._add_frame("")
-            self._place = _Place(found["file"], int(found["line"]), found["function"] or "")
+            self._place = Frame(found["function"] or "", "", found["file"], int(found["line"]))
         elif line.startswith("    "):
             self._add_frame(line.strip())
 

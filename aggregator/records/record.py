@@ -140,10 +140,11 @@ class ErrorRecord(_Common, frozen=True, omit_defaults=True, kw_only=True):
 
     def cut(self) -> Self:
         """The record with shorter texts and fewer frames, so that it costs little and no cache keeps a long text."""
+        share = frames_per_exception([exception.frames for exception in self.exceptions])
         return msgspec.structs.replace(
             self,
             messages=_cut_messages(self.messages),
-            exceptions=_cut_exceptions(self.exceptions),
+            exceptions=[_cut_exception(exception, share) for exception in self.exceptions],
             logs=[line[: limits.LOG_LINE_CHARS] for line in self.logs],
             id=self.id[: limits.NAME_CHARS],
             time=self.time[: limits.NAME_CHARS] if isinstance(self.time, str) else self.time,
@@ -243,6 +244,11 @@ def encode(record: ErrorRecord) -> bytes:
     return msgspec.msgpack.encode(record)
 
 
+def bare_name(type_name: str) -> str:
+    """The name of a type without its module."""
+    return type_name.rpartition(".")[2]
+
+
 def not_a_record(error: Exception) -> str:
     """Why bytes are not a record. The text of the decoder names the field."""
     return brief(f"not a record: {error}")
@@ -280,11 +286,6 @@ def frames_per_exception(stacks: list[list[Any]]) -> int:
     """If there are too many frames, each exception keeps the same number of innermost ones."""
     too_many = sum(map(len, stacks)) > limits.ALL_FRAMES
     return limits.ALL_FRAMES // len(stacks) if too_many else limits.FRAMES
-
-
-def _cut_exceptions(exceptions: list[ExceptionInfo]) -> list[ExceptionInfo]:
-    share = frames_per_exception([exception.frames for exception in exceptions])
-    return [_cut_exception(exception, share) for exception in exceptions]
 
 
 def _cut_exception(exception: ExceptionInfo, frames: int) -> ExceptionInfo:

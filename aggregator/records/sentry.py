@@ -60,7 +60,7 @@ def read_event(event: Map, service: str = "", salt: bytes = b"") -> ErrorRecord:
     message, call = _read_message(event)
     release = _text(event.get("release"))
     # Redaction finds the password of an address only before its `@`.
-    package, at, version = ("", "", release) if "://" in release else release.rpartition("@")
+    package, _, version = ("", "", release) if "://" in release else release.rpartition("@")
     record = ErrorRecord(
         message=_long_text(raised[0].get("value")) if raised else message,
         type=_text(raised[0].get("type")) if raised else "",
@@ -68,7 +68,7 @@ def read_event(event: Map, service: str = "", salt: bytes = b"") -> ErrorRecord:
         exceptions=_read_exceptions(raised, is_python=event.get("platform") == "python"),
         severity="low" if event.get("level") in ("warning", "info", "log", "debug") else None,
         service=_text(_tags(event).get("service")) or service or package or _program(event),
-        release=version if at else package + version,
+        release=version,
         environment=_text(event.get("environment")),
         user=_hash_user(_map(event.get("user")), salt),
         fingerprint=_read_fingerprint(event) or ([] if raised else call),

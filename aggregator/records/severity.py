@@ -12,7 +12,7 @@ the program was already handling it. Names decide instead of classes, because ot
 import re
 
 from aggregator import limits
-from aggregator.records.record import ErrorRecord, Severity
+from aggregator.records.record import ErrorRecord, Severity, bare_name
 
 # Somebody asked the program to stop.
 _STOPS = ("KeyboardInterrupt", "SystemExit", "CancelledError", "Cancelled", "GeneratorExit")
@@ -41,7 +41,7 @@ _CORRUPT = re.compile(
 def severity_of(record: ErrorRecord) -> Severity:
     if record.severity:
         return record.severity
-    if _bare_name(record.type_name) in _STOPS:
+    if bare_name(record.type_name) in _STOPS:
         return "low"
     levels: list[Severity] = [_severity_by_text(record.type_name, record.message)]
     counted = {0}
@@ -58,7 +58,7 @@ def severity_of(record: ErrorRecord) -> Severity:
 
 
 def _severity_by_text(type_name: str, message: str) -> Severity:
-    name = _bare_name(type_name)
+    name = bare_name(type_name)
     message = message.lower()
     if name in _CRITICAL or name.endswith("MemoryError"):
         return "critical"
@@ -69,7 +69,3 @@ def _severity_by_text(type_name: str, message: str) -> Severity:
     if name in _HIGH or (_OS.search(name) and _DEVICE.search(message)):
         return "high"
     return "medium"
-
-
-def _bare_name(type_name: str) -> str:
-    return type_name.rpartition(".")[2]

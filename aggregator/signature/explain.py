@@ -6,15 +6,7 @@ from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_text
 from aggregator.signature.frames import Place, place_of
 from aggregator.signature.message import READ, replaced_values
-from aggregator.signature.s1 import (
-    Signed,
-    describe,
-    find_chain,
-    hash_description,
-    locate,
-    template_of,
-    type_of,
-)
+from aggregator.signature.s1 import Signed, describe, find_chain, locate, sign, template_of, type_of
 
 RANKS = ("interpreter", "framework", "library", "program")
 
@@ -32,8 +24,12 @@ class Explanation(NamedTuple):
 def explain(record: ErrorRecord) -> Explanation:
     """How the names of `record` are made. The text is redacted, but as hostile as the record."""
     described = describe(record)
-    signed = hash_description(record, described)
-    steps = [*_explain_types(record), *_explain_frames(record), *_explain_messages(record)]
+    signed = sign(record)
+    if record.exceptions:
+        steps = _explain_types(record) + _explain_frames(record)
+    else:
+        steps = [Step("type", f"{record.type_name}, without exceptions: grouped by message")]
+    steps += _explain_messages(record)
     steps += [Step("hashed", f"{label}: {text}") for label, text in described.lines]
     if described.missing:
         steps.append(Step("missing", f"{described.missing.kind} {described.missing.name}"))
@@ -49,8 +45,6 @@ def explain(record: ErrorRecord) -> Explanation:
 
 
 def _explain_types(record: ErrorRecord) -> list[Step]:
-    if not record.exceptions:
-        return [Step("type", f"{record.type_name}, without exceptions: grouped by message")]
     chain = find_chain(record.exceptions)
     types = [type_of(exception) for exception in record.exceptions]
     steps = [Step("type", types[index]) for index in chain.causes]
@@ -59,8 +53,6 @@ def _explain_types(record: ErrorRecord) -> list[Step]:
 
 
 def _explain_frames(record: ErrorRecord) -> list[Step]:
-    if not record.exceptions:
-        return []
     index, path = locate(record, find_chain(record.exceptions))
     if index < 0:
         return [Step("frame", "none")]
@@ -86,7 +78,7 @@ def _explain_place(place: Place, path: list[Place]) -> str:
 
 def _explain_messages(record: ErrorRecord) -> list[Step]:
     steps: list[Step] = []
-    for index in find_chain(record.exceptions).causes if record.exceptions else [0]:
+    for index in find_chain(record.exceptions).causes:
         message = redact_text(record.message_of(index)[:READ])
         template = template_of(record, index)
         steps.append(Step("message", message))

@@ -23,7 +23,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
+from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, bare_name
 from aggregator.redact import redact_text
 from aggregator.signature.frames import APP, NOWHERE, Place, choose_path, place_of
 from aggregator.signature.message import READ, make_template
@@ -78,14 +78,10 @@ class Description(NamedTuple):
     missing: Missing | None
 
 
-def sign(record: ErrorRecord) -> Signed:
-    return hash_description(record, describe(record))
-
-
 def describe(record: ErrorRecord) -> Description:
     if record.exceptions:
         described = _describe_chain(record, find_chain(record.exceptions))
-        if record.type and _bare_name(record.type) != _bare_name(record.exceptions[0].type):
+        if record.type and bare_name(record.type) != bare_name(record.exceptions[0].type):
             described.lines.append(("called", record.type))
     else:
         # `run.daily.sh failed` is not the name of a type in a module
@@ -98,7 +94,8 @@ def describe(record: ErrorRecord) -> Description:
     return described
 
 
-def hash_description(record: ErrorRecord, described: Description) -> Signed:
+def sign(record: ErrorRecord) -> Signed:
+    described = describe(record)
     module, function = described.place.module, described.place.function
     default = _hash_lines(described.lines)
     fingerprint = [part for part in record.fingerprint if part.strip()]
@@ -106,7 +103,7 @@ def hash_description(record: ErrorRecord, described: Description) -> Signed:
     group = described.missing.group if described.missing and not fingerprint else name
     related_key = ""
     if module or function:
-        related_key = digest([_bare_name(record.type_name), module, function], RELATED_KEY_BYTES)
+        related_key = digest([bare_name(record.type_name), module, function], RELATED_KEY_BYTES)
     where = name_place(module, function)
     title = make_title(record.type_name, _redact(record.message[:READ]), where)
     return Signed(name, group, title, related_key, where)
@@ -170,16 +167,11 @@ def _describe_chain(record: ErrorRecord, chain: Chain) -> Description:
     if len(places) == 1:
         inner = places.pop()
         place = inner if inner.function else place
-    return Description(lines, place, _find_missing_in(record, chain))
-
-
-def _find_missing_in(record: ErrorRecord, chain: Chain) -> Missing | None:
     for index in reversed(chain.causes):
         exception = record.exceptions[index]
-        missing = find_missing(exception.type, record.message_of(index), exception.frames)
-        if missing:
-            return missing
-    return None
+        if missing := find_missing(exception.type, record.message_of(index), exception.frames):
+            return Description(lines, place, missing)
+    return Description(lines, place, None)
 
 
 def locate(record: ErrorRecord, chain: Chain) -> tuple[int, list[Place]]:
@@ -223,12 +215,8 @@ def type_of(exception: ExceptionInfo) -> str:
     if not package and "." in name:
         head = name.partition(".")[0]
         if head == head.lower():  # the module stands before the name
-            package, name = head, _bare_name(name)
+            package, name = head, bare_name(name)
     return name if package in _WITHOUT_PACKAGE else f"{package}.{name}"
-
-
-def _bare_name(type_name: str) -> str:
-    return type_name.rpartition(".")[2]
 
 
 def template_of(record: ErrorRecord, index: int) -> str:
@@ -290,14 +278,12 @@ _COMMANDS = tuple(
 _NO_FILE = re.compile(r"\[Errno 2\] No such file or directory: b?['\"](?P<name>[^'\"]{1,200})['\"]")
 _EXECUTABLE_SUFFIX = re.compile(r"\.(?:exe|cmd|bat|com)$", re.IGNORECASE)
 _STARTS_PROCESSES = (
-    *(
-        "_execute_child",
-        "posix_spawn",
-        "_posix_spawn",
-        "_fork_exec",
-        "create_subprocess_exec",
-        "open_process",
-    ),
+    "_execute_child",
+    "posix_spawn",
+    "_posix_spawn",
+    "_fork_exec",
+    "create_subprocess_exec",
+    "open_process",
 )
 _SAID_BY_PYTHON = re.compile(
     r"(?:^|\n|ModuleNotFoundError: |ImportError: |python[\d.]{0,16}(?:\.exe)?: )No module named"
@@ -309,7 +295,7 @@ _READ = 2_000  # characters of a message
 def find_missing(type_name: str, message: str, frames: Iterable[Frame]) -> Missing | None:
     """The module or command that is missing according to an exception."""
     message = message[:_READ]
-    type_name = type_name.rpartition(".")[2]
+    type_name = bare_name(type_name)
     missing = _find_module(type_name, message) or _find_command(message)
     if missing or type_name != "FileNotFoundError":
         return missing

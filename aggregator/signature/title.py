@@ -95,14 +95,12 @@ _BEFORE_CODE = (
     *("HTTP ", "HTTP Error ", "signal ", "with base ", "expected ", "missing ", "takes "),
 )
 _AFTER_CODE = (
-    *(
-        " Client Error",
-        " Server Error",
-        " positional argument",
-        " required ",
-        " validation error",
-        " error resp",
-    ),
+    " Client Error",
+    " Server Error",
+    " positional argument",
+    " required ",
+    " validation error",
+    " error resp",
 )
 _CODE_CHARS = 5
 _WORD_CHARS = 16  # a longer word with digits was made by a program

@@ -12,6 +12,7 @@ from aggregator import limits
 from aggregator.records.python_traceback import Raised, is_other, is_start, read_python, split_type
 from aggregator.records.record import ExceptionInfo, Frame, Link
 
+HALF = limits.FRAMES // 2
 LINES = 1_000  # that are read, from the end
 LATER_LINES = 10  # that may follow a stack trace, for example those of `make`
 BEFORE = 20  # lines before the first frame in which the message may begin
@@ -131,6 +132,7 @@ def _flatten(raised: Raised) -> StackTrace:
     while todo and len(trace.exceptions) < limits.EXCEPTIONS:
         raised, link, parent = todo.pop()
         todo.extend((child, how, len(trace.exceptions)) for how, child in reversed(raised.children))
+        del raised.frames[HALF:-HALF]  # a record with more frames is refused
         trace.exceptions.append(ExceptionInfo(raised.type, raised.module, link, parent, raised.frames))
         trace.messages.append(raised.message)
     return trace

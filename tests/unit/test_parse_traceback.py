@@ -31,6 +31,12 @@ def test_stack_traces_of_all_languages_are_read():
     }
 
 
+def test_a_python_traceback_with_too_many_frames_keeps_both_ends():
+    frames = "".join(f'  File "a.py", line {line}, in f\n    f()\n' for line in range(300))
+    record = read(f"Traceback (most recent call last):\n{frames}RecursionError: too deep\n")
+    assert [frame.line for frame in record.exceptions[0].frames] == [*range(100), *range(200, 300)]
+
+
 def test_lines_of_other_programs_change_nothing():
     before = "Starting 3 workers\n2026-01-01 12:00:00 INFO ready\n\n"
     for name, (_, text) in PRINTED.items():

@@ -9,7 +9,7 @@ without room are counted in one tally, which is shown and never filed.
 from collections import Counter
 from collections.abc import Callable, Iterable
 
-import msgspec
+from msgspec.structs import replace
 
 from aggregator import limits
 from aggregator.counts.page import FUTURE, PAGES, Content, Origin, Page, PageKey, window_at, write_body
@@ -72,11 +72,11 @@ class PageWriter:
         key = seen.signature, seen.service, seen.user
         if key not in self._places:
             if self._services[seen.signature, seen.user] >= SERVICES and seen.service != OTHER:
-                together = msgspec.structs.replace(seen, service=OTHER, samples=())
+                together = replace(seen, service=OTHER, samples=())
                 return self._count(together, known)
             member = seen.group, seen.user
             if seen.signature != seen.group and self._members[member] >= MEMBERS:
-                together = msgspec.structs.replace(seen, signature=seen.group, samples=())
+                together = replace(seen, signature=seen.group, samples=())
                 return self._count(together, known)
             if not self._has_room(seen, known):
                 return self._count(_overflow(seen), known)

@@ -69,7 +69,7 @@ def find_or_create(work: Work) -> Steps[Outcome]:
     head = None
     # else there is hardly one, and trying to create it tells
     if retry.has_claim or task.bundle.generation:
-        head = yield from ask(ReadClaim(task.bundle.repository, task.bundle.group))
+        head = yield from ask(ReadClaim(task.repository, task.group))
     return (yield from continue_from(work, head))
 
 
@@ -78,7 +78,7 @@ def continue_from(work: Work, head: Claim | None) -> Steps[Outcome]:
     task = work.task
     # refiled by a node that this one has not heard
     if head is not None and head.generation > task.bundle.generation:
-        task = task.about(task.bundle.group, head.generation)
+        task = task.about(task.group, head.generation)
         work = work._replace(task=task)
     if is_filed(head, task):
         return (yield from record(work, head.number, Reason.FOUND, head))
@@ -99,7 +99,7 @@ def claim_and_create(work: Work, head: Claim | None, floor: int | None = None) -
         return task.outcome("waiting", Reason.CAP_REACHED)
     sample = yield from ask(ReadSample(task.bundle.total.samples))
     if floor is None:
-        floor = yield from work.listed.highest_number(task.bundle.repository)
+        floor = yield from work.listed.highest_number(task.repository)
     started = yield from ask(Elapsed())
     won = yield from win(claim_for(task, work.settings, head, floor), work.retry)
     if won is None:
@@ -115,8 +115,8 @@ def claim_for(task: FilingTask, settings: FilingSettings, head: Claim | None, fl
     `floor`: the highest number in the repository now. It counts unless an earlier attempt may have created an issue.
     """
     first = Claim(
-        repository=task.bundle.repository,
-        group=task.bundle.group,
+        repository=task.repository,
+        group=task.group,
         nonce=task.nonce,
         node=settings.node,
         login=settings.login,
@@ -157,7 +157,7 @@ def create(work: Work, claim: Claim, started: float, sample: ErrorRecord | None)
     """
     task, retry, settings, listed = work
     post = CreateIssue(
-        task.bundle.repository,
+        task.repository,
         render.title(task.bundle, sample, settings),
         render.body(task.bundle, sample, settings, task.now),
         render.labels(task.bundle, settings),
@@ -219,7 +219,7 @@ def recover(work: Work, head: Claim) -> Steps[Outcome]:
 def find_newer(task: FilingTask, settings: FilingSettings, head: Claim) -> Steps[OwnIssue | None]:
     """The issue that was created under a claim."""
     number, missing = head.floor, 0
-    newer = yield from ask(ListNewer(task.bundle.repository, number))
+    newer = yield from ask(ListNewer(task.repository, number))
     shown = {issue.number: issue for issue in sorted(newer, key=lambda issue: issue.number)}
     # all of them first: a stranger can open 20 discussions, whose numbers are not issues
     for issue in shown.values():
@@ -231,7 +231,7 @@ def find_newer(task: FilingTask, settings: FilingSettings, head: Claim) -> Steps
         missing += 1
         if number not in shown:
             try:
-                issue = yield from ask(ReadIssue(task.bundle.repository, number))
+                issue = yield from ask(ReadIssue(task.repository, number))
             except Rejected as failure:
                 if failure.reason not in GONE:
                     raise  # refused for every number: reading on would never end
@@ -257,11 +257,11 @@ def record(work: Work, number: int, reason: Reason, head: Claim | None = None) -
     task, retry, settings, _ = work
     filed = yield from put_into_claim(task, settings, number, head)
     if filed.generation > task.bundle.generation:  # refiled by a node that this one has not heard yet
-        task, number = task.about(task.bundle.group, filed.generation), filed.number
+        task, number = task.about(task.group, filed.generation), filed.number
     yield from ask(SaveFact(task.bundle.key, Fact(IssueState.FILED, task.now, filed.number)))
     retry.on_recorded()
     if filed.number != number:
-        yield from close_duplicate(task.bundle.repository, number, filed.number, settings, task.now)
+        yield from close_duplicate(task.repository, number, filed.number, settings, task.now)
         reason = Reason.FOUND
     return task.outcome("filed", reason, filed.number)
 
@@ -270,7 +270,7 @@ def record_found(work: Work, found: OwnIssue) -> Steps[Outcome]:
     """Record an issue of ours for the group in its marker. If joined groups are split, each keeps its own."""
     marked = work._replace(task=work.task.about(found.group, found.generation))
     done = yield from record(marked, found.issue.number, Reason.FOUND)
-    return done._replace(group=work.task.bundle.group)
+    return done._replace(group=work.task.group)
 
 
 def put_into_claim(
@@ -281,7 +281,7 @@ def put_into_claim(
     Raises `NotSent` if no head that is read can be advanced, because others move it or the read lags.
     """
     for _ in range(TRIES):
-        head = head or (yield from ask(ReadClaim(task.bundle.repository, task.bundle.group, task.kind)))
+        head = head or (yield from ask(ReadClaim(task.repository, task.group, task.kind)))
         if not is_filed(head, task):
             base = head or claim_for(task, settings, None, number - 1)
             filed = base.filed(number, task.now, task.bundle.generation)

@@ -179,7 +179,7 @@ def group_of(work: Work, issue: Issue) -> str:
     if found is not None:
         return found.group
     is_ours = issue.author == work.settings.login and not has_marker(issue.body)
-    return work.task.bundle.group if is_ours else ""
+    return work.task.group if is_ours else ""
 
 
 def is_own(work: Work, issue: Issue) -> bool:

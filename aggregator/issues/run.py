@@ -46,13 +46,13 @@ def run(
     stopped: Failure | None = None
     # GitHub may always fail for one issue. That must not hold up all others, so it goes last.
     stopping = {group for group, retry in retries.items() if retry.stopped_run}
-    for task in sorted(job.tasks, key=lambda task: task.bundle.group in stopping):
+    for task in sorted(job.tasks, key=lambda task: task.group in stopping):
         if stopped is not None:
             outcomes.append(failure_outcome(task, stopped))
             continue
-        retry = retries.get(task.bundle.group)
+        retry = retries.get(task.group)
         if retry is None or retry.generation != task.bundle.generation:
-            retry = retries[task.bundle.group] = RetryState(task.bundle.generation)
+            retry = retries[task.group] = RetryState(task.bundle.generation)
         try:
             outcomes.append((yield from do_task(Work(task, retry, settings, listed))))
             retry.stopped_run = False

@@ -73,6 +73,14 @@ class FilingTask(msgspec.Struct, frozen=True):
     reserved: bool = False
     kind: "Kind" = "issue"  # what this task creates
 
+    @property
+    def repository(self) -> str:
+        return self.bundle.repository
+
+    @property
+    def group(self) -> str:
+        return self.bundle.group
+
     def about(self, group: str, generation: int) -> "FilingTask":
         """The same task for a group that is joined with this one, or for a later generation."""
         bundle = replace(self.bundle, group=group, generation=generation)
@@ -81,7 +89,7 @@ class FilingTask(msgspec.Struct, frozen=True):
     def outcome(
         self, state: str, reason: Reason, number: int = 0, again: float = 0.0, text: str = ""
     ) -> Outcome:
-        return Outcome(self.bundle.group, self.bundle.repository, state, reason, number, again, text)
+        return Outcome(self.group, self.repository, state, reason, number, again, text)
 
 
 @dataclass

@@ -88,7 +88,7 @@ def update_issue(work: Work, listed: Issue | None) -> Steps[Outcome]:
         if needs_nothing(work, listed):
             return leave_alone(work, listed)
     try:
-        issue = yield from ask(ReadIssue(task.bundle.repository, task.number))
+        issue = yield from ask(ReadIssue(task.repository, task.number))
     except Rejected as failure:
         if failure.reason is not Reason.GONE:
             raise
@@ -106,7 +106,7 @@ def update_issue(work: Work, listed: Issue | None) -> Steps[Outcome]:
 def follow_table(work: Work, issue: Issue) -> Steps[Outcome]:
     """Apply the table to an issue that was just read."""
     task = work.task
-    if issue.repository.lower() not in {task.bundle.repository.lower(), *work.settings.repositories}:
+    if issue.repository.lower() not in {task.repository.lower(), *work.settings.repositories}:
         return task.outcome("refused", Reason.TRANSFERRED, issue.number)
     if issue.open:
         return (yield from update_open(work, issue))
@@ -135,7 +135,7 @@ def update_open(work: Work, issue: Issue) -> Steps[Outcome]:
 def never_file(work: Work, reason: Reason) -> Steps[Outcome]:
     """Decide that this group is never filed again by itself in this repository."""
     task = work.task
-    subject = issue_subject(task.bundle.group, task.bundle.repository)
+    subject = issue_subject(task.group, task.repository)
     yield from ask(SaveDecision("suppress", subject, reason.name))
     return task.outcome("refused", reason, task.number)
 

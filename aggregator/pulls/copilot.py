@@ -40,32 +40,32 @@ def why_busy(records: Iterable[PullRecord], now: float) -> str:
 
 def hand_over(task: FilingTask, settings: FilingSettings, retry: RetryState) -> Steps[PullRecord | None]:
     """Assign Copilot under the claim of the pull request. None: another process has the claim."""
-    repository, group = task.bundle.repository, task.bundle.group
     claim = yield from take_claim(task, settings, retry)
     if claim is None:
         return None
     record = PullRecord("assigned", fixer=COPILOT, at=int(task.now), number=claim.number)
     try:
-        accepted = claim.number or (yield from ask(AssignCopilot(repository, task.number, INSTRUCTIONS)))
+        accepted = claim.number or (
+            yield from ask(AssignCopilot(task.repository, task.number, INSTRUCTIONS))
+        )
     except Unsure:  # `verify` finds out
         accepted = True
     except Rejected:
         accepted = False
     if not accepted:
         return (yield from explain(task, replace(record, state="refused", why=UNAVAILABLE), settings))
-    return (yield from save(group, repository, record))
+    return (yield from save(task.group, task.repository, record))
 
 
 def verify(
     task: FilingTask, record: PullRecord, listed: Pulls, settings: FilingSettings
 ) -> Steps[PullRecord]:
     """Record the pull request of Copilot. If none appears in time, undo the assignment."""
-    repository, group = task.bundle.repository, task.bundle.group
     for pull in listed.pulls:
         if task.number in pull.copilot_fixes:
             yield from put_into_claim(task, settings, pull.number, None)
-            return (yield from save(group, repository, replace(record, number=pull.number)))
+            return (yield from save(task.group, task.repository, replace(record, number=pull.number)))
     if task.now - record.at < PATIENCE:
         return record
-    yield from try_ask(UnassignCopilot(repository, task.number))  # the issue may be gone
+    yield from try_ask(UnassignCopilot(task.repository, task.number))  # the issue may be gone
     return (yield from explain(task, replace(record, state="refused", why=NOT_STARTED), settings))

@@ -143,4 +143,4 @@ def comment(this: OpenPull, settings: FilingSettings, event: str, text: str) -> 
 
 def update(this: OpenPull, **changes: Any) -> Steps[PullRecord]:
     """Record what has changed."""
-    return (yield from save(this.group, this.repository, replace(this.record, **changes)))
+    return save(this.group, this.repository, replace(this.record, **changes))

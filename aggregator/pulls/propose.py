@@ -64,7 +64,7 @@ def settle(
     retry: RetryState,
 ) -> Steps[PullRecord | None]:
     """Propose a fix, or record why not. None: another process does it."""
-    branch = branch_of(proposal.task.bundle.group)
+    branch = branch_of(proposal.task.group)
     for pull in listed.pulls:
         if pull.branch == branch:  # the answer of an earlier run was lost, or the shared state
             return (yield from record(proposal, pull))
@@ -81,31 +81,29 @@ def settle(
 
 def explain(task: FilingTask, held: PullRecord, settings: FilingSettings) -> Steps[PullRecord]:
     """Record that a fix waits or is refused, and say why in the issue, once."""
-    repository, group = task.bundle.repository, task.bundle.group
-    issue = yield from read_open(repository, task.number)
+    issue = yield from read_open(task.repository, task.number)
     if issue is not None:
         text = f"A fix for this error {held.why}."
         if held.state == "refused":
-            again = f"To try again, run `aggregator pulls reset {group[:MUTE_CHARS]}`."
+            again = f"To try again, run `aggregator pulls reset {task.group[:MUTE_CHARS]}`."
             text = f"This error gets no pull request, because {held.why}.\n\n{again}"
-            yield from ask(AddLabels(repository, task.number, (MANUAL,)))
+            yield from ask(AddLabels(task.repository, task.number, (MANUAL,)))
         event = f"pull-{held.state}-{task.number}-{held.after}"
         yield from comment_once(settings, issue, event, text, set())
-    return (yield from save(group, repository, held))
+    return (yield from save(task.group, task.repository, held))
 
 
 def leave_to_people(
     task: FilingTask, why: str, before: PullRecord | None, settings: FilingSettings
 ) -> Steps[None]:
     """Record that there is no fix. Most errors have none, so only a known cause is worth a comment."""
-    repository, group = task.bundle.repository, task.bundle.group
     none = PullRecord("none", at=int(task.now), why=why)
     if why not in (NO_FIXER, NO_SAMPLE):
         yield from explain(task, replace(none, state="refused"), settings)
     elif before is None or before.why != why:
         if why == NO_FIXER:
-            yield from ask(AddLabels(repository, task.number, (MANUAL,)))
-        yield from save(group, repository, none)
+            yield from ask(AddLabels(task.repository, task.number, (MANUAL,)))
+        yield from save(task.group, task.repository, none)
 
 
 def hold_back(proposal: Proposal, shared: SharedState, protected: Iterable[str]) -> PullRecord | None:
@@ -149,7 +147,7 @@ def why_wrong(checked: Checked) -> str:
 
 def take_claim(task: FilingTask, settings: FilingSettings, retry: RetryState) -> Steps[Claim | None]:
     """The claim that this process has won, or one that names a pull request. None: another process has it."""
-    head = yield from ask(ReadClaim(task.bundle.repository, task.bundle.group, "pull"))
+    head = yield from ask(ReadClaim(task.repository, task.group, "pull"))
     if is_filed(head, task):
         return head
     if head is not None and head.nonce != retry.unsent:
@@ -164,24 +162,23 @@ def take_claim(task: FilingTask, settings: FilingSettings, retry: RetryState) ->
 def propose(proposal: Proposal, settings: FilingSettings, retry: RetryState) -> Steps[PullRecord | None]:
     """Create the draft of a proposal, and record it. None: another process does, or may have done it."""
     task = proposal.task
-    repository, group = task.bundle.repository, task.bundle.group
     started = yield from ask(Elapsed())
     won = yield from take_claim(task, settings, retry)
     if won is None:
         return None
     if won.number:
-        pull = yield from ask(ReadPull(repository, won.number))
+        pull = yield from ask(ReadPull(task.repository, won.number))
         return (yield from record(proposal, pull))
     sha = yield from ask(commit_of(proposal))
     if (yield from ask(Elapsed())) - started > settings.create_deadline:
         return None
-    pull = yield from ask(
-        CreatePull(repository, title(proposal), body(proposal), branch_of(group), proposal.head.branch)
-    )
+    branch = branch_of(task.group)
+    post = CreatePull(task.repository, title(proposal), body(proposal), branch, proposal.head.branch)
+    pull = yield from ask(post)
     saved = yield from record(proposal, pull, sha)
     try:
         yield from put_into_claim(task, settings, pull.number, won)
-        yield from ask(AddLabels(repository, pull.number, (OWN_LABEL,)))
+        yield from ask(AddLabels(task.repository, pull.number, (OWN_LABEL,)))
     except Failure:  # the list of pull requests shows what the claim does not
         return saved
     return saved
@@ -192,8 +189,8 @@ def commit_of(proposal: Proposal, previous: str = "") -> PushCommit:
     task = proposal.task
     reason = plain(redact_text(proposal.fix.reason.replace("`", "")))
     return PushCommit(
-        repository=task.bundle.repository,
-        branch=branch_of(task.bundle.group),
+        repository=task.repository,
+        branch=branch_of(task.group),
         base=proposal.head.sha,
         previous=previous,
         changes=proposal.checked.changes,
@@ -205,15 +202,15 @@ def commit_of(proposal: Proposal, previous: str = "") -> PushCommit:
 
 def record(proposal: Proposal, pull: Pull, pushed: str = "") -> Steps[PullRecord]:
     """Record a pull request as open. `follow` finds out how it ends. `pushed`: the commit of this proposal."""
-    repository, group = proposal.task.bundle.repository, proposal.task.bundle.group
+    task = proposal.task
     state = "assigned" if pull.copilot_fixes else "draft"
     made = PullRecord(state, proposal.fix.fixer, int(pull.created_at), pull.number)
     if pushed:
         files = limit_paths(change.path for change in proposal.checked.changes)
         made = replace(made, attempt=1, head=pushed, files=files)
     else:
-        made = yield from recover_pushes(repository, made)
-    return (yield from save(group, repository, made))
+        made = yield from recover_pushes(task.repository, made)
+    return (yield from save(task.group, task.repository, made))
 
 
 def recover_pushes(repository: str, record: PullRecord) -> Steps[PullRecord]:

@@ -16,6 +16,7 @@ from itertools import islice
 from typing import Annotated, Any, Literal, Self
 
 import msgspec
+from msgspec.structs import replace
 
 from aggregator import limits
 from aggregator.text import UNREADABLE, brief
@@ -141,7 +142,7 @@ class ErrorRecord(_Common, frozen=True, omit_defaults=True, kw_only=True):
     def cut(self) -> Self:
         """The record with shorter texts and fewer frames, so that it costs little and no cache keeps a long text."""
         share = frames_per_exception([exception.frames for exception in self.exceptions])
-        return msgspec.structs.replace(
+        return replace(
             self,
             messages=_cut_messages(self.messages),
             exceptions=[_cut_exception(exception, share) for exception in self.exceptions],
@@ -228,15 +229,13 @@ def _read_stack_trace(record: ErrorRecord) -> ErrorRecord:
     from aggregator.records.parse_traceback import parse_traceback  # it needs the types of this module
 
     text = record.stack_trace[-limits.STACK_TRACE_CHARS :]
-    record = msgspec.structs.replace(record, stack_trace="")
+    record = replace(record, stack_trace="")
     trace = None if record.exceptions else parse_traceback(text)
     if trace is None:
         return record
     message, *messages = [message[: limits.MESSAGE_CHARS] for message in trace.messages]
     kind = trace.exceptions[0].type[: limits.NAME_CHARS]
-    return msgspec.structs.replace(
-        record, type=kind, message=message, messages=messages, exceptions=trace.exceptions
-    )
+    return replace(record, type=kind, message=message, messages=messages, exceptions=trace.exceptions)
 
 
 def encode(record: ErrorRecord) -> bytes:
@@ -308,7 +307,7 @@ def _cut_frame(frame: Frame) -> Frame:
         and not frame.variables
     ):
         return frame
-    return msgspec.structs.replace(
+    return replace(
         frame,
         function=frame.function[:most],
         module=frame.module[:most],

@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from typing import Any, TypeVar
 
 import msgspec
+from msgspec.structs import replace
 
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.redact import hide_keys, make_private, redact_context
@@ -40,10 +41,10 @@ def redact_in_steps(record: ErrorRecord, sender: Mapping[str, Any]) -> Slowly[Er
         frames: list[Frame] = []
         for frame in exception.frames:
             frame = _redact_fields(frame, "function", "module", "file", "source")
-            frames.append(msgspec.structs.replace(frame, variables=redact_context(frame.variables)))
+            frames.append(replace(frame, variables=redact_context(frame.variables)))
             yield
         exception = _redact_fields(exception, "type", "module")
-        exceptions.append(msgspec.structs.replace(exception, frames=frames))
+        exceptions.append(replace(exception, frames=frames))
     messages = [make_private(message) for message in record.messages]
     yield
     logs: list[str] = []
@@ -52,7 +53,7 @@ def redact_in_steps(record: ErrorRecord, sender: Mapping[str, Any]) -> Slowly[Er
         yield
     context = redact_context(record.context)
     yield
-    redacted = msgspec.structs.replace(
+    redacted = replace(
         _redact_fields(record, "message", "type", "service", "release", "environment", "id"),
         user="",  # it is counted, not kept
         time=make_private(record.time) if isinstance(record.time, str) else record.time,
@@ -67,4 +68,4 @@ def redact_in_steps(record: ErrorRecord, sender: Mapping[str, Any]) -> Slowly[Er
 
 def _redact_fields(struct: T, *names: str) -> T:
     texts = {name: make_private(getattr(struct, name)) for name in names}
-    return msgspec.structs.replace(struct, **texts)
+    return replace(struct, **texts)

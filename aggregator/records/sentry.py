@@ -152,7 +152,8 @@ def _read_exceptions(raised: list[Map], is_python: bool) -> list[ExceptionInfo]:
 
 def _find_stack(exception: Map) -> list[Map]:
     frames = _maps(_map(exception.get("stacktrace")).get("frames"))
-    return frames[:HALF] + frames[-HALF:] if len(frames) > limits.FRAMES else frames
+    del frames[HALF:-HALF]
+    return frames
 
 
 def _find_link(source: str, parent: Map, is_python: bool) -> Link:
@@ -238,21 +239,25 @@ def _show(value: object) -> str:
 
 
 def _read_context(event: Map) -> dict[str, Any]:
-    contexts, sdk = _map(event.get("contexts")), _map(event.get("sdk"))
-    runtime, system = _map(contexts.get("runtime")), _map(contexts.get("os"))
+    contexts = _map(event.get("contexts"))
     context: dict[str, Any] = {
         "host": _text(event.get("server_name")),
         "request": _read_request(event),
         "task": _read_task(event),
         "transaction": _long_text(event.get("transaction")),
-        "runtime": f"{_text(runtime.get('name'))} {_text(runtime.get('version'))}".strip(),
-        "platform": f"{_text(system.get('name'))} {_text(system.get('version'))}".strip(),
-        "library": f"{_text(sdk.get('name'))} {_text(sdk.get('version'))}".strip(),
+        "runtime": _name_with_version(contexts.get("runtime")),
+        "platform": _name_with_version(contexts.get("os")),
+        "library": _name_with_version(event.get("sdk")),
         "tags": _tags(event),
         "extra": event.get("extra"),
         **{name: value for name, value in contexts.items() if name not in USUAL_CONTEXTS},
     }
-    return {name: value for name, value in context.items() if value}
+    return _drop_empty(context)
+
+
+def _name_with_version(value: Any) -> str:
+    product = _map(value)
+    return f"{_text(product.get('name'))} {_text(product.get('version'))}".strip()
 
 
 def _read_request(event: Map) -> dict[str, Any]:
@@ -268,14 +273,14 @@ def _read_request(event: Map) -> dict[str, Any]:
         "route": route if route.startswith("/") else path and path[1],
         "status": response.get("status_code"),
     }
-    return {name: value for name, value in found.items() if value}
+    return _drop_empty(found)
 
 
 def _read_task(event: Map) -> dict[str, str]:
     """The task of Celery."""
     job = _map(_map(event.get("extra")).get("celery-job"))
     found = {"name": _text(job.get("task_name")), "id": _text(_tags(event).get("celery_task_id"))}
-    return {name: value for name, value in found.items() if value}
+    return _drop_empty(found)
 
 
 def _hash_user(user: Map, salt: bytes) -> str:
@@ -312,6 +317,10 @@ def _format_breadcrumb(crumb: Map) -> str:
 
 def _map(value: Any) -> Map:
     return cast("Map", value) if isinstance(value, dict) else {}
+
+
+def _drop_empty(fields: Map) -> dict[str, Any]:
+    return {name: value for name, value in fields.items() if value}
 
 
 def _items(value: Any) -> list[Any]:

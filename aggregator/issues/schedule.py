@@ -144,11 +144,9 @@ class Schedule:
 
     def _rules(self, tick: Tick) -> object:
         """Everything besides counts that makes errors due."""
-        made: set[tuple[str, str, int, str]] = set()
-        for kind in DECIDING:
-            for decision in self._known.shared.decisions(kind):
-                made.add((kind, decision.subject, decision.version, decision.origin))
-        return tick.policy, made
+        shared = self._known.shared
+        decisions = [list(shared.decisions(kind)) for kind in DECIDING]
+        return tick.policy, decisions
 
 
 def is_open(fact: Fact | None) -> bool:

@@ -51,7 +51,7 @@ _MORE = re.compile(r"^\s{1,16}\.\.\. (?P<count>\d{1,9}) (?:more|common frames om
 _ALIAS = re.compile(r" \[as [^\]]{1,99}\]$")
 _LAMBDA = re.compile(r"^lambda\$(\w{1,256})\$\d{1,9}$")
 
-_GO_HEAD = re.compile(r"^(?P<type>panic|fatal error): (?P<message>.*)$")
+_GO_HEADS = ("panic: ", "fatal error: ")
 _GO_STACK = re.compile(r"^goroutine \d{1,18} \[")
 _GO_FRAME = re.compile(
     r"^(?P<module>(?:[^()\s]{0,512}/)?[^()./\s]{1,256})\.(?P<function>\S{1,256}?)\((?:[^()]{0,1024})\)$"
@@ -114,7 +114,7 @@ def parse_traceback(text: str) -> StackTrace | None:
 def _choose_reader(line: str) -> Reader | None:
     if is_start(line):
         return read_python
-    if line.startswith(("panic: ", "fatal error: ")):
+    if line.startswith(_GO_HEADS):
         return _read_go
     if line.startswith("thread '") and " panicked at " in line:
         return _read_rust
@@ -248,10 +248,10 @@ def _read_go(lines: list[str], start: int) -> Read:
         index += 1
     # a function that handled a panic may have panicked again
     said = [line for line in lines[start:index] if line and not line.startswith("[signal ")]
-    last = max(number for number, line in enumerate(said) if _GO_HEAD.match(line.lstrip()))
-    head = _GO_HEAD.match(said[last].lstrip())
-    message = "\n".join([_GO_END.sub("", head["message"]) if head else "", *said[last + 1 :]])
-    raised = Raised(head["type"] if head else "panic", "", message)
+    last = max(number for number, line in enumerate(said) if line.lstrip().startswith(_GO_HEADS))
+    kind, _, text = said[last].lstrip().partition(": ")
+    message = "\n".join([_GO_END.sub("", text), *said[last + 1 :]])
+    raised = Raised(kind, "", message)
     raised.frames, index = _read_goroutine(lines, index + 1)
     _reverse_frames(raised)
     # the other goroutines

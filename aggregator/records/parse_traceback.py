@@ -12,6 +12,7 @@ from aggregator import limits
 from aggregator.records.python_traceback import Raised, is_other, is_start, read_python, split_type
 from aggregator.records.record import ExceptionInfo, Frame, Link
 
+HALF = limits.FRAMES // 2
 LINES = 1_000  # that are read, from the end
 LATER_LINES = 10  # that may follow a stack trace, for example those of `make`
 BEFORE = 20  # lines before the first frame in which the message may begin
@@ -50,7 +51,7 @@ _MORE = re.compile(r"^\s{1,16}\.\.\. (?P<count>\d{1,9}) (?:more|common frames om
 _ALIAS = re.compile(r" \[as [^\]]{1,99}\]$")
 _LAMBDA = re.compile(r"^lambda\$(\w{1,256})\$\d{1,9}$")
 
-_GO_HEAD = re.compile(r"^(?P<type>panic|fatal error): (?P<message>.*)$")
+_GO_HEADS = ("panic: ", "fatal error: ")
 _GO_STACK = re.compile(r"^goroutine \d{1,18} \[")
 _GO_FRAME = re.compile(
     r"^(?P<module>(?:[^()\s]{0,512}/)?[^()./\s]{1,256})\.(?P<function>\S{1,256}?)\((?:[^()]{0,1024})\)$"
@@ -99,8 +100,12 @@ def parse_traceback(text: str) -> StackTrace | None:
             index += 1
             continue
         raised, index = reader(lines, index)
-        end = index if raised else end
-        if raised and not (last and _is_about_thread(raised)):
+        if raised is None:
+            continue
+        end = index
+        # A Rust program may only say that one of its threads panicked. The panic of the thread says why.
+        is_about_thread = raised.type == "panic" and raised.message.endswith("value: Any { .. }")
+        if last is None or not is_about_thread:
             last = raised
     later = sum(1 for line in lines[end:] if line.strip())
     return _flatten(last) if last and later <= LATER_LINES else None
@@ -109,7 +114,7 @@ def parse_traceback(text: str) -> StackTrace | None:
 def _choose_reader(line: str) -> Reader | None:
     if is_start(line):
         return read_python
-    if line.startswith(("panic: ", "fatal error: ")):
+    if line.startswith(_GO_HEADS):
         return _read_go
     if line.startswith("thread '") and " panicked at " in line:
         return _read_rust
@@ -120,11 +125,6 @@ def _choose_reader(line: str) -> Reader | None:
     return None
 
 
-def _is_about_thread(raised: Raised) -> bool:
-    """Whether a Rust program only says that one of its threads panicked. The panic of the thread says why."""
-    return raised.type == "panic" and raised.message.endswith("value: Any { .. }")
-
-
 def _flatten(raised: Raised) -> StackTrace:
     """All exceptions in one list. Each one comes after the one that it belongs to."""
     trace = StackTrace([], [])
@@ -132,6 +132,7 @@ def _flatten(raised: Raised) -> StackTrace:
     while todo and len(trace.exceptions) < limits.EXCEPTIONS:
         raised, link, parent = todo.pop()
         todo.extend((child, how, len(trace.exceptions)) for how, child in reversed(raised.children))
+        del raised.frames[HALF:-HALF]  # a record with more frames is refused
         trace.exceptions.append(ExceptionInfo(raised.type, raised.module, link, parent, raised.frames))
         trace.messages.append(raised.message)
     return trace
@@ -247,10 +248,10 @@ def _read_go(lines: list[str], start: int) -> Read:
         index += 1
     # a function that handled a panic may have panicked again
     said = [line for line in lines[start:index] if line and not line.startswith("[signal ")]
-    last = max(number for number, line in enumerate(said) if _GO_HEAD.match(line.lstrip()))
-    head = _GO_HEAD.match(said[last].lstrip())
-    message = "\n".join([_GO_END.sub("", head["message"]) if head else "", *said[last + 1 :]])
-    raised = Raised(head["type"] if head else "panic", "", message)
+    last = max(number for number, line in enumerate(said) if line.lstrip().startswith(_GO_HEADS))
+    kind, _, text = said[last].lstrip().partition(": ")
+    message = "\n".join([_GO_END.sub("", text), *said[last + 1 :]])
+    raised = Raised(kind, "", message)
     raised.frames, index = _read_goroutine(lines, index + 1)
     _reverse_frames(raised)
     # the other goroutines
@@ -335,15 +336,15 @@ def _read_ruby(lines: list[str], start: int) -> Read:
     first = raised = Raised()
     index = start
     while index < len(lines) and (head := _RUBY_HEAD.match(lines[index])):
-        cause = Raised()
         if index > start:
+            cause = Raised()
             raised.children.append(("context", cause))
             raised = cause
-        message, index = [head["message"]], index + 1
+        index += 1
         kind = _RUBY_TYPE.search(head["message"])
         if not kind:
             break
-        message[0] = head["message"][: kind.start()]
+        message = [head["message"][: kind.start()]]
         raised.type = kind["type"]
         raised.frames = [_make_ruby_frame(head)]
         while index < len(lines) and not _RUBY_HEAD.match(lines[index]):

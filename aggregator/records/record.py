@@ -16,6 +16,7 @@ from itertools import islice
 from typing import Annotated, Any, Literal, Self
 
 import msgspec
+from msgspec.structs import replace
 
 from aggregator import limits
 from aggregator.text import UNREADABLE, brief
@@ -140,10 +141,11 @@ class ErrorRecord(_Common, frozen=True, omit_defaults=True, kw_only=True):
 
     def cut(self) -> Self:
         """The record with shorter texts and fewer frames, so that it costs little and no cache keeps a long text."""
-        return msgspec.structs.replace(
+        share = frames_per_exception([exception.frames for exception in self.exceptions])
+        return replace(
             self,
             messages=_cut_messages(self.messages),
-            exceptions=_cut_exceptions(self.exceptions),
+            exceptions=[_cut_exception(exception, share) for exception in self.exceptions],
             logs=[line[: limits.LOG_LINE_CHARS] for line in self.logs],
             id=self.id[: limits.NAME_CHARS],
             time=self.time[: limits.NAME_CHARS] if isinstance(self.time, str) else self.time,
@@ -227,20 +229,23 @@ def _read_stack_trace(record: ErrorRecord) -> ErrorRecord:
     from aggregator.records.parse_traceback import parse_traceback  # it needs the types of this module
 
     text = record.stack_trace[-limits.STACK_TRACE_CHARS :]
-    record = msgspec.structs.replace(record, stack_trace="")
+    record = replace(record, stack_trace="")
     trace = None if record.exceptions else parse_traceback(text)
     if trace is None:
         return record
     message, *messages = [message[: limits.MESSAGE_CHARS] for message in trace.messages]
     kind = trace.exceptions[0].type[: limits.NAME_CHARS]
-    return msgspec.structs.replace(
-        record, type=kind, message=message, messages=messages, exceptions=trace.exceptions
-    )
+    return replace(record, type=kind, message=message, messages=messages, exceptions=trace.exceptions)
 
 
 def encode(record: ErrorRecord) -> bytes:
     """`record` as MessagePack."""
     return msgspec.msgpack.encode(record)
+
+
+def bare_name(type_name: str) -> str:
+    """The name of a type without its module."""
+    return type_name.rpartition(".")[2]
 
 
 def not_a_record(error: Exception) -> str:
@@ -282,11 +287,6 @@ def frames_per_exception(stacks: list[list[Any]]) -> int:
     return limits.ALL_FRAMES // len(stacks) if too_many else limits.FRAMES
 
 
-def _cut_exceptions(exceptions: list[ExceptionInfo]) -> list[ExceptionInfo]:
-    share = frames_per_exception([exception.frames for exception in exceptions])
-    return [_cut_exception(exception, share) for exception in exceptions]
-
-
 def _cut_exception(exception: ExceptionInfo, frames: int) -> ExceptionInfo:
     return ExceptionInfo(
         exception.type[: limits.NAME_CHARS],
@@ -307,7 +307,7 @@ def _cut_frame(frame: Frame) -> Frame:
         and not frame.variables
     ):
         return frame
-    return msgspec.structs.replace(
+    return replace(
         frame,
         function=frame.function[:most],
         module=frame.module[:most],

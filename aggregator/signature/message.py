@@ -80,7 +80,7 @@ _WORDINGS: tuple[tuple[str, re.Pattern[str], str | Callable[[re.Match[str]], str
     ),
     ("in enclosing scope", re.compile(r"(associated with a value) in enclosing scope"), r"\1"),
     ("recursion depth exceeded", re.compile(r"(maximum recursion depth exceeded).{0,200}"), r"\1"),
-    ("recursion depth exceeded", re.compile(r"Stack overflow .{0,200}"), "maximum recursion depth exceeded"),
+    ("Stack overflow (used", re.compile(r"Stack overflow \(used .{0,200}"), "maximum recursion depth exceeded"),
     ("too many values to unpack", re.compile(r"(too many values to unpack \(expected \d{1,9}), got \d{1,9}\)"), r"\1)"),
     (
         " by zero",

@@ -264,3 +264,9 @@ def test_place_of_a_recursive_error_is_where_it_was_raised(path: list[str]):
 def test_an_error_without_a_place_has_no_related_key():
     assert len(sign(error()).related_key) == 16
     assert sign(ErrorRecord(message="disk full", type="DiskError")).related_key == ""
+
+
+def test_stack_overflow_of_python_3_14_is_the_recursion_error_of_older_versions() -> None:
+    starts = ("maximum recursion depth exceeded", "Stack overflow (used 8148 kB)")
+    old, new = (ErrorRecord(type="RecursionError", message=f"{each} in comparison") for each in starts)
+    assert sign(old).signature == sign(new).signature

@@ -14,9 +14,8 @@ import trio
 from node import app
 from node.clock import SystemClock
 from node.cluster import NetworkError
-from node.config import ConfigError, Loaded, load
-from node.identity import FleetError, IdentityError
-from node.ingest.sockets import Passed, SocketError
+from node.config import ConfigError, Loaded, SetupError, load
+from node.ingest.sockets import Passed
 from node.ops import logs
 from node.ops.systemd import Manager, manager_in, passed_in
 from node.store import StoreError
@@ -49,7 +48,7 @@ def main(arguments: list[str] | None = None) -> int:
     try:
         manager = manager_in(os.environ, os.getpid())
         trio.run(run_until_signal, loaded, passed_in(os.environ, os.getpid()), manager)
-    except* (StoreError, IdentityError, FleetError, NetworkError, SocketError) as errors:
+    except* (StoreError, SetupError, NetworkError) as errors:
         for error in flatten(errors):
             print_error(error)
         status = PROBLEM

@@ -25,21 +25,20 @@ from node.api.server import control_application, serve
 from node.api.services import Services
 from node.clock import Clock, LoopDelay, SystemClock
 from node.cluster.fleet_file import load_fleet
-from node.config import Config, ConfigError, Loaded, Places, places
+from node.config import Config, ConfigError, Loaded, Places, SetupError, places
 from node.config.live import LiveSettings
 from node.context import Context
 from node.github.access import GitHubAccess
 from node.http_server import HttpServer
 from node.identity import (
     MARKER_KEY,
-    IdentityError,
     load_or_make,
     load_or_make_marker_key,
     remember_machine,
 )
 from node.ingest.sentry import SentryReceiver
 from node.ingest.service import IngestService
-from node.ingest.sockets import NOTHING, Bound, Passed, SocketError, bind, bind_loopback
+from node.ingest.sockets import NOTHING, Bound, Passed, bind, bind_loopback
 from node.jobs.issues import IssueService, OtherNodes
 from node.jobs.pulls import PullService, Workshop
 from node.notify import Notifier
@@ -74,7 +73,7 @@ async def run(
     """Run a node until `stop` is set. For each message of `reloads` it reads its settings again.
 
     `passed`: sockets that systemd keeps open. `manager`: systemd, which wants to know the state of the node. Raises
-    `StoreError`, `IdentityError`, `FleetError`, `NetworkError` or `SocketError`.
+    `StoreError`, `SetupError` or `NetworkError`.
     """
     config, clock = loaded.config, clock or SystemClock()
     paths = use_passed_sockets(places(config, environment), passed)
@@ -200,7 +199,7 @@ async def serve_sentry(
                 if address:
                     sentry.load_key()
                     await nursery.start(HttpServer(sentry.answer).run, open_port(address, passed))
-            except (SocketError, IdentityError) as error:
+            except SetupError as error:
                 trouble = str(error)
                 if trouble != sentry.trouble:
                     log.error("Sentry SDKs cannot report", reason=trouble)

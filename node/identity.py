@@ -18,6 +18,8 @@ import base58
 from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
 
+from node.config import SetupError
+
 KEY_BYTES = 32
 # The marker key of the fleet proves that an issue is ours. The first node makes it, and an invitation contains it. It
 # never changes, because the markers of all issues depend on it.
@@ -36,12 +38,8 @@ _DIAG_REQUEST = struct.Struct("=IHH8x BB6x 2s2s16s16s4xq")
 _DIAG_ANSWER = struct.Struct("=4xH10x xB62x II")  # type of the message; state; user and inode
 
 
-class IdentityError(Exception):
-    """A key file cannot be used. The text says which, why, and what to do."""
-
-
-class FleetError(Exception):
-    """The fleet file cannot be used; the text says where, why, and after the last colon what to do."""
+class IdentityError(SetupError):
+    """A key or the membership cannot be used. The text says where, why, and after the last colon what to do."""
 
 
 class Identity:
@@ -50,7 +48,7 @@ class Identity:
     def __init__(self, key: Ed25519PrivateKey) -> None:
         self._key = key
         self.public = key.public_key().public_bytes_raw()
-        self.peer = peer_id(self.public)
+        self.peer = base58.b58encode(PREFIX + self.public).decode()  # 12D3KooW…
 
     def sign(self, message: bytes) -> bytes:
         """64 bytes."""
@@ -82,11 +80,6 @@ def load(path: Path, what: str = "node's key") -> Identity:
 def from_seed(seed: bytes) -> Identity:
     """The identity with this private key."""
     return Identity(Ed25519PrivateKey.from_private_bytes(seed))
-
-
-def peer_id(public: bytes) -> str:
-    """The peer id (`12D3KooW…`) of a raw Ed25519 public key."""
-    return base58.b58encode(PREFIX + public).decode()
 
 
 def public_key(peer: str) -> bytes:

@@ -92,7 +92,7 @@ def find_losses(losses: Mapping[tuple[str, str], "Loss"], now: float) -> list[Fi
     return found
 
 
-class NoFleetError(ValueError):
+class NoIdentityError(ValueError):
     """The request is about a fleet, but this node is alone."""
 
     def __init__(self) -> None:
@@ -410,9 +410,9 @@ class Queries:
     # The fleet
 
     async def peers(self) -> list[PeerRow]:
-        """All nodes of the fleet, this one first. Raises `NoFleetError`."""
+        """All nodes of the fleet, this one first. Raises `NoIdentityError`."""
         if self._cluster is None:
-            raise NoFleetError
+            raise NoIdentityError
         rows = MemberList(self._cluster, self._clock).peers()
         return [msgspec.structs.replace(row, machine=self._machine(row.peer)) for row in rows]
 

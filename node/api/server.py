@@ -27,11 +27,10 @@ from aggregator.text import UNREADABLE, brief
 from node.api.commands import BadRequestError, Commands
 from node.api.error_index import UnknownNameError
 from node.api.metrics import CONTENT_TYPE, Metrics
-from node.api.queries import NoFleetError, Queries
+from node.api.queries import NoIdentityError, Queries
 from node.api.schemas import Ban, DecisionRequest, ErrorFilter, Panic, Rotate
 from node.clock import run_in_slices
-from node.config import ConfigError
-from node.identity import FleetError
+from node.config import SetupError
 from node.store import StoreError
 
 BODY_BYTES = 64 * 1024  # of a request; a decision is far smaller
@@ -141,9 +140,9 @@ def _endpoint(run: Handler) -> Callable[[Request], Awaitable[Response]]:
             return answer if isinstance(answer, Response) else _json(answer)
         except UnknownNameError as error:
             return _json({"error": brief(error)}, 404)
-        except (BadRequestError, NoFleetError, *UNREADABLE) as error:
+        except (BadRequestError, NoIdentityError, *UNREADABLE) as error:
             return _json({"error": brief(error)}, 400)
-        except (ConfigError, FleetError) as error:
+        except SetupError as error:
             return _json({"error": str(error)}, 409)
         except StoreError as error:
             return _json({"error": str(error)}, 507)

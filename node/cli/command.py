@@ -16,7 +16,7 @@ import msgspec
 
 from aggregator.text import escape_controls
 from node.api.client import Client, Refused, Unreachable
-from node.config import ConfigError, Loaded, Places, load, places
+from node.config import Loaded, Places, SetupError, load, places
 
 DONE, PROBLEM, USAGE, UNREACHABLE = range(4)
 WATCH_SECONDS = 2.0
@@ -86,7 +86,7 @@ def execute(
         return complain(error, UNREACHABLE)
     except Usage as error:
         return complain(error, USAGE)
-    except (Problem, Refused, ConfigError) as error:
+    except (Problem, Refused, SetupError) as error:
         return complain(error, PROBLEM)
     except BrokenPipeError:  # as in `aggregator errors | head`
         close_output()

@@ -16,7 +16,7 @@ from node.cluster import fleet_file
 from node.cluster.join import make_fleet
 from node.config.edit import replace, sample
 from node.config.load import SYSTEM_FILE
-from node.identity import MARKER_KEY, FleetError, Identity, IdentityError
+from node.identity import MARKER_KEY
 
 FOR_ROOT = """\
 You are root, so these paths are system-wide.
@@ -46,14 +46,11 @@ def init(cli: Cli, name: str = "") -> Answer:
     files = (directory, *(directory / each for each in FILES), config)
     missing = [each for each in files if not each.exists()]
     make_directory(directory)
-    node = own_identity(directory)
-    try:
-        fleet = fleet_file.load_fleet(directory, node.peer)
-        fleet = fleet or make_fleet(
-            directory, node, (name or socket.gethostname())[:64], window, time.time()
-        )
-    except FleetError as error:
-        raise Problem(str(error)) from None
+    node = identity.load_or_make(directory / fleet_file.NODE_KEY)
+    fleet = fleet_file.load_fleet(directory, node.peer)
+    fleet = fleet or make_fleet(
+        directory, node, (name or socket.gethostname())[:64], window, time.time()
+    )
     make_config(config)
     created = [str(each) for each in missing if each.exists()]
     running = directory / fleet_file.NAME in missing and is_running(cli)
@@ -76,14 +73,6 @@ def make_directory(path: Path) -> None:
     except OSError as error:
         remedy = "choose another directory with node.directory"
         raise Problem(f"{path}: cannot create it ({error.strerror}): {remedy}") from None
-
-
-def own_identity(directory: Path) -> Identity:
-    """The key of this node, which is created if it does not exist."""
-    try:
-        return identity.load_or_make(directory / fleet_file.NODE_KEY)
-    except IdentityError as error:
-        raise Problem(str(error)) from None
 
 
 def make_config(path: Path) -> None:

@@ -11,11 +11,11 @@ import msgspec
 from aggregator.cluster.invitation import ADDRESSES
 from aggregator.text import plural, rfc3339
 from node.cli.command import Answer, Cli, Problem, Usage, become_owner
-from node.cli.init import own_identity
+from node.cluster.fleet_file import NODE_KEY
 from node.cluster.join import make_invitation, own_fleet
 from node.config.schema import Network
 from node.config.values import Duration, checked, split_peer
-from node.identity import FleetError
+from node.identity import load_or_make
 
 
 class Invited(msgspec.Struct, frozen=True):
@@ -43,15 +43,12 @@ def invite(
         raise Usage(f"--expires {expires}: {error}") from None
     if not directory.is_dir():
         raise Problem(f"{directory}: does not exist: `aggregator init` creates it")
-    node = own_identity(directory)
-    try:
-        fleet = own_fleet(directory, node)
-        own = addresses_to_offer(network, address or [], node.peer, allow_loopback)
-        others = [each for each in (*network.seeds, *fleet.seeds) if each not in own]
-        offered = [*own[: ADDRESSES - min(len(others), 2)], *others][:ADDRESSES]
-        token = make_invitation(directory, fleet, end, uses, offered)
-    except FleetError as error:
-        raise Problem(str(error)) from None
+    node = load_or_make(directory / NODE_KEY)
+    fleet = own_fleet(directory, node)
+    own = addresses_to_offer(network, address or [], node.peer, allow_loopback)
+    others = [each for each in (*network.seeds, *fleet.seeds) if each not in own]
+    offered = [*own[: ADDRESSES - min(len(others), 2)], *others][:ADDRESSES]
+    token = make_invitation(directory, fleet, end, uses, offered)
     invited = Invited(token, fleet.name, rfc3339(end), uses, offered)
     return Answer(invited, lambda: invited_text(invited))
 

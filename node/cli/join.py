@@ -13,12 +13,13 @@ import trio
 from aggregator.cluster.invitation import BadToken, Token, key_in_use, read_token
 from aggregator.cluster.membership import Member
 from node.cli.command import Answer, Cli, Problem, Usage, become_owner
-from node.cli.init import is_running, make_config, make_directory, own_identity
+from node.cli.init import is_running, make_config, make_directory
 from node.cli.invite import is_node_address
 from node.cli.settings import target
 from node.cli.tables import fields
+from node.cluster.fleet_file import NODE_KEY
 from node.cluster.join import ask_to_join, check_joinable, membership_for, save_fleet
-from node.identity import FleetError, Identity, verify_key
+from node.identity import Identity, load_or_make, verify_key
 
 TEST_SECONDS = 10.0  # for one address; all are tested at once
 PASTE_SECONDS = 1.0  # without a further character, until the last line is believed to be complete
@@ -57,20 +58,17 @@ def join(cli: Cli, arguments: list[str] | None = None, untested: bool = False) -
     directory, config = cli.places.directory, target(cli)
     become_owner(directory)
     token = parse_invitation(ask_terminal() if sys.stdin.isatty() else read_input())
-    try:
-        before = check_joinable(directory, token, time.time())
-        make_directory(directory)
-        node = own_identity(directory)
-        tested = trio.run(test_addresses, token, node)
-        if not untested:
-            require_answer(tested)
-        member = membership_for(node, token, before)
-        if not member.signature:
-            member = trio.run(ask_members, member, token, node, tested)
-        seeds = sorted(tested, key=lambda each: not each.answered)
-        fleet = save_fleet(directory, token, member, [each.address for each in seeds], time.time())
-    except FleetError as error:
-        raise Problem(str(error)) from None
+    before = check_joinable(directory, token, time.time())
+    make_directory(directory)
+    node = load_or_make(directory / NODE_KEY)
+    tested = trio.run(test_addresses, token, node)
+    if not untested:
+        require_answer(tested)
+    member = membership_for(node, token, before)
+    if not member.signature:
+        member = trio.run(ask_members, member, token, node, tested)
+    seeds = sorted(tested, key=lambda each: not each.answered)
+    fleet = save_fleet(directory, token, member, [each.address for each in seeds], time.time())
     make_config(config)
     joined = Joined(
         node=node.peer,
@@ -147,7 +145,7 @@ async def test_addresses(token: Token, node: Identity) -> list[Tested]:
 
 
 async def ask_members(request: Member, token: Token, node: Identity, tested: Sequence[Tested]) -> Member:
-    """Join through one of the nodes that answered. Raises `FleetError` if it refuses."""
+    """Join through one of the nodes that answered. Raises `IdentityError` if it refuses."""
     from node.cluster.network import ask_address
 
     async def ask(address: str, protocol: str, question: bytes) -> bytes:

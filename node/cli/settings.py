@@ -20,7 +20,6 @@ from node.config import SETTINGS, ConfigError, Setting, value_of
 from node.config.edit import check, set_values
 from node.config.load import SYSTEM_FILE, display, find_entry, standard_files
 from node.config.schema import SENTRY_ADDRESS
-from node.identity import IdentityError
 
 RELOADED, NOT_RUNNING = "reloaded", "not running"
 SENTRY_UNIT = Path("/etc/systemd/system/sockets.target.wants/error-aggregator-sentry.socket")
@@ -138,10 +137,7 @@ def enable_sentry(cli: Cli) -> Answer:
     directory = cli.places.directory
     become_owner(directory)
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-    try:
-        key = load_key(directory)
-    except IdentityError as error:
-        raise Problem(str(error)) from None
+    key = load_key(directory)
     changed = msgspec.structs.replace(answer.value, sentry_dsn=f"http://{key}@{address}/1")
     return Answer(changed, lambda: changed_text(changed), answer.code)
 
@@ -229,12 +225,10 @@ def other_file(files: Sequence[str], path: Path) -> str:
 def reload_node(cli: Cli) -> str:
     try:
         reloaded = cli.node.reload()
-    except Silent as error:
+    except (Silent, Refused) as error:
         return f"not reloaded: {error}"
     except Unreachable:
         return NOT_RUNNING
-    except Refused as error:
-        return f"not reloaded: {error}"
     if not reloaded.restart:
         return RELOADED
     return f"{RELOADED}; restart it to apply {', '.join(reloaded.restart)}"

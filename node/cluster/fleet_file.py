@@ -22,7 +22,6 @@ from aggregator.reason import Reason
 from aggregator.text import UNREADABLE
 from node.identity import (
     MARKER_KEY,
-    FleetError,
     Identity,
     IdentityError,
     load,
@@ -70,83 +69,77 @@ class FleetFile(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def load_fleet(directory: Path, peer: str) -> FleetFile | None:
-    """The fleet of the node `peer`; None if it runs alone. Raises `FleetError`."""
+    """The fleet of the node `peer`; None if it runs alone. Raises `IdentityError`."""
     path = directory / NAME
     file = read(path)
     if file is None:
         return None
     reason = file.why_not()
     if reason:
-        raise FleetError(f"{path}: the membership in it cannot be used ({reason.value}): {RESTORE}")
+        raise IdentityError(f"{path}: the membership in it cannot be used ({reason.value}): {RESTORE}")
     if not all(key.is_genuine(file.id, verify_key) for key in file.network_keys):
-        raise FleetError(f"{path}: a network key in it is not signed with this fleet's key: {RESTORE}")
+        raise IdentityError(
+            f"{path}: a network key in it is not signed with this fleet's key: {RESTORE}"
+        )
     if file.member.peer != peer:
-        raise FleetError(
+        raise IdentityError(
             f"{path}: belongs to the node {file.member.peer}, but this is {peer} (a replaced key, or a copied file?): "
             f"restore {directory / NODE_KEY}, or move {path} away and join again"
         )
     marker_path = directory / MARKER_KEY
     copy = "copy it from another node of the fleet, or join again with a new invitation"
     if not marker_path.exists():
-        raise FleetError(f"{marker_path}: is missing: {copy}")
-    try:
-        marker = load_or_make_marker_key(marker_path)
-    except IdentityError as error:
-        raise FleetError(str(error)) from None
+        raise IdentityError(f"{marker_path}: is missing: {copy}")
+    marker = load_or_make_marker_key(marker_path)
     if file.marker != fingerprint(marker):
-        raise FleetError(
+        raise IdentityError(
             f"{marker_path}: is not the marker key of this fleet, so the fleet would create its issues again: {copy}"
         )
     return file
 
 
 def read(path: Path) -> FleetFile | None:
-    """The file at `path`; None if there is none. Raises `FleetError`."""
+    """The file at `path`; None if there is none. Raises `IdentityError`."""
     try:
         mode = path.stat().st_mode
         data = path.read_bytes()
     except FileNotFoundError:
         return None
     except OSError as error:
-        raise FleetError(f"{path}: cannot be read ({error.strerror}): check its owner") from None
+        raise IdentityError(f"{path}: cannot be read ({error.strerror}): check its owner") from None
     if mode & 0o077:
-        raise FleetError(
+        raise IdentityError(
             f"{path}: other users can read the fleet's keys (mode {mode & 0o777:04o}): chmod 600 {path}"
         )
     try:
         return msgspec.json.decode(data, type=FleetFile)
     except UNREADABLE as error:
-        raise FleetError(f"{path}: is damaged ({error}): {RESTORE}") from None
+        raise IdentityError(f"{path}: is damaged ({error}): {RESTORE}") from None
 
 
 def save(directory: Path, file: FleetFile) -> None:
-    """Replace the file as a whole. Raises `FleetError`; then the old one stays."""
-    try:
-        write_key(directory / NAME, msgspec.json.format(msgspec.json.encode(file)), "fleet file")
-    except IdentityError as error:
-        raise FleetError(str(error)) from None
+    """Replace the file as a whole. Raises `IdentityError`; then the old one stays."""
+    write_key(directory / NAME, msgspec.json.format(msgspec.json.encode(file)), "fleet file")
 
 
 def save_keys(directory: Path, keys: list[NetworkKey]) -> None:
-    """Add network keys. Raises `FleetError`."""
+    """Add network keys. Raises `IdentityError`."""
     file = read(directory / NAME)  # `aggregator join` may have changed it since the node started
     if file:
         save(directory, replace(file, network_keys=merge_keys(file.network_keys, keys)))
 
 
 def load_fleet_key(directory: Path, fleet: bytes) -> Identity:
-    """The private fleet key. Raises `FleetError` if it is not here, or is the key of another fleet."""
+    """The private fleet key. Raises `IdentityError` if it is not here, or is the key of another fleet."""
     path = directory / KEY_NAME
     try:
         key = load(path, "fleet's key")
     except FileNotFoundError:
-        raise FleetError(
+        raise IdentityError(
             f"{path}: is missing: run this on the machine where `aggregator init` ran, or copy the file from there"
         ) from None
-    except IdentityError as error:
-        raise FleetError(str(error)) from None
     if key.public != fleet:
-        raise FleetError(
+        raise IdentityError(
             f"{path}: is the key of another fleet: restore the one that `aggregator init` created here"
         )
     return key

@@ -34,7 +34,6 @@ from node.cluster.fleet_file import (
 )
 from node.identity import (
     MARKER_KEY,
-    FleetError,
     Identity,
     IdentityError,
     from_seed,
@@ -52,12 +51,9 @@ Ask = Callable[[str, str, bytes], Awaitable[bytes]]
 
 
 def make_fleet(directory: Path, node: Identity, name: str, length: int, now: float) -> FleetFile:
-    """Make `node` the first member of a new fleet. Raises `FleetError`."""
-    try:
-        key = load_or_make(directory / KEY_NAME, "fleet's key")
-        marker = load_or_make_marker_key(directory / MARKER_KEY)
-    except IdentityError as error:
-        raise FleetError(str(error)) from None
+    """Make `node` the first member of a new fleet. Raises `IdentityError`."""
+    key = load_or_make(directory / KEY_NAME, "fleet's key")
+    marker = load_or_make_marker_key(directory / MARKER_KEY)
     own = from_seed(secrets.token_bytes(SEED_BYTES))
     invitation = invite(key.public, own.public, now + OWN_INVITATION, 1, key.sign)
     file = FleetFile(
@@ -75,7 +71,7 @@ def make_fleet(directory: Path, node: Identity, name: str, length: int, now: flo
 def make_invitation(
     directory: Path, file: FleetFile, expires: float, uses: int, addresses: Sequence[str]
 ) -> str:
-    """A new invitation as a line of text, good until `expires` (Unix seconds). Raises `FleetError`."""
+    """A new invitation as a line of text, good until `expires` (Unix seconds). Raises `IdentityError`."""
     key = load_fleet_key(directory, file.id)
     seed = secrets.token_bytes(SEED_BYTES)
     token = Token(
@@ -91,16 +87,16 @@ def make_invitation(
 
 
 def check_joinable(directory: Path, token: Token, now: float) -> FleetFile | None:
-    """Raise `FleetError` if this state directory cannot join. Returns the fleet file if it is a member already."""
+    """Raise `IdentityError` if this state directory cannot join. Returns the fleet file if it is a member already."""
     path = directory / NAME
     before = read(path)
     if before is not None and before.id != token.fleet:
-        raise FleetError(
+        raise IdentityError(
             f"{path}: this node is a member of another fleet ({before.name}): to leave that one, stop the node and "
             f"move {path} away"
         )
     if now > token.invitation.expires:
-        raise FleetError(
+        raise IdentityError(
             f"the invitation expired at {rfc3339(token.invitation.expires)} by this machine's clock: ask for a new one "
             "(aggregator invite), or set the clock"
         )
@@ -115,7 +111,7 @@ def membership_for(node: Identity, token: Token, before: FleetFile | None) -> Me
 
 
 async def ask_to_join(request: Member, length: int, addresses: Sequence[str], ask: Ask) -> Member:
-    """The membership from the first node that admits this one, else `request`. Raises `FleetError` if one refuses.
+    """The membership from the first node that admits this one, else `request`. Raises `IdentityError` if one refuses.
 
     If nobody answers now, the first member that the running node meets will admit it.
     """
@@ -127,7 +123,7 @@ async def ask_to_join(request: Member, length: int, addresses: Sequence[str], as
             continue
         reason = read_refusal(answer)
         if reason in Reason.__members__ and reason != Reason.NOT_LET_IN.name:
-            raise FleetError(
+            raise IdentityError(
                 f"the fleet refused this node: it {Reason[reason].value}; ask for a new invitation (aggregator invite)"
             )
         hello = decode_hello(answer)
@@ -140,7 +136,7 @@ async def ask_to_join(request: Member, length: int, addresses: Sequence[str], as
 def save_fleet(
     directory: Path, token: Token, member: Member, seeds: Sequence[str], now: float
 ) -> FleetFile:
-    """Write the files of a member, or of a node that will join when it runs. Raises `FleetError`."""
+    """Write the files of a member, or of a node that will join when it runs. Raises `IdentityError`."""
     before = check_joinable(directory, token, now)
     file = FleetFile(
         name=token.name,
@@ -153,22 +149,19 @@ def save_fleet(
     )
     reason = file.why_not()
     if reason is not None:
-        raise FleetError(
+        raise IdentityError(
             f"this node cannot join with the invitation: it {reason.value}; ask for a new one"
         )
-    try:
-        write_key(directory / MARKER_KEY, token.marker_key, "marker key")
-    except IdentityError as error:
-        raise FleetError(str(error)) from None
+    write_key(directory / MARKER_KEY, token.marker_key, "marker key")
     save(directory, file)
     return file
 
 
 def own_fleet(directory: Path, node: Identity) -> FleetFile:
-    """The fleet of this node. Raises `FleetError` if it has none."""
+    """The fleet of this node. Raises `IdentityError` if it has none."""
     file = load_fleet(directory, node.peer)
     if file is None:
-        raise FleetError(
+        raise IdentityError(
             f"{directory / NAME}: this node is not in a fleet: `aggregator init` starts one, `aggregator join` joins "
             "one"
         )

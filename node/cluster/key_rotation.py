@@ -73,7 +73,7 @@ class KeyRotation:
     async def rotate(self, at_once: bool) -> tuple[NetworkKey, list[str]]:
         """Make the next key, unless one waits for its start already.
 
-        Returns it with the members that have not confirmed it. Raises `FleetError`.
+        Returns it with the members that have not confirmed it. Raises `IdentityError`.
         """
         now = self._clock.now()
         if at_once or self.keys[0].starts <= now:
@@ -87,12 +87,12 @@ class KeyRotation:
         return self.keys[0], sorted(self._unconfirmed())
 
     async def make_seal(self) -> Seal:
-        """Returns a function that signs bans. Raises `FleetError` if the fleet's key is not here."""
+        """Returns a function that signs bans. Raises `IdentityError` if the fleet's key is not here."""
         key = await trio.to_thread.run_sync(load_fleet_key, self._directory, self._fleet)
         return lambda decision: sign_ban(decision, key.public, key.sign)
 
     async def handle(self, peer: str, request: bytes) -> bytes:
-        """A member tells its keys. Raises ValueError (unreadable) or `FleetError`."""
+        """A member tells its keys. Raises ValueError (unreadable) or `IdentityError`."""
         await self._add(_decoder.decode(request))
         return b""
 
@@ -119,7 +119,7 @@ class KeyRotation:
             self._told[peer] = keys
 
     async def _add(self, keys: list[NetworkKey]) -> None:
-        """Save new keys of this fleet before they are used. Raises `FleetError`."""
+        """Save new keys of this fleet before they are used. Raises `IdentityError`."""
         async with self._lock:
             genuine = [key for key in keys if key.is_genuine(self._fleet, verify_key)]
             merged = merge_keys(self.keys, genuine)

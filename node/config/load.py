@@ -51,7 +51,11 @@ NO_TOKENS = (
 )
 
 
-class ConfigError(Exception):
+class SetupError(Exception):
+    """An operator has to fix something on this machine. The text says what, and how."""
+
+
+class ConfigError(SetupError):
     """The settings are refused. The text has one line per problem."""
 
 

@@ -17,6 +17,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
+from node.config import SetupError
 from node.identity import user_behind
 
 T = TypeVar("T")
@@ -32,7 +33,7 @@ ANCILLARY_BYTES = socket.CMSG_SPACE(CREDENTIALS.size)
 _SO_PASSRIGHTS = 83  # Python has no name for it
 
 
-class SocketError(Exception):
+class SocketError(SetupError):
     """A socket cannot be used; the text names it, the reason and the remedy."""
 
 

@@ -17,7 +17,7 @@ from node.cluster.join import (
     own_fleet,
     save_fleet,
 )
-from node.identity import MARKER_KEY, FleetError, Identity, load_or_make, verify_key
+from node.identity import MARKER_KEY, Identity, IdentityError, load_or_make, verify_key
 from tests.unit.people import ADDRESS
 
 NOW = 1_800_000_000.0
@@ -55,7 +55,7 @@ def test_a_founder_is_a_member_of_its_own_fleet(tmp_path: Path) -> None:
 
 def test_node_without_a_fleet_file_is_alone(tmp_path: Path) -> None:
     assert fleet_file.load_fleet(tmp_path, node(tmp_path).peer) is None
-    with pytest.raises(FleetError, match="is not in a fleet"):
+    with pytest.raises(IdentityError, match="is not in a fleet"):
         own_fleet(tmp_path, node(tmp_path))
 
 
@@ -80,10 +80,10 @@ def test_only_a_node_with_the_fleet_key_can_invite(tmp_path: Path) -> None:
     alice, bob, carol = tmp_path / "alice", tmp_path / "bob", tmp_path / "carol"
     founded(alice)
     joined(bob, alice)
-    with pytest.raises(FleetError, match="aggregator init"):
+    with pytest.raises(IdentityError, match="aggregator init"):
         joined(carol, bob)
     load_or_make(bob / fleet_file.KEY_NAME)
-    with pytest.raises(FleetError, match="another fleet"):
+    with pytest.raises(IdentityError, match="another fleet"):
         joined(carol, bob)
 
 
@@ -92,7 +92,7 @@ def test_an_expired_invitation_is_refused(tmp_path: Path) -> None:
     by = own_fleet(tmp_path / "alice", node(tmp_path / "alice"))
     line = make_invitation(tmp_path / "alice", by, NOW, 1, [])
     token = read_token(line, verify_key, lambda _: True)
-    with pytest.raises(FleetError, match=r"expired at 2027.*ask for a new one"):
+    with pytest.raises(IdentityError, match=r"expired at 2027.*ask for a new one"):
         joins(tmp_path / "bob", token, NOW + 3 * HOUR)
     assert not (tmp_path / "bob" / fleet_file.NAME).exists()
 
@@ -100,7 +100,7 @@ def test_an_expired_invitation_is_refused(tmp_path: Path) -> None:
 def test_join_tells_a_member_of_another_fleet_how_to_leave_it(tmp_path: Path) -> None:
     founded(tmp_path / "alice")
     before = founded(tmp_path / "bob")
-    with pytest.raises(FleetError, match=r"another fleet.*move .*fleet\.json away"):
+    with pytest.raises(IdentityError, match=r"another fleet.*move .*fleet\.json away"):
         joined(tmp_path / "bob", tmp_path / "alice")
     assert fleet_file.load_fleet(tmp_path / "bob", node(tmp_path / "bob").peer) == before
 
@@ -159,7 +159,7 @@ def spoil(directory: Path, how: str) -> None:
 def test_invalid_fleet_file_is_refused_with_a_remedy(tmp_path: Path, how: str, says: str) -> None:
     founded(tmp_path)
     spoil(tmp_path, how)
-    with pytest.raises(FleetError, match=says) as error:
+    with pytest.raises(IdentityError, match=says) as error:
         fleet_file.load_fleet(tmp_path, node(tmp_path).peer)
     assert str(tmp_path) in str(error.value)
 
@@ -171,7 +171,7 @@ def test_changed_fleet_file_is_refused(tmp_path: Path, part: str) -> None:
     held = msgspec.json.decode((tmp_path / fleet_file.NAME).read_bytes())
     held[part] = {"length": 0}.get(part, other[part])
     (tmp_path / fleet_file.NAME).write_bytes(msgspec.json.encode(held))
-    with pytest.raises(FleetError, match=r"fleet\.json"):
+    with pytest.raises(IdentityError, match=r"fleet\.json"):
         fleet_file.load_fleet(tmp_path, node(tmp_path).peer)
 
 
@@ -182,7 +182,7 @@ def test_failed_write_keeps_the_old_file(tmp_path: Path, monkeypatch: pytest.Mon
         raise OSError(28, "No space left on device")
 
     monkeypatch.setattr("os.fsync", full)
-    with pytest.raises(FleetError, match="No space"):
+    with pytest.raises(IdentityError, match="No space"):
         fleet_file.save(tmp_path, msgspec.structs.replace(before, name="other"))
     assert fleet_file.read(tmp_path / fleet_file.NAME) == before
     assert {each.name for each in tmp_path.iterdir()} == {"key", "marker.key", "fleet.key", "fleet.json"}

@@ -21,7 +21,7 @@ from node.api.schemas import PeerRow
 from node.cli.operate import ban, rotate_key
 from node.cli.queries import leader, machines
 from node.cluster.service import Election
-from node.identity import FleetError
+from node.identity import IdentityError
 from node.store.state import Seal
 from tests.integration.command_line import CommandLine
 from tests.integration.run_cli import Ran
@@ -112,7 +112,7 @@ class Situation:
 
     async def make_seal(self) -> Seal:
         if not self.fleet_key:
-            raise FleetError("fleet.key: is not here")
+            raise IdentityError("fleet.key: is not here")
         return lambda decision: sign_ban(decision, FLEET.public, FLEET.sign)
 
     async def rotate(self, at_once: bool) -> tuple[NetworkKey, list[str]]:

@@ -10,7 +10,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from aggregator.cluster.invitation import make_key
 from node.clock import SystemClock
 from node.cluster import fleet_file, key_rotation
-from node.identity import FleetError
+from node.identity import IdentityError
 from tests.integration.meshes import Founders, MeshNode, node
 from tests.integration.network_fleet import until
 
@@ -106,7 +106,7 @@ async def test_a_member_cannot_make_a_network_key(tmp_path: Path) -> None:
             forged = make_key(2, 0.0, b"x" * 32, mallory.sign)
             await alice.mesh.rotation.handle(peer, msgspec.msgpack.encode([forged]))
             assert generation(alice) == 1
-            with pytest.raises(FleetError, match="aggregator init"):
+            with pytest.raises(IdentityError, match="aggregator init"):
                 await bob.mesh.rotation.rotate(at_once=True)
 
 
@@ -114,7 +114,7 @@ async def test_a_key_that_cannot_be_saved_is_not_used(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def full(*_: object) -> None:
-        raise FleetError(
+        raise IdentityError(
             "fleet.json: cannot be written (No space left on device): check owner and space"
         )
 
@@ -122,6 +122,6 @@ async def test_a_key_that_cannot_be_saved_is_not_used(
     async with node(founders, tmp_path / "alice") as alice:
         give_fleet_key(founders, tmp_path / "alice")
         monkeypatch.setattr(key_rotation, "save_keys", full)
-        with pytest.raises(FleetError, match="No space"):
+        with pytest.raises(IdentityError, match="No space"):
             await alice.mesh.rotation.rotate(at_once=True)
         assert generation(alice) == 1

@@ -14,6 +14,7 @@ import structlog
 import trio
 
 from node.config.values import checked, is_peer_id
+from node.identity import IdentityError, write_key
 
 MOST_PEERS = 1000
 ADDRESSES_PER_PEER = 4
@@ -117,13 +118,10 @@ class AddressBook:
         data = msgspec.json.encode(rows)
         if data == self._saved:
             return
-        new = self._path.with_name(f".{self._path.name}.new")
         try:
-            new.touch(mode=0o600)
-            new.write_bytes(data)
-            new.replace(self._path)
+            write_key(self._path, data, "address book")
             self._saved = data
-        except OSError as error:
+        except IdentityError as error:
             log.warning("could not save the address book", reason=str(error))
 
     async def keep_saved(self) -> None:

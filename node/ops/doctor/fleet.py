@@ -10,7 +10,7 @@ from pathlib import Path
 from aggregator.github import Failure
 from node.api.schemas import Finding
 from node.cluster.fleet_file import NODE_KEY, load_fleet
-from node.identity import COPIED, FleetError, IdentityError, load, remedy_for_copy
+from node.identity import COPIED, IdentityError, load, remedy_for_copy
 from node.notify import find_targets
 from node.ops.doctor.case import Case, ok, problem, unknown
 
@@ -92,7 +92,7 @@ async def check_machines(case: Case) -> list[Finding]:
         fleet = load_fleet(directory, identity.peer)
     except FileNotFoundError:
         identity = fleet = None  # no node has run here yet
-    except (IdentityError, FleetError) as error:
+    except IdentityError as error:
         place, found, remedy = split_error(str(error))
         return [problem("machines", found, remedy, place)]
     if identity is None or fleet is None:
@@ -129,7 +129,7 @@ async def check_machines(case: Case) -> list[Finding]:
 
 
 def split_error(text: str) -> tuple[str, str, str]:
-    """The place, the reason and the remedy in a text of `FleetError` or `IdentityError`."""
+    """The place, the reason and the remedy in a text of `IdentityError`."""
     start, _, remedy = text.rpartition(": ")
     place, _, reason = start.partition(": ")
     return place, reason, remedy

@@ -118,9 +118,9 @@ async def run(
         issues.on_outcomes(pulls.on_outcomes)
         state.on_commit(pulls.on_commit)
         if cluster:
-            counts.on_pages(cluster.publish_pages)
-            counts.on_samples(cluster.publish_samples)
-            state.on_commit(cluster.publish_state)
+            counts.on_pages(cluster.gossip.add_pages)
+            counts.on_samples(cluster.samples.add)
+            state.on_commit(cluster.gossip.add_state)
             cluster.set_notifier(lambda: bool(notifier.targets))
 
         # The inner nursery stops first. So all accepted records are stored, and the other nodes hear of them.

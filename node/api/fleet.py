@@ -74,7 +74,7 @@ class MemberList:
         if not address and presence and presence.addresses:
             address = presence.addresses[0]
         last_presence = now - (elapsed - seen.received) if seen else 0.0
-        last_seen = max(last_presence, link.last_seen if link else 0.0)
+        last_seen = now if link else last_presence  # the network cuts a link that does not answer
         synced_at = self._sync.compared.get(peer) if link else None
         return PeerRow(
             peer=peer,

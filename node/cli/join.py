@@ -129,9 +129,8 @@ def parse_invitation(text: str) -> Token:
 
 async def test_addresses(token: Token, node: Identity) -> list[Tested]:
     """Test all addresses of the invitation at once, except those of this node."""
-    from node.cluster.network import hush, test_address
+    from node.cluster.network import test_address
 
-    hush()
     errors: dict[str, str | None] = {}
 
     async def test(address: str) -> None:
@@ -149,9 +148,8 @@ async def ask_members(request: Member, token: Token, node: Identity, tested: Seq
     from node.cluster.network import ask_address
 
     async def ask(address: str, protocol: str, question: bytes) -> bytes:
-        return await ask_address(
-            address, psk_of(token), node.private_bytes(), protocol, question, TEST_SECONDS
-        )
+        key = node.private_bytes()
+        return await ask_address(address, psk_of(token), key, TEST_SECONDS, protocol, question)
 
     answered = [each.address for each in tested if each.answered]
     return await ask_to_join(request, token.length, answered, ask)

@@ -100,14 +100,13 @@ class Gossip:
             await trio.sleep(FLUSH)
             self._changed = trio.Event()
             self._replica.sign_changed()
-            while len(outbox) and self._may_send():
+            while len(outbox):
+                jitter = self._random.random()
+                if not self._limit.take(self._clock.elapsed(), self._count_nodes(), jitter):
+                    break
                 await self._publish(outbox.take())
             if not len(outbox):
                 await self._changed.wait()
-
-    def _may_send(self) -> bool:
-        jitter = self._random.random()
-        return self._limit.take(self._clock.elapsed(), self._count_nodes(), jitter)
 
     async def _send_presence(self) -> None:
         """Every period, and soon after something in it has changed."""

@@ -4,7 +4,7 @@ A node counts and files without it. If the network is down, the node goes on alo
 """
 
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
@@ -16,10 +16,8 @@ from aggregator.cluster.handshake import PROTOCOL as HANDSHAKE
 from aggregator.cluster.messages import Presence
 from aggregator.cluster.presence import FirstSync, pulse_of
 from aggregator.cluster.replica import LocalNode, Replica
-from aggregator.counts.page import PageKey
 from aggregator.issues.election import ranked
 from aggregator.reason import Reason
-from aggregator.state import Decision, Fact, FactKey
 from node.cluster import key_rotation, samples, sync
 from node.cluster.fleet_file import FleetFile
 from node.cluster.gossip import Gossip, Intake
@@ -35,7 +33,6 @@ from node.identity import Identity
 from node.store import StoreError
 from node.store.counts import CountStore
 from node.store.state import StateStore
-from node.store.store import Sample
 
 ADDRESSES = 4  # at most, in one presence
 PURGE_EVERY = 10.0  # seconds between two looks for pages of banned nodes
@@ -135,27 +132,14 @@ class Cluster:
         node = LocalNode(counts.origin, file.length, identity.sign)
         self.replica = Replica(node, file.roster(), counts.ledger, state.shared, pulse)
         self.first_sync = FirstSync(clock.elapsed())
-        self.handshake = Handshake(self.replica, file, self.network, state, clock, self.first_sync)
+        self.handshake = Handshake(self.replica, file, network, state, clock, self.first_sync)
         self.neighbours = self.handshake.neighbours
         self.intake = Intake(self.replica, counts, state)
-        self.gossip = Gossip(self.replica, self.network, self.intake, clock, self.make_presence)
-        self.sync = Sync(
-            self.replica, self.network, self.intake, clock, self.first_sync, self.neighbours
-        )
-        self.samples = SampleExchange(context.store, self.network, self.neighbours)
+        self.gossip = Gossip(self.replica, network, self.intake, clock, self.make_presence)
+        self.sync = Sync(self.replica, network, self.intake, clock, self.first_sync, self.neighbours)
+        self.samples = SampleExchange(context.store, network, self.neighbours)
         self.election = Election(self.replica, self.first_sync, context, eligibility)
-        self.rotation = KeyRotation(directory, file, self.replica, self.handshake, self.network, clock)
-
-    def publish_pages(self, keys: Sequence[PageKey]) -> None:
-        self.gossip.add_pages(keys)
-
-    def publish_samples(self, new: Sequence[Sample]) -> None:
-        self.samples.add(new)
-
-    def publish_state(
-        self, facts: Sequence[tuple[FactKey, Fact]], decisions: Sequence[Decision]
-    ) -> None:
-        self.gossip.add_state(facts, decisions)
+        self.rotation = KeyRotation(directory, file, self.replica, self.handshake, network, clock)
 
     def set_notifier(self, has_targets: Callable[[], bool]) -> None:
         """`has_targets` says whether this node sends notifications now. The other nodes must know it."""
@@ -242,10 +226,6 @@ class Cluster:
     def refused(self) -> Counter[str]:
         """Refused nodes and messages, by name of the reason."""
         return self.intake.refused + self.handshake.refused
-
-    def addresses(self) -> list[str]:
-        """Where this node looks for others, with their peer ids. A presence may name 0.0.0.0, which nobody can dial."""
-        return self.network.others
 
     def clocks(self) -> dict[str, float]:
         """By how many seconds this clock is ahead of that of each node that is there."""

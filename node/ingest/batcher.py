@@ -9,7 +9,7 @@ one. Programs keep what was not acknowledged.
 
 import re
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
@@ -58,13 +58,9 @@ class Losses:
     """
 
     def __init__(self) -> None:
-        self._found: dict[tuple[str, str], Loss] = {}
+        # By service and reason. An empty service stands for programs without a name.
+        self.found: dict[tuple[str, str], Loss] = {}
         self._services: set[str] = set()
-
-    @property
-    def found(self) -> Mapping[tuple[str, str], Loss]:
-        """By service and reason. An empty service stands for programs without a name."""
-        return self._found
 
     def add(self, service: str, reason: str, count: int, now: float, answer: str = "") -> None:
         # the record may have been refused because of this name, and to redact a long one takes half a second
@@ -73,7 +69,7 @@ class Losses:
             if len(self._services) >= SERVICES:
                 service = OTHER
             self._services.add(service)
-        loss = self._found.setdefault((service, reason), Loss())
+        loss = self.found.setdefault((service, reason), Loss())
         loss.count += count
         loss.last = now
         loss.answer = redact_text(answer)
@@ -238,18 +234,15 @@ class Batcher:
             else:
                 await trio.lowlevel.checkpoint()
             self.counters["acknowledged"] += batch.records
-            self._answer(batch)
+            for session, following in batch.sessions.items():
+                self.sessions.settle(session, following)
+            for client, reply in batch.replies.items():
+                client.on_commit(reply)
         except StoreError as error:
             self._refuse(batch, error)
         finally:
             self._committing = None
             batch.done.set()
-
-    def _answer(self, batch: Batch) -> None:
-        for session, following in batch.sessions.items():
-            self.sessions.settle(session, following)
-        for client, reply in batch.replies.items():
-            client.on_commit(reply)
 
     def _refuse(self, batch: Batch, error: StoreError) -> None:
         grown, self.batch = self.batch, Batch(self.batch.number + 1)

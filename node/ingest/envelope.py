@@ -8,6 +8,7 @@ fills memory nor blocks the node.
 import zlib
 from collections.abc import AsyncGenerator, Callable, Iterator
 from contextlib import aclosing
+from functools import partial
 from typing import Any
 
 import brotli as untyped
@@ -148,34 +149,25 @@ def _find_unpacker(encoding: str) -> Unpack:
         case "" | "identity":
             return lambda data: iter((data,))
         case "gzip" | "deflate":
-            return _make_zlib()
+            stream = zlib.decompressobj(wbits=zlib.MAX_WBITS | 32)  # finds out whether it is gzip
+            return partial(_unpack_zlib, stream)
         case "br":
-            return _make_brotli()
+            return partial(_unpack_brotli, brotli.Decompressor())
         case _:
             raise BadRequest(415, "encoding is not supported: use gzip, deflate or br")
 
 
-def _make_zlib() -> Unpack:
-    stream = zlib.decompressobj(wbits=zlib.MAX_WBITS | 32)  # finds out whether it is gzip
-
-    def unpack(data: bytes) -> Iterator[bytes]:
-        while not stream.eof:  # after the end, zlib keeps a copy of its input at each call
-            piece = stream.decompress(data, PIECE)
-            yield piece
-            data = stream.unconsumed_tail
-            if not data and len(piece) < PIECE:
-                return
-        yield b""  # the caller checks the size of the request at each piece
-
-    return unpack
+def _unpack_zlib(stream: Any, data: bytes) -> Iterator[bytes]:
+    while not stream.eof:  # after the end, zlib keeps a copy of its input at each call
+        piece = stream.decompress(data, PIECE)
+        yield piece
+        data = stream.unconsumed_tail
+        if not data and len(piece) < PIECE:
+            return
+    yield b""  # the caller checks the size of the request at each piece
 
 
-def _make_brotli() -> Unpack:
-    stream = brotli.Decompressor()
-
-    def unpack(data: bytes) -> Iterator[bytes]:
-        while piece := stream.process(data, output_buffer_limit=PIECE):
-            yield piece
-            data = b""
-
-    return unpack
+def _unpack_brotli(stream: Any, data: bytes) -> Iterator[bytes]:
+    while piece := stream.process(data, output_buffer_limit=PIECE):
+        yield piece
+        data = b""

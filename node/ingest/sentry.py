@@ -119,6 +119,9 @@ class SentryReceiver:
             names = [name for name in taken if name]
             for name in names:
                 await self._wait_stored((user, name))
+        except BadRecord as error:
+            self._batcher.count_refused(str(error), service)
+            return _refuse(BadRequest(400, str(error)))
         except BadRequest as error:
             if error.status == BUSY:
                 self._batcher.count_dropped(service, 1)  # SDKs do not report these losses
@@ -200,11 +203,9 @@ class SentryReceiver:
                 # A repeat is known by its stack, and the variables in it differ. So they are not in the head.
                 self._batcher.take(decode_json(head), memoryview(frame), True, {"uid": user})
                 self._batcher.reply_to(delivery)
-        except BaseException as error:
+        except BaseException:
             self._events.pop(key, None)
             delivery.on_failure("not counted")
-            if isinstance(error, BadRecord):
-                raise BadRequest(400, str(error)) from None
             raise
         return name
 
@@ -213,10 +214,7 @@ class SentryReceiver:
         event = decode_map(payload)
         if event.get("type") == "transaction":
             return "", b"", b""
-        try:
-            record = read_event(event, service, self._salt)
-        except BadRecord as error:
-            raise BadRequest(400, str(error)) from None
+        record = read_event(event, service, self._salt)
         name = record.id.replace("-", "").lower()
         if not _ID.fullmatch(name):
             name = secrets.token_hex(16)

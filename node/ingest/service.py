@@ -2,7 +2,6 @@
 
 import signal
 import socket
-from collections.abc import Mapping
 from pathlib import Path
 
 import structlog
@@ -10,7 +9,7 @@ import trio
 
 from node.clock import Clock
 from node.config import Config, Places
-from node.ingest.batcher import DROPPED, Batcher, Loss
+from node.ingest.batcher import DROPPED, Batcher
 from node.ingest.receiver import IssueUrl, Receiver
 from node.ingest.sockets import NOTHING, Bound, Passed, bind, on_alarm
 from node.ingest.spool import SpoolReader
@@ -35,15 +34,11 @@ class IngestService:
         issue_url: IssueUrl,
     ) -> None:
         self.batcher = Batcher(store, counts, clock, config.client)
+        self.losses = self.batcher.losses.found
         self.spool = SpoolReader(places.spools, places.directory / "spool-reading", self.batcher)
         self._config = config
         self._places = places
         self._issue_url = issue_url
-
-    @property
-    def losses(self) -> Mapping[tuple[str, str], Loss]:
-        """Errors that were lost, by service and reason."""
-        return self.batcher.losses.found
 
     def statistics(self) -> dict[str, int]:
         """Counters since the start, by name. A missing name stands for 0."""

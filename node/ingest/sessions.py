@@ -8,6 +8,7 @@ A session is in memory only while a client uses it or a batch contains some of i
 """
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 
 import trio
 
@@ -15,17 +16,13 @@ from node.store import Store, StoreError
 from node.store.store import find_sessions
 
 
+@dataclass(slots=True, eq=False)
 class Session:
-    """One session that is in use."""
-
-    __slots__ = ("clients", "id", "next", "settled", "user")
-
-    def __init__(self, session: bytes, user: int) -> None:
-        self.id = session
-        self.user = user
-        self.next = 0  # the only number that is accepted; 0: not read from the store yet
-        self.settled = 0  # everything lower is on disk
-        self.clients = 0
+    id: bytes
+    user: int
+    next: int = 0  # the only number that is accepted; 0: not read from the store yet
+    settled: int = 0  # everything lower is on disk
+    clients: int = 0
 
 
 class Sessions:
@@ -46,12 +43,10 @@ class Sessions:
             for session in found:
                 session.clients += 1
             new = [session for session in found if not session.next]
+            if not new:
+                return found
             try:
-                stored = (
-                    await self._store.read(lambda db: find_sessions(db, [each.id for each in new]))
-                    if new
-                    else {}
-                )
+                stored = await self._store.read(lambda db: find_sessions(db, [each.id for each in new]))
             except StoreError:
                 for session in found:
                     self.leave(session)

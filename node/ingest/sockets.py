@@ -14,6 +14,7 @@ import socket
 import stat
 import struct
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
@@ -45,21 +46,19 @@ class Peer(NamedTuple):
     gid: int
 
 
+@dataclass
 class Bound:
-    """A bound socket and its path. `lock`: of a socket that is ours; None: somebody else looks after it."""
-
-    def __init__(self, sock: socket.socket, path: Path, lock: int | None) -> None:
-        self.socket = sock
-        self.path = path
-        self._lock = lock
+    socket: socket.socket
+    path: Path
+    lock: int | None  # of a socket that is ours; None: somebody else looks after it
 
     def close(self) -> None:
         """Close the socket, and remove its file if it is ours."""
         self.socket.close()
-        if self._lock is not None:
+        if self.lock is not None:
             self.path.unlink(missing_ok=True)
-            os.close(self._lock)
-            self._lock = None
+            os.close(self.lock)
+            self.lock = None
 
 
 Passed = Mapping[str, Bound]  # sockets that others bound, by what they are for
@@ -78,9 +77,7 @@ def bind(path: Path, kind: socket.SocketKind, mode: int, group: str = "") -> Bou
             lock = _lock(path)
             undo.callback(os.close, lock)
             _check_free(path, kind)
-            sock = undo.enter_context(
-                socket.socket(socket.AF_UNIX, kind | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC)
-            )
+            sock = undo.enter_context(socket.socket(socket.AF_UNIX, kind | socket.SOCK_NONBLOCK))
             _prepare(sock)
             hidden = path.with_name(f".{path.name}.new")
             hidden.unlink(missing_ok=True)
@@ -187,7 +184,7 @@ def _prepare(sock: socket.socket) -> None:
 def _lock(path: Path) -> int:
     handle = os.open(
         path.with_name(f".{path.name}.lock"),
-        os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW,
+        os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW,
         0o600,
     )
     try:

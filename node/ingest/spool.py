@@ -210,7 +210,7 @@ def _remove(path: Path) -> None:
 def open_spool(path: Path, oldest: float) -> FileIO:
     """The file with a lock on it. Raises `BadSpool`, or `BlockingIOError` while somebody writes to it. Blocks."""
     try:
-        handle = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC)
+        handle = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
     except OSError as error:
         if error.errno in NEVER:
             raise BadSpool(f"it cannot be opened ({error.strerror})") from None

@@ -34,7 +34,6 @@ def configure(level: str, form: str, clock: Clock, stream: TextIO | None = None)
     )
     structlog.configure(
         processors=[
-            structlog.contextvars.merge_contextvars,
             structlog.processors.add_log_level,
             structlog.processors.TimeStamper(fmt="iso", utc=True),
             structlog.processors.format_exc_info,
@@ -45,7 +44,6 @@ def configure(level: str, form: str, clock: Clock, stream: TextIO | None = None)
         ],
         wrapper_class=structlog.make_filtering_bound_logger(getattr(logging, level.upper())),
         logger_factory=structlog.PrintLoggerFactory(stream or cast("TextIO", Output())),
-        cache_logger_on_first_use=False,
     )
 
 

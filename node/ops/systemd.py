@@ -79,11 +79,11 @@ def _role_of(sock: socket.socket, name: str) -> str:
     return role
 
 
-def remedy_of(sockets: Mapping[str, Path]) -> str:
-    """How to change mode and group of passed sockets, by role. The node never does that."""
-    user = "--user " if any(path.is_relative_to(OF_A_USER) for path in sockets.values()) else ""
-    units = " ".join(UNITS[role] for role in sockets if role in UNITS) or "its socket unit"
-    edit = f"systemctl {user}edit {units}"
+def remedy_of(role: str, path: Path) -> str:
+    """How to change mode and group of a passed socket. The node never does that."""
+    user = "--user " if path.is_relative_to(OF_A_USER) else ""
+    unit = UNITS.get(role, "its socket unit")
+    edit = f"systemctl {user}edit {unit}"
     return f"set SocketMode= and SocketGroup= with `{edit}`, stop the node, and restart these units (docs/install.md)"
 
 
@@ -119,9 +119,7 @@ class Manager:
         """Never waits and never fails."""
         if not self._address:
             return
-        with socket.socket(
-            socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC
-        ) as to:
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) as to:
             try:
                 to.sendto(lines.encode(), self._address)
             except OSError as error:

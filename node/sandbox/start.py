@@ -39,10 +39,6 @@ class SandboxError(Exception):
     """The fix could not be checked. The text says why."""
 
 
-class NoSandbox(SandboxError):
-    """No fix can be checked on this machine. The text says why, and what to do."""
-
-
 class Limits(NamedTuple):
     """The limits of one check. The systemd unit has the same ones."""
 
@@ -76,7 +72,7 @@ async def open_sandbox(network: bool, limits: Limits) -> AsyncGenerator[trio.Soc
 async def run_bubblewrap(network: bool, limits: Limits) -> AsyncGenerator[trio.SocketStream]:
     program = shutil.which("bwrap")
     if program is None:
-        raise NoSandbox(f"there is no sandbox: {REMEDY}")
+        raise SandboxError(f"there is no sandbox: {REMEDY}")
     ours, theirs = socket.socketpair()
     stream = trio.SocketStream(trio.socket.from_stdlib_socket(ours))
     process, init = start(program, network, limits, theirs)
@@ -88,7 +84,7 @@ async def run_bubblewrap(network: bool, limits: Limits) -> AsyncGenerator[trio.S
         os.set_blocking(process.stderr.fileno(), False)
         reason = (process.stderr.read(2000) or b"").decode(errors="replace").strip()
         if reason.startswith("bwrap:"):
-            raise NoSandbox(
+            raise SandboxError(
                 f"bubblewrap cannot create a sandbox ({reason[6:].strip()}): {REMEDY}"
             ) from None
         raise SandboxError(f"the sandbox exited early: {reason or 'it was killed'}") from None

@@ -12,7 +12,6 @@ from aggregator.counts.page import (
     BadPage,
     Content,
     Origin,
-    Page,
     PageKey,
     horizon_at,
     keep_seconds,
@@ -104,19 +103,16 @@ class CountStore:
                 self.ledger.put(page, tallies)
             for listener in self._on_pages:
                 listener([page.key for page in pages])
-        self._tell_samples(samples)
-
-    async def keep(self, samples: Sequence[Sample]) -> None:
-        """Keep samples of what was counted before. Raises `StoreError`."""
-        await self._store.commit([put_samples(samples)])
-        self._tell_samples(samples)
+        for listener in self._on_samples:
+            listener(samples)
 
     async def merge(self, others: Sequence[Content]) -> None:
         """Take over pages of other nodes, which were checked. Raises `StoreError`."""
         async with self._lock:
             newest: dict[PageKey, Content] = {}
             for page, tallies in sorted(others, key=lambda content: content[0].rank()):
-                if self._is_news(page):
+                known = self.ledger.page(page.key)
+                if page.key.window >= self.ledger.horizon and newer(page, known):
                     newest[page.key] = page, tallies
             if not newest:
                 return
@@ -181,14 +177,6 @@ class CountStore:
     def _begin_incarnation(self) -> None:
         incarnation = secrets.token_hex(INCARNATION_CHARS // 2)
         self._writer = PageWriter(Origin(self._peer, incarnation), self._length)
-
-    def _is_news(self, page: Page) -> bool:
-        known = self.ledger.page(page.key)
-        return page.key.window >= self.ledger.horizon and newer(page, known)
-
-    def _tell_samples(self, samples: Sequence[Sample]) -> None:
-        for listener in self._on_samples:
-            listener(samples)
 
     def _set_lookback(self, now: float) -> None:
         horizon = horizon_at(now, keep_seconds(self._lookback), self._length)

@@ -7,6 +7,7 @@ import contextlib
 import errno
 import fcntl
 import os
+import shutil
 import sqlite3
 from enum import Enum
 from pathlib import Path
@@ -85,10 +86,9 @@ def explain(error: sqlite3.Error | OSError, place: Path) -> StoreError:
 
 def _is_full(directory: Path) -> bool:
     try:
-        found = os.statvfs(directory)
+        return shutil.disk_usage(directory).free < FULL_BYTES
     except OSError:
         return False
-    return found.f_bavail * found.f_frsize < FULL_BYTES
 
 
 def lock_directory(directory: Path) -> int:
@@ -99,7 +99,7 @@ def lock_directory(directory: Path) -> int:
     path = directory / "lock"
     try:
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-        handle = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+        handle = os.open(path, os.O_RDWR | os.O_CREAT, 0o600)
     except OSError as error:
         raise explain(error, path) from None
     try:

@@ -11,7 +11,7 @@ connection first. Operations set a result and never add to one, so writing one a
 import json
 import os
 from collections.abc import AsyncGenerator, Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing
 from pathlib import Path
 from sqlite3 import Connection, Error
 from typing import Any, NamedTuple, TypeVar
@@ -22,7 +22,7 @@ from msgspec.msgpack import decode, encode
 
 from aggregator.counts.history import DayKey, Row
 from aggregator.counts.page import Origin, Page, PageKey
-from aggregator.counts.tally import ServiceFilter, Total
+from aggregator.counts.tally import Total
 from node.store.database import (
     NAME,
     StoreError,
@@ -157,12 +157,11 @@ class Store:
 async def open_store(directory: Path) -> AsyncGenerator[Store]:
     """The store in `directory`, which is created if needed, and locked while the store is open. Raises `StoreError`."""
     lock = await trio.to_thread.run_sync(lock_directory, directory)
+    path = directory / NAME
     try:
-        store = Store(directory / NAME, await trio.to_thread.run_sync(open_writer, directory / NAME))
-        try:
+        writer = await trio.to_thread.run_sync(open_writer, path)
+        with closing(Store(path, writer)) as store:
             yield store
-        finally:
-            store.close()
     finally:
         os.close(lock)
 
@@ -314,18 +313,10 @@ def find_sample(db: Connection, sample_id: str) -> bytes | None:
     return row[0] if row else None
 
 
-def newest_samples(
-    db: Connection, signature: str, counts: ServiceFilter | None = None
-) -> list[tuple[str, bytes]]:
-    """(id, record) of the five newest samples of a signature. `counts`: only of the services that it accepts."""
-    found: list[tuple[str, bytes]] = []
-    query = "SELECT service, id, record FROM samples WHERE signature = ? ORDER BY day DESC, slot"
-    for service, name, record in db.execute(query, (signature,)):
-        if counts is None or counts(service):
-            found.append((name, record))
-        if len(found) == 5:
-            break
-    return found
+def newest_samples(db: Connection, signature: str) -> list[tuple[str, bytes]]:
+    """(id, record) of the five newest samples of a signature."""
+    query = "SELECT id, record FROM samples WHERE signature = ? ORDER BY day DESC, slot LIMIT 5"
+    return db.execute(query, (signature,)).fetchall()
 
 
 def samples_to_remove(db: Connection, most: int, size: int) -> list[str]:

@@ -15,7 +15,7 @@ from typing import Any
 import structlog
 import trio
 
-from node.cluster.network import Network, NetworkSettings, open_network
+from node.cluster.network import Network, NetworkSettings
 
 
 def say(**event: object) -> None:
@@ -63,7 +63,9 @@ async def main(options: dict[str, Any]) -> None:
     settings = NetworkSettings(psk="5e" * 32, listen=listen, seeds=seeds, **options)
     key = hashlib.sha256(name.encode()).digest()
     book = Path(directory) / f"{name}.json"
-    async with open_network(settings, key, book) as network, trio.open_nursery() as nursery:
+    network = Network(settings, key, book)
+    async with trio.open_nursery() as nursery:
+        await nursery.start(network.run)
         say(addresses=network.addresses, peer_id=network.peer_id)
         nursery.start_soon(tell_messages, network)
         nursery.start_soon(tell_links, network, stall)

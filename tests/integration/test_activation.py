@@ -135,7 +135,7 @@ def test_path_of_a_passed_socket_overrides_the_settings(tmp_path: Path, passing:
 
 def test_sockets_of_a_user_are_user_units():
     assert "systemctl --user edit error-aggregator.socket" in remedy_of(
-        {"ingest": Path("/run/user/7/x/ingest.sock")}
+        "ingest", Path("/run/user/7/x/ingest.sock")
     )
 
 

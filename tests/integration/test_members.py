@@ -49,7 +49,6 @@ class Link(NamedTuple):
     peer_id: str
     address: str = "/ip4/192.0.2.9/tcp/4001"
     direction: str = "out"
-    last_seen: float = NOW - 1
 
 
 def some_member(name: str) -> Member:

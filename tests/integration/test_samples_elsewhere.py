@@ -34,7 +34,7 @@ async def test_a_sample_can_be_read_when_its_node_is_gone(tmp_path: Path) -> Non
                 sample = Sample(
                     bob.counting.origin, "s1-1", "shop", 7, 20_000, 0, "first", encode(record)
                 )
-                await bob.counting.keep([sample])
+                await bob.counting.count([], {}, [sample])
                 while not await has_copy(alice, "first"):  # noqa: ASYNC110  # no event tells
                     await trio.sleep(0.05)
             await until(lambda: carol.mesh.neighbours() == [alice.mesh.replica.peer])

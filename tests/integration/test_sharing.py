@@ -42,11 +42,9 @@ async def test_no_log_line_of_one_service_appears_in_the_repository_of_another(
             made = bundle(answer["signature"], place, NOW, known, POLICY)
             assert made is not None
             (ours,) = made.total.samples
-            (stored,) = await node.store.read(
-                lambda db, place=place: newest_samples(db, answer["signature"], POLICY.routed_to(place))
-            )
-            assert stored[0] == ours
-            body = render.body(made, decode(stored[1]), SETTINGS, NOW)
+            stored = dict(await node.store.read(lambda db: newest_samples(db, answer["signature"])))
+            assert [name for name, data in stored.items() if decode(data).service == mine] == [ours]
+            body = render.body(made, decode(stored[ours]), SETTINGS, NOW)
             assert f"a line of {mine}" in body
             assert f"{count:,}" in body
             assert others not in body

@@ -184,9 +184,9 @@ class SimNode:
             network = cast("Network", self.network)
             cluster = self.cluster = Cluster(context, membership, network, counts, state, access)
             others = OtherNodes(cluster.election.why_not, cluster.samples.read, TICK_DELAY)
-            counts.on_pages(cluster.publish_pages)
-            counts.on_samples(cluster.publish_samples)
-            state.on_commit(cluster.publish_state)
+            counts.on_pages(cluster.gossip.add_pages)
+            counts.on_samples(cluster.samples.add)
+            state.on_commit(cluster.gossip.add_state)
             await nursery.start(cluster.run)
         self.known = known
         self.state = state

@@ -2,21 +2,17 @@
 
 from node.cluster import NetworkError
 from node.cluster.network.links import PeerLink
-from node.cluster.network.network import Network, open_network
+from node.cluster.network.network import Network
 from node.cluster.network.probe import ask_address, test_address
 from node.cluster.network.requests import Handler
-from node.cluster.network.settings import NetworkSettings, hush
-from node.cluster.network.workarounds import PINNED
+from node.cluster.network.settings import NetworkSettings
 
 __all__ = [
-    "PINNED",
     "Handler",
     "Network",
     "NetworkError",
     "NetworkSettings",
     "PeerLink",
     "ask_address",
-    "hush",
-    "open_network",
     "test_address",
 ]

@@ -13,7 +13,6 @@ from typing import cast
 
 import trio
 from libp2p import new_host
-from libp2p.abc import INetConn
 from libp2p.crypto.keys import KeyPair
 from libp2p.crypto.x25519 import create_new_key_pair
 from libp2p.custom_types import TProtocol
@@ -30,7 +29,7 @@ from libp2p.tools.anyio_service import background_trio_service
 from multiaddr import Multiaddr
 
 from node.cluster import NetworkError
-from node.cluster.network.links import CONNECTIONS_PER_PEER, Links
+from node.cluster.network.links import CONNECTIONS_PER_PEER, Links, close_all
 from node.cluster.network.settings import NetworkSettings, NetworkStatistics, host_and_port
 from node.cluster.network.workarounds import GuardedPubsub, GuardedSwarm, KnownTcp, known_tcp
 
@@ -60,12 +59,6 @@ class Stack:
     def is_alive(self) -> bool:
         """A service can end without an exception that anybody sees."""
         return self.swarm.get_manager().is_running and self.pubsub.get_manager().is_running
-
-
-async def close_all(connections: Sequence[INetConn]) -> None:
-    async with trio.open_nursery() as nursery:
-        for connection in connections:
-            nursery.start_soon(connection.close)
 
 
 @asynccontextmanager
@@ -121,9 +114,7 @@ async def running(host: BasicHost) -> AsyncGenerator[None]:
 async def _close_connections(swarm: Swarm) -> None:
     """The library leaves connections and listeners open when it is cancelled."""
     with trio.move_on_after(CLOSE_SECONDS, shield=True):
-        async with trio.open_nursery() as nursery:
-            for closing in (*swarm.get_connections(), *swarm.listeners.values()):
-                nursery.start_soon(closing.close)
+        await close_all([*swarm.get_connections(), *swarm.listeners.values()])
 
 
 def check_port(address: str) -> None:

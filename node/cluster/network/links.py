@@ -7,7 +7,6 @@ once, with its first 28 bytes. Recorded bytes open nothing when somebody sends t
 Somebody with an old invitation has the key, too. So callers in their handshake take no place of a link, either.
 """
 
-import time
 from collections import Counter, deque
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import asynccontextmanager
@@ -17,7 +16,7 @@ from typing import Literal
 
 import trio
 from Crypto.Cipher import Salsa20
-from libp2p.abc import INetConn
+from libp2p.abc import IListener, INetConn
 from libp2p.io.abc import ReadWriteCloser
 from libp2p.network.swarm import Swarm
 from libp2p.rcmgr import Direction
@@ -47,11 +46,6 @@ class PeerLink:
     @property
     def machine(self) -> str:
         return machine_of(host_and_port(self.address)[0]) if self.address else ""
-
-    @property
-    def last_seen(self) -> float:
-        """Unix seconds. It is now, because a peer that does not answer is cut."""
-        return time.time()
 
 
 class Links:
@@ -119,6 +113,12 @@ class Links:
         if self.swarm is None:
             return []
         return [each for each in self.swarm.get_connections() if not each.is_closed]
+
+
+async def close_all(connections: Sequence[INetConn | IListener]) -> None:
+    async with trio.open_nursery() as nursery:
+        for connection in connections:
+            nursery.start_soon(connection.close)
 
 
 def accept_all(_peer_id: str) -> bool:
@@ -207,10 +207,6 @@ class KnownCaller(ReadWriteCloser):
         return self._stream.get_remote_address()
 
 
-def _decrypt(psk: str, nonce: bytes, data: bytes) -> bytes:
-    return Salsa20.new(bytes.fromhex(psk), nonce).decrypt(data)
-
-
 async def check_key(caller: ReadWriteCloser, psk: str, nonces: deque[bytes]) -> KnownCaller:
     """Wait until the caller has shown the key. Raises NetworkError. `nonces` of earlier callers open nothing."""
     shown = b""
@@ -223,7 +219,8 @@ async def check_key(caller: ReadWriteCloser, psk: str, nonces: deque[bytes]) -> 
     if not shown:
         raise SaidNothing
     nonce = shown[:NONCE_BYTES]
-    if len(shown) < SHOWN_BYTES or _decrypt(psk, nonce, shown[NONCE_BYTES:]) != HELLO:
+    encrypted = shown[NONCE_BYTES:]
+    if len(shown) < SHOWN_BYTES or Salsa20.new(bytes.fromhex(psk), nonce).decrypt(encrypted) != HELLO:
         raise NetworkError(f"{caller.get_remote_address()} did not use the network key")
     if nonce in nonces:
         raise NetworkError(f"{caller.get_remote_address()} replayed another connection's handshake")

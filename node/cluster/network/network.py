@@ -9,8 +9,6 @@ A message is a hint that may be lost, doubled or late. Nodes agree because they 
 fails, everything below this file is built anew.
 """
 
-from collections.abc import AsyncGenerator
-from contextlib import asynccontextmanager
 from dataclasses import replace
 from pathlib import Path
 
@@ -24,7 +22,6 @@ from node.cluster.network.addressbook import SAVE_SECONDS, AddressBook
 from node.cluster.network.host import TOPIC, Stack, check_port, open_stack
 from node.cluster.network.links import Links, PeerLink, Rule, accept_all
 from node.cluster.network.overlay import Dialler, Overlay
-from node.cluster.network.probe import test_address
 from node.cluster.network.requests import Answers, Handler, Questions
 from node.cluster.network.settings import (
     NetworkSettings,
@@ -52,7 +49,6 @@ class Network:
         check_version()
         self.stack: Stack | None = None  # None while it is built; only for this folder and its tests
         self._settings = settings
-        self._private_key = private_key
         self._keys = key_pair(private_key)
         self.peer_id = peer_id_of(self._keys)
         self._listen = settings.listen
@@ -133,10 +129,6 @@ class Network:
     def peers(self) -> list[PeerLink]:
         return self._links.all()
 
-    async def test(self, address: str, timeout: float) -> str | None:
-        """None if a node answers at `<address>/p2p/<peer id>` with the network key of now, else why not."""
-        return await test_address(address, self._settings.psk, self._private_key, timeout)
-
     async def disconnect(self, peer_id: str) -> None:
         """Cut a peer off and do not dial it for a minute. To keep it away, do not `accept` it."""
         if self._overlay is not None:
@@ -211,15 +203,3 @@ class Network:
         if self.stack is None:
             return []
         return list(self._listen)
-
-
-@asynccontextmanager
-async def open_network(
-    settings: NetworkSettings, private_key: bytes, address_book: Path
-) -> AsyncGenerator[Network]:
-    """A running network for as long as the block lasts, for users that need no handler from the first moment."""
-    network = Network(settings, private_key, address_book)
-    async with trio.open_nursery() as nursery:
-        await nursery.start(network.run)
-        yield network
-        nursery.cancel_scope.cancel()

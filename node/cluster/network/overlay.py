@@ -21,8 +21,8 @@ from multiaddr import Multiaddr
 
 from node.cluster import NetworkError
 from node.cluster.network.addressbook import AddressBook
-from node.cluster.network.host import Stack, close_all
-from node.cluster.network.links import Links, PeerLink
+from node.cluster.network.host import Stack
+from node.cluster.network.links import Links, PeerLink, close_all
 from node.cluster.network.probe import explain_failure
 from node.cluster.network.settings import NetworkSettings, library_id
 

@@ -16,6 +16,7 @@ from node.cluster.network.requests import Questions
 from node.cluster.network.settings import (
     NetworkSettings,
     host_and_port,
+    hush,
     key_pair,
     library_id,
     peer_id_of,
@@ -28,7 +29,7 @@ _MAYBE = "a different network key, or another program on that port"
 async def test_address(multiaddr: str, psk: str, key: bytes, timeout: float) -> str | None:
     """None if the node named in `<address>/p2p/<peer id>` answers, else why not. It need not accept this peer."""
     try:
-        await _visit(multiaddr, psk, key, timeout)
+        await ask_address(multiaddr, psk, key, timeout)
     except NetworkError as error:
         return str(error)
     return None
@@ -38,23 +39,12 @@ async def ask_address(
     multiaddr: str,
     psk: str,
     key: bytes,
-    protocol: str,
-    payload: bytes,
-    timeout: float,
-) -> bytes:
-    """The answer of the node at this address to one question. Raises NetworkError."""
-    return await _visit(multiaddr, psk, key, timeout, protocol, payload)
-
-
-async def _visit(
-    multiaddr: str,
-    psk: str,
-    key: bytes,
     timeout: float,
     protocol: str = "",
     question: bytes = b"",
 ) -> bytes:
-    """Connect with the identity of `key` (32 bytes), ask if there is a protocol, and close the connection."""
+    """Connect with the identity of `key`, ask if there is a protocol, and return the answer. Raises NetworkError."""
+    hush()
     pair = split_peer(multiaddr)
     if pair is None:
         raise NetworkError(

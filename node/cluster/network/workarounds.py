@@ -1,6 +1,6 @@
 """Every use of what libp2p does not promise, each with its reason. For each there is a test that fails without it.
 
-- Functions that are replaced for the whole process (`patch_library`)
+- Functions that are replaced for the whole process (`_REPLACED`)
 - TCP with known sockets: if the library is cancelled while it closes a connection, the socket stays open for good. So
   the stack closes what is left when its services have ended.
 - Pubsub that loses no messages, repeats none, and survives bad ones
@@ -47,7 +47,7 @@ from libp2p.utils.varint import read_varint_prefixed_bytes_limited
 from multiaddr import Multiaddr
 
 from node.cluster import NetworkError
-from node.cluster.network.links import NONCES, Links, SaidNothing, WaitingRoom, check_key
+from node.cluster.network.links import NONCES, Links, SaidNothing, WaitingRoom, check_key, close_all
 from node.cluster.network.settings import KEY_NOT_SHOWN, NetworkStatistics, describe
 
 PINNED = "0.8.1"  # version of the library
@@ -135,11 +135,6 @@ def _identify_nobody(*_: object, **__: object) -> None:
     """
 
 
-def patch_library() -> None:
-    for where, name, ours in _REPLACED:
-        setattr(where, name, ours)
-
-
 _REPLACED: list[tuple[Any, str, Any]] = [
     (pubsub, "maybe_consume_signed_record", _accept_record),
     (gossipsub, "maybe_consume_signed_record", _accept_record),
@@ -158,6 +153,8 @@ _REPLACED: list[tuple[Any, str, Any]] = [
     (monitor, "ping_connection", _ping_if_silent),
     (BasicHost, "_schedule_identify", _identify_nobody),
 ]
+for _where, _name, _ours in _REPLACED:  # at import, because visits to a node have no stack
+    setattr(_where, _name, _ours)
 
 
 class KnownTcp(TCP):
@@ -383,9 +380,7 @@ class GuardedSwarm(Swarm):
             self._statistics.reject("connection refused", f"{peer_id}: {reason}")
             await muxed_conn.close()
             raise SwarmException(f"connection refused: {reason}")
-        async with trio.open_nursery() as nursery:
-            for displaced in self._links.displaced_by(peer_id):
-                nursery.start_soon(displaced.close)
+        await close_all(self._links.displaced_by(peer_id))
         return await super().add_conn(muxed_conn, direction)
 
     def _limit_unread(self, muxed_conn: IMuxedConn) -> None:
@@ -415,9 +410,6 @@ class GuardedSwarm(Swarm):
                     transport.close_at(connection.get_remote_address())
 
         connection.close = close_in_time
-
-
-patch_library()  # also for visits to a node, which have no stack
 
 
 def check_version() -> None:

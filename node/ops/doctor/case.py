@@ -113,7 +113,7 @@ def node_facts(
         neighbours=cluster.neighbours(),
         others=len(cluster.replica.roster.members()) - 1,
         crowded=cluster.handshake.is_crowded(),
-        addresses=cluster.addresses(),
+        addresses=cluster.network.others,  # a presence may name 0.0.0.0, which nobody can dial
         clocks=cluster.clocks(),
     )
 

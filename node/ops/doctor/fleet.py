@@ -113,10 +113,8 @@ async def check_machines(case: Case) -> list[Finding]:
     addresses = node.addresses if node else [*case.config.network.seeds, *fleet.seeds]
     others = [each for each in addresses if not each.endswith(identity.peer)]
     if others:
-        from node.cluster.network import hush, test_address  # takes a second
+        from node.cluster.network import test_address  # takes a second
 
-        if node is None:
-            hush()  # the finding is all that the command line prints
         psk = fleet.psk(time.time())
         key = identity.private_bytes()
         return [

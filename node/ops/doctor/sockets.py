@@ -67,7 +67,7 @@ def check_socket(role: str, mode: int, group: str, case: Case) -> Finding:
         )
     remedy = "restart the node, which sets mode and group"
     if role in case.places.passed:
-        remedy = remedy_of({role: path})
+        remedy = remedy_of(role, path)
     if stat.S_IMODE(seen.st_mode) != mode:
         return problem(
             "socket", f"has mode {stat.S_IMODE(seen.st_mode):04o}, not {mode:04o}", remedy, about

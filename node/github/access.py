@@ -8,7 +8,7 @@ A node does not ask GitHub in advance whether it may file. If a run fails becaus
 node stands back for a while, so that the next candidate files.
 """
 
-from collections.abc import Awaitable, Callable, Collection, Iterable
+from collections.abc import Awaitable, Callable, Iterable
 from email.utils import parsedate_to_datetime
 from pathlib import Path
 from typing import Any, TypeVar
@@ -59,7 +59,7 @@ from node.clock import Clock
 from node.config import Config, ConfigError
 from node.config.live import LiveSettings
 from node.github import claims, issues, pulls
-from node.github.client import GitHubClient, GitHubStatistics
+from node.github.client import GitHubClient, GitHubStatistics, send
 from node.github.errors import Elsewhere
 from node.github.repository import FACTS_AGE, RepositoryFacts, Session, read_rights
 from node.github.token import App, GitHubToken, TokenError, find_token
@@ -101,29 +101,18 @@ HANDLERS: dict[type[Call[Any]], Callable[[Session, Any], Awaitable[Any]]] = {
 }
 
 
-class GitHub:
-    """`public`: the public repositories that this node may write to; asked for at each write."""
-
-    def __init__(
-        self, client: GitHubClient, clock: Clock, public: Callable[[], Collection[str]] = tuple
-    ) -> None:
-        self._session = Session(client, clock, public)
-
+class GitHub(Session):
     async def perform(self, call: Call[T]) -> T:
         """Carry out one request. Raises NotSent, Unsure and Rejected, as the request says, and nothing else."""
         try:
-            return await HANDLERS[type(call)](self._session, call)
+            return await HANDLERS[type(call)](self, call)
         except Elsewhere:
-            self._session.repositories.forget()
+            self.forget_repositories()
             raise
 
     async def download_archive(self, repository: str, sha: str, path: Path) -> None:
         """Write the files of one commit to `path`. Raises NotSent and Rejected."""
-        await pulls.download_archive(self._session, repository, sha, path)
-
-    def close(self) -> None:
-        """Close the connection. A run that is under way opens another one."""
-        self._session.client.close()
+        await pulls.download_archive(self, repository, sha, path)
 
     async def login(self) -> str:
         """The account of the token; for an app, its name with `[bot]`. Raises NotSent and Rejected."""
@@ -132,13 +121,13 @@ class GitHub:
             _, answer = g.requester.graphql_query("query { viewer { login } }", {})
             return msgspec.convert(answer["data"]["viewer"]["login"], str)
 
-        return await self._session.client.read(read, resource="graphql")
+        return await self.client.read(read, resource="graphql")
 
     # The questions of `doctor`. All raise NotSent and Rejected.
 
     async def facts(self, repository: str, age: float = FACTS_AGE) -> RepositoryFacts:
         """The properties of a repository, at most `age` seconds old."""
-        return RepositoryFacts.read(await self._session.repositories.get(repository, age))
+        return RepositoryFacts.read(await self.readable(repository, age))
 
     async def lacks(self, name: str, permission: str) -> Reason | None:
         """Why the token cannot do what needs this permission; None: it can.
@@ -147,14 +136,10 @@ class GitHub:
         before the body. So a write without any content is refused with 403 if the permission is missing, and with 422
         if it is there. Nothing can come of such a request. `CLAIM_REFUSED`: the repository has no commit.
         """
-        repository = await self._session.repositories.get(name)
+        repository = await self.readable(name)
         url = f"{repository.url}/{PLACES[permission]}"
-
-        def probe(g: Github) -> None:
-            g.requester.requestJsonAndCheck("POST", url, input={})
-
         try:
-            await self._session.client.write("probe", probe)
+            await self.client.write("probe", lambda g: send(g, "POST", url, {}))
         except Rejected as refused:
             if refused.reason is Reason.REPOSITORY_MISSING:
                 return Reason.FORBIDDEN
@@ -164,11 +149,10 @@ class GitHub:
 
     async def clock_ahead(self) -> float:
         """Seconds by which this machine's clock is ahead of GitHub's, to about a second."""
-        clock = self._session.clock
-        before = clock.now()
-        headers, _ = await self._session.client.read(ask_root)
+        before = self.clock.now()
+        headers, _ = await self.client.read(ask_root)
         date = parsedate_to_datetime(headers["date"]).timestamp()
-        return (before + clock.now()) / 2 - (date + 0.5)  # a date has whole seconds
+        return (before + self.clock.now()) / 2 - (date + 0.5)  # a date has whole seconds
 
     async def scopes(self) -> frozenset[str] | None:
         """The scopes of a classic token; None for the other kinds."""
@@ -178,7 +162,7 @@ class GitHub:
             scopes = g.requester.oauth_scopes
             return None if scopes is None else frozenset(scopes)
 
-        return await self._session.client.read(read)
+        return await self.client.read(read)
 
 
 def ask_root(g: Github) -> tuple[dict[str, Any], Any]:
@@ -217,7 +201,7 @@ class GitHubAccess:
         if client_key == self._client_key:
             return False
         if self.github:
-            self.github.close()
+            self.github.client.close()  # a run that is under way opens another connection
         self._client_key = client_key
         self.token = token
         self.login = ""
@@ -306,7 +290,7 @@ class GitHubAccess:
 def _host(config: Config) -> str:
     """The host whose token is looked for."""
     host = urlsplit(config.github.api_url).hostname or "github.com"
-    return host.removeprefix("api.") if host == "api.github.com" else host
+    return "github.com" if host == "api.github.com" else host
 
 
 def _app(config: Config) -> App | None:

@@ -8,7 +8,6 @@ The tree has one small file. GitHub answers 500 to a commit with the empty tree.
 repository would count as one that adds its workflows, and most tokens may not do that.
 """
 
-from datetime import UTC, datetime
 from typing import Any
 from urllib.parse import quote
 
@@ -29,6 +28,8 @@ from aggregator.github import (
     ref,
 )
 from aggregator.reason import Reason
+from aggregator.text import rfc3339
+from node.github.client import send
 from node.github.errors import says, text_of
 from node.github.repository import Session
 
@@ -42,7 +43,7 @@ FILE = {
 
 
 async def read_head(session: Session, call: ReadClaim) -> Claim | None:
-    repository = await session.repositories.get(call.repository)
+    repository = await session.readable(call.repository)
     name = ref(call.group, call.kind)
 
     def read(_: Github) -> tuple[str, str] | None:
@@ -64,7 +65,7 @@ async def read_head(session: Session, call: ReadClaim) -> Claim | None:
 
 async def create_claim(session: Session, call: CreateClaim) -> Claim | None:
     claim = call.claim
-    repository = await session.repositories.writable(claim.repository)
+    repository = await session.writable(claim.repository)
     sha = await _create_commit(session, repository, claim, parents=[])
 
     def create(_: Github) -> bool:
@@ -83,13 +84,13 @@ async def create_claim(session: Session, call: CreateClaim) -> Claim | None:
 
 async def advance_claim(session: Session, call: AdvanceClaim) -> Claim | None:
     claim = call.claim
-    repository = await session.repositories.writable(claim.repository)
+    repository = await session.writable(claim.repository)
     sha = await _create_commit(session, repository, claim, parents=[claim.parent])
     url = f"{repository.url}/git/{quote(ref(claim.group, claim.kind))}"
 
     def advance(g: Github) -> bool:
         try:
-            g.requester.requestJsonAndCheck("PATCH", url, input={"sha": sha, "force": False})
+            send(g, "PATCH", url, {"sha": sha, "force": False})
         except GithubException as error:
             if says(error, 422, "not a fast forward"):
                 return False
@@ -116,8 +117,7 @@ async def _create_commit(
             lambda g: create_object(g, repository, "trees", {"tree": [FILE]})
         )
         session.claim_trees[repository.id] = tree
-    date = datetime.fromtimestamp(int(claim.at), UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-    author = {**AUTHOR, "date": date}
+    author = {**AUTHOR, "date": rfc3339(int(claim.at))}
     commit = {
         "message": claim.message(),
         "tree": tree,
@@ -131,9 +131,7 @@ async def _create_commit(
 def create_object(g: Github, repository: Repository, kind: str, content: dict[str, Any]) -> str:
     """The sha of a new git object. GitHub gives the same one if the object exists."""
     try:
-        _, created = g.requester.requestJsonAndCheck(
-            "POST", f"{repository.url}/git/{kind}", input=content
-        )
+        created = send(g, "POST", f"{repository.url}/git/{kind}", content)
     except UnknownObjectException as error:
         raise Rejected(Reason.FORBIDDEN, f"{text_of(error)}: the token may not write contents") from None
     except GithubException as error:

@@ -18,7 +18,7 @@ from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from types import TracebackType
-from typing import TypeVar
+from typing import Any, TypeVar
 
 import anyio
 import anyio.to_thread
@@ -30,7 +30,7 @@ from aggregator import __version__
 from aggregator.github import Failure, NotSent
 from aggregator.reason import Reason
 from node.clock import Clock
-from node.github.errors import Moved, failure_of
+from node.github.errors import LONGEST_WAIT, Moved, failure_of
 from node.github.token import GitHubToken
 
 API_VERSION = "2022-11-28"
@@ -42,7 +42,6 @@ READS = frozenset({"GET", "HEAD"})
 AWAY = frozenset({500, 502, 503, 504})
 REDIRECTS = frozenset({301, 307, 308})
 DOUBLINGS = 4  # after several rate limits in a row, wait at most 16 times as long as GitHub asked
-LONGEST = 3700.0  # seconds to wait at most; the primary limit is reset every hour
 # seconds in which a write must have its turn; with `TIMEOUT` far below the takeover age of a claim
 START = 10.0
 
@@ -172,13 +171,21 @@ class GitHubClient:
         if failure.reason is Reason.RATE_LIMITED:
             doublings = min(self._limits_in_a_row[resource], DOUBLINGS)
             self._limits_in_a_row[resource] += 1
-            failure.retry_after = min(failure.retry_after * 2**doublings, LONGEST)
+            failure.retry_after = min(failure.retry_after * 2**doublings, LONGEST_WAIT)
             self._limited_until[resource] = self._clock.elapsed() + failure.retry_after
 
     def _read_limit(self, resource: str) -> None:
         remaining, limit = self._github.requester.rate_limiting
         if limit >= 0:
             self.statistics.limits[resource] = remaining, limit
+
+
+def get(g: Github, url: str, query: dict[str, Any] | None = None) -> Any:
+    return g.requester.requestJsonAndCheck("GET", url, query)[1]
+
+
+def send(g: Github, method: str, url: str, content: object = None) -> Any:
+    return g.requester.requestJsonAndCheck(method, url, input=content)[1]
 
 
 def _auth(token: GitHubToken) -> Auth.Auth:

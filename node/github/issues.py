@@ -7,6 +7,7 @@ twice and none is missed. Each page is converted at once, because strangers may 
 from collections.abc import Callable, Mapping
 from datetime import datetime
 from email.utils import parsedate_to_datetime
+from functools import partial
 from typing import Any, Generic, NamedTuple, TypeVar
 
 import msgspec
@@ -32,7 +33,8 @@ from aggregator.github import (
     hidden_lines,
 )
 from aggregator.issues.task import OWN_LABEL
-from node.github.client import PER_PAGE, GitHubClient
+from aggregator.pulls.calls import AddLabels, UnassignCopilot
+from node.github.client import PER_PAGE, GitHubClient, get, send
 from node.github.errors import Moved, about_issue, about_moved_issue, says
 from node.github.repository import FACTS_AGE, Session
 
@@ -154,7 +156,7 @@ def issue_of(wire: WireIssue, repository: str) -> Issue:
     )
 
 
-def read_issues(text: str, repository: str, *, pulls: bool) -> list[Issue]:
+def read_issues(repository: str, text: str, *, pulls: bool) -> list[Issue]:
     """The issues of one page, with only the hidden lines of their bodies. `pulls`: with the pull requests."""
     found: list[Issue] = []
     for wire in msgspec.json.decode(text, type=list[WireIssue]):
@@ -188,21 +190,15 @@ DUPLICATE_QUERY = """query($owner: String!, $name: String!, $number: Int!) { rep
 
 async def list_issues(session: Session, call: ListIssues) -> Listed:
     """One request for each 100 of our issues."""
-    repository = await session.repositories.get(call.repository)
-
-    def convert(text: str) -> list[Issue]:
-        return read_issues(text, call.repository, pulls=False)
-
+    repository = await session.readable(call.repository)
+    convert = partial(read_issues, call.repository, pulls=False)
     part = await read_list(session.client, f"{repository.url}/issues", OURS, convert, MOST_PAGES)
     return Listed(tuple(part.items), part.at)
 
 
 async def list_newer(session: Session, call: ListNewer) -> tuple[Issue, ...]:
-    repository = await session.repositories.get(call.repository)
-
-    def convert(text: str) -> list[Issue]:
-        return read_issues(text, call.repository, pulls=True)
-
+    repository = await session.readable(call.repository)
+    convert = partial(read_issues, call.repository, pulls=True)
     page = await read_page(session.client, f"{repository.url}/issues", NEWEST_FIRST, convert)
     issues = page.items
     while page.next_url and all(issue.number > call.number for issue in page.items):
@@ -212,26 +208,22 @@ async def list_newer(session: Session, call: ListNewer) -> tuple[Issue, ...]:
 
 
 async def read_highest_number(session: Session, call: HighestNumber) -> int:
-    repository = await session.repositories.get(call.repository)
+    repository = await session.readable(call.repository)
     query = {**NEWEST_FIRST, "per_page": NEWEST}
-    page = await read_page(
-        session.client,
-        f"{repository.url}/issues",
-        query,
-        lambda text: read_issues(text, call.repository, pulls=True),
-    )
+    convert = partial(read_issues, call.repository, pulls=True)
+    page = await read_page(session.client, f"{repository.url}/issues", query, convert)
     return max((issue.number for issue in page.items), default=0)
 
 
 async def read_issue(session: Session, call: ReadIssue) -> Issue | None:
-    repository = await session.repositories.get(call.repository)
+    repository = await session.readable(call.repository)
     wire = await session.client.read(lambda g: _read(g, repository, call.number))
     if wire is None:
         return None
     # the issue moved, or the repository did
     if wire.repository.lower() not in ("", repository.full_name.lower()):
-        session.repositories.forget()
-        repository = await session.repositories.get(call.repository)
+        session.forget_repositories()
+        repository = await session.readable(call.repository)
     here = wire.repository.lower() in ("", repository.full_name.lower())
     return issue_of(wire, call.repository if here else wire.repository)
 
@@ -244,13 +236,13 @@ def _read(g: Github, repository: Repository, number: int) -> WireIssue | None:
         return None
     except Moved as moved:
         with about_moved_issue(number):
-            _, data = g.requester.requestJsonAndCheck("GET", moved.location)
+            data = get(g, moved.location)
     return msgspec.convert(data, WireIssue)
 
 
 async def create_issue(session: Session, call: CreateIssue) -> Issue:
     # The claim was won seconds ago and checked the repository. A second look would only cost time before the request.
-    repository = await session.repositories.writable(call.repository, 2 * FACTS_AGE)
+    repository = await session.writable(call.repository, 2 * FACTS_AGE)
 
     def create(_: Github) -> Issue:
         created = repository.create_issue(call.title, body=call.body, labels=list(call.labels))
@@ -260,7 +252,7 @@ async def create_issue(session: Session, call: CreateIssue) -> Issue:
 
 
 async def edit_issue(session: Session, call: EditIssue) -> None:
-    repository = await session.repositories.writable(call.repository)
+    repository = await session.writable(call.repository)
     change: dict[str, Any] = {}
     if call.body is not None:
         change["body"] = call.body
@@ -277,36 +269,47 @@ async def edit_issue(session: Session, call: EditIssue) -> None:
         url = f"{repository.url}/issues/{call.number}"
         with about_issue(call.number):
             try:
-                g.requester.requestJsonAndCheck("PATCH", url, input=change)
+                send(g, "PATCH", url, change)
             except GithubException as error:
                 if not says(error, 422, "duplicate_issue_id"):
                     raise
                 # an older server, which closes it as a duplicate all the same
                 del change["duplicate_issue_id"]
-                g.requester.requestJsonAndCheck("PATCH", url, input=change)
+                send(g, "PATCH", url, change)
 
     await session.client.write("edit issue", edit)
 
 
 async def add_comment(session: Session, call: AddComment) -> None:
-    repository = await session.repositories.writable(call.repository)
+    await change_part(session, call, "POST", "comments", {"body": call.body})
 
-    def post(g: Github) -> None:
-        url = f"{repository.url}/issues/{call.number}/comments"
+
+async def change_part(
+    session: Session,
+    call: AddComment | AddLabels | UnassignCopilot,
+    method: str,
+    part: str,
+    content: object,
+) -> None:
+    """Write to the comments, labels or assignees of an issue."""
+    repository = await session.writable(call.repository)
+    url = f"{repository.url}/issues/{call.number}/{part}"
+
+    def change(g: Github) -> None:
         with about_issue(call.number):
-            g.requester.requestJsonAndCheck("POST", url, input={"body": call.body})
+            send(g, method, url, content)
 
-    await session.client.write("add comment", post)
+    await session.client.write(call.action, change)
 
 
 async def list_comments(session: Session, call: ListComments) -> tuple[Comment, ...]:
-    repository = await session.repositories.get(call.repository)
+    repository = await session.readable(call.repository)
     url = f"{repository.url}/issues/{call.number}/comments"
     return tuple((await read_list(session.client, url, {}, read_comments)).items)
 
 
 async def read_duplicate_of(session: Session, call: DuplicateOf) -> int:
-    repository = await session.repositories.get(call.repository)
+    repository = await session.readable(call.repository)
     owner, name = repository.full_name.split("/")
 
     def read(g: Github) -> int:

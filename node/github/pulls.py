@@ -7,7 +7,7 @@ import os
 import re
 import time
 from collections.abc import Callable
-from datetime import UTC, datetime
+from datetime import datetime
 from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
@@ -39,10 +39,11 @@ from aggregator.pulls.calls import (
     UnassignCopilot,
 )
 from aggregator.reason import Reason
+from aggregator.text import rfc3339
 from node.github.claims import AUTHOR, create_object
-from node.github.client import PER_PAGE, TIMEOUT
+from node.github.client import PER_PAGE, TIMEOUT, get, send
 from node.github.errors import about_issue, says
-from node.github.issues import WireUser, read_page
+from node.github.issues import NEWEST_FIRST, WireUser, change_part, read_page
 from node.github.repository import Session
 
 T = TypeVar("T")
@@ -98,7 +99,7 @@ def pull_of(wire: WirePull) -> Pull:
 
 
 async def read_head(session: Session, call: ReadHead) -> Head:
-    repository = await session.repositories.get(call.repository)
+    repository = await session.readable(call.repository)
 
     def read(_: Github) -> Head:
         branch = repository.default_branch
@@ -108,8 +109,8 @@ async def read_head(session: Session, call: ReadHead) -> Head:
 
 
 async def list_pulls(session: Session, call: ListPulls) -> Pulls:
-    repository = await session.repositories.get(call.repository)
-    query = {"state": "all", "sort": "created", "direction": "desc", "per_page": str(PER_PAGE)}
+    repository = await session.readable(call.repository)
+    query = {**NEWEST_FIRST, "per_page": str(PER_PAGE)}
 
     def convert(text: str) -> list[Pull]:
         return [pull_of(wire) for wire in msgspec.json.decode(text, type=list[WirePull])]
@@ -138,12 +139,12 @@ async def list_files(session: Session, call: ListFiles) -> tuple[str, ...]:
 async def _read_part(
     session: Session, call: ReadPull | ListOwnCommits | ListFiles, part: str, convert: Callable[[Any], T]
 ) -> T:
-    repository = await session.repositories.get(call.repository)
+    repository = await session.readable(call.repository)
     url = f"{repository.url}/pulls/{call.number}{part}"
 
     def read(g: Github) -> T:
         with about_issue(call.number):
-            _, data = g.requester.requestJsonAndCheck("GET", url)
+            data = get(g, url)
         return convert(data)
 
     return await session.client.read(read)
@@ -154,13 +155,13 @@ async def read_checks(session: Session, call: ReadChecks) -> tuple[str, ...]:
 
     A fine-grained token cannot read check suites, so the workflow runs of GitHub Actions must do.
     """
-    repository = await session.repositories.get(call.repository)
+    repository = await session.readable(call.repository)
     commit = f"{repository.url}/commits/{call.sha}"
     page = {"per_page": PER_PAGE}
 
     def read(g: Github) -> tuple[str, ...]:
         try:
-            _, data = g.requester.requestJsonAndCheck("GET", f"{commit}/check-suites", page)
+            data = get(g, f"{commit}/check-suites", page)
             # Apps that never check anything have an empty suite, which stays queued for ever.
             suites = [each for each in data["check_suites"] if _reports(each)]
         except GithubException as error:
@@ -168,9 +169,9 @@ async def read_checks(session: Session, call: ReadChecks) -> tuple[str, ...]:
                 raise
             query = {"head_sha": call.sha, **page}
             url = f"{repository.url}/actions/runs"
-            _, data = g.requester.requestJsonAndCheck("GET", url, parameters=query)
+            data = get(g, url, query)
             suites = data["workflow_runs"]
-        _, status = g.requester.requestJsonAndCheck("GET", f"{commit}/status", page)
+        status = get(g, f"{commit}/status", page)
         return (
             *(str(each["conclusion"] or "pending") for each in suites),
             *(str(each["state"]) for each in status["statuses"]),
@@ -187,7 +188,7 @@ def _reports(suite: dict[str, Any]) -> bool:
 
 async def push_commit(session: Session, call: PushCommit) -> str:
     """Three requests: tree, commit, branch. Only the last one changes anything, and GitHub does it atomically."""
-    repository = await session.repositories.writable(call.repository)
+    repository = await session.writable(call.repository)
     files = [
         {
             "path": change.path,
@@ -197,7 +198,7 @@ async def push_commit(session: Session, call: PushCommit) -> str:
         }
         for change in call.changes
     ]
-    author = {**AUTHOR, "date": datetime.fromtimestamp(call.at, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")}
+    author = {**AUTHOR, "date": rfc3339(call.at)}
     commit: dict[str, Any] = {
         "message": call.message,
         "parents": [call.previous, call.base] if call.previous else [call.base],
@@ -219,7 +220,7 @@ async def push_commit(session: Session, call: PushCommit) -> str:
         try:
             if call.previous:
                 url = f"{repository.url}/git/refs/heads/{quote(call.branch)}"
-                g.requester.requestJsonAndCheck("PATCH", url, input={"sha": sha, "force": False})
+                send(g, "PATCH", url, {"sha": sha, "force": False})
             else:
                 repository.create_git_ref(f"refs/heads/{call.branch}", sha)
         except GithubException as error:
@@ -238,43 +239,36 @@ async def push_commit(session: Session, call: PushCommit) -> str:
 
 
 async def create_pull(session: Session, call: CreatePull) -> Pull:
-    repository = await session.repositories.writable(call.repository)
+    repository = await session.writable(call.repository)
     url = f"{repository.url}/pulls"
 
     def create(g: Github) -> Pull:
         content = {"title": call.title, "body": call.body, "head": call.branch, "base": call.base}
         try:
-            _, data = g.requester.requestJsonAndCheck("POST", url, input={**content, "draft": True})
+            data = send(g, "POST", url, {**content, "draft": True})
         except GithubException as error:
             if not says(error, 422, "already exists"):
                 raise
             # GitHub ignores a branch without its owner, and lists everything
             query = {"head": f"{repository.owner.login}:{call.branch}"}
-            _, (data, *_) = g.requester.requestJsonAndCheck("GET", url, parameters=query)
+            data, *_ = get(g, url, query)
         return pull_of(msgspec.convert(data, WirePull))
 
     return await session.client.write("create pull request", create)
 
 
 async def add_labels(session: Session, call: AddLabels) -> None:
-    repository = await session.repositories.writable(call.repository)
-
-    def add(g: Github) -> None:
-        url = f"{repository.url}/issues/{call.number}/labels"
-        with about_issue(call.number):
-            g.requester.requestJsonAndCheck("POST", url, input={"labels": list(call.labels)})
-
-    await session.client.write("add labels", add)
+    await change_part(session, call, "POST", "labels", {"labels": list(call.labels)})
 
 
 async def remove_label(session: Session, call: RemoveLabel) -> None:
-    repository = await session.repositories.writable(call.repository)
+    repository = await session.writable(call.repository)
     url = f"{repository.url}/issues/{call.number}/labels/{quote(call.label)}"
 
     def remove(g: Github) -> None:
         with about_issue(call.number):
             try:
-                g.requester.requestJsonAndCheck("DELETE", url)
+                send(g, "DELETE", url)
             except GithubException as error:
                 if error.status != 404:
                     raise
@@ -283,7 +277,7 @@ async def remove_label(session: Session, call: RemoveLabel) -> None:
 
 
 async def mark_ready(session: Session, call: MarkReady) -> None:
-    await session.repositories.writable(call.repository)
+    await session.writable(call.repository)
 
     def mark(g: Github) -> None:
         g.requester.graphql_named_mutation(
@@ -296,28 +290,21 @@ async def mark_ready(session: Session, call: MarkReady) -> None:
 
 
 async def assign_copilot(session: Session, call: AssignCopilot) -> bool:
-    repository = await session.repositories.writable(call.repository)
+    repository = await session.writable(call.repository)
     url = f"{repository.url}/issues/{call.number}/assignees"
     options = {"target_repo": repository.full_name, "custom_instructions": call.instructions}
     content = {"assignees": [COPILOT_BOT], "agent_assignment": options}
 
     def assign(g: Github) -> bool:
         with about_issue(call.number):
-            _, issue = g.requester.requestJsonAndCheck("POST", url, input=content)
+            issue = send(g, "POST", url, content)
         return any(user["login"] in COPILOT_LOGINS for user in issue["assignees"])
 
     return await session.client.write(call.action, assign)
 
 
 async def unassign_copilot(session: Session, call: UnassignCopilot) -> None:
-    repository = await session.repositories.writable(call.repository)
-    url = f"{repository.url}/issues/{call.number}/assignees"
-
-    def unassign(g: Github) -> None:
-        with about_issue(call.number):
-            g.requester.requestJsonAndCheck("DELETE", url, input={"assignees": [COPILOT_BOT]})
-
-    await session.client.write(call.action, unassign)
+    await change_part(session, call, "DELETE", "assignees", {"assignees": [COPILOT_BOT]})
 
 
 async def download_archive(session: Session, name: str, sha: str, path: Path) -> None:
@@ -325,7 +312,7 @@ async def download_archive(session: Session, name: str, sha: str, path: Path) ->
 
     GitHub redirects to another host, which must not get the token. Raises NotSent, and Rejected if it is too large.
     """
-    repository = await session.repositories.get(name)
+    repository = await session.readable(name)
 
     def ask(g: Github) -> str:
         url = f"{repository.url}/tarball/{sha}"

@@ -18,7 +18,7 @@ from github.Repository import Repository
 from aggregator.github import ReadRights, Rejected, Rights
 from aggregator.reason import Reason
 from node.clock import Clock
-from node.github.client import GitHubClient
+from node.github.client import GitHubClient, get
 from node.github.errors import Moved
 
 FACTS_AGE = 300.0  # seconds
@@ -65,50 +65,54 @@ class RepositoryFacts:
         return None if self.has_issues else Reason.ISSUES_OFF
 
 
-class Repositories:
-    """`public`: the public repositories that this node may write to; asked for at each write."""
+class Session:
+    """The state that all calls share. Each write asks `public` for the public repositories that are allowed."""
 
     def __init__(
-        self, client: GitHubClient, clock: Clock, public: Callable[[], Collection[str]]
+        self, client: GitHubClient, clock: Clock, public: Callable[[], Collection[str]] = tuple
     ) -> None:
-        self._client = client
-        self._clock = clock
+        self.client = client
+        self.clock = clock
+        # By repository and login, lower case: the rights, and the elapsed time when GitHub was asked.
+        self.rights: dict[tuple[str, str], tuple[Rights, float]] = {}
+        # by id of the repository: sha of the tree that claims point at
+        self.claim_trees: dict[int, str] = {}
         self._public = public
         self._known: dict[str, Repository] = {}
         self._read_at: dict[str, float] = {}  # elapsed time
 
-    async def get(self, name: str, age: float = inf) -> Repository:
+    async def readable(self, name: str, age: float = inf) -> Repository:
         """The repository under its present name, with properties that are at most `age` seconds old.
 
         Raises NotSent, and Rejected(REPOSITORY_MISSING).
         """
         key = name.lower()
-        now = self._clock.elapsed()
+        now = self.clock.elapsed()
         known = self._known.get(key)
         if known is None:
             if not NAME.fullmatch(name):
                 raise Rejected(
                     Reason.REPOSITORY_MISSING, f"{name[:100]!r} is not in the form owner/repository"
                 )
-            known = self._known[key] = await self._client.read(lambda g: _load(g, name))
+            known = self._known[key] = await self.client.read(lambda g: _load(g, name))
             self._read_at[key] = now
         elif now - self._read_at[key] > age:
-            await self._client.read(lambda _: known.update())
+            await self.client.read(lambda _: known.update())
             self._read_at[key] = now
         return known
 
     async def writable(self, name: str, age: float = FACTS_AGE) -> Repository:
-        """As `get`, but raises Rejected if this node does not write there."""
+        """As `readable`, but raises Rejected if this node does not write there."""
         allowed = name.lower() in {each.lower() for each in self._public()}
-        repository = await self.get(name, age)
+        repository = await self.readable(name, age)
         if RepositoryFacts.read(repository).refusal(allowed):
-            repository = await self.get(name, REFUSAL_AGE)
+            repository = await self.readable(name, REFUSAL_AGE)
         reason = RepositoryFacts.read(repository).refusal(allowed)
         if reason is not None:
             raise Rejected(reason, f"{name}: {REMEDIES[reason]}")
         return repository
 
-    def forget(self) -> None:
+    def forget_repositories(self) -> None:
         """Look again at the next call: one of them was renamed."""
         self._known.clear()
 
@@ -122,20 +126,6 @@ def _load(g: Github, name: str) -> Repository:
         if new_name := BY_NAME.search(moved.location):
             return g.get_repo(new_name[1])
         raise
-
-
-class Session:
-    """The state that all calls share."""
-
-    def __init__(
-        self, client: GitHubClient, clock: Clock, public: Callable[[], Collection[str]]
-    ) -> None:
-        self.client, self.clock = client, clock
-        self.repositories = Repositories(client, clock, public)
-        # By repository and login, lower case: the rights, and the elapsed time when GitHub was asked.
-        self.rights: dict[tuple[str, str], tuple[Rights, float]] = {}
-        # by id of the repository: sha of the tree that claims point at
-        self.claim_trees: dict[int, str] = {}
 
 
 # The rights of an account
@@ -158,11 +148,11 @@ async def read_rights(session: Session, call: ReadRights) -> Rights:
             return rights
     rights = Rights()
     if call.login:
-        repository = await session.repositories.get(call.repository)
+        repository = await session.readable(call.repository)
         url = f"{repository.url}/collaborators/{quote(call.login, safe='')}/permission"
 
         def read(g: Github) -> WirePermission:
-            return msgspec.convert(g.requester.requestJsonAndCheck("GET", url)[1], WirePermission)
+            return msgspec.convert(get(g, url), WirePermission)
 
         # GitHub knows no user of that name: it is an app, or the account was deleted
         with suppress(Rejected):

@@ -44,7 +44,7 @@ PREFIXES = {
 
 
 class TokenError(Exception):
-    """A source has something does not contain a valid token. The text names the source and the fix, never the value."""
+    """A source does not contain a valid token. The text names the source and the fix, never the value."""
 
 
 @dataclass(frozen=True)

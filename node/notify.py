@@ -13,7 +13,7 @@ import subprocess
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from pathlib import Path
+from functools import partial
 from typing import TYPE_CHECKING
 
 import httpx
@@ -43,10 +43,14 @@ from aggregator.text import rfc3339
 from node.clock import run_in_slices
 from node.config import Loaded
 from node.config.live import issue_address
+from node.config.load import find_credential
 from node.config.values import Secret, Webhook
 from node.context import Context
 from node.store import StoreError
 from node.store.store import put_value, read_value
+
+if TYPE_CHECKING:
+    from node.cluster.service import Cluster
 
 CREDENTIAL = "notify-webhook"
 SECONDS = 10.0  # for the command, and for one attempt to post
@@ -73,9 +77,9 @@ class Targets:
 
 def find_targets(loaded: Loaded, environment: Mapping[str, str]) -> Targets:
     """A systemd credential wins over the setting. Reads a small file."""
-    notify, folder = loaded.config.notify, environment.get("CREDENTIALS_DIRECTORY")
-    path = Path(folder) / CREDENTIAL if folder else None
-    if path is None or not path.is_file():
+    notify = loaded.config.notify
+    path = find_credential(environment, CREDENTIAL)
+    if path is None:
         return Targets(
             notify.command, notify.webhook, loaded.sources["notify.webhook"] if notify.webhook else ""
         )
@@ -136,12 +140,14 @@ async def post(address: Secret, body: bytes) -> str:
     Redirections are not followed. No error text holds the address, which is a secret.
     """
     reason = ""
-    async with httpx.AsyncClient(follow_redirects=False, timeout=SECONDS) as http:
+    headers = {"content-type": "application/json"}
+    async with httpx.AsyncClient(headers=headers, follow_redirects=False, timeout=SECONDS) as http:
         for pause in (0.0, *PAUSES):
             await trio.sleep(pause)
             try:
                 with trio.fail_after(SECONDS):  # httpx counts each read anew
-                    status = await _post_once(http, address, body)
+                    async with http.stream("POST", address.reveal(), content=body) as answer:
+                        status = answer.status_code
             except trio.TooSlowError:
                 reason = f"no answer within {SECONDS:g} s"
             # UnicodeError: an address such as `https://a..b`
@@ -155,15 +161,6 @@ async def post(address: Secret, body: bytes) -> str:
                     return reason
     return reason
 
-
-async def _post_once(http: httpx.AsyncClient, address: Secret, body: bytes) -> int:
-    headers = {"content-type": "application/json"}
-    async with http.stream("POST", address.reveal(), content=body, headers=headers) as answer:
-        return answer.status_code
-
-
-if TYPE_CHECKING:
-    from node.cluster.service import Cluster
 
 # Gathering and sending
 
@@ -304,13 +301,14 @@ class Notifier:
         for group in (yield from self._new.take(now, settled)):
             yield
             repository = judge(group, self._known, self._context.settings.policy)[0].repository
-            if self._is_first(repository or group):
+            if is_first(self._context.peer, repository or group, self._other_speakers().keys()):
                 total = known_total(group, self._known)
                 user = min(total.users, default=0) if total else 0
                 self._put(new_error(group, self._known, repository, now), user)
 
     def _put_news(self, news: News) -> None:
-        self._put(filing_event(news, self._known, self._context.clock.now(), self._url_of))
+        url_of = partial(issue_address, self._context.settings.config)
+        self._put(filing_event(news, self._known, self._context.clock.now(), url_of))
 
     def _put(self, event: Event, user: int | None = None) -> None:
         """Queue an event. If the queue is full, new errors give way to all others. `user`: who reported a new error."""
@@ -333,9 +331,6 @@ class Notifier:
         self.dropped += 1
         self._omitted += 1
 
-    def _url_of(self, repository: str, number: int) -> str:
-        return issue_address(self._context.settings.config, repository, number)
-
     async def _load(self) -> None:
         try:
             rows = await self._context.store.read(lambda db: read_value(db, STORED))
@@ -344,9 +339,6 @@ class Notifier:
             log.error("cannot read which notifications were sent; some may repeat", reason=str(error))
 
     # One node of the fleet sends each notification. `aggregator/notify.py` has the rules.
-
-    def _is_first(self, subject: str) -> bool:
-        return is_first(self._context.peer, subject, self._other_speakers().keys())
 
     def _reports_problem(self, repository: str, reason: str) -> bool:
         if self._cluster is None:

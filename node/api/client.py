@@ -3,7 +3,7 @@
 import re
 import socket
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import TypeVar
 from urllib.parse import quote, urlencode
 
 import msgspec
@@ -80,7 +80,7 @@ class Client:
         self.socket = path
 
     def status(self) -> Status:
-        return self._get("status", Status)
+        return self._ask("GET", "status", Status)
 
     def errors(self, wanted: ErrorFilter = ALL) -> list[ErrorRow]:
         """The most severe ones first, then the most frequent ones."""
@@ -88,13 +88,13 @@ class Client:
         return self._ask("GET", f"errors?{selection}", list[ErrorRow], seconds=LIST_SECONDS)
 
     def show(self, name: str) -> Detail:
-        return self._get(f"errors/{quote(name, safe='')}", Detail)
+        return self._ask("GET", f"errors/{quote(name, safe='')}", Detail)
 
     def preview(self, name: str) -> Planned:
-        return self._get(f"errors/{quote(name, safe='')}/preview", Planned)
+        return self._ask("GET", f"errors/{quote(name, safe='')}/preview", Planned)
 
     def bundles(self) -> list[BundleRow]:
-        return self._get("bundles", list[BundleRow])
+        return self._ask("GET", "bundles", list[BundleRow])
 
     def bundle(self, *, dry_run: bool) -> Summary:
         return self._ask(
@@ -102,29 +102,29 @@ class Client:
         )
 
     def issues(self) -> list[IssueRow]:
-        return self._get("issues", list[IssueRow])
+        return self._ask("GET", "issues", list[IssueRow])
 
     def stats(self) -> Stats:
-        return self._get("stats", Stats)
+        return self._ask("GET", "stats", Stats)
 
     def decide(self, decision: DecisionRequest) -> Ruled:
         return self._ask("POST", "decisions", Ruled, decision)
 
     def pulls(self) -> list[PullRow]:
-        return self._get("pulls", list[PullRow])
+        return self._ask("GET", "pulls", list[PullRow])
 
     def actions(self) -> list[Action]:
         """The newest entries of the audit log of this node, the newest last."""
-        return self._get("actions", list[Action])
+        return self._ask("GET", "actions", list[Action])
 
     def panic(self, panic: Panic) -> Panic:
         return self._ask("POST", "panic", Panic, panic)
 
     def peers(self) -> list[PeerRow]:
-        return self._get("peers", list[PeerRow])
+        return self._ask("GET", "peers", list[PeerRow])
 
     def leader(self) -> list[Leading]:
-        return self._get("leader", list[Leading])
+        return self._ask("GET", "leader", list[Leading])
 
     def ban(self, ban: Ban) -> Banned:
         return self._ask("POST", "bans", Banned, ban)
@@ -140,18 +140,15 @@ class Client:
         return self._ask("POST", path, list[Finding], seconds=DOCTOR_SECONDS)
 
     def notified(self) -> Notified:
-        return self._get("notify", Notified)
+        return self._ask("GET", "notify", Notified)
 
     def notify(self) -> Notified:
         """Send a test, and wait until it has arrived or failed."""
         return self._ask("POST", "notify", Notified, seconds=NOTIFY_SECONDS)
 
-    def _get(self, path: str, answer: type[T]) -> T:
-        return self._ask("GET", path, answer)
-
     def _ask(
-        self, method: str, path: str, answer: Any, content: object = None, seconds: float = SECONDS
-    ) -> Any:
+        self, method: str, path: str, answer: type[T], content: object = None, seconds: float = SECONDS
+    ) -> T:
         body = msgspec.json.encode(content) if content is not None else b""
         status, received = self._exchange(method, path, body, seconds)
         if status >= 400:
@@ -201,11 +198,6 @@ def connect(path: Path) -> socket.socket:
         stream.close()
         raise Unreachable(path, f"no node answers there ({error.strerror or error})") from None
     return stream
-
-
-def reach(path: Path) -> None:
-    """Raises `Unreachable` unless something listens at `path`."""
-    connect(path).close()
 
 
 def _error_in(content: bytes) -> str:

@@ -86,7 +86,10 @@ class Commands:
             case "refile":
                 return self._refile(group)
             case "merge":
-                return self._merge(group, self._errors.find(request.other))
+                other = self._errors.find(request.other)
+                if other in joined(self._state, group):
+                    raise BadRequestError("these two errors are already merged")
+                return [("merge", merge_subject(group, other), True)]
             case "split":
                 return self._split(group, self._errors.find(request.other) if request.other else "")
             case "approve" | "reset":
@@ -110,11 +113,6 @@ class Commands:
                 "none of its services has a repository: set github.repository or github.routes"
             )
         return changes
-
-    def _merge(self, group: str, other: str) -> list[Change]:
-        if other in joined(self._state, group):
-            raise BadRequestError("these two errors are already merged")
-        return [("merge", merge_subject(group, other), True)]
 
     def _split(self, group: str, other: str) -> list[Change]:
         changes: list[Change] = []

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from aggregator import limits
 from aggregator.counts.writer import OVERFLOW_NAME
 from aggregator.issues import schedule
-from aggregator.issues.due import Policy, Verdict, filed_number, judge, signatures_of
+from aggregator.issues.due import Policy, Verdict, filed_number, judge
 from aggregator.reason import Reason
 from aggregator.state import FactKey, canonical
 from aggregator.steps import Slowly
@@ -35,11 +35,6 @@ class ErrorIndex:
     def policy(self) -> Policy:
         return self._context.settings.policy
 
-    @property
-    def filing_enabled(self) -> bool:
-        filing = self._context.settings.config.filing
-        return filing.issues and not filing.paused
-
     def find(self, name: str) -> str:
         """The group of a signature or group, or of its unambiguous beginning. Raises `UnknownNameError`."""
         ledger, history, _ = self.known
@@ -62,10 +57,6 @@ class ErrorIndex:
 
     def canonical(self, group: str) -> str:
         return canonical(self.known.shared, group)
-
-    def signatures_of(self, group: str) -> list[str]:
-        """All signatures of a canonical group, also those that have left the lookback."""
-        return list(signatures_of(group, self.known))
 
     def judge(self, group: str) -> list[Verdict]:
         """State and reason of a canonical group, for each repository, the most important first. At least one."""
@@ -117,7 +108,7 @@ class ErrorIndex:
 
     def _with_outcome(self, group: str, verdict: Verdict) -> Verdict:
         """The verdict, with the reason why the issue was not created or updated, or cannot be."""
-        if verdict.state == "due" and not self.filing_enabled:
+        if verdict.state == "due" and not self._context.settings.config.filing.is_on:
             return verdict._replace(reason=Reason.FILING_OFF)
         outcome = self._issues.outcomes.get((verdict.repository, group))
         if outcome is None:

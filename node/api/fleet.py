@@ -8,8 +8,11 @@ election are in `aggregator/issues/election.py`.
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from aggregator import __version__
 from aggregator.reason import Reason
+from aggregator.state import machine_name
 from aggregator.text import rfc3339
 from node.api.schemas import Leading, PeerRow, Runner
 from node.clock import Clock
@@ -46,21 +49,18 @@ class MemberList:
         return [self._leader_of(by_lower[each]) for each in sorted(by_lower)]
 
     def _own_row(self) -> PeerRow:
-        peer, addresses = self._replica.peer, self._network.addresses
-        member = self._replica.roster.member(peer)
-        return PeerRow(
-            peer=peer,
+        """This node does not receive its own presence, so these fields have other sources."""
+        row = self._peer_row(self._replica.peer, None)
+        addresses = self._network.addresses
+        return replace(
+            row,
             state="self",
-            link="",
             address=addresses[0] if addresses else "",
             last_seen=rfc3339(self._clock.now()),
-            lag=None,
             version=__version__,
             settled=self._election.is_synced(),
             candidate=sorted(self._election.candidates()),
-            joined=rfc3339(member.joined) if member else "",
-            invitation=member.invitation.key.hex() if member else "",
-            reason="" if member else Reason.NOT_LET_IN.name,
+            reason="" if row.joined else Reason.NOT_LET_IN.name,
         )
 
     def _peer_row(self, peer: str, link: "PeerLink | None") -> PeerRow:
@@ -78,6 +78,7 @@ class MemberList:
         synced_at = self._sync.compared.get(peer) if link else None
         return PeerRow(
             peer=peer,
+            machine=machine_name(self._replica.state, peer),
             state=self._replica.peers.state(peer, elapsed),
             link=link.direction if link else "",
             address=address,
@@ -94,12 +95,16 @@ class MemberList:
     def _leader_of(self, repository: str) -> Leading:
         ranking = self._election.rank_candidates(repository)
         peer = self._replica.peer
-        runners: list[Runner] = []
-        for rank, each in enumerate(ranking.order):
-            runners.append(Runner(peer=each, rank=rank, reason=""))
-        for each in sorted({peer, *self._replica.peers.seen} - set(ranking.order)):
-            reason = self._why_not(each, repository, ranking.reason)
-            runners.append(Runner(peer=each, rank=None, reason=reason))
+        others = sorted({peer, *self._replica.peers.seen} - set(ranking.order))
+        runners = [
+            Runner(
+                peer=each,
+                machine=machine_name(self._replica.state, each),
+                rank=None if each in others else rank,
+                reason=self._why_not(each, repository, ranking.reason) if each in others else "",
+            )
+            for rank, each in enumerate(ranking.order + others)
+        ]
         return Leading(
             repository=repository,
             leader=ranking.order[0] if ranking.order else "",

@@ -3,6 +3,7 @@
 import contextlib
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
 from shlex import quote
 from typing import TYPE_CHECKING
 
@@ -13,7 +14,7 @@ from aggregator.counts.affected import estimate
 from aggregator.counts.history import DAY
 from aggregator.counts.tally import Total, counted_name
 from aggregator.issues import render
-from aggregator.issues.due import Verdict, bundle, known_total, related_to, threshold_for
+from aggregator.issues.due import Verdict, bundle, known_total, related_to, signatures_of, threshold_for
 from aggregator.issues.schedule import Waiting, canonical_names, in_turns, waiting
 from aggregator.pulls.restraint import records
 from aggregator.reason import Reason
@@ -48,7 +49,6 @@ from node.api.schemas import (
 from node.api.services import Services
 from node.clock import run_in_slices
 from node.identity import COPIED, remedy_for_copy
-from node.store import Connection
 from node.store.store import count_actions, newest_samples, read_audit_log
 
 TOP = 10  # errors that the statistics list
@@ -62,14 +62,6 @@ if TYPE_CHECKING:
 
 RARE = [Verdict("new", Reason.BELOW_THRESHOLD)]
 Due = tuple[FactKey, Verdict, Total | None]
-
-
-def refused_records(counters: Mapping[str, int]) -> dict[str, int]:
-    """The number of refused records by reason."""
-    prefix = "refused_"
-    return {
-        name.removeprefix(prefix): count for name, count in counters.items() if name.startswith(prefix)
-    }
 
 
 def find_losses(losses: Mapping[tuple[str, str], "Loss"], now: float) -> list[Finding]:
@@ -115,9 +107,13 @@ class Queries:
     async def status(self) -> Status:
         config, cluster, token_source = self._settings.config, self._cluster, self._github.token_source
         node, counters = self._services.context.peer, self._services.ingest.statistics()
-        refused = refused_records(counters)
+        refused = {
+            name.removeprefix("refused_"): count
+            for name, count in counters.items()
+            if name.startswith("refused_")
+        }
         neighbours = cluster.neighbours() if cluster else []
-        leaders = {each.repository: each.leader for each in self._leading() if each.leader}
+        leaders = {each.repository: each.leader for each in await self.leader() if each.leader}
         due = await run_in_slices(self._errors.due())
         remedy, sentry = remedy_for_copy(self._store.path.parent), self._services.sentry
         return Status(
@@ -143,7 +139,7 @@ class Queries:
             ],
             gossip=cluster.statistics() if cluster else {},
             filing=Filing(
-                enabled=self._errors.filing_enabled,
+                enabled=config.filing.is_on,
                 paused=config.filing.paused,
                 pending=len(due),
                 waiting=dict(Counter(verdict.reason.name for _, verdict in due)),
@@ -151,7 +147,7 @@ class Queries:
                 trouble=self._github.trouble(),
             ),
             bundle=summary_of(self._issues.last) if self._issues.last else None,
-            enabled=self._errors.filing_enabled,
+            enabled=config.filing.is_on,
             configured=bool(token_source and self._settings.repositories),
             repository=config.github.repository,
             github_token=TokenStatus(bool(token_source), token_source),
@@ -251,7 +247,7 @@ class Queries:
     async def show(self, name: str) -> Detail:
         """Raises `UnknownNameError`."""
         group = self._errors.canonical(self._errors.find(name))
-        signatures, verdicts = self._errors.signatures_of(group), self._errors.judge(group)
+        signatures, verdicts = list(signatures_of(group, self._known)), self._errors.judge(group)
         repository, total = verdicts[0].repository, known_total(group, self._known)
         records = await self._read_samples(signatures)
         if not records and total:
@@ -393,18 +389,13 @@ class Queries:
 
     async def _read_samples(self, signatures: Iterable[str]) -> list[ErrorRecord]:
         """The newest samples on this node."""
-
-        def find(db: Connection) -> list[bytes]:
-            rows: list[bytes] = []
-            for signature in signatures:
-                if len(rows) < RECORDS:
-                    rows += [row for _, row in newest_samples(db, signature)]
-            return rows[:RECORDS]
-
         records: list[ErrorRecord] = []
-        for row in await self._store.read(find):
-            with contextlib.suppress(BadRecord):  # an earlier version wrote it
-                records.append(decode(row))
+        for signature in signatures:
+            for _, row in await self._store.read(partial(newest_samples, signature=signature)):
+                with contextlib.suppress(BadRecord):  # an earlier version wrote it
+                    records.append(decode(row))
+                if len(records) == RECORDS:
+                    return records
         return records
 
     # The fleet
@@ -413,8 +404,7 @@ class Queries:
         """All nodes of the fleet, this one first. Raises `NoIdentityError`."""
         if self._cluster is None:
             raise NoIdentityError
-        rows = MemberList(self._cluster, self._clock).peers()
-        return [msgspec.structs.replace(row, machine=self._machine(row.peer)) for row in rows]
+        return MemberList(self._cluster, self._clock).peers()
 
     async def pulls(self) -> list[PullRow]:
         """The pull requests of all repositories, the newest last."""
@@ -450,17 +440,9 @@ class Queries:
 
     async def leader(self) -> list[Leading]:
         """The node that files, for each repository."""
-        return self._leading()
-
-    def _leading(self) -> list[Leading]:
-        leading: list[Leading] = []
         if self._cluster:
-            for each in MemberList(self._cluster, self._clock).leading():
-                runners = [
-                    msgspec.structs.replace(r, machine=self._machine(r.peer)) for r in each.runners
-                ]
-                leading.append(msgspec.structs.replace(each, runners=runners))
-            return leading
+            return MemberList(self._cluster, self._clock).leading()
+        leading: list[Leading] = []
         me = self._services.context.peer
         reasons = dict.fromkeys(self._github.candidates(), "") | self._github.trouble()
         for repository, reason in reasons.items():

@@ -57,10 +57,8 @@ async def serve(
     config.graceful_timeout = GRACE
     config.accesslog = None
     config.errorlog = None
-    isolate_connections()
-    async with trio.open_nursery() as nursery:
-        await nursery.start(cast("Serve", hypercorn_serve), application, config)
-        task_status.started()
+    cast("Any", TCPServer).run = _run_alone  # for the whole process
+    await cast("Serve", hypercorn_serve)(application, config, task_status=task_status)
 
 
 def control_application(queries: Queries, commands: Commands, metrics: Metrics) -> Starlette:
@@ -77,6 +75,9 @@ def control_application(queries: Queries, commands: Commands, metrics: Metrics) 
     async def notify(_request: Request) -> object:
         await commands.test_notifications()
         return await queries.notifications()
+
+    async def exposition(_request: Request) -> object:
+        return Response(await metrics.exposition(), media_type=CONTENT_TYPE)
 
     handlers: dict[tuple[str, str], Handler] = {
         ("GET", "status"): lambda _: queries.status(),
@@ -104,31 +105,20 @@ def control_application(queries: Queries, commands: Commands, metrics: Metrics) 
         Route(f"/v1/{path}", _endpoint(run), methods=[method])
         for (method, path), run in handlers.items()
     ]
-    return Starlette(routes=[*routes, _metrics_route(metrics)])
+    return Starlette(routes=[*routes, Route("/metrics", _endpoint(exposition))])
 
 
 def _with_body(body: type[T], run: Callable[[T], Awaitable[object]]) -> Handler:
     async def handler(request: Request) -> object:
-        return await run(msgspec.json.decode(await _read_body(request), type=body))
+        data = bytearray()
+        async with aclosing(request.stream()) as stream:
+            async for chunk in stream:
+                data += chunk
+                if len(data) > BODY_BYTES:
+                    raise BadRequestError(f"the request is larger than {BODY_BYTES} bytes")
+        return await run(msgspec.json.decode(data, type=body))
 
     return handler
-
-
-async def _read_body(request: Request) -> bytes:
-    data = bytearray()
-    async with aclosing(request.stream()) as stream:
-        async for chunk in stream:
-            data += chunk
-            if len(data) > BODY_BYTES:
-                raise BadRequestError(f"the request is larger than {BODY_BYTES} bytes")
-    return bytes(data)
-
-
-def _metrics_route(metrics: Metrics) -> Route:
-    async def text(_request: Request) -> object:
-        return Response(await metrics.exposition(), media_type=CONTENT_TYPE)
-
-    return Route("/metrics", _endpoint(text))
 
 
 def _endpoint(run: Handler) -> Callable[[Request], Awaitable[Response]]:
@@ -139,22 +129,21 @@ def _endpoint(run: Handler) -> Callable[[Request], Awaitable[Response]]:
                 return ListResponse(await run_in_slices(_encode(cast("list[object]", answer))))
             return answer if isinstance(answer, Response) else _json(answer)
         except UnknownNameError as error:
-            return _json({"error": brief(error)}, 404)
+            status, text = 404, brief(error)
         except (BadRequestError, NoIdentityError, *UNREADABLE) as error:
-            return _json({"error": brief(error)}, 400)
+            status, text = 400, brief(error)
         except SetupError as error:
-            return _json({"error": str(error)}, 409)
+            status, text = 409, str(error)
         except StoreError as error:
-            return _json({"error": str(error)}, 507)
+            status, text = 507, str(error)
         except ClientDisconnect:
-            return _json({"error": "the request is incomplete"}, 400)
+            status, text = 400, "the request is incomplete"
         except Exception as error:  # a bug in one request must not end the others
             _log.error(
                 "request failed", reason=type(error).__name__, place=request.url.path, exc_info=True
             )
-            return _json(
-                {"error": f"the node failed to answer ({type(error).__name__}): see its log"}, 500
-            )
+            status, text = 500, f"the node failed to answer ({type(error).__name__}): see its log"
+        return _json({"error": text}, status)
 
     return endpoint
 
@@ -213,8 +202,3 @@ async def _close_when_cancelled(connection: TCPServer) -> None:
     """hypercorn shields its writes, so a client that reads nothing could keep the node from stopping."""
     async with connection.stream:
         await trio.sleep_forever()
-
-
-def isolate_connections() -> None:
-    """Change the class for the whole process. A second call changes nothing."""
-    cast("Any", TCPServer).run = _run_alone

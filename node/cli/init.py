@@ -8,7 +8,7 @@ from pathlib import Path
 import msgspec
 
 from node import identity
-from node.api.client import Unreachable, reach
+from node.api.client import Unreachable, connect
 from node.cli.command import Answer, Cli, Problem, become_owner
 from node.cli.settings import target
 from node.cli.tables import fields
@@ -83,7 +83,7 @@ def make_config(path: Path) -> None:
 
 def is_running(cli: Cli) -> bool:
     try:
-        reach(cli.socket or cli.places.control)
+        connect(cli.node.socket).close()
     except Unreachable:
         return False
     return True

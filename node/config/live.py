@@ -47,8 +47,7 @@ def settings_of(config: Config, node: str, login: str, marker_key: bytes) -> Fil
 
 def repositories_of(config: Config) -> frozenset[str]:
     """The repositories that get issues, in lower case."""
-    names = {config.github.repository, *config.github.routes.values()} - {""}
-    return frozenset(name.lower() for name in names)
+    return frozenset(map(str.lower, config.github.repositories))
 
 
 def issue_address(config: Config, repository: str, number: int) -> str:

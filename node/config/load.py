@@ -268,6 +268,13 @@ def places(config: Config, environment: Mapping[str, str], user: int | None = No
     )
 
 
+def find_credential(environment: Mapping[str, str], name: str) -> Path | None:
+    """The file of a systemd credential."""
+    folder = environment.get("CREDENTIALS_DIRECTORY")
+    path = Path(folder) / name if folder else None
+    return path if path and path.is_file() else None
+
+
 def service_user() -> int | None:
     """The user that owns the system's state directory. None: no service is installed, or it runs as root."""
     try:

@@ -153,6 +153,10 @@ class Filing(Struct, frozen=True):
         Duration, "For tests: minimum time between updates of the counts in an issue."
     ] = Duration(FILING.update_interval)
 
+    @property
+    def is_on(self) -> bool:
+        return self.issues and not self.paused
+
 
 class Github(Struct, frozen=True):
     """The GitHub API, and which repository gets which errors. Tokens are never kept in this file."""
@@ -175,6 +179,11 @@ class Github(Struct, frozen=True):
     write_interval: Annotated[Duration, "For tests: minimum time between writes to GitHub."] = Duration(
         "1s"
     )
+
+    @property
+    def repositories(self) -> list[str]:
+        """All repositories that get issues."""
+        return sorted({self.repository, *self.routes.values()} - {""})
 
 
 class Pulls(Struct, frozen=True):

@@ -254,8 +254,7 @@ class GitHubAccess:
 
     def why_not_filing(self) -> Reason | None:
         """Why this node files nowhere."""
-        filing = self.settings.config.filing
-        if filing.paused or not filing.issues:
+        if not self.settings.config.filing.is_on:
             return Reason.FILING_OFF
         return None if self.token else Reason.NO_TOKEN
 

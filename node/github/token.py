@@ -15,6 +15,7 @@ from pathlib import Path
 
 import trio
 
+from node.config.load import find_credential
 from node.config.values import Secret
 
 TOKEN_CREDENTIAL = "github-token"  # noqa: S105  # names of systemd credentials
@@ -68,7 +69,7 @@ async def find_token(
     environment: Mapping[str, str], app: App | None = None, host: str = "github.com"
 ) -> GitHubToken | None:
     """The first token that is found. Raises `TokenError` if a source has one that cannot work."""
-    credential = _credential(environment, TOKEN_CREDENTIAL)
+    credential = find_credential(environment, TOKEN_CREDENTIAL)
     if credential and (token := _token(f"systemd credential {TOKEN_CREDENTIAL}", _read(credential))):
         return token
     for name in VARIABLES:
@@ -98,7 +99,7 @@ async def _ask_gh(environment: Mapping[str, str], host: str) -> str:
 
 
 def _app_key(environment: Mapping[str, str], app: App) -> GitHubToken:
-    path = app.key_file or _credential(environment, APP_KEY_CREDENTIAL)
+    path = app.key_file or find_credential(environment, APP_KEY_CREDENTIAL)
     if path is None:
         remedy = f"set github.app_key_file or the credential {APP_KEY_CREDENTIAL}"
         raise TokenError(f"GitHub App {app.app_id} has no key: {remedy}")
@@ -117,12 +118,6 @@ def kind_of(text: str) -> TokenKind:
     return next(
         (kind for prefix, kind in PREFIXES.items() if text.startswith(prefix)), TokenKind.UNKNOWN
     )
-
-
-def _credential(environment: Mapping[str, str], name: str) -> Path | None:
-    folder = environment.get("CREDENTIALS_DIRECTORY")
-    path = Path(folder) / name if folder else None
-    return path if path and path.is_file() else None
 
 
 def _token(source: str, text: str) -> GitHubToken | None:

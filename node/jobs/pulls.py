@@ -110,8 +110,13 @@ class PullService:
         workshop: Workshop,
         notify: Callable[[Outcome], None],
     ) -> None:
-        self._context, self._known, self._issues = context, known, issues
-        self._workshop, self._notify = workshop, notify
+        self._settings = context.settings
+        self._clock = context.clock
+        self._known = known
+        self._shared = known.shared
+        self._issues = issues
+        self._workshop = workshop
+        self._notify = notify
         self._archive = folder / "repository.tar.gz"
         self._config = context.settings.config.pulls
         self._seen: set[Place] = set()  # errors with an open issue
@@ -136,11 +141,11 @@ class PullService:
                 self._tried.clear()
                 self._swept.clear()
                 self._wake.set()
-        if is_stopped(self._known.shared):
+        if is_stopped(self._shared):
             self._checking.cancel()
 
     def _is_allowed(self, repository: str) -> bool:
-        return repository.lower() in map(str.lower, self._context.settings.config.pulls.repositories)
+        return repository.lower() in map(str.lower, self._settings.config.pulls.repositories)
 
     async def run(self) -> None:
         """Work after each run of issues, until cancelled."""
@@ -151,13 +156,12 @@ class PullService:
     async def work(self) -> None:
         """Follow the open pull requests, and propose new ones. Raises nothing."""
         self._wake = trio.Event()
-        if self._config != self._context.settings.config.pulls:
-            self._config = self._context.settings.config.pulls
+        if self._config != self._settings.config.pulls:
+            self._config = self._settings.config.pulls
             self._tried.clear()
-        policy = self._context.settings.policy
-        for repository in sorted({policy.repository, *policy.routes.values()} - {""}):
+        for repository in self._settings.config.github.repositories:
             try:
-                if self._known.shared.value("panic", "fleet") == "close":
+                if self._shared.value("panic", "fleet") == "close":
                     await self._close_all(repository)
                 elif self._is_allowed(repository) and self._issues.why_not(repository) is None:
                     await self._work(repository)
@@ -174,7 +178,7 @@ class PullService:
         await self._propose_all(repository, listed, await self._follow_all(repository, listed))
 
     async def _propose_all(self, repository: str, listed: Pulls, failed: list[OpenPull]) -> None:
-        records = restraint.records(self._known.shared, repository)
+        records = restraint.records(self._shared, repository)
         own = {group: each for group, each in records.items() if each.fixer != copilot.COPILOT}
         room = restraint.room(listed, own) if repository not in self._flooded else 0
         due = list(islice(self._due(repository), AT_ONCE)) if room > 0 else []
@@ -198,7 +202,7 @@ class PullService:
         """Record our pull requests that the node would not follow otherwise."""
         for pull in listed.pulls:
             group = pull.branch.removeprefix(BRANCHES)
-            if group == pull.branch or not filed_number(group, repository, self._known.shared):
+            if group == pull.branch or not filed_number(group, repository, self._shared):
                 continue
             if found := resume(self._record((repository, group)) or PullRecord("none"), pull):
                 await self._drive(save(group, repository, found))
@@ -206,7 +210,7 @@ class PullService:
     async def _follow_all(self, repository: str, listed: Pulls) -> list[OpenPull]:
         """Follow the open pull requests. Returns those whose checks failed."""
         failed: list[OpenPull] = []
-        for group, record in restraint.records(self._known.shared, repository).items():
+        for group, record in restraint.records(self._shared, repository).items():
             if record.state not in (*restraint.OPEN, "assigned"):
                 continue
             total = known_total(group, self._known)
@@ -239,7 +243,7 @@ class PullService:
         task = self._task(this.repository, this.group)
         fix, _ = await self._find_fix(task, files) if task else (None, "")
         proposal = None
-        if task and fix and not restraint.why_off(fix.fixer, self._known.shared):
+        if task and fix and not restraint.why_off(fix.fixer, self._shared):
             try:
                 proposal = await self._check(task, fix, files)
             except self._workshop.trouble as error:
@@ -259,7 +263,7 @@ class PullService:
 
     def _due(self, repository: str) -> Iterator[str]:
         """The groups that may get a pull request now."""
-        shared, elapsed = self._known.shared, self._context.clock.elapsed()
+        shared, elapsed = self._shared, self._clock.elapsed()
         records = restraint.records(shared, repository)
         numbers = {record.number for record in records.values() if record.state in restraint.OPEN}
         fixers = {record.fixer for record in records.values()}
@@ -280,7 +284,7 @@ class PullService:
                 yield group
 
     def _why_paused(self, fixer: str, repository: str) -> str:
-        shared, now = self._known.shared, self._context.clock.now()
+        shared, now = self._shared, self._clock.now()
         if not fixer:
             return ""
         if fixer == copilot.COPILOT:
@@ -297,7 +301,7 @@ class PullService:
         place, settings = (repository, group), self._issues.filing_settings
         task = self._task(repository, group)
         issue = await self._drive(read_open_issue(task)) if task and not self._is_muted(group) else None
-        self._tried[place] = self._context.clock.elapsed()
+        self._tried[place] = self._clock.elapsed()
         if not task or not issue:
             self._seen.discard(place)
             return False
@@ -319,12 +323,12 @@ class PullService:
                 await self._drive(save(group, repository, replace(none, why=brief(error))))
                 return False
             protected, retry = self._config.protected, self._retries[place]
-            steps = settle(proposal, listed, self._known.shared, protected, settings, retry)
+            steps = settle(proposal, listed, self._shared, protected, settings, retry)
         self._tried.pop(place, None)
         try:
             record = await self._drive(steps)
         except Rejected as failure:  # the token may not do it, so do not check the fix again and again
-            self._tried[place] = self._context.clock.elapsed()
+            self._tried[place] = self._clock.elapsed()
             await self._drive(save(group, repository, replace(none, why=brief(failure))))
             raise
         if record is None:
@@ -358,10 +362,10 @@ class PullService:
 
     async def _check(self, task: FilingTask, fix: Fix, files: Files) -> Proposal:
         """Check a fix in the sandbox. Raises the workshop's `trouble`, and `NotSent` if an operator stops it."""
-        config, environment = self._config, self._context.settings.environment
+        config, environment = self._config, self._settings.environment
         variables = {name: environment[name] for name in config.environment if name in environment}
         extra = (config.check,) if config.check else ()
-        if not is_stopped(self._known.shared):
+        if not is_stopped(self._shared):
             with trio.CancelScope() as self._checking:
                 checked = await self._workshop.check(
                     fix, self._archive, variables, extra, config.network
@@ -371,18 +375,18 @@ class PullService:
         raise NotSent(Reason.STOPPED)
 
     def _is_muted(self, group: str) -> bool:
-        return judge(group, self._known, self._context.settings.policy)[0].state == "muted"
+        return judge(group, self._known, self._settings.policy)[0].state == "muted"
 
     def _record(self, place: Place) -> PullRecord | None:
         repository, group = place
-        return read_pull(self._known.shared.value("pull", issue_subject(group, repository)))
+        return read_pull(self._shared.value("pull", issue_subject(group, repository)))
 
     def _task(self, repository: str, group: str) -> FilingTask | None:
         """The task for which the claim is won. None: the error has no issue, or is unknown."""
-        shared, now = self._known.shared, self._context.clock.now()
+        shared, now = self._shared, self._clock.now()
         number = filed_number(group, repository, shared)
         fact = shared.fact(FactKey(repository, group, generation_of(shared, group, repository)))
-        policy = self._context.settings.policy
+        policy = self._settings.policy
         made = bundle(group, repository, fact.since if fact else now, self._known, policy)
         if made is None or not number:
             return None
@@ -392,17 +396,17 @@ class PullService:
         """An operator wants all our pull requests closed."""
         if not self._issues.is_elected(repository):
             return
-        is_used = self._is_allowed(repository) or restraint.records(self._known.shared, repository)
+        is_used = self._is_allowed(repository) or restraint.records(self._shared, repository)
         if is_used and repository not in self._swept:
             await self._record_lost(repository, await self._github.perform(ListPulls(repository)))
             self._swept.add(repository)
-        for group, record in restraint.records(self._known.shared, repository).items():
+        for group, record in restraint.records(self._shared, repository).items():
             if record.state not in restraint.OPEN:
                 continue
             if (await self._github.perform(ReadPull(repository, record.number))).open:
                 call = EditIssue(repository, record.number, open=False)
                 await self._issues.perform_outward(self._github, call)
-                await drive(save(group, repository, replace(record, state="ignored")), self._perform)
+                await self._drive(save(group, repository, replace(record, state="ignored")))
 
     @property
     def _github(self) -> "GitHub":

@@ -70,14 +70,6 @@ class Case:
         """Whether this is the node of the machine, not one that a user runs for himself."""
         return self.user in (0, service_user())
 
-    @property
-    def repositories(self) -> list[str]:
-        return sorted({self.config.github.repository, *self.config.github.routes.values()} - {""})
-
-    @property
-    def files_issues(self) -> bool:
-        return self.config.filing.issues and not self.config.filing.paused
-
 
 def make_case(
     access: GitHubAccess, places: Places, offline: bool, node: NodeFacts | None = None

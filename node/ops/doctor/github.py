@@ -26,7 +26,7 @@ async def check_token(case: Case) -> list[Finding]:
     if case.token_trouble:
         return [problem("token", case.token_trouble, LOG_IN)]
     if not case.token:
-        if case.files_issues or case.repositories:
+        if case.config.filing.is_on or case.config.github.repositories:
             return [problem("token", "no GitHub token was found", LOG_IN)]
         return [ok("token", "not found; not needed before `aggregator enable`")]
     if case.github is None:
@@ -40,17 +40,20 @@ async def check_token(case: Case) -> list[Finding]:
 
 async def check_repositories(case: Case) -> list[Finding]:
     """Whether this node may create issues in each repository."""
-    if not case.repositories:
-        if not case.files_issues:
+    if not case.config.github.repositories:
+        if not case.config.filing.is_on:
             return [ok("repository", "none is configured, and issues are off")]
         remedy = "aggregator enable --github-repo OWNER/REPOSITORY"
         return [problem("repository", "issues are on, but no repository is configured", remedy)]
     if not case.token:
         return []  # `check_token` says so
     if case.github is None:
-        return [unknown("repository", "not checked with GitHub", "", name) for name in case.repositories]
+        return [
+            unknown("repository", "not checked with GitHub", "", name)
+            for name in case.config.github.repositories
+        ]
     found: list[Finding] = []
-    for name in case.repositories:
+    for name in case.config.github.repositories:
         try:
             facts = await case.github.facts(name, 0.0)  # age 0: the user may just have repaired it
             standing = check_repository(facts, name, case)
@@ -136,7 +139,7 @@ def explain(failure: Failure, check: str, name: str, case: Case) -> Finding:
 
 def check_routes(case: Case) -> list[Finding]:
     """Whether every service that reported an error has a repository."""
-    if case.node is None or not (case.files_issues or case.repositories):
+    if case.node is None or not (case.config.filing.is_on or case.config.github.repositories):
         return []
     repository_of = policy_of(case.config).repository_of
     missing = sorted(service for service in case.node.services if not repository_of(service))
@@ -151,7 +154,7 @@ def check_pulls(case: Case) -> list[Finding]:
     """The settings of pull requests that have no effect."""
     pulls, found = case.config.pulls, list[Finding]()
     for name in pulls.repositories:
-        if name.lower() not in map(str.lower, case.repositories):
+        if name.lower() not in map(str.lower, case.config.github.repositories):
             remedy = "correct pulls.repositories, or add the repository to github.routes"
             found.append(problem("pulls", "gets no issues, so it gets no pull requests", remedy, name))
     for name in pulls.copilot:

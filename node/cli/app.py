@@ -6,7 +6,7 @@ so that a query is quick.
 
 import argparse
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from importlib import import_module
 from pathlib import Path
 from typing import Any, NoReturn
@@ -37,8 +37,13 @@ class Verb(argparse.ArgumentParser):
     def flag(self, name: str, text: str) -> None:
         self.add_argument(name, action="store_true", help=text)
 
-    def number(self, name: str, text: str, least: int = 1, most: int = 2**31, default: int = 0) -> None:
-        self.add_argument(name, metavar="N", type=whole_number(least, most), default=default, help=text)
+    def number(self, name: str, text: str, most: int = 2**31, default: int = 0) -> None:
+        def parse(given: str) -> int:
+            if not given.isdecimal() or not 1 <= int(given) <= most:
+                raise argparse.ArgumentTypeError(f"{given}: expected a number from 1 to {most}")
+            return int(given)
+
+        self.add_argument(name, metavar="N", type=parse, default=default, help=text)
 
     def choice(self, name: str, text: str, choices: Sequence[str]) -> None:
         metavar = name.removeprefix("--").upper()
@@ -174,7 +179,7 @@ def add_pulls(verbs: Verbs) -> None:
         ("approve", "propose a fix that changes many files or protected ones", "the name of the error"),
         ("reset", "look for a fix again, or re-enable a stopped fixer", "an error, or a fixer"),
     ):
-        verb = verbs.add(name, "pulls.decide", text)
+        verb = verbs.add(name, "operate.decide", text)
         verb.set_defaults(action=name)
         verb.text("name", about, metavar="NAME")
     verbs.add(
@@ -279,33 +284,17 @@ def readable(text: str) -> str:
     return text.encode(errors="surrogateescape").decode(errors="replace")
 
 
-def whole_number(least: int, most: int) -> Callable[[str], int]:
-    """The type of an option that is a whole number within limits."""
-
-    def parse(text: str) -> int:
-        if not text.isdecimal() or not least <= int(text) <= most:
-            raise argparse.ArgumentTypeError(f"{text}: expected a number from {least} to {most}")
-        return int(text)
-
-    return parse
-
-
-def main() -> None:
-    sys.exit(run(sys.argv[1:]))
-
-
-def run(arguments: Sequence[str]) -> int:
-    """Returns the exit code."""
+def main() -> NoReturn:
     parser = make_parser()
-    if not arguments:
+    if not sys.argv[1:]:
         parser.print_help()
-        return USAGE
-    options = vars(parser.parse_args(arguments))
+        sys.exit(USAGE)
+    options = vars(parser.parse_args())
     verb = find(options.pop("run"))
     cli = Cli(options.pop("config"), options.pop("socket"))
     as_json = options.pop("as_json", False)
     watch = options.pop("watch", False)
-    return execute(verb, cli, options, as_json, watch)
+    sys.exit(execute(verb, cli, options, as_json, watch))
 
 
 def find(verb: str) -> Any:

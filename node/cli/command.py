@@ -36,7 +36,7 @@ class Answer:
     """The result of a verb: `--json` prints the value, otherwise people read the text."""
 
     value: Any
-    text: Callable[[], str]
+    text: str | Callable[[Any], str]  # a function gets the value, and does not run with `--json`
     code: int = DONE
 
 
@@ -109,12 +109,14 @@ def print_answer(answer: Answer | Iterator[Answer] | int, as_json: bool) -> int:
     """
     if isinstance(answer, int):
         return answer
-    if isinstance(answer, Answer):
-        print(format_json(answer.value) if as_json else answer.text(), flush=True)
-        return answer.code
+    answers, indent = ([answer], 2) if isinstance(answer, Answer) else (answer, -1)
     code = DONE
-    for each in answer:
-        print(format_json(each.value, indent=-1) if as_json else each.text(), flush=True)
+    for each in answers:
+        if as_json:
+            text = format_json(each.value, indent)
+        else:
+            text = each.text if isinstance(each.text, str) else each.text(each.value)
+        print(text, flush=True)
         code = max(code, each.code)
     return code
 

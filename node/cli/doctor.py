@@ -27,7 +27,7 @@ STYLES = {case.OK: "32", case.PROBLEM: "1;31", case.UNKNOWN: "33"}
 def doctor(cli: Cli, offline: bool = False, verbose: bool = False) -> Answer:
     found = find_problems(cli, offline)
     has_problem = any(each.state == case.PROBLEM for each in found)
-    return Answer(found, lambda: findings_text(found, verbose), PROBLEM if has_problem else DONE)
+    return Answer(found, findings_text(found, verbose), PROBLEM if has_problem else DONE)
 
 
 def find_problems(cli: Cli, offline: bool) -> list[Finding]:

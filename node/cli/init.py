@@ -64,7 +64,7 @@ def init(cli: Cli, name: str = "") -> Answer:
         fleet.length,
         running,
     )
-    return Answer(made, lambda: made_text(made))
+    return Answer(made, made_text)
 
 
 def make_directory(path: Path) -> None:

@@ -14,7 +14,7 @@ from node.cli.command import Answer, Cli, Problem, Usage, become_owner
 from node.cluster.fleet_file import NODE_KEY
 from node.cluster.join import make_invitation, own_fleet
 from node.config.schema import Network
-from node.config.values import Duration, checked, split_peer
+from node.config.values import Duration, checked, multiaddr_of, split_peer
 from node.identity import load_or_make
 
 
@@ -50,7 +50,7 @@ def invite(
     offered = [*own[: ADDRESSES - min(len(others), 2)], *others][:ADDRESSES]
     token = make_invitation(directory, fleet, end, uses, offered)
     invited = Invited(token, fleet.name, rfc3339(end), uses, offered)
-    return Answer(invited, lambda: invited_text(invited))
+    return Answer(invited, invited_text)
 
 
 def invited_text(invited: Invited) -> str:
@@ -94,8 +94,6 @@ def is_node_address(text: str) -> bool:
 
 
 def check_given(text: str, peer: str, loopback: bool) -> str:
-    from node.cluster.network.settings import multiaddr_of
-
     address, _, other = text.partition("/p2p/")
     address = multiaddr_of(address)
     whole = f"{address}/p2p/{other or peer}"
@@ -109,8 +107,6 @@ def check_given(text: str, peer: str, loopback: bool) -> str:
 
 
 def own_addresses(network: Network, loopback: bool) -> list[str]:
-    from node.cluster.network.settings import multiaddr_of
-
     found: list[str] = []
     for text in network.announce or network.listen:
         address = multiaddr_of(text)

@@ -82,7 +82,7 @@ def join(cli: Cli, arguments: list[str] | None = None, untested: bool = False) -
         member_before=before is not None,
         let_in_by=fleet.member.voucher,
     )
-    return Answer(joined, lambda: joined_text(joined))
+    return Answer(joined, joined_text)
 
 
 def read_input() -> str:

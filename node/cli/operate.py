@@ -34,8 +34,7 @@ def node(cli: Cli) -> int:
 def bundle(cli: Cli, now: bool = False, dry_run: bool = False) -> Answer:
     if now == dry_run:
         raise Usage("give either --now or --dry-run")
-    summary = cli.node.bundle(dry_run=dry_run)
-    return Answer(summary, lambda: summary_text(summary))
+    return Answer(cli.node.bundle(dry_run=dry_run), summary_text)
 
 
 def summary_text(summary: Summary) -> str:
@@ -68,8 +67,7 @@ def planned_text(plan: Planned) -> str:
 
 
 def reload(cli: Cli) -> Answer:
-    reloaded = cli.node.reload()
-    return Answer(reloaded, lambda: reloaded_text(reloaded))
+    return Answer(cli.node.reload(), reloaded_text)
 
 
 def reloaded_text(reloaded: Reloaded) -> str:
@@ -91,7 +89,7 @@ def notify(cli: Cli, test: bool = False) -> Answer:
     if test and not state.targets:
         raise Problem(state.trouble or f"notifications are off: {TO_NOTIFY}")
     has_failed = state.trouble or any(each.trouble for each in state.last)
-    return Answer(state, lambda: notified_text(state), PROBLEM if has_failed else DONE)
+    return Answer(state, notified_text, PROBLEM if has_failed else DONE)
 
 
 def notified_text(state: Notified) -> str:
@@ -118,6 +116,8 @@ EFFECTS = {
     "refile": "{0} will get a new issue soon.",
     "merge": "The two errors are now merged. To undo this: aggregator split {0}",
     "split": "{0} is a separate error again.",
+    "approve": "The node will propose the fix as soon as its limits allow it.",
+    "reset": "The node will look for fixes again.",
 }
 
 
@@ -130,7 +130,7 @@ def decide(
     until_release: str = "",
     until_environment: str = "",
 ) -> Answer:
-    """Runs mute, unmute, forget, refile, merge and split."""
+    """Runs each verb of `EFFECTS`."""
     ends = {"rate": until_rate, "release": until_release, "environment": until_environment}
     given = [name for name, value in ends.items() if value]
     if len(given) > 1:
@@ -145,12 +145,11 @@ def decide(
         environment=until_environment,
     )
     decided = cli.node.decide(request)
-    return Answer(decided, lambda: EFFECTS[action].format(decided.subject[:NAME]))
+    return Answer(decided, EFFECTS[action].format(decided.subject[:NAME]))
 
 
 def ban(cli: Cli, name: str, lift: bool = False) -> Answer:
-    banned = cli.node.ban(Ban(subject=name, lift=lift))
-    return Answer(banned, lambda: banned_text(banned))
+    return Answer(cli.node.ban(Ban(subject=name, lift=lift)), banned_text)
 
 
 def banned_text(banned: Banned) -> str:
@@ -162,7 +161,7 @@ def banned_text(banned: Banned) -> str:
 
 def rotate_key(cli: Cli, now: bool = False) -> Answer:
     rotated = cli.node.rotate_key(Rotate(now=now))
-    return Answer(rotated, lambda: rotated_text(rotated, now))
+    return Answer(rotated, rotated_text(rotated, now))
 
 
 def rotated_text(rotated: Rotated, now: bool) -> str:

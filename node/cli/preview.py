@@ -62,12 +62,17 @@ def read_records() -> Iterator[ErrorRecord | BadRecord]:
         raise Usage(
             "name an error, or send records to standard input: `aggregator errors` lists the names"
         )
-    for line in iter(lambda: sys.stdin.buffer.readline(LINE_BYTES), b""):
+    for line in read_lines():
+        try:
+            yield decode(line, json=True)
+        except BadRecord as error:
+            yield error
+
+
+def read_lines() -> Iterator[bytes]:
+    while line := sys.stdin.buffer.readline(LINE_BYTES):
         if line.strip():
-            try:
-                yield decode(line.strip(), json=True)
-            except BadRecord as error:
-                yield error
+            yield line.strip()
 
 
 def explain(cli: Cli, name: str = "") -> Answer | Iterator[Answer]:
@@ -78,13 +83,13 @@ def explain(cli: Cli, name: str = "") -> Answer | Iterator[Answer]:
     if detail.records:
         explained = explain_record(msgspec.convert(detail.records[0], ErrorRecord)).value
     explained = msgspec.structs.replace(explained, decision=detail.errors)
-    return Answer(explained, lambda: explained_text(explained))
+    return Answer(explained, explained_text)
 
 
 def explain_record(record: ErrorRecord | BadRecord) -> Answer:
     if isinstance(record, BadRecord):
         reason = redact_text(str(record))
-        return Answer(Explained(error=reason), lambda: reason, PROBLEM)
+        return Answer(Explained(error=reason), reason, PROBLEM)
     steps, signed = explain_steps(record)
     explained = Explained(
         signature=signed.name,
@@ -94,7 +99,7 @@ def explain_record(record: ErrorRecord | BadRecord) -> Answer:
         severity=severity_of(record),
         steps=[(step.name, step.text) for step in steps],
     )
-    return Answer(explained, lambda: explained_text(explained))
+    return Answer(explained, explained_text)
 
 
 def explained_text(explained: Explained) -> str:
@@ -110,8 +115,7 @@ def explained_text(explained: Explained) -> str:
 
 def preview(cli: Cli, name: str = "") -> Answer | Iterator[Answer]:
     if name:
-        plan = cli.node.preview(name)
-        return Answer(plan, lambda: planned_text(plan))
+        return Answer(cli.node.preview(name), planned_text)
     # A random key signs the marker in the issue, so nobody can use it.
     settings = settings_of(cli.loaded.config, "preview", "", secrets.token_bytes(32))
     return (preview_record(record, cli, settings) for record in read_records())
@@ -120,7 +124,7 @@ def preview(cli: Cli, name: str = "") -> Answer | Iterator[Answer]:
 def preview_record(record: ErrorRecord | BadRecord, cli: Cli, settings: FilingSettings) -> Answer:
     if isinstance(record, BadRecord):
         reason = redact_text(str(record))
-        return Answer(Previewed(error=reason), lambda: reason, PROBLEM)
+        return Answer(Previewed(error=reason), reason, PROBLEM)
     now = time.time()
     signed = sign(record)
     bundle = bundle_of(record, signed, now, cli)
@@ -134,7 +138,7 @@ def preview_record(record: ErrorRecord | BadRecord, cli: Cli, settings: FilingSe
     )
     redacted = redact_value(msgspec.to_builtins(record))
     return Answer(
-        Previewed(signature=signed.name, record=redacted, issue=plan), lambda: planned_text(plan)
+        Previewed(signature=signed.name, record=redacted, issue=plan), lambda _: planned_text(plan)
     )
 
 

@@ -13,9 +13,9 @@ from aggregator.pulls.classify import Model, classify, text_of
 from aggregator.pulls.rules import Category
 from aggregator.records.record import BadRecord, decode
 from aggregator.redact import redact_text
-from node.api.schemas import DecisionRequest, Panic, PullRow
+from node.api.schemas import Panic, PullRow
 from node.cli.command import PROBLEM, Answer, Cli, Usage
-from node.cli.preview import LINE_BYTES
+from node.cli.preview import read_lines
 from node.cli.tables import GAP, NAME, NARROW, ago, fields, table
 
 OUTCOMES = {  # the columns, by state
@@ -39,9 +39,8 @@ def classify_lines(cli: Cli) -> Iterator[Answer]:
     from node.jobs.pulls import load_model  # slow to import, and the other commands do without
 
     model = load_model()
-    for line in iter(lambda: sys.stdin.buffer.readline(LINE_BYTES), b""):
-        if line.strip():
-            yield classify_line(line.strip(), model)
+    for line in read_lines():
+        yield classify_line(line, model)
 
 
 def classify_line(line: bytes, model: Model) -> Answer:
@@ -49,10 +48,10 @@ def classify_line(line: bytes, model: Model) -> Answer:
         text = read_text(line)
     except BadRecord as error:
         reason = redact_text(str(error))
-        return Answer(Classified(error=reason), lambda: reason, PROBLEM)
+        return Answer(Classified(error=reason), reason, PROBLEM)
     cause = classify(text, model)
     classified = Classified(category=cause.category, confidence=cause.confidence)
-    return Answer(classified, lambda: f"{cause.category} ({cause.confidence:.0%})")
+    return Answer(classified, f"{cause.category} ({cause.confidence:.0%})")
 
 
 def read_text(line: bytes) -> str:
@@ -67,8 +66,7 @@ def read_text(line: bytes) -> str:
 
 def pulls(cli: Cli) -> Answer:
     """Runs list."""
-    found = cli.node.pulls()
-    return Answer(found, lambda: listed(found))
+    return Answer(cli.node.pulls(), listed)
 
 
 def listed(found: list[PullRow]) -> str:
@@ -113,7 +111,7 @@ def show(cli: Cli, name: str) -> Answer:
         found = [row for row in rows if row.group in (error.group, *error.joined)]
     if not found:
         raise Usage(f"{name} has no pull request: `aggregator pulls list` lists the existing ones")
-    return Answer(found, lambda: "\n\n".join(map(shown, found)))
+    return Answer(found, "\n\n".join(map(shown, found)))
 
 
 def shown(row: PullRow) -> str:
@@ -134,19 +132,7 @@ def log(cli: Cli) -> Answer:
     found = cli.node.actions()
     rows = [(each.at, each.machine, each.action, each.subject) for each in found]
     columns = ("TIME", "MACHINE", "ACTION", "SUBJECT")
-    return Answer(found, lambda: table(columns, rows, "This machine has not changed anything yet."))
-
-
-EFFECTS = {
-    "approve": "The node will propose the fix as soon as its limits allow it.",
-    "reset": "The node will look for fixes again.",
-}
-
-
-def decide(cli: Cli, action: str, name: str) -> Answer:
-    """Runs approve and reset."""
-    decided = cli.node.decide(DecisionRequest(action=action, subject=name))
-    return Answer(decided, lambda: EFFECTS[action])
+    return Answer(found, table(columns, rows, "This machine has not changed anything yet."))
 
 
 def panic(cli: Cli, close: bool = False, end: bool = False) -> Answer:
@@ -157,4 +143,4 @@ def panic(cli: Cli, close: bool = False, end: bool = False) -> Answer:
     stopped = (
         f"Writing to GitHub is stopped on all machines.{closes} To continue: aggregator panic --end"
     )
-    return Answer(done, lambda: "All machines may write to GitHub again." if end else stopped)
+    return Answer(done, "All machines may write to GitHub again." if end else stopped)

@@ -36,7 +36,7 @@ TURN_ON = "aggregator enable --github-repo OWNER/REPOSITORY"
 
 def status(cli: Cli) -> Answer:
     found = cli.node.status()
-    return Answer(found, lambda: status_text(found, str(cli.loaded.config.bundle.lookback)))
+    return Answer(found, lambda _: status_text(found, str(cli.loaded.config.bundle.lookback)))
 
 
 def status_text(status: Status, lookback: str) -> str:
@@ -125,7 +125,7 @@ def errors(
     )
     found = cli.node.errors(wanted)
     more = "\nThere may be more: --limit 1000" if len(found) == shown != limit else ""
-    return Answer(found, lambda: errors_table(found) + more)
+    return Answer(found, lambda _: errors_table(found) + more)
 
 
 def errors_table(found: Sequence[ErrorRow]) -> str:
@@ -153,8 +153,7 @@ def reason_text(row: ErrorRow) -> str:
 
 
 def show(cli: Cli, name: str) -> Answer:
-    detail = cli.node.show(name)
-    return Answer(detail, lambda: detail_text(detail))
+    return Answer(cli.node.show(name), detail_text)
 
 
 def detail_text(detail: Detail) -> str:
@@ -228,7 +227,9 @@ def bundles(cli: Cli) -> Answer:
         )
         rows.append((row.group[:NAME], row.count, ago(row.due_since), reason, row.title))
     severities = [row.severity for row in found]
-    return Answer(found, lambda: table(columns, rows, "No errors are waiting for an issue.", severities))
+    return Answer(
+        found, lambda _: table(columns, rows, "No errors are waiting for an issue.", severities)
+    )
 
 
 def issues(cli: Cli) -> Answer:
@@ -237,12 +238,11 @@ def issues(cli: Cli) -> Answer:
     rows = [
         (f"{row.repository}#{row.number}", row.count, ago(row.last_seen), row.title) for row in found
     ]
-    return Answer(found, lambda: table(columns, rows, "No issues."))
+    return Answer(found, lambda _: table(columns, rows, "No issues."))
 
 
 def stats(cli: Cli) -> Answer:
-    found = cli.node.stats()
-    return Answer(found, lambda: stats_text(found))
+    return Answer(cli.node.stats(), stats_text)
 
 
 def stats_text(found: Stats) -> str:
@@ -266,13 +266,13 @@ def machines(cli: Cli) -> Answer:
         remark = why(row.reason) or ("is catching up" if is_behind else "")
         state = MACHINE_STATES.get(row.state, row.state)
         rows.append((row.machine, row.peer[-6:], state, ago(row.last_seen), row.version, remark))
-    return Answer(found, lambda: table(columns, rows, "No machines."))
+    return Answer(found, lambda _: table(columns, rows, "No machines."))
 
 
 def leader(cli: Cli) -> Answer:
     found = cli.node.leader()
     none = f"No repository is configured: {TURN_ON}"
-    return Answer(found, lambda: "\n\n".join(map(leading_text, found)) or none)
+    return Answer(found, lambda _: "\n\n".join(map(leading_text, found)) or none)
 
 
 def leading_text(each: Leading) -> str:

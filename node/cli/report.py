@@ -52,7 +52,7 @@ def report(
     }
     record |= {name: value for name, value in given.items() if value}
     reported = send(cli.places.ingest, record)
-    return Answer(reported, lambda: safe(f"{reported.signature}: {reported.issue or 'no issue yet'}"))
+    return Answer(reported, safe(f"{reported.signature}: {reported.issue or 'no issue yet'}"))
 
 
 def read_input() -> str:

@@ -58,7 +58,7 @@ class Changed(msgspec.Struct, frozen=True):
 def show_settings(cli: Cli) -> Answer:
     entries = [entry_of(cli, setting) for setting in SETTINGS.values()]
     rows = [(each.key, literal(each.value), os.path.basename(each.source)) for each in entries]
-    return Answer(entries, lambda: table(("SETTING", "VALUE", "SOURCE"), rows, ""))
+    return Answer(entries, table(("SETTING", "VALUE", "SOURCE"), rows, ""))
 
 
 def entry_of(cli: Cli, setting: Setting) -> Entry:
@@ -78,7 +78,7 @@ def get_setting(cli: Cli, key: str) -> Answer:
                 f"{key} is not set. {setting.key} has entries for: {', '.join(entry.value) or 'nothing'}"
             )
         entry = msgspec.structs.replace(entry, key=key, value=entry.value[name])
-    return Answer(entry, lambda: literal(entry.value))
+    return Answer(entry, literal(entry.value))
 
 
 def set_setting(cli: Cli, key: str, value: str) -> Answer:
@@ -90,11 +90,11 @@ def check_settings(cli: Cli) -> Answer:
         loaded = cli.loaded
     except ConfigError as error:
         refused = Checked(str(cli.config_path or ""), str(error).splitlines(), [])
-        return Answer(refused, lambda: "\n".join(refused.problems), PROBLEM)
+        return Answer(refused, "\n".join(refused.problems), PROBLEM)
     checked = Checked(str(loaded.path or ""), [], list(loaded.warnings))
     lines = [f"warning: {warning}" for warning in checked.warnings]
     lines.append(f"{checked.path or 'no file, only defaults and environment'}: valid")
-    return Answer(checked, lambda: "\n".join(lines))
+    return Answer(checked, "\n".join(lines))
 
 
 def enable(cli: Cli, github_repo: str = "", github_token: str = "", sentry: bool = False) -> Answer:
@@ -139,7 +139,7 @@ def enable_sentry(cli: Cli) -> Answer:
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     key = load_key(directory)
     changed = msgspec.structs.replace(answer.value, sentry_dsn=f"http://{key}@{address}/1")
-    return Answer(changed, lambda: changed_text(changed), answer.code)
+    return Answer(changed, changed_text, answer.code)
 
 
 def let_systemd_keep_port(address: str) -> bool:
@@ -185,7 +185,7 @@ def change(cli: Cli, values: Mapping[str, object], warnings: Sequence[str] = ())
     except ConfigError as error:
         raise Usage(str(error)) from None
     path = target(cli)
-    other = other_file(files_of_node(cli), path)
+    other = other_file(cli, path)
     if other and not cli.config_path:
         raise Problem(
             f"nothing was written, because the node at {cli.node.socket} reads {other}, not {path}: specify the "
@@ -201,19 +201,15 @@ def change(cli: Cli, values: Mapping[str, object], warnings: Sequence[str] = ())
     shown = {key: display(setting, value) for key, (setting, _, value) in checked.items()}
     changed = Changed(str(path), shown, node, [*warnings, *overridden])
     is_in_effect = node == NOT_RUNNING or node.startswith(RELOADED)
-    return Answer(changed, lambda: changed_text(changed), DONE if is_in_effect else PROBLEM)
+    return Answer(changed, changed_text, DONE if is_in_effect else PROBLEM)
 
 
-def files_of_node(cli: Cli) -> list[str]:
-    """The places where the running node looks for its configuration. Empty if no node answers."""
+def other_file(cli: Cli, path: Path) -> str:
+    """The file that the running node reads. Empty if that is `path`, or if no node answers."""
     try:
-        return cli.node.status().config_files
+        files = cli.node.status().config_files
     except (Unreachable, Refused):
-        return []
-
-
-def other_file(files: Sequence[str], path: Path) -> str:
-    """The file that a node reads if it looks in these places. Empty if that is `path`, or there is no node."""
+        return ""
     for each in files:
         if os.path.realpath(each) == os.path.realpath(path):
             return ""

@@ -77,6 +77,20 @@ def split_peer(text: str) -> tuple[str, str] | None:
     return address, peer_id
 
 
+def multiaddr_of(text: str) -> str:
+    """The multiaddr of `host:port`, `[v6]:port`, or of a text that already is one."""
+    if text.startswith("/"):
+        return text
+    host, _, port = text.rpartition(":")
+    host = host.strip("[]")
+    kind = "dns"
+    if is_ip(host, 4):
+        kind = "ip4"
+    elif is_ip(host, 6):
+        kind = "ip6"
+    return f"/{kind}/{host}/tcp/{port}"
+
+
 def is_ip(host: str, version: int) -> bool:
     try:
         return ipaddress.ip_address(host).version == version

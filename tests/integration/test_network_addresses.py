@@ -13,8 +13,7 @@ from node.cluster.network.addressbook import (
 )
 from node.cluster.network.discovery import Addresses, PeerExchange, dialable
 from node.cluster.network.links import Links
-from node.cluster.network.settings import multiaddr_of
-from node.config.values import checked, split_peer
+from node.config.values import checked, multiaddr_of, split_peer
 from tests.integration.network_fleet import fleet_in, id_of, until
 
 ME, ALICE, BOB = id_of("me"), id_of("alice"), id_of("bob")

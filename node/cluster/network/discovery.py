@@ -24,8 +24,8 @@ from zeroconf import Zeroconf
 from node.cluster import NetworkError
 from node.cluster.network.addressbook import AddressBook
 from node.cluster.network.links import Links
-from node.cluster.network.settings import host_and_port, multiaddr_of
-from node.config.values import checked
+from node.cluster.network.settings import host_and_port
+from node.config.values import checked, multiaddr_of
 
 PROTOCOL = "/error-aggregator/peers/1"
 MOST_TOLD = 32  # peers in an answer

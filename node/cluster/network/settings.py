@@ -10,8 +10,6 @@ from libp2p.crypto.ed25519 import Ed25519PrivateKey
 from libp2p.crypto.keys import KeyPair
 from libp2p.peer.id import ID
 
-from node.config.values import is_ip
-
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NetworkSettings:
@@ -73,20 +71,6 @@ def host_and_port(address: str) -> tuple[str, int]:
     """Host and port of a multiaddr."""
     _, _, host, _, port = address.split("/")
     return host, int(port)
-
-
-def multiaddr_of(text: str) -> str:
-    """The multiaddr of `host:port`, `[v6]:port`, or of a text that already is one."""
-    if text.startswith("/"):
-        return text
-    host, _, port = text.rpartition(":")
-    host = host.strip("[]")
-    kind = "dns"
-    if is_ip(host, 4):
-        kind = "ip4"
-    elif is_ip(host, 6):
-        kind = "ip6"
-    return f"/{kind}/{host}/tcp/{port}"
 
 
 # Counters, and the end of the library's own log

@@ -38,7 +38,7 @@ from node.identity import (
 )
 from node.ingest.sentry import SentryReceiver
 from node.ingest.service import IngestService
-from node.ingest.sockets import NOTHING, Bound, Passed, bind, bind_loopback
+from node.ingest.sockets import CONTROL_MODE, NOTHING, Bound, Passed, bind, bind_loopback
 from node.jobs.issues import IssueService, OtherNodes
 from node.jobs.pulls import PullService, Workshop
 from node.notify import Notifier
@@ -53,7 +53,6 @@ if TYPE_CHECKING:
 
 log = structlog.get_logger("node")
 
-CONTROL_MODE = 0o600  # a client of the control socket may enable filing
 TICK_DELAY = 6.0  # seconds after a tick until all nodes know what was counted before it
 LOOK = 2.0  # seconds between two looks at the port for Sentry SDKs
 EXPIRE_EVERY = 60.0  # seconds
@@ -246,9 +245,19 @@ async def examine(
     services: Services, paths: Places, service_names: list[str], offline: bool
 ) -> list[Finding]:
     """The findings of `aggregator doctor` about this node."""
-    losses = find_losses(services.ingest.losses, services.context.clock.now())
-    trouble = services.sentry.trouble if services.sentry else ""
-    facts = doctor.node_facts(
-        services.cluster, services.context.store.trouble, service_names, losses, trouble
+    facts = doctor.NodeFacts(
+        storage=services.context.store.trouble,
+        services=service_names,
+        losses=find_losses(services.ingest.losses, services.context.clock.now()),
+        sentry=services.sentry.trouble if services.sentry else "",
     )
+    if cluster := services.cluster:
+        facts = dataclasses.replace(
+            facts,
+            neighbours=cluster.neighbours(),
+            others=len(cluster.replica.roster.members()) - 1,
+            crowded=cluster.handshake.is_crowded(),
+            addresses=cluster.network.others,  # a presence may name 0.0.0.0, which nobody can dial
+            clocks=cluster.clocks(),
+        )
     return await doctor.examine(doctor.make_case(services.issues.github, paths, offline, facts))

@@ -19,13 +19,14 @@ from pathlib import Path
 from typing import NamedTuple, TypeVar
 
 from node.config import SetupError
+from node.config.values import LAST_PORT
 from node.identity import user_behind
 
 T = TypeVar("T")
 
 BACKLOG = 512  # connections that wait to be accepted
 RECEIVE_BYTES = 1024 * 1024  # datagrams that wait, in the kernel
-LAST_PORT = 65_535
+CONTROL_MODE = 0o600  # a client of the control socket may enable filing
 PATH_CHARS = 95  # the kernel takes 108 bytes, and the hidden name is longer
 OTHER_PLACE = "choose another path in each terminal: export AGGREGATOR_SOCKET=~/.aggregator/ingest.sock"
 ALARMS = 0.0005  # seconds between two

@@ -12,9 +12,9 @@ import trio
 
 from node.api.schemas import Finding
 from node.ops.doctor import fleet, github, machine, sockets
-from node.ops.doctor.case import Case, NodeFacts, make_case, node_facts, unknown
+from node.ops.doctor.case import Case, NodeFacts, make_case, unknown
 
-__all__ = ["Case", "NodeFacts", "examine", "make_case", "node_facts"]
+__all__ = ["Case", "NodeFacts", "examine", "make_case"]
 
 
 async def check_sandbox(case: Case) -> list[Finding]:
@@ -22,6 +22,7 @@ async def check_sandbox(case: Case) -> list[Finding]:
     return await machine.check_sandbox(pulls.repositories, pulls.network)
 
 
+# A check returns one finding, a list of them, or None if it does not apply.
 CHECKS: dict[str, Callable[[Case], Any]] = {
     "directory": machine.check_directory,
     "file": machine.check_files,
@@ -50,10 +51,14 @@ async def examine(case: Case) -> list[Finding]:
     for name, check in CHECKS.items():
         try:
             if inspect.iscoroutinefunction(check):
-                found += await check(case)
+                result = await check(case)
             else:
-                found += await trio.to_thread.run_sync(check, case)
+                result = await trio.to_thread.run_sync(check, case)
         except Exception as error:
             log.error("a check failed", check=name, reason=repr(error), exc_info=True)
-            found.append(unknown(name, f"the check itself failed ({error!r})", "report this as a bug"))
+            result = unknown(name, f"the check itself failed ({error!r})", "report this as a bug")
+        if isinstance(result, Finding):
+            found.append(result)
+        elif result:
+            found += result
     return found

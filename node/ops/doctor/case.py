@@ -8,16 +8,12 @@ import pwd
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from node.api.schemas import Finding
 from node.config import Config, Loaded, Places
 from node.config.load import service_user
 from node.github.access import GitHub, GitHubAccess
 from node.store import StoreError
-
-if TYPE_CHECKING:
-    from node.cluster.service import Cluster
 
 OK, PROBLEM, UNKNOWN = "ok", "problem", "unknown"
 
@@ -32,6 +28,11 @@ def problem(check: str, found: str, remedy: str, about: str = "") -> Finding:
 
 def unknown(check: str, found: str, remedy: str = "", about: str = "") -> Finding:
     return Finding(check, about, UNKNOWN, found, remedy)
+
+
+def no_access(check: str, error: OSError, path: Path, verb: str = "access") -> Finding:
+    found = f"this user cannot {verb} it ({error.strerror})"
+    return unknown(check, found, "run this as the node's user", str(path))
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -67,7 +68,7 @@ class Case:
 
     @property
     def is_service(self) -> bool:
-        """Whether this is the node of the machine, not one that a user runs for himself."""
+        """Whether this is the node of the machine, not one that a user runs privately."""
         return self.user in (0, service_user())
 
 
@@ -85,28 +86,6 @@ def make_case(
         token_trouble=access.token_trouble,
         github=None if offline else access.github,
         node=node,
-    )
-
-
-def node_facts(
-    cluster: "Cluster | None",
-    storage: StoreError | None,
-    services: Sequence[str],
-    losses: Sequence[Finding],
-    sentry: str,
-) -> NodeFacts:
-    if cluster is None:
-        return NodeFacts(storage=storage, services=services, losses=losses, sentry=sentry)
-    return NodeFacts(
-        storage=storage,
-        services=services,
-        losses=losses,
-        sentry=sentry,
-        neighbours=cluster.neighbours(),
-        others=len(cluster.replica.roster.members()) - 1,
-        crowded=cluster.handshake.is_crowded(),
-        addresses=cluster.network.others,  # a presence may name 0.0.0.0, which nobody can dial
-        clocks=cluster.clocks(),
     )
 
 

@@ -5,6 +5,7 @@ import shutil
 import statistics
 import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 
 from aggregator.github import Failure
@@ -30,7 +31,10 @@ NO_ANSWER = (
 async def check_clock(case: Case) -> list[Finding]:
     """Compare all clocks with GitHub's, else with most clocks in the fleet."""
     clocks: Mapping[str, float] = case.node.clocks if case.node else {}
-    standard, ahead = "GitHub's clock", await seconds_ahead_of_github(case)
+    standard, ahead = "GitHub's clock", None
+    if case.github:
+        with suppress(Failure):  # the findings about the token say why
+            ahead = await case.github.clock_ahead()
     if ahead is None and clocks:
         standard, ahead = "most clocks in the fleet", seconds_ahead_of_most(clocks.values())
         if ahead is None:
@@ -56,15 +60,6 @@ async def check_clock(case: Case) -> list[Finding]:
         if abs(seconds) > CLOCK_OFF
     ]
     return wrong or [ok("clock", f"agrees with {standard}")]
-
-
-async def seconds_ahead_of_github(case: Case) -> float | None:
-    if case.github is None:
-        return None
-    try:
-        return await case.github.clock_ahead()
-    except Failure:
-        return None  # the findings about the token say why
 
 
 def seconds_ahead_of_most(clocks: Iterable[float]) -> float | None:
@@ -93,7 +88,8 @@ async def check_machines(case: Case) -> list[Finding]:
     except FileNotFoundError:
         identity = fleet = None  # no node has run here yet
     except IdentityError as error:
-        place, found, remedy = split_error(str(error))
+        start, _, remedy = str(error).rpartition(": ")
+        place, _, found = start.partition(": ")
         return [problem("machines", found, remedy, place)]
     if identity is None or fleet is None:
         return [
@@ -124,13 +120,6 @@ async def check_machines(case: Case) -> list[Finding]:
         found = f"{node.others} other machines are known, but none is connected, and their addresses are unknown"
         return [problem("machines", found, "set network.seeds to the address of a running machine")]
     return [ok("machines", "no other machine has joined yet (aggregator invite)")]
-
-
-def split_error(text: str) -> tuple[str, str, str]:
-    """The place, the reason and the remedy in a text of `IdentityError`."""
-    start, _, remedy = text.rpartition(": ")
-    place, _, reason = start.partition(": ")
-    return place, reason, remedy
 
 
 def check_size(connected: int, others: int) -> list[Finding]:

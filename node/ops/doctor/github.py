@@ -5,6 +5,7 @@ from aggregator.reason import Reason
 from node.api.schemas import Finding
 from node.config.live import policy_of
 from node.github.access import GitHub
+from node.github.errors import LIMIT_WAIT
 from node.github.repository import RepositoryFacts
 from node.ops.doctor.case import Case, ok, problem, unknown
 
@@ -12,7 +13,6 @@ LOG_IN = (
     "`gh auth login` as the node's user; GITHUB_TOKEN in the node's environment; or, under systemd, "
     "LoadCredential=github-token:/path/to/file (mode 0600); then restart the node"
 )
-LIMIT_WAIT = 60.0  # seconds, if GitHub does not say how long
 TOKENS = "https://github.com/settings/tokens"
 PERMISSIONS = {
     "Issues: write": "to create, update and label issues",
@@ -22,20 +22,20 @@ FOR_PULLS = {"Pull requests: write": "to propose fixes"}
 NAMED = 20  # services that are named at most
 
 
-async def check_token(case: Case) -> list[Finding]:
+async def check_token(case: Case) -> Finding:
     if case.token_trouble:
-        return [problem("token", case.token_trouble, LOG_IN)]
+        return problem("token", case.token_trouble, LOG_IN)
     if not case.token:
         if case.config.filing.is_on or case.config.github.repositories:
-            return [problem("token", "no GitHub token was found", LOG_IN)]
-        return [ok("token", "not found; not needed before `aggregator enable`")]
+            return problem("token", "no GitHub token was found", LOG_IN)
+        return ok("token", "not found; not needed before `aggregator enable`")
     if case.github is None:
-        return [unknown("token", f"{case.token}; not checked with GitHub")]
+        return unknown("token", f"{case.token}; not checked with GitHub")
     try:
         login = await case.github.login()
     except Failure as failure:
-        return [explain(failure, "token", "", case)]
-    return [ok("token", f"{case.token}, account {login}")]
+        return explain(failure, "token", "", case)
+    return ok("token", f"{case.token}, account {login}")
 
 
 async def check_repositories(case: Case) -> list[Finding]:

@@ -8,7 +8,7 @@ from collections.abc import Collection
 from pathlib import Path
 
 from node.api.schemas import Finding
-from node.ops.doctor.case import Case, ok, problem, unknown, user_name
+from node.ops.doctor.case import Case, no_access, ok, problem, user_name
 from node.sandbox import why_not as why_no_sandbox
 from node.store import NAME, why_not
 
@@ -19,7 +19,7 @@ NAMED = 20  # files that are named at most
 SHARED_MODE = 0o3733  # nobody lists it or removes files of others, and the node's group reads
 
 
-def check_directory(case: Case) -> list[Finding]:
+def check_directory(case: Case) -> Finding:
     """Whether the node can write its state, and has room for it."""
     path = case.places.directory
     about = str(path)
@@ -29,30 +29,26 @@ def check_directory(case: Case) -> list[Finding]:
     if not path.exists():
         parent = next(each for each in path.parents if each.exists())
         if os.access(parent, os.W_OK | os.X_OK):
-            return [ok("directory", "does not exist yet; the node creates it when it starts", about)]
-        return [
-            problem(
-                "directory", f"does not exist, and this user cannot create it in {parent}", remedy, about
-            )
-        ]
+            return ok("directory", "does not exist yet; the node creates it when it starts", about)
+        return problem(
+            "directory", f"does not exist, and this user cannot create it in {parent}", remedy, about
+        )
     try:
         with tempfile.NamedTemporaryFile(dir=path, prefix=".doctor.") as file:
             file.write(b"\0" * 4096)
             file.flush()
     except OSError as error:
         remedy = "free some space" if error.errno in DISK_FULL else remedy
-        return [problem("directory", f"is not writable: {error.strerror}", remedy, about)]
+        return problem("directory", f"is not writable: {error.strerror}", remedy, about)
     free = free_bytes(path)
     if free < LEAST_FREE:
-        return [
-            problem(
-                "directory",
-                f"only {free // MIB} MiB free",
-                "free some space, or lower retention.size",
-                about,
-            )
-        ]
-    return [ok("directory", f"is writable, {free // MIB:,} MiB free", about)]
+        return problem(
+            "directory",
+            f"only {free // MIB} MiB free",
+            "free some space, or lower retention.size",
+            about,
+        )
+    return ok("directory", f"is writable, {free // MIB:,} MiB free", about)
 
 
 def free_bytes(path: Path) -> int:
@@ -70,16 +66,8 @@ def check_files(case: Case) -> list[Finding]:
     try:
         paths = [path for path in sorted(directory.iterdir()) if path.is_file() and is_in_use(path)]
     except OSError as error:
-        about = str(directory)
-        return [
-            unknown(
-                "file",
-                f"this user cannot list it ({error.strerror})",
-                "run this as the node's user",
-                about,
-            )
-        ]
-    wrong = [found for path in paths for found in check_file(path, case.user)]
+        return [no_access("file", error, directory, "list")]
+    wrong = [found for path in paths if (found := check_file(path, case.user))]
     return wrong[:NAMED] or [ok("file", "the node can use all files in it", str(directory))]
 
 
@@ -88,90 +76,75 @@ def is_in_use(path: Path) -> bool:
     return not path.name.startswith(".") and path.suffix not in (".backup", ".new", ".tmp")
 
 
-def check_file(path: Path, user: int) -> list[Finding]:
+def check_file(path: Path, user: int) -> Finding | None:
     try:
         seen = path.stat()
     except OSError:
-        return []  # the database has removed its log
+        return None  # the database has removed its log
     mode = stat.S_IMODE(seen.st_mode)
     if seen.st_uid != user:
         name = user_name(user)
         found = f"belongs to {user_name(seen.st_uid)}, but the node runs as {name}"
-        return [
-            problem(
-                "file",
-                found,
-                f"as root: chown {name} {path}; and start the node only as {name}",
-                str(path),
-            )
-        ]
+        return problem(
+            "file",
+            found,
+            f"as root: chown {name} {path}; and start the node only as {name}",
+            str(path),
+        )
     if mode & 0o600 != 0o600:
-        return [
-            problem(
-                "file",
-                f"the node cannot read and write it (mode {mode:04o})",
-                f"chmod 600 {path}",
-                str(path),
-            )
-        ]
-    return []
+        return problem(
+            "file",
+            f"the node cannot read and write it (mode {mode:04o})",
+            f"chmod 600 {path}",
+            str(path),
+        )
+    return None
 
 
-def check_database(case: Case) -> list[Finding]:
+def check_database(case: Case) -> Finding:
     path = case.places.directory / NAME
     error = case.node.storage if case.node else why_not(path)
     if error:
-        return [problem("database", error.detail or "cannot be used", error.trouble.value, str(path))]
-    return [ok("database", "can be used", str(path))]
+        return problem("database", error.detail or "cannot be used", error.trouble.value, str(path))
+    return ok("database", "can be used", str(path))
 
 
 def check_spools(case: Case) -> list[Finding]:
     """Whether the node, and nobody else, can read what programs left in each spool directory."""
-    return [found for path in case.places.spools for found in check_spool(path, case)]
+    return [found for path in case.places.spools if (found := check_spool(path, case))]
 
 
-def check_spool(path: Path, case: Case) -> list[Finding]:
+def check_spool(path: Path, case: Case) -> Finding | None:
     about, user = str(path), user_name(case.user)
     try:
         seen = path.lstat()
     except FileNotFoundError:
-        return [ok("spool", "does not exist yet", about)]
+        return ok("spool", "does not exist yet", about)
     except OSError as error:
-        return [
-            unknown(
-                "spool",
-                f"this user cannot access it ({error.strerror})",
-                "run this as the node's user",
-                about,
-            )
-        ]
+        return no_access("spool", error, path)
     if not stat.S_ISDIR(seen.st_mode):
-        return [problem("spool", "is not a directory", "remove it, and create a directory", about)]
+        return problem("spool", "is not a directory", "remove it, and create a directory", about)
     mode = stat.S_IMODE(seen.st_mode)
     is_root = case.user == 0
     if seen.st_uid != case.user and not is_root:
         found = f"belongs to {user_name(seen.st_uid)}, so the node ({user}) cannot read it"
         if case.is_service:
-            return [problem("spool", found, f"as root: chown {user}: {path}", about)]
+            return problem("spool", found, f"as root: chown {user}: {path}", about)
         if case.config.ingest.spool:
-            return [
-                problem(
-                    "spool", found, "set ingest.spool to directories that the node's user owns", about
-                )
-            ]
-        return []  # the spool of another node, where this one looks only by default
+            return problem(
+                "spool", found, "set ingest.spool to directories that the node's user owns", about
+            )
+        return None  # the spool of another node, where this one looks only by default
     is_shared = bool(mode & 0o022)
     others_can_remove = is_shared and not mode & stat.S_ISVTX
     others_can_list = bool(mode & 0o044)
     node_cannot_read = is_shared and not is_root and not mode & stat.S_ISGID
     if others_can_remove or others_can_list or node_cannot_read:
         wanted = SHARED_MODE if is_shared else 0o700
-        return [
-            problem(
-                "spool", f"has mode {mode:04o}, not {wanted:04o}", f"chmod {wanted:04o} {path}", about
-            )
-        ]
-    return [ok("spool", f"mode {mode:04o}", about)]
+        return problem(
+            "spool", f"has mode {mode:04o}, not {wanted:04o}", f"chmod {wanted:04o} {path}", about
+        )
+    return ok("spool", f"mode {mode:04o}", about)
 
 
 def check_programs(case: Case) -> list[Finding]:

@@ -15,11 +15,10 @@ from aggregator.client.settings import (
     spool_directory,
 )
 from node.api.schemas import Finding
-from node.ingest.sockets import OTHER_PLACE, SocketError, bind_loopback, group_name
-from node.ops.doctor.case import Case, ok, problem, unknown, user_name
+from node.ingest.sockets import CONTROL_MODE, OTHER_PLACE, SocketError, bind_loopback, group_name
+from node.ops.doctor.case import Case, no_access, ok, problem, unknown, user_name
 from node.ops.systemd import remedy_of
 
-CONTROL_MODE = 0o600
 SECONDS = 2.0  # for a connection
 
 
@@ -40,12 +39,7 @@ def check_socket(role: str, mode: int, group: str, case: Case) -> Finding:
     try:
         seen = path.lstat()
     except PermissionError as error:
-        return unknown(
-            "socket",
-            f"this user cannot access it ({error.strerror})",
-            "run this as the node's user",
-            about,
-        )
+        return no_access("socket", error, path)
     except OSError:
         if case.node:
             return problem(
@@ -68,13 +62,13 @@ def check_socket(role: str, mode: int, group: str, case: Case) -> Finding:
     remedy = "restart the node, which sets mode and group"
     if role in case.places.passed:
         remedy = remedy_of(role, path)
-    if stat.S_IMODE(seen.st_mode) != mode:
-        return problem(
-            "socket", f"has mode {stat.S_IMODE(seen.st_mode):04o}, not {mode:04o}", remedy, about
-        )
-    if group and group_name(seen.st_gid) != group:
-        return problem("socket", f"has group {group_name(seen.st_gid)}, not {group}", remedy, about)
-    return ok("socket", f"mode {mode:04o}, group {group_name(seen.st_gid)}", about)
+    its_mode = stat.S_IMODE(seen.st_mode)
+    its_group = group_name(seen.st_gid)
+    if its_mode != mode:
+        return problem("socket", f"has mode {its_mode:04o}, not {mode:04o}", remedy, about)
+    if group and its_group != group:
+        return problem("socket", f"has group {its_group}, not {group}", remedy, about)
+    return ok("socket", f"mode {mode:04o}, group {its_group}", about)
 
 
 def check_folder(folder: Path, mode: int, case: Case) -> list[Finding]:
@@ -103,11 +97,11 @@ def check_folder(folder: Path, mode: int, case: Case) -> list[Finding]:
     ]
 
 
-def check_sentry(case: Case) -> list[Finding]:
+def check_sentry(case: Case) -> Finding | None:
     """Whether Sentry SDKs can connect, if the port for them is switched on."""
     address = case.config.sentry.listen
     if not address:
-        return []
+        return None
     trouble = case.node.sentry if case.node else ""
     if case.node is None:
         try:
@@ -116,8 +110,8 @@ def check_sentry(case: Case) -> list[Finding]:
             trouble = str(error)
     if trouble:
         found, _, remedy = trouble.rpartition(": ")
-        return [problem("sentry", found, remedy, address)]
-    return [ok("sentry", "Sentry SDKs can report there", address)]
+        return problem("sentry", found, remedy, address)
+    return ok("sentry", "Sentry SDKs can report there", address)
 
 
 def check_client(environment: Mapping[str, str], ingest: Path, running: bool) -> list[Finding]:

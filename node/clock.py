@@ -30,8 +30,6 @@ class Clock(Protocol):
 
 
 class SystemClock:
-    """The machine's clocks."""
-
     def now(self) -> float:
         return time.time()
 

@@ -78,7 +78,6 @@ def load(path: Path, what: str = "node's key") -> Identity:
 
 
 def from_seed(seed: bytes) -> Identity:
-    """The identity with this private key."""
     return Identity(Ed25519PrivateKey.from_private_bytes(seed))
 
 

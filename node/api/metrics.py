@@ -87,8 +87,6 @@ ENDED = {
 
 
 class Families(Collector):
-    """The metrics with their values."""
-
     def __init__(self) -> None:
         self._families: dict[str, CounterMetricFamily | GaugeMetricFamily] = {}
         for name, kind in METRICS.items():

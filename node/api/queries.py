@@ -121,7 +121,7 @@ class Queries:
             machines={peer: self._machine(peer) for peer in (node, *neighbours, *leaders.values())},
             version=__version__,
             started=rfc3339(self._started),
-            errors=self._count_errors(),
+            errors=self._known.ledger.count_signatures(),
             peers=neighbours,
             settled=cluster.election.is_synced() if cluster else True,
             leader=leaders,
@@ -163,10 +163,8 @@ class Queries:
             return f"not accepting errors: {self._store.trouble}"
         machines = len(self._cluster.neighbours()) + 1 if self._cluster else 1
         filing = "creating issues" if self._github.candidates() else "not creating issues"
-        return f"{plural(machines, 'machine')}; {plural(self._count_errors(), 'error')}; {filing}"
-
-    def _count_errors(self) -> int:
-        return self._known.ledger.count_signatures()
+        errors = self._known.ledger.count_signatures()
+        return f"{plural(machines, 'machine')}; {plural(errors, 'error')}; {filing}"
 
     # Errors
 
@@ -267,7 +265,7 @@ class Queries:
         severities = self._known.ledger.severities()
         top = await self.errors(ErrorFilter(limit=TOP))
         return Stats(
-            signatures=self._count_errors(),
+            signatures=self._known.ledger.count_signatures(),
             occurrences=sum(severities),
             by_severity=dict(zip(limits.SEVERITIES, severities, strict=True)),
             by_service=await run_in_slices(self._count_services()),
@@ -296,10 +294,8 @@ class Queries:
             if not fact.number:
                 continue
             yield
-            group, accepts = (
-                self._errors.canonical(key.group),
-                self._errors.policy.routed_to(key.repository),
-            )
+            group = self._errors.canonical(key.group)
+            accepts = self._errors.policy.routed_to(key.repository)
             total = known_total(group, self._known, accepts) or known_total(group, self._known)
             row = IssueRow(
                 repository=key.repository,
@@ -482,10 +478,8 @@ class Queries:
 
 
 def summary_of(done: "BundleResult") -> Summary:
-    states, reasons = (
-        Counter(each.state for each in done.outcomes),
-        {each.reason.name for each in done.outcomes},
-    )
+    states = Counter(each.state for each in done.outcomes)
+    reasons = {each.reason.name for each in done.outcomes}
     filed_something = done.created or done.updated
     return Summary(
         at=rfc3339(done.at),

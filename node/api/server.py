@@ -62,8 +62,6 @@ async def serve(
 
 
 def control_application(queries: Queries, commands: Commands, metrics: Metrics) -> Starlette:
-    """The application for the control socket."""
-
     async def list_errors(request: Request) -> object:
         return await queries.errors(
             msgspec.convert(dict(request.query_params), ErrorFilter, strict=False)

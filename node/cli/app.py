@@ -21,8 +21,6 @@ JSON_LINES = (
 
 
 class Verb(argparse.ArgumentParser):
-    """The parser of one verb."""
-
     def error(self, message: str) -> NoReturn:
         """Say what is wrong in one line. The list of all commands or options would hide it."""
         if message.startswith("argument COMMAND"):
@@ -88,7 +86,6 @@ class Verbs:
         return verb
 
     def add_decision(self, name: str, text: str) -> Verb:
-        """A decision about one error."""
         verb = self.add(name, "operate.decide", text)
         verb.set_defaults(action=name)
         verb.text("name", "its name in `aggregator errors`, or a prefix of the name", metavar="ERROR")

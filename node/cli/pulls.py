@@ -65,7 +65,6 @@ def read_text(line: bytes) -> str:
 
 
 def pulls(cli: Cli) -> Answer:
-    """Runs list."""
     return Answer(cli.node.pulls(), listed)
 
 

@@ -81,8 +81,9 @@ class KeyRotation:
             generation = self.keys[0].generation + 1
             starts = now if at_once else now + NOTICE
             await self._add([make_key(generation, starts, secrets.token_bytes(32), fleet_key.sign)])
+        peers = self._replica.peers
         with trio.move_on_after(CONFIRM):
-            while self._unconfirmed() & self._here():  # noqa: ASYNC110
+            while self._unconfirmed().intersection(peers.here(self._clock.elapsed())):  # noqa: ASYNC110
                 await trio.sleep(LOOK / 4)
         return self.keys[0], sorted(self._unconfirmed())
 
@@ -95,9 +96,6 @@ class KeyRotation:
         """A member tells its keys. Raises ValueError (unreadable) or `IdentityError`."""
         await self._add(_decoder.decode(request))
         return b""
-
-    def _here(self) -> set[str]:
-        return set(self._replica.peers.here(self._clock.elapsed()))
 
     def _unconfirmed(self) -> set[str]:
         """The members that have not said that they know the newest key."""

@@ -29,11 +29,9 @@ def check(key: str, value: object) -> tuple[Setting, str, Any]:
     setting, entry = find_entry(key)
     if entry:
         return setting, entry, to_toml(convert(setting, {entry: value})[entry])
-    return (
-        setting,
-        "",
-        to_toml(convert(setting, parse(setting, value) if isinstance(value, str) else value)),
-    )
+    if isinstance(value, str):
+        value = parse(setting, value)
+    return setting, "", to_toml(convert(setting, value))
 
 
 def set_values(path: Path, values: Mapping[str, object]) -> None:

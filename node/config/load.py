@@ -22,16 +22,6 @@ from node.config.values import Webhook, decode, to_toml
 
 SYSTEM_FILE = Path("/etc/error-aggregator/config.toml")
 CLIENT_VARIABLES = frozenset({"AGGREGATOR_LOG_LINES"})  # aggregator.client reads it
-SWITCH = {
-    "true": True,
-    "yes": True,
-    "on": True,
-    "1": True,
-    "false": False,
-    "no": False,
-    "off": False,
-    "0": False,
-}
 TYPES = {
     "`bool`": "true or false",
     "`int`": "a whole number",
@@ -200,7 +190,9 @@ def parse(setting: Setting, text: str) -> object:
     """The value in a variable or on the command line. Lists are written a,b or ["a", "b"], tables a=1,b=2."""
     kind = get_origin(setting.type.__origin__)
     if setting.type.__origin__ is bool:
-        return SWITCH.get(text.strip().lower(), text)
+        from configparser import ConfigParser  # here, so that queries start quickly
+
+        return ConfigParser.BOOLEAN_STATES.get(text.strip().lower(), text)
     if kind not in (tuple, Mapping):
         return text.strip()
     try:

@@ -116,12 +116,9 @@ class Duration(float):
         return super().__new__(cls, seconds)
 
     def __str__(self) -> str:
-        for unit in ("d", "h", "m", "s"):
-            if (
-                self >= SECONDS[unit]
-                and self % SECONDS[unit] == 0
-                and (unit != "d" or self > SECONDS["d"])
-            ):
+        units = "dhms" if self > SECONDS["d"] else "hms"
+        for unit in units:
+            if self % SECONDS[unit] == 0:
                 return f"{int(self / SECONDS[unit])}{unit}"
         return f"{self * 1000:g}ms"
 

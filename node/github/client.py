@@ -159,25 +159,19 @@ class GitHubClient:
             )
         except Exception as error:  # PyGithub and what lies below it may raise anything
             failure = failure_of(error, write=write, now=self._clock.now())
-            self._on_failure(failure, resource)
+            self.statistics.failures[failure.kind] += 1
+            if failure.reason is Reason.RATE_LIMITED:
+                doublings = min(self._limits_in_a_row[resource], DOUBLINGS)
+                self._limits_in_a_row[resource] += 1
+                failure.retry_after = min(failure.retry_after * 2**doublings, LONGEST_WAIT)
+                self._limited_until[resource] = self._clock.elapsed() + failure.retry_after
             raise failure from None  # the original holds the request with its headers
+        finally:
+            remaining, limit = self._github.requester.rate_limiting
+            if limit >= 0:
+                self.statistics.limits[resource] = remaining, limit
         self._limits_in_a_row.pop(resource, None)
-        self._read_limit(resource)
         return answer
-
-    def _on_failure(self, failure: Failure, resource: str) -> None:
-        self.statistics.failures[failure.kind] += 1
-        self._read_limit(resource)
-        if failure.reason is Reason.RATE_LIMITED:
-            doublings = min(self._limits_in_a_row[resource], DOUBLINGS)
-            self._limits_in_a_row[resource] += 1
-            failure.retry_after = min(failure.retry_after * 2**doublings, LONGEST_WAIT)
-            self._limited_until[resource] = self._clock.elapsed() + failure.retry_after
-
-    def _read_limit(self, resource: str) -> None:
-        remaining, limit = self._github.requester.rate_limiting
-        if limit >= 0:
-            self.statistics.limits[resource] = remaining, limit
 
 
 def get(g: Github, url: str, query: dict[str, Any] | None = None) -> Any:

@@ -12,7 +12,7 @@ the other mistake makes a second issue.
 
 import ssl
 from collections.abc import Generator, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from email.utils import parsedate_to_datetime
 from typing import Any, cast
 
@@ -159,6 +159,14 @@ def _is_rate_limit(status: int, message: str, headers: Mapping[str, str]) -> boo
     return status == 403 and ("retry-after" in headers or headers.get("x-ratelimit-remaining") == "0")
 
 
+def date_of(headers: Mapping[str, Any], default: float = 0.0) -> float:
+    """The time of an answer on GitHub's clock, in Unix seconds."""
+    try:
+        return parsedate_to_datetime(str(headers.get("date", ""))).timestamp()
+    except ValueError:
+        return default
+
+
 def _wait(headers: Mapping[str, str], now: float) -> float:
     """Seconds to wait: `Retry-After`, else until the reset of a limit that is used up, else 60."""
     after = headers.get("retry-after", "")
@@ -168,8 +176,7 @@ def _wait(headers: Mapping[str, str], now: float) -> float:
     if headers.get("x-ratelimit-remaining") != "0" or not reset.isdigit():
         return LIMIT_WAIT
     # by GitHub's own clock, because this machine's may be wrong by more than the wait
-    with suppress(ValueError):
-        now = parsedate_to_datetime(headers.get("date", "")).timestamp()
+    now = date_of(headers, now)
     return min(max(float(reset) - now + 1.0, 1.0), LONGEST_WAIT)
 
 

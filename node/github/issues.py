@@ -6,7 +6,6 @@ twice and none is missed. Each page is converted at once, because strangers may 
 
 from collections.abc import Callable, Mapping
 from datetime import datetime
-from email.utils import parsedate_to_datetime
 from functools import partial
 from typing import Any, Generic, NamedTuple, TypeVar
 
@@ -35,7 +34,7 @@ from aggregator.github import (
 from aggregator.issues.task import OWN_LABEL
 from aggregator.pulls.calls import AddLabels, UnassignCopilot
 from node.github.client import PER_PAGE, GitHubClient, get, send
-from node.github.errors import Moved, about_issue, about_moved_issue, says
+from node.github.errors import Moved, about_issue, about_moved_issue, date_of, says
 from node.github.repository import FACTS_AGE, Session
 
 LONGEST_LIST = 200  # pages
@@ -76,21 +75,11 @@ async def read_page(
         status, headers, text = g.requester.requestJson("GET", url, parameters=dict(query))
         if status != 200:
             raise g.requester.createException(status, headers, _problem(text))
-        return ListPart(convert(text), _next_url(headers), _date(headers))
+        links = parse_header_links(str(headers.get("link", "")))
+        urls = {link.get("rel"): link["url"] for link in links}
+        return ListPart(convert(text), urls.get("next", ""), date_of(headers))
 
     return await client.read(fetch)
-
-
-def _date(headers: Mapping[str, Any]) -> float:
-    try:
-        return parsedate_to_datetime(str(headers.get("date", ""))).timestamp()
-    except ValueError:
-        return 0.0
-
-
-def _next_url(headers: Mapping[str, Any]) -> str:
-    links = parse_header_links(str(headers.get("link", "")))
-    return next((str(link["url"]) for link in links if link.get("rel") == "next"), "")
 
 
 def _problem(text: str) -> dict[str, Any]:

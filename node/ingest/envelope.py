@@ -64,7 +64,6 @@ class Body:
         return bytes(data)
 
     async def read_all(self) -> bytes:
-        """Everything that follows."""
         data = bytearray()
         while await self.has_more():
             part, self._rest = self._rest, b""

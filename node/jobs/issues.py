@@ -73,8 +73,6 @@ class OtherNodes(NamedTuple):
 
 
 class BundleResult(msgspec.Struct, frozen=True):
-    """The result of one run."""
-
     at: float  # Unix seconds
     unique: int  # groups that occurred within the lookback
     meeting_threshold: int  # of these: due or filed

@@ -6,6 +6,7 @@ import tarfile
 import tempfile
 import zlib
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from pathlib import Path
 
 import msgspec
@@ -195,7 +196,8 @@ def read_checkout(archive: Path) -> Checkout:
                 if member.mode & 0o100:
                     executable.add(path)
                 if member.size <= MAX_TEXT and (file := tar.extractfile(member)):
-                    files[path] = text_of(file.read())
+                    with suppress(UnicodeDecodeError):  # a binary file has no text
+                        files[path] = file.read().decode()
                     texts += len(files[path])
     except (tarfile.TarError, zlib.error, EOFError, OSError) as error:
         raise SandboxError(f"cannot read the repository archive: {error}") from error
@@ -206,10 +208,3 @@ def is_safe(path: str) -> bool:
     """Whether `path` names a file below the repository's folder, and not one of git itself."""
     parts = path.lower().split("/")
     return {"", ".", "..", ".git"}.isdisjoint(parts)
-
-
-def text_of(data: bytes) -> str:
-    try:
-        return data.decode()
-    except UnicodeDecodeError:
-        return ""

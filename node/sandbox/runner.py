@@ -21,6 +21,7 @@ import tarfile
 import tempfile
 import threading
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 # Made by tools, and never part of a fix. Virtual environments are recognised by their pyvenv.cfg.
@@ -87,8 +88,7 @@ def limit(memory: int, processes: int) -> None:
     resource.setrlimit(resource.RLIMIT_DATA, (memory, memory))
     resource.setrlimit(resource.RLIMIT_NPROC, (processes, processes))
     # If the machine runs out of memory, the kernel ends these programs first.
-    with open("/proc/self/oom_score_adj", "w") as file:
-        file.write("1000")
+    Path("/proc/self/oom_score_adj").write_text("1000")
 
 
 def check(job: dict[str, Any], room: str, archive: str) -> dict[str, Any]:
@@ -194,11 +194,10 @@ class Copy:
 
     def write(self, changes: list[dict[str, Any]]) -> None:
         for change in changes:
-            path = os.path.join(self.code, change["path"])
-            os.makedirs(os.path.dirname(path), exist_ok=True)
-            with open(path, "wb") as file:
-                file.write(base64.b64decode(change["content"]))
-            os.chmod(path, 0o755 if change["executable"] else 0o644)
+            path = Path(self.code, change["path"])
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_bytes(base64.b64decode(change["content"]))
+            path.chmod(0o755 if change["executable"] else 0o644)
 
     def files(self) -> dict[str, tuple[bytes, bool]]:
         """The hash of each file, and whether it is executable."""
@@ -213,8 +212,7 @@ class Copy:
             for name in names:
                 path = os.path.join(folder, name)
                 if os.path.isfile(path) and not os.path.islink(path):
-                    with open(path, "rb") as file:
-                        digest = hashlib.blake2b(file.read()).digest()
+                    digest = hashlib.blake2b(Path(path).read_bytes()).digest()
                     found[os.path.relpath(path, self.code)] = digest, os.access(path, os.X_OK)
         return found
 
@@ -232,8 +230,7 @@ class Copy:
             raise Refused(f"the fix is too large: it changes {len(changed):,} files with {size:,} bytes")
         found: list[dict[str, Any]] = []
         for path in changed:
-            with open(os.path.join(self.code, path), "rb") as file:
-                content = base64.b64encode(file.read()).decode()
+            content = base64.b64encode(Path(self.code, path).read_bytes()).decode()
             found.append({"path": path, "content": content, "executable": now[path][1]})
         return found
 

@@ -12,6 +12,7 @@ import json
 import os
 from collections.abc import AsyncGenerator, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, closing
+from dataclasses import dataclass
 from pathlib import Path
 from sqlite3 import Connection, Error
 from typing import Any, NamedTuple, TypeVar
@@ -61,13 +62,13 @@ class FastLock:
         self._lock.release()
 
 
+@dataclass
 class _Change:
     """A change that waits, and how it ended."""
 
-    def __init__(self, operations: Sequence[Operation]) -> None:
-        self.operations = operations
-        self.done = False
-        self.error: StoreError | None = None
+    operations: Sequence[Operation]
+    done: bool = False
+    error: StoreError | None = None
 
 
 class Store:
@@ -106,7 +107,9 @@ class Store:
 
     async def size(self) -> int:
         """Bytes of the database that are in use. The file never shrinks, but its free part is used again."""
-        return await self.read(_used_bytes)
+        query = """SELECT (page_count - freelist_count) * page_size
+            FROM pragma_page_count, pragma_freelist_count, pragma_page_size"""
+        return await self.read(lambda db: db.execute(query).fetchone()[0])
 
     def close(self) -> None:
         """Call it when no other method runs."""
@@ -173,13 +176,6 @@ def _identify(path: Path) -> tuple[int, int] | None:
     except OSError:
         return None
     return found.st_dev, found.st_ino
-
-
-def _used_bytes(connection: Connection) -> int:
-    def read(name: str) -> int:
-        return connection.execute(f"PRAGMA {name}").fetchone()[0]
-
-    return (read("page_count") - read("freelist_count")) * read("page_size")
 
 
 # Pages
@@ -308,7 +304,6 @@ def remove_old_samples(day: int) -> Operation:
 
 
 def find_sample(db: Connection, sample_id: str) -> bytes | None:
-    """The record with that id."""
     row = db.execute("SELECT record FROM samples WHERE id = ?", (sample_id,)).fetchone()
     return row[0] if row else None
 

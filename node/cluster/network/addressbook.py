@@ -67,7 +67,9 @@ class AddressBook:
         if not good:
             return
         if peer_id not in self.peers and len(self.peers) >= MOST_PEERS:
-            self._forget_oldest()
+            others = self.peers.keys() - self._seeds.keys()
+            oldest = min(others, key=lambda each: self.peers[each].reached)
+            del self.peers[oldest]
         peer = self.peers.setdefault(peer_id, KnownPeer())
         proven = peer.addresses[:1] if peer.reached else []
         peer.addresses = _unique(proven, good, peer.addresses)[:ADDRESSES_PER_PEER]
@@ -129,10 +131,6 @@ class AddressBook:
         while True:
             await trio.sleep(SAVE_SECONDS)
             await trio.to_thread.run_sync(self.save)
-
-    def _forget_oldest(self) -> None:
-        others = self.peers.keys() - self._seeds.keys()
-        del self.peers[min(others, key=lambda peer_id: self.peers[peer_id].reached)]
 
 
 def _unique(*lists: list[str]) -> list[str]:

@@ -77,10 +77,6 @@ class Links:
         """The links that count. Somebody with an old invitation opens connections, too, but pushes out nobody."""
         return [link for link in self.all() if self.is_member(link.peer_id)]
 
-    def doubled(self) -> list[str]:
-        """The peers with more than one connection."""
-        return [link.peer_id for link in self.all() if len(self.connections_of(link.peer_id)) > 1]
-
     def why_refuse(self, peer_id: str) -> str | None:
         """Why this peer may not connect now, or None."""
         if peer_id == self._own_id:

@@ -211,14 +211,16 @@ class Overlay:
         """
         now = trio.current_time()
         before, self._doubled = self._doubled, {}
-        for peer_id in self._links.doubled():
+        for peer_id in self._last:
+            older = self._links.connections_of(peer_id)[:-1]
+            if not older:
+                continue
             patience = self._settings.second_for
             if str(self._stack.pubsub.my_id) > peer_id:
                 patience *= HIGHER_ID
             since = self._doubled[peer_id] = before.get(peer_id, now)
             if now - since >= patience:
                 log.info("duplicate connection closed", peer=peer_id)
-                older = self._links.connections_of(peer_id)[:-1]
                 nursery.start_soon(close_all, older)
 
     def _repair_links(self, nursery: trio.Nursery) -> None:

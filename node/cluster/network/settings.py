@@ -68,7 +68,6 @@ def library_id(peer_id: str) -> ID:
 
 
 def host_and_port(address: str) -> tuple[str, int]:
-    """Host and port of a multiaddr."""
     _, _, host, _, port = address.split("/")
     return host, int(port)
 

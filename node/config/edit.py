@@ -101,13 +101,16 @@ def replace(path: Path, text: str) -> None:
     target = Path(os.path.realpath(path))
     try:
         target.parent.mkdir(parents=True, exist_ok=True)
-        mode = target.stat().st_mode & 0o777 if target.exists() else 0o600
         with tempfile.NamedTemporaryFile(
             "w", dir=target.parent, prefix=f".{target.name}.", delete=False
         ) as file:
             file.write(text)
             file.flush()
-            os.fchmod(file.fileno(), mode)
+            if target.exists():
+                old = target.stat()
+                os.fchmod(file.fileno(), old.st_mode & 0o777)
+                with contextlib.suppress(OSError):  # only root may give a file away
+                    os.fchown(file.fileno(), old.st_uid, old.st_gid)
             os.fsync(file.fileno())
         Path(file.name).replace(target)
     except OSError as error:

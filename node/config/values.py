@@ -120,7 +120,7 @@ class Duration(float):
         for unit in units:
             if self % SECONDS[unit] == 0:
                 return f"{int(self / SECONDS[unit])}{unit}"
-        return f"{self * 1000:g}ms"
+        return f"{round(self * 1000, 3):.15g}ms"
 
 
 class Interval(Duration):

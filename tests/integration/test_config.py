@@ -313,6 +313,21 @@ def test_a_new_file_is_for_its_owner_only(tmp_path: Path) -> None:
     assert load(path, NOTHING).config.bundle.interval == 300.0
 
 
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can edit the file of another user")
+def test_an_edit_by_root_keeps_owner_and_group(tmp_path: Path) -> None:
+    path = tmp_path / "config.toml"
+    path.touch(0o600)
+    os.chown(path, 997, 996)
+    set_values(path, {"bundle.interval": "5m"})
+    assert (path.stat().st_uid, path.stat().st_gid) == (997, 996)
+
+
+def test_a_long_duration_with_a_fraction_can_be_read_again(tmp_path: Path) -> None:
+    path = tmp_path / "config.toml"
+    set_values(path, {"bundle.interval": "1000.5s"})
+    assert load(path, NOTHING).config.bundle.interval == 1000.5
+
+
 def test_two_edits_at_the_same_time_are_both_kept(tmp_path: Path) -> None:
     path = tmp_path / "config.toml"
     path.write_text("# mine\n")

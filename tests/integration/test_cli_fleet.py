@@ -17,7 +17,7 @@ from node.cli.invite import invite
 from node.cli.join import join
 from node.cli.settings import set_setting
 from node.cluster import fleet_file
-from node.cluster.network import Network, NetworkSettings, open_network
+from node.cluster.network import Network, NetworkSettings
 from tests.integration.command_line import CommandLine
 from tests.integration.run_cli import Ran
 
@@ -29,8 +29,11 @@ async def listening(desk: CommandLine) -> AsyncGenerator[Network]:
     """Run the network of the node whose files are on this machine."""
     settings = NetworkSettings(psk=desk.fleet.network_keys[0].psk, listen=("/ip4/127.0.0.1/tcp/0",))
     key = (desk.state / fleet_file.NODE_KEY).read_bytes()
-    async with open_network(settings, key, desk.path / "book.json") as network:
+    network = Network(settings, key, desk.path / "book.json")
+    async with trio.open_nursery() as nursery:
+        await nursery.start(network.run)
         yield network
+        nursery.cancel_scope.cancel()
 
 
 @asynccontextmanager

@@ -250,8 +250,8 @@ async def test_a_full_database_loses_samples_of_the_user_with_the_most(tmp_path:
         )
 
     async with counting_in(tmp_path, FakeClock()) as (counts, store):
-        await counts.keep(
-            [sample(number, 1000, 100_000) for number in range(9)] + [sample(1, 1001, 100_000)]
+        await counts.count(
+            [], {}, [sample(number, 1000, 100_000) for number in range(9)] + [sample(1, 1001, 100_000)]
         )
         await counts.expire(0.0, replace(KEEP, size=900_000))
         kept = await store.read(lambda db: db.execute("SELECT user FROM samples").fetchall())
@@ -262,6 +262,6 @@ async def test_a_database_full_of_small_samples_loses_them(tmp_path: Path) -> No
     origin = Origin("12D3KooW" + "x" * 44, "0" * 16)
     some = [Sample(origin, name(n), "", 1000, 1, 0, f"{n:040}", b"small") for n in range(1000)]
     async with counting_in(tmp_path, FakeClock()) as (counts, store):
-        await counts.keep(some)
+        await counts.count([], {}, some)
         await counts.expire(0.0, replace(KEEP, size=await store.size() - 1))
         assert await store.read(lambda db: db.execute("SELECT count(*) FROM samples").fetchone()) == (0,)

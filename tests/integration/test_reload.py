@@ -42,7 +42,7 @@ async def access_of(place: Place) -> AsyncGenerator[GitHubAccess]:
     await access.find_token()
     yield access
     if access.github:
-        access.github.close()
+        access.github.client.close()
 
 
 async def test_a_new_token_is_used_at_once(tmp_path: Path) -> None:

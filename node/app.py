@@ -25,21 +25,20 @@ from node.api.server import control_application, serve
 from node.api.services import Services
 from node.clock import Clock, LoopDelay, SystemClock
 from node.cluster.fleet_file import load_fleet
-from node.config import Config, ConfigError, Loaded, Places, places
+from node.config import Config, ConfigError, Loaded, Places, SetupError, places
 from node.config.live import LiveSettings
 from node.context import Context
 from node.github.access import GitHubAccess
 from node.http_server import HttpServer
 from node.identity import (
     MARKER_KEY,
-    IdentityError,
     load_or_make,
     load_or_make_marker_key,
     remember_machine,
 )
 from node.ingest.sentry import SentryReceiver
 from node.ingest.service import IngestService
-from node.ingest.sockets import NOTHING, Bound, Passed, SocketError, bind, bind_loopback
+from node.ingest.sockets import CONTROL_MODE, NOTHING, Bound, Passed, bind, bind_loopback
 from node.jobs.issues import IssueService, OtherNodes
 from node.jobs.pulls import PullService, Workshop
 from node.notify import Notifier
@@ -54,7 +53,6 @@ if TYPE_CHECKING:
 
 log = structlog.get_logger("node")
 
-CONTROL_MODE = 0o600  # a client of the control socket may enable filing
 TICK_DELAY = 6.0  # seconds after a tick until all nodes know what was counted before it
 LOOK = 2.0  # seconds between two looks at the port for Sentry SDKs
 EXPIRE_EVERY = 60.0  # seconds
@@ -74,7 +72,7 @@ async def run(
     """Run a node until `stop` is set. For each message of `reloads` it reads its settings again.
 
     `passed`: sockets that systemd keeps open. `manager`: systemd, which wants to know the state of the node. Raises
-    `StoreError`, `IdentityError`, `FleetError`, `NetworkError` or `SocketError`.
+    `StoreError`, `SetupError` or `NetworkError`.
     """
     config, clock = loaded.config, clock or SystemClock()
     paths = use_passed_sockets(places(config, environment), passed)
@@ -119,9 +117,9 @@ async def run(
         issues.on_outcomes(pulls.on_outcomes)
         state.on_commit(pulls.on_commit)
         if cluster:
-            counts.on_pages(cluster.publish_pages)
-            counts.on_samples(cluster.publish_samples)
-            state.on_commit(cluster.publish_state)
+            counts.on_pages(cluster.gossip.add_pages)
+            counts.on_samples(cluster.samples.add)
+            state.on_commit(cluster.gossip.add_state)
             cluster.set_notifier(lambda: bool(notifier.targets))
 
         # The inner nursery stops first. So all accepted records are stored, and the other nodes hear of them.
@@ -200,7 +198,7 @@ async def serve_sentry(
                 if address:
                     sentry.load_key()
                     await nursery.start(HttpServer(sentry.answer).run, open_port(address, passed))
-            except (SocketError, IdentityError) as error:
+            except SetupError as error:
                 trouble = str(error)
                 if trouble != sentry.trouble:
                     log.error("Sentry SDKs cannot report", reason=trouble)
@@ -247,9 +245,19 @@ async def examine(
     services: Services, paths: Places, service_names: list[str], offline: bool
 ) -> list[Finding]:
     """The findings of `aggregator doctor` about this node."""
-    losses = find_losses(services.ingest.losses, services.context.clock.now())
-    trouble = services.sentry.trouble if services.sentry else ""
-    facts = doctor.node_facts(
-        services.cluster, services.context.store.trouble, service_names, losses, trouble
+    facts = doctor.NodeFacts(
+        storage=services.context.store.trouble,
+        services=service_names,
+        losses=find_losses(services.ingest.losses, services.context.clock.now()),
+        sentry=services.sentry.trouble if services.sentry else "",
     )
+    if cluster := services.cluster:
+        facts = dataclasses.replace(
+            facts,
+            neighbours=cluster.neighbours(),
+            others=len(cluster.replica.roster.members()) - 1,
+            crowded=cluster.handshake.is_crowded(),
+            addresses=cluster.network.others,  # a presence may name 0.0.0.0, which nobody can dial
+            clocks=cluster.clocks(),
+        )
     return await doctor.examine(doctor.make_case(services.issues.github, paths, offline, facts))

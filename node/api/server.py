@@ -27,11 +27,10 @@ from aggregator.text import UNREADABLE, brief
 from node.api.commands import BadRequestError, Commands
 from node.api.error_index import UnknownNameError
 from node.api.metrics import CONTENT_TYPE, Metrics
-from node.api.queries import NoFleetError, Queries
+from node.api.queries import NoIdentityError, Queries
 from node.api.schemas import Ban, DecisionRequest, ErrorFilter, Panic, Rotate
 from node.clock import run_in_slices
-from node.config import ConfigError
-from node.identity import FleetError
+from node.config import SetupError
 from node.store import StoreError
 
 BODY_BYTES = 64 * 1024  # of a request; a decision is far smaller
@@ -58,15 +57,11 @@ async def serve(
     config.graceful_timeout = GRACE
     config.accesslog = None
     config.errorlog = None
-    isolate_connections()
-    async with trio.open_nursery() as nursery:
-        await nursery.start(cast("Serve", hypercorn_serve), application, config)
-        task_status.started()
+    cast("Any", TCPServer).run = _run_alone  # for the whole process
+    await cast("Serve", hypercorn_serve)(application, config, task_status=task_status)
 
 
 def control_application(queries: Queries, commands: Commands, metrics: Metrics) -> Starlette:
-    """The application for the control socket."""
-
     async def list_errors(request: Request) -> object:
         return await queries.errors(
             msgspec.convert(dict(request.query_params), ErrorFilter, strict=False)
@@ -78,6 +73,9 @@ def control_application(queries: Queries, commands: Commands, metrics: Metrics) 
     async def notify(_request: Request) -> object:
         await commands.test_notifications()
         return await queries.notifications()
+
+    async def exposition(_request: Request) -> object:
+        return Response(await metrics.exposition(), media_type=CONTENT_TYPE)
 
     handlers: dict[tuple[str, str], Handler] = {
         ("GET", "status"): lambda _: queries.status(),
@@ -105,31 +103,20 @@ def control_application(queries: Queries, commands: Commands, metrics: Metrics) 
         Route(f"/v1/{path}", _endpoint(run), methods=[method])
         for (method, path), run in handlers.items()
     ]
-    return Starlette(routes=[*routes, _metrics_route(metrics)])
+    return Starlette(routes=[*routes, Route("/metrics", _endpoint(exposition))])
 
 
 def _with_body(body: type[T], run: Callable[[T], Awaitable[object]]) -> Handler:
     async def handler(request: Request) -> object:
-        return await run(msgspec.json.decode(await _read_body(request), type=body))
+        data = bytearray()
+        async with aclosing(request.stream()) as stream:
+            async for chunk in stream:
+                data += chunk
+                if len(data) > BODY_BYTES:
+                    raise BadRequestError(f"the request is larger than {BODY_BYTES} bytes")
+        return await run(msgspec.json.decode(data, type=body))
 
     return handler
-
-
-async def _read_body(request: Request) -> bytes:
-    data = bytearray()
-    async with aclosing(request.stream()) as stream:
-        async for chunk in stream:
-            data += chunk
-            if len(data) > BODY_BYTES:
-                raise BadRequestError(f"the request is larger than {BODY_BYTES} bytes")
-    return bytes(data)
-
-
-def _metrics_route(metrics: Metrics) -> Route:
-    async def text(_request: Request) -> object:
-        return Response(await metrics.exposition(), media_type=CONTENT_TYPE)
-
-    return Route("/metrics", _endpoint(text))
 
 
 def _endpoint(run: Handler) -> Callable[[Request], Awaitable[Response]]:
@@ -140,22 +127,21 @@ def _endpoint(run: Handler) -> Callable[[Request], Awaitable[Response]]:
                 return ListResponse(await run_in_slices(_encode(cast("list[object]", answer))))
             return answer if isinstance(answer, Response) else _json(answer)
         except UnknownNameError as error:
-            return _json({"error": brief(error)}, 404)
-        except (BadRequestError, NoFleetError, *UNREADABLE) as error:
-            return _json({"error": brief(error)}, 400)
-        except (ConfigError, FleetError) as error:
-            return _json({"error": str(error)}, 409)
+            status, text = 404, brief(error)
+        except (BadRequestError, NoIdentityError, *UNREADABLE) as error:
+            status, text = 400, brief(error)
+        except SetupError as error:
+            status, text = 409, str(error)
         except StoreError as error:
-            return _json({"error": str(error)}, 507)
+            status, text = 507, str(error)
         except ClientDisconnect:
-            return _json({"error": "the request is incomplete"}, 400)
+            status, text = 400, "the request is incomplete"
         except Exception as error:  # a bug in one request must not end the others
             _log.error(
                 "request failed", reason=type(error).__name__, place=request.url.path, exc_info=True
             )
-            return _json(
-                {"error": f"the node failed to answer ({type(error).__name__}): see its log"}, 500
-            )
+            status, text = 500, f"the node failed to answer ({type(error).__name__}): see its log"
+        return _json({"error": text}, status)
 
     return endpoint
 
@@ -214,8 +200,3 @@ async def _close_when_cancelled(connection: TCPServer) -> None:
     """hypercorn shields its writes, so a client that reads nothing could keep the node from stopping."""
     async with connection.stream:
         await trio.sleep_forever()
-
-
-def isolate_connections() -> None:
-    """Change the class for the whole process. A second call changes nothing."""
-    cast("Any", TCPServer).run = _run_alone

@@ -8,7 +8,7 @@ from pathlib import Path
 import msgspec
 
 from node import identity
-from node.api.client import Unreachable, reach
+from node.api.client import Unreachable, connect
 from node.cli.command import Answer, Cli, Problem, become_owner
 from node.cli.settings import target
 from node.cli.tables import fields
@@ -16,7 +16,7 @@ from node.cluster import fleet_file
 from node.cluster.join import make_fleet
 from node.config.edit import replace, sample
 from node.config.load import SYSTEM_FILE
-from node.identity import MARKER_KEY, FleetError, Identity, IdentityError
+from node.identity import MARKER_KEY
 
 FOR_ROOT = """\
 You are root, so these paths are system-wide.
@@ -46,14 +46,11 @@ def init(cli: Cli, name: str = "") -> Answer:
     files = (directory, *(directory / each for each in FILES), config)
     missing = [each for each in files if not each.exists()]
     make_directory(directory)
-    node = own_identity(directory)
-    try:
-        fleet = fleet_file.load_fleet(directory, node.peer)
-        fleet = fleet or make_fleet(
-            directory, node, (name or socket.gethostname())[:64], window, time.time()
-        )
-    except FleetError as error:
-        raise Problem(str(error)) from None
+    node = identity.load_or_make(directory / fleet_file.NODE_KEY)
+    fleet = fleet_file.load_fleet(directory, node.peer)
+    fleet = fleet or make_fleet(
+        directory, node, (name or socket.gethostname())[:64], window, time.time()
+    )
     make_config(config)
     created = [str(each) for each in missing if each.exists()]
     running = directory / fleet_file.NAME in missing and is_running(cli)
@@ -67,7 +64,7 @@ def init(cli: Cli, name: str = "") -> Answer:
         fleet.length,
         running,
     )
-    return Answer(made, lambda: made_text(made))
+    return Answer(made, made_text)
 
 
 def make_directory(path: Path) -> None:
@@ -78,14 +75,6 @@ def make_directory(path: Path) -> None:
         raise Problem(f"{path}: cannot create it ({error.strerror}): {remedy}") from None
 
 
-def own_identity(directory: Path) -> Identity:
-    """The key of this node, which is created if it does not exist."""
-    try:
-        return identity.load_or_make(directory / fleet_file.NODE_KEY)
-    except IdentityError as error:
-        raise Problem(str(error)) from None
-
-
 def make_config(path: Path) -> None:
     """Write the commented sample, unless there is a file."""
     if not path.exists():
@@ -94,7 +83,7 @@ def make_config(path: Path) -> None:
 
 def is_running(cli: Cli) -> bool:
     try:
-        reach(cli.socket or cli.places.control)
+        connect(cli.node.socket).close()
     except Unreachable:
         return False
     return True

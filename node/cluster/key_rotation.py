@@ -73,7 +73,7 @@ class KeyRotation:
     async def rotate(self, at_once: bool) -> tuple[NetworkKey, list[str]]:
         """Make the next key, unless one waits for its start already.
 
-        Returns it with the members that have not confirmed it. Raises `FleetError`.
+        Returns it with the members that have not confirmed it. Raises `IdentityError`.
         """
         now = self._clock.now()
         if at_once or self.keys[0].starts <= now:
@@ -81,23 +81,21 @@ class KeyRotation:
             generation = self.keys[0].generation + 1
             starts = now if at_once else now + NOTICE
             await self._add([make_key(generation, starts, secrets.token_bytes(32), fleet_key.sign)])
+        peers = self._replica.peers
         with trio.move_on_after(CONFIRM):
-            while self._unconfirmed() & self._here():  # noqa: ASYNC110
+            while self._unconfirmed().intersection(peers.here(self._clock.elapsed())):  # noqa: ASYNC110
                 await trio.sleep(LOOK / 4)
         return self.keys[0], sorted(self._unconfirmed())
 
     async def make_seal(self) -> Seal:
-        """Returns a function that signs bans. Raises `FleetError` if the fleet's key is not here."""
+        """Returns a function that signs bans. Raises `IdentityError` if the fleet's key is not here."""
         key = await trio.to_thread.run_sync(load_fleet_key, self._directory, self._fleet)
         return lambda decision: sign_ban(decision, key.public, key.sign)
 
     async def handle(self, peer: str, request: bytes) -> bytes:
-        """A member tells its keys. Raises ValueError (unreadable) or `FleetError`."""
+        """A member tells its keys. Raises ValueError (unreadable) or `IdentityError`."""
         await self._add(_decoder.decode(request))
         return b""
-
-    def _here(self) -> set[str]:
-        return set(self._replica.peers.here(self._clock.elapsed()))
 
     def _unconfirmed(self) -> set[str]:
         """The members that have not said that they know the newest key."""
@@ -119,7 +117,7 @@ class KeyRotation:
             self._told[peer] = keys
 
     async def _add(self, keys: list[NetworkKey]) -> None:
-        """Save new keys of this fleet before they are used. Raises `FleetError`."""
+        """Save new keys of this fleet before they are used. Raises `IdentityError`."""
         async with self._lock:
             genuine = [key for key in keys if key.is_genuine(self._fleet, verify_key)]
             merged = merge_keys(self.keys, genuine)

@@ -29,11 +29,9 @@ def check(key: str, value: object) -> tuple[Setting, str, Any]:
     setting, entry = find_entry(key)
     if entry:
         return setting, entry, to_toml(convert(setting, {entry: value})[entry])
-    return (
-        setting,
-        "",
-        to_toml(convert(setting, parse(setting, value) if isinstance(value, str) else value)),
-    )
+    if isinstance(value, str):
+        value = parse(setting, value)
+    return setting, "", to_toml(convert(setting, value))
 
 
 def set_values(path: Path, values: Mapping[str, object]) -> None:
@@ -103,13 +101,16 @@ def replace(path: Path, text: str) -> None:
     target = Path(os.path.realpath(path))
     try:
         target.parent.mkdir(parents=True, exist_ok=True)
-        mode = target.stat().st_mode & 0o777 if target.exists() else 0o600
         with tempfile.NamedTemporaryFile(
             "w", dir=target.parent, prefix=f".{target.name}.", delete=False
         ) as file:
             file.write(text)
             file.flush()
-            os.fchmod(file.fileno(), mode)
+            if target.exists():
+                old = target.stat()
+                os.fchmod(file.fileno(), old.st_mode & 0o777)
+                with contextlib.suppress(OSError):  # only root may give a file away
+                    os.fchown(file.fileno(), old.st_uid, old.st_gid)
             os.fsync(file.fileno())
         Path(file.name).replace(target)
     except OSError as error:

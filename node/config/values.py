@@ -77,6 +77,20 @@ def split_peer(text: str) -> tuple[str, str] | None:
     return address, peer_id
 
 
+def multiaddr_of(text: str) -> str:
+    """The multiaddr of `host:port`, `[v6]:port`, or of a text that already is one."""
+    if text.startswith("/"):
+        return text
+    host, _, port = text.rpartition(":")
+    host = host.strip("[]")
+    kind = "dns"
+    if is_ip(host, 4):
+        kind = "ip4"
+    elif is_ip(host, 6):
+        kind = "ip6"
+    return f"/{kind}/{host}/tcp/{port}"
+
+
 def is_ip(host: str, version: int) -> bool:
     try:
         return ipaddress.ip_address(host).version == version
@@ -102,14 +116,11 @@ class Duration(float):
         return super().__new__(cls, seconds)
 
     def __str__(self) -> str:
-        for unit in ("d", "h", "m", "s"):
-            if (
-                self >= SECONDS[unit]
-                and self % SECONDS[unit] == 0
-                and (unit != "d" or self > SECONDS["d"])
-            ):
+        units = "dhms" if self > SECONDS["d"] else "hms"
+        for unit in units:
+            if self % SECONDS[unit] == 0:
                 return f"{int(self / SECONDS[unit])}{unit}"
-        return f"{self * 1000:g}ms"
+        return f"{round(self * 1000, 3):.15g}ms"
 
 
 class Interval(Duration):

@@ -14,16 +14,19 @@ import socket
 import stat
 import struct
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
+from node.config import SetupError
+from node.config.values import LAST_PORT
 from node.identity import user_behind
 
 T = TypeVar("T")
 
 BACKLOG = 512  # connections that wait to be accepted
 RECEIVE_BYTES = 1024 * 1024  # datagrams that wait, in the kernel
-LAST_PORT = 65_535
+CONTROL_MODE = 0o600  # a client of the control socket may enable filing
 PATH_CHARS = 95  # the kernel takes 108 bytes, and the hidden name is longer
 OTHER_PLACE = "choose another path in each terminal: export AGGREGATOR_SOCKET=~/.aggregator/ingest.sock"
 ALARMS = 0.0005  # seconds between two
@@ -32,7 +35,7 @@ ANCILLARY_BYTES = socket.CMSG_SPACE(CREDENTIALS.size)
 _SO_PASSRIGHTS = 83  # Python has no name for it
 
 
-class SocketError(Exception):
+class SocketError(SetupError):
     """A socket cannot be used; the text names it, the reason and the remedy."""
 
 
@@ -44,21 +47,19 @@ class Peer(NamedTuple):
     gid: int
 
 
+@dataclass
 class Bound:
-    """A bound socket and its path. `lock`: of a socket that is ours; None: somebody else looks after it."""
-
-    def __init__(self, sock: socket.socket, path: Path, lock: int | None) -> None:
-        self.socket = sock
-        self.path = path
-        self._lock = lock
+    socket: socket.socket
+    path: Path
+    lock: int | None  # of a socket that is ours; None: somebody else looks after it
 
     def close(self) -> None:
         """Close the socket, and remove its file if it is ours."""
         self.socket.close()
-        if self._lock is not None:
+        if self.lock is not None:
             self.path.unlink(missing_ok=True)
-            os.close(self._lock)
-            self._lock = None
+            os.close(self.lock)
+            self.lock = None
 
 
 Passed = Mapping[str, Bound]  # sockets that others bound, by what they are for
@@ -77,9 +78,7 @@ def bind(path: Path, kind: socket.SocketKind, mode: int, group: str = "") -> Bou
             lock = _lock(path)
             undo.callback(os.close, lock)
             _check_free(path, kind)
-            sock = undo.enter_context(
-                socket.socket(socket.AF_UNIX, kind | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC)
-            )
+            sock = undo.enter_context(socket.socket(socket.AF_UNIX, kind | socket.SOCK_NONBLOCK))
             _prepare(sock)
             hidden = path.with_name(f".{path.name}.new")
             hidden.unlink(missing_ok=True)
@@ -186,7 +185,7 @@ def _prepare(sock: socket.socket) -> None:
 def _lock(path: Path) -> int:
     handle = os.open(
         path.with_name(f".{path.name}.lock"),
-        os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW,
+        os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW,
         0o600,
     )
     try:

@@ -11,7 +11,8 @@ connection first. Operations set a result and never add to one, so writing one a
 import json
 import os
 from collections.abc import AsyncGenerator, Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing
+from dataclasses import dataclass
 from pathlib import Path
 from sqlite3 import Connection, Error
 from typing import Any, NamedTuple, TypeVar
@@ -22,7 +23,7 @@ from msgspec.msgpack import decode, encode
 
 from aggregator.counts.history import DayKey, Row
 from aggregator.counts.page import Origin, Page, PageKey
-from aggregator.counts.tally import ServiceFilter, Total
+from aggregator.counts.tally import Total
 from node.store.database import (
     NAME,
     StoreError,
@@ -61,13 +62,13 @@ class FastLock:
         self._lock.release()
 
 
+@dataclass
 class _Change:
     """A change that waits, and how it ended."""
 
-    def __init__(self, operations: Sequence[Operation]) -> None:
-        self.operations = operations
-        self.done = False
-        self.error: StoreError | None = None
+    operations: Sequence[Operation]
+    done: bool = False
+    error: StoreError | None = None
 
 
 class Store:
@@ -106,7 +107,9 @@ class Store:
 
     async def size(self) -> int:
         """Bytes of the database that are in use. The file never shrinks, but its free part is used again."""
-        return await self.read(_used_bytes)
+        query = """SELECT (page_count - freelist_count) * page_size
+            FROM pragma_page_count, pragma_freelist_count, pragma_page_size"""
+        return await self.read(lambda db: db.execute(query).fetchone()[0])
 
     def close(self) -> None:
         """Call it when no other method runs."""
@@ -157,12 +160,11 @@ class Store:
 async def open_store(directory: Path) -> AsyncGenerator[Store]:
     """The store in `directory`, which is created if needed, and locked while the store is open. Raises `StoreError`."""
     lock = await trio.to_thread.run_sync(lock_directory, directory)
+    path = directory / NAME
     try:
-        store = Store(directory / NAME, await trio.to_thread.run_sync(open_writer, directory / NAME))
-        try:
+        writer = await trio.to_thread.run_sync(open_writer, path)
+        with closing(Store(path, writer)) as store:
             yield store
-        finally:
-            store.close()
     finally:
         os.close(lock)
 
@@ -174,13 +176,6 @@ def _identify(path: Path) -> tuple[int, int] | None:
     except OSError:
         return None
     return found.st_dev, found.st_ino
-
-
-def _used_bytes(connection: Connection) -> int:
-    def read(name: str) -> int:
-        return connection.execute(f"PRAGMA {name}").fetchone()[0]
-
-    return (read("page_count") - read("freelist_count")) * read("page_size")
 
 
 # Pages
@@ -309,23 +304,14 @@ def remove_old_samples(day: int) -> Operation:
 
 
 def find_sample(db: Connection, sample_id: str) -> bytes | None:
-    """The record with that id."""
     row = db.execute("SELECT record FROM samples WHERE id = ?", (sample_id,)).fetchone()
     return row[0] if row else None
 
 
-def newest_samples(
-    db: Connection, signature: str, counts: ServiceFilter | None = None
-) -> list[tuple[str, bytes]]:
-    """(id, record) of the five newest samples of a signature. `counts`: only of the services that it accepts."""
-    found: list[tuple[str, bytes]] = []
-    query = "SELECT service, id, record FROM samples WHERE signature = ? ORDER BY day DESC, slot"
-    for service, name, record in db.execute(query, (signature,)):
-        if counts is None or counts(service):
-            found.append((name, record))
-        if len(found) == 5:
-            break
-    return found
+def newest_samples(db: Connection, signature: str) -> list[tuple[str, bytes]]:
+    """(id, record) of the five newest samples of a signature."""
+    query = "SELECT id, record FROM samples WHERE signature = ? ORDER BY day DESC, slot LIMIT 5"
+    return db.execute(query, (signature,)).fetchall()
 
 
 def samples_to_remove(db: Connection, most: int, size: int) -> list[str]:

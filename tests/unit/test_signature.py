@@ -269,4 +269,4 @@ def test_an_error_without_a_place_has_no_related_key():
 def test_stack_overflow_of_python_3_14_is_the_recursion_error_of_older_versions() -> None:
     starts = ("maximum recursion depth exceeded", "Stack overflow (used 8148 kB)")
     old, new = (ErrorRecord(type="RecursionError", message=f"{each} in comparison") for each in starts)
-    assert sign(old).signature == sign(new).signature
+    assert sign(old).name == sign(new).name

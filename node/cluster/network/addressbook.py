@@ -14,6 +14,7 @@ import structlog
 import trio
 
 from node.config.values import checked, is_peer_id
+from node.identity import IdentityError, write_key
 
 MOST_PEERS = 1000
 ADDRESSES_PER_PEER = 4
@@ -66,7 +67,9 @@ class AddressBook:
         if not good:
             return
         if peer_id not in self.peers and len(self.peers) >= MOST_PEERS:
-            self._forget_oldest()
+            others = self.peers.keys() - self._seeds.keys()
+            oldest = min(others, key=lambda each: self.peers[each].reached)
+            del self.peers[oldest]
         peer = self.peers.setdefault(peer_id, KnownPeer())
         proven = peer.addresses[:1] if peer.reached else []
         peer.addresses = _unique(proven, good, peer.addresses)[:ADDRESSES_PER_PEER]
@@ -117,13 +120,10 @@ class AddressBook:
         data = msgspec.json.encode(rows)
         if data == self._saved:
             return
-        new = self._path.with_name(f".{self._path.name}.new")
         try:
-            new.touch(mode=0o600)
-            new.write_bytes(data)
-            new.replace(self._path)
+            write_key(self._path, data, "address book")
             self._saved = data
-        except OSError as error:
+        except IdentityError as error:
             log.warning("could not save the address book", reason=str(error))
 
     async def keep_saved(self) -> None:
@@ -131,10 +131,6 @@ class AddressBook:
         while True:
             await trio.sleep(SAVE_SECONDS)
             await trio.to_thread.run_sync(self.save)
-
-    def _forget_oldest(self) -> None:
-        others = self.peers.keys() - self._seeds.keys()
-        del self.peers[min(others, key=lambda peer_id: self.peers[peer_id].reached)]
 
 
 def _unique(*lists: list[str]) -> list[str]:

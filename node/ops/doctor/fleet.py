@@ -5,12 +5,13 @@ import shutil
 import statistics
 import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 
 from aggregator.github import Failure
 from node.api.schemas import Finding
 from node.cluster.fleet_file import NODE_KEY, load_fleet
-from node.identity import COPIED, FleetError, IdentityError, load, remedy_for_copy
+from node.identity import COPIED, IdentityError, load, remedy_for_copy
 from node.notify import find_targets
 from node.ops.doctor.case import Case, ok, problem, unknown
 
@@ -30,7 +31,10 @@ NO_ANSWER = (
 async def check_clock(case: Case) -> list[Finding]:
     """Compare all clocks with GitHub's, else with most clocks in the fleet."""
     clocks: Mapping[str, float] = case.node.clocks if case.node else {}
-    standard, ahead = "GitHub's clock", await seconds_ahead_of_github(case)
+    standard, ahead = "GitHub's clock", None
+    if case.github:
+        with suppress(Failure):  # the findings about the token say why
+            ahead = await case.github.clock_ahead()
     if ahead is None and clocks:
         standard, ahead = "most clocks in the fleet", seconds_ahead_of_most(clocks.values())
         if ahead is None:
@@ -58,15 +62,6 @@ async def check_clock(case: Case) -> list[Finding]:
     return wrong or [ok("clock", f"agrees with {standard}")]
 
 
-async def seconds_ahead_of_github(case: Case) -> float | None:
-    if case.github is None:
-        return None
-    try:
-        return await case.github.clock_ahead()
-    except Failure:
-        return None  # the findings about the token say why
-
-
 def seconds_ahead_of_most(clocks: Iterable[float]) -> float | None:
     """By how much this clock is ahead of the median of all clocks; None if there is no majority that agrees with it.
 
@@ -92,8 +87,9 @@ async def check_machines(case: Case) -> list[Finding]:
         fleet = load_fleet(directory, identity.peer)
     except FileNotFoundError:
         identity = fleet = None  # no node has run here yet
-    except (IdentityError, FleetError) as error:
-        place, found, remedy = split_error(str(error))
+    except IdentityError as error:
+        start, _, remedy = str(error).rpartition(": ")
+        place, _, found = start.partition(": ")
         return [problem("machines", found, remedy, place)]
     if identity is None or fleet is None:
         return [
@@ -113,10 +109,8 @@ async def check_machines(case: Case) -> list[Finding]:
     addresses = node.addresses if node else [*case.config.network.seeds, *fleet.seeds]
     others = [each for each in addresses if not each.endswith(identity.peer)]
     if others:
-        from node.cluster.network import hush, test_address  # takes a second
+        from node.cluster.network import test_address  # takes a second
 
-        if node is None:
-            hush()  # the finding is all that the command line prints
         psk = fleet.psk(time.time())
         key = identity.private_bytes()
         return [
@@ -126,13 +120,6 @@ async def check_machines(case: Case) -> list[Finding]:
         found = f"{node.others} other machines are known, but none is connected, and their addresses are unknown"
         return [problem("machines", found, "set network.seeds to the address of a running machine")]
     return [ok("machines", "no other machine has joined yet (aggregator invite)")]
-
-
-def split_error(text: str) -> tuple[str, str, str]:
-    """The place, the reason and the remedy in a text of `FleetError` or `IdentityError`."""
-    start, _, remedy = text.rpartition(": ")
-    place, _, reason = start.partition(": ")
-    return place, reason, remedy
 
 
 def check_size(connected: int, others: int) -> list[Finding]:

@@ -5,6 +5,7 @@ from aggregator.reason import Reason
 from node.api.schemas import Finding
 from node.config.live import policy_of
 from node.github.access import GitHub
+from node.github.errors import LIMIT_WAIT
 from node.github.repository import RepositoryFacts
 from node.ops.doctor.case import Case, ok, problem, unknown
 
@@ -12,7 +13,6 @@ LOG_IN = (
     "`gh auth login` as the node's user; GITHUB_TOKEN in the node's environment; or, under systemd, "
     "LoadCredential=github-token:/path/to/file (mode 0600); then restart the node"
 )
-LIMIT_WAIT = 60.0  # seconds, if GitHub does not say how long
 TOKENS = "https://github.com/settings/tokens"
 PERMISSIONS = {
     "Issues: write": "to create, update and label issues",
@@ -22,35 +22,38 @@ FOR_PULLS = {"Pull requests: write": "to propose fixes"}
 NAMED = 20  # services that are named at most
 
 
-async def check_token(case: Case) -> list[Finding]:
+async def check_token(case: Case) -> Finding:
     if case.token_trouble:
-        return [problem("token", case.token_trouble, LOG_IN)]
+        return problem("token", case.token_trouble, LOG_IN)
     if not case.token:
-        if case.files_issues or case.repositories:
-            return [problem("token", "no GitHub token was found", LOG_IN)]
-        return [ok("token", "not found; not needed before `aggregator enable`")]
+        if case.config.filing.is_on or case.config.github.repositories:
+            return problem("token", "no GitHub token was found", LOG_IN)
+        return ok("token", "not found; not needed before `aggregator enable`")
     if case.github is None:
-        return [unknown("token", f"{case.token}; not checked with GitHub")]
+        return unknown("token", f"{case.token}; not checked with GitHub")
     try:
         login = await case.github.login()
     except Failure as failure:
-        return [explain(failure, "token", "", case)]
-    return [ok("token", f"{case.token}, account {login}")]
+        return explain(failure, "token", "", case)
+    return ok("token", f"{case.token}, account {login}")
 
 
 async def check_repositories(case: Case) -> list[Finding]:
     """Whether this node may create issues in each repository."""
-    if not case.repositories:
-        if not case.files_issues:
+    if not case.config.github.repositories:
+        if not case.config.filing.is_on:
             return [ok("repository", "none is configured, and issues are off")]
         remedy = "aggregator enable --github-repo OWNER/REPOSITORY"
         return [problem("repository", "issues are on, but no repository is configured", remedy)]
     if not case.token:
         return []  # `check_token` says so
     if case.github is None:
-        return [unknown("repository", "not checked with GitHub", "", name) for name in case.repositories]
+        return [
+            unknown("repository", "not checked with GitHub", "", name)
+            for name in case.config.github.repositories
+        ]
     found: list[Finding] = []
-    for name in case.repositories:
+    for name in case.config.github.repositories:
         try:
             facts = await case.github.facts(name, 0.0)  # age 0: the user may just have repaired it
             standing = check_repository(facts, name, case)
@@ -136,7 +139,7 @@ def explain(failure: Failure, check: str, name: str, case: Case) -> Finding:
 
 def check_routes(case: Case) -> list[Finding]:
     """Whether every service that reported an error has a repository."""
-    if case.node is None or not (case.files_issues or case.repositories):
+    if case.node is None or not (case.config.filing.is_on or case.config.github.repositories):
         return []
     repository_of = policy_of(case.config).repository_of
     missing = sorted(service for service in case.node.services if not repository_of(service))
@@ -151,7 +154,7 @@ def check_pulls(case: Case) -> list[Finding]:
     """The settings of pull requests that have no effect."""
     pulls, found = case.config.pulls, list[Finding]()
     for name in pulls.repositories:
-        if name.lower() not in map(str.lower, case.repositories):
+        if name.lower() not in map(str.lower, case.config.github.repositories):
             remedy = "correct pulls.repositories, or add the repository to github.routes"
             found.append(problem("pulls", "gets no issues, so it gets no pull requests", remedy, name))
     for name in pulls.copilot:

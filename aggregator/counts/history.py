@@ -118,9 +118,11 @@ class History:
 
 def _shorten(day: Total) -> Total:
     """`day` with a bounded number of names."""
+    releases = _keep_most(day.releases)
     return msgspec.structs.replace(
         day,
-        releases=_keep_most(day.releases),
+        releases=releases,
+        user_releases=frozenset((user, name) for user in day.users for name in releases),
         environments=_keep_most(day.environments),
         samples=day.samples[-SAMPLES:],
     )

@@ -213,6 +213,7 @@ def test_a_day_of_the_history_stays_small_and_counts_every_occurrence() -> None:
         assert max(map(len, counts)) <= NAMES
         assert sum(counts[-1].values()) == days[-1].count == 96 * 3
     assert len(days[-1].samples) == SAMPLES
+    assert len(days[-1].user_releases) <= NAMES
 
 
 def test_thousands_of_errors_in_one_place_are_not_related() -> None:

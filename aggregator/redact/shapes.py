@@ -27,9 +27,8 @@ _UUID = lazy_pattern(r"\A[0-9a-fA-F]{8}-(?:[0-9a-fA-F]{4}-){3}[0-9a-fA-F]{12}\Z"
 _KEY_WORD = lazy_pattern(r"key|psk|secret|private|swarm|seed|base16")
 _HASH_WORD = lazy_pattern(r"(?:sha-?256|digest|checksum)\W{0,3}\Z")
 _CURL_PASSWORD = lazy_pattern(
-    r"(?P<name>\s(?:-u|--user|--proxy-user|-a)[ =]?[\"']?[^\s:\"'/]{1,128}+:)(?!//)[^\s\"']++"
+    r"(?P<name>\s(?:-u|-sS?u|--user|--proxy-user|-a)[ =]?[\"']?[^\s:\"'/]{1,128}+:)(?!//)[^\s\"']++"
 )
-_LOGIN_PASSWORD = lazy_pattern(r"(?P<name>\s-p[ =])(?![\s\[])[^\s\"']++")
 _MYSQL_PASSWORD = lazy_pattern(r"(?P<name>\s-p)(?![\s\[])\S++")
 
 # The body of a key, reversed: its last line, whole lines, and what is left of its first line.
@@ -106,8 +105,12 @@ def _replace_mysql_password(match: Match) -> str:
     return _MYSQL_PASSWORD().sub(rf"\g<name>{REDACTED}", match[0])
 
 
-def _replace_login_password(match: Match) -> str:
-    return _LOGIN_PASSWORD().sub(rf"\g<name>{REDACTED}", match[0])
+def _password_option(programs: str, option: str) -> Shape:
+    """The value of `option` in a line that names one of `programs`, which `|` separates."""
+    value = lazy_pattern(rf"(\s{option}[ =](?:\\?[\"'])?)(?![\s\[\\])[^\s\"']++")
+    return Shape(
+        programs, rf"(?:{programs})[^\n]*+", lambda line: value().sub(rf"\1{REDACTED}", line[0])
+    )
 
 
 def _is_key(user: str) -> bool:
@@ -241,10 +244,14 @@ SHAPES: tuple[Shape, ...] = (
     Shape("login ", r"(login(?<!\wlogin)\s{1,4}\S{1,128}\s{1,4}password\s{1,4})\S++", rf"\1{REDACTED}"),
     Shape("curl|wget|http", r"\b(?:curl|wget|https?)\b[^\n]*+", _replace_curl_password),
     Shape("mysql|mariadb", r"(?:mysql|mariadb)[^\n]*+", _replace_mysql_password),
-    Shape(
-        "docker login|podman login|mongo",
-        r"(?:(?:docker|podman) login|mongo)[^\n]*+",
-        _replace_login_password,
+    _password_option(" login |twine |mongo", "-p"),
+    _password_option("redis-cli", "-a"),
+    _password_option("sqlcmd|ipmitool|zip ", "-P"),
+    _password_option("ldapsearch", "-w"),
+    Shape(  # a list of arguments as Java prints it, or as JSON inside JSON
+        "--password|--token|--secret|--api-key",
+        r"(--(?:password|token|secret|api-key)(?:, |\\\", ?\\\"))(?![\-\[])[^\s,\]\\]++(?=[,\]\\])",
+        rf"\1{REDACTED}",
     ),
     Shape("identified by", r"((?i:identified by) ')[^'\n]{1,256}+'", rf"\1{REDACTED}'"),  # SQL
     Shape("sshpass", r"(sshpass(?<!\wsshpass)\s{1,3}-p\s{0,3})\S++", rf"\1{REDACTED}"),

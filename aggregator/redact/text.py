@@ -80,19 +80,24 @@ def _may_be_key(line: str) -> bool:
 
 _ASSIGNMENT = lazy_pattern(r"\A(-{0,2}([A-Za-z_][\w.\-]{0,100}+)=).")
 OPTION_CHARS = 100  # a longer argument is not an option
-USER_OPTIONS = ("-u", "--user", "--proxy-user")
-USER_PROGRAMS = ("curl", "wget", "http", "https")  # their user options take `user:password`
-PASSWORD_PROGRAMS = (  # `-p` takes a password
-    *("sshpass", "docker", "podman", "helm", "ldapsearch", "smbclient"),
-    *("mongo", "mongosh", "mongodump", "mongorestore", "mongoexport", "mongoimport"),
-)
-KNOWN_PROGRAMS = (*USER_PROGRAMS, *PASSWORD_PROGRAMS, "redis-cli")
+USER_OPTIONS = ("-u", "-su", "-sSu", "--user", "--proxy-user")
+USER_PROGRAMS = {"curl", "wget", "http", "https"}  # their user options take `user:password`
+PASSWORD_OPTIONS = {  # with the programs in which they take a password
+    "-p": {
+        *("sshpass", "docker", "podman", "helm", "login", "twine"),
+        *("mongo", "mongosh", "mongodump", "mongorestore", "mongoexport", "mongoimport"),
+    },
+    "-a": {"redis-cli"},
+    "-P": {"sqlcmd", "ipmitool", "zip", "unzip"},
+    "-w": {"ldapsearch"},
+}
 # and all that begin so: the password follows `-p` without a space
-JOINED_PROGRAMS = ("mysql", "mariadb")
+JOINED_PROGRAMS = ("mysql", "mariadb", "sshpass")
 
 QUOTES = "'\""
 _ITEM = r"(?:'(?>(?:[^'\\]|\\.)*)'?|\"(?>(?:[^\"\\]|\\.)*)\"?)"
-_LIST = lazy_pattern(rf"(?s)[\[({{]\s*+{_ITEM}(?>(?:,\s*+{_ITEM})+)")
+_ARGUMENT = rf"(?:b?{_ITEM}|(?:Posix|Windows)Path\({_ITEM}\)?)"
+_LIST = lazy_pattern(rf"(?s)[\[({{]\s*+{_ARGUMENT}(?>(?:,\s*+{_ARGUMENT})+)")
 _ITEMS = lazy_pattern(rf"(?s){_ITEM}")
 
 
@@ -122,33 +127,32 @@ def _replace_list(match: re.Match[str]) -> str:
 def hide_options(arguments: Sequence[str]) -> list[str]:
     """Hide the values of options that take a secret."""
     hidden = list(arguments)
-    program = ""
+    programs: set[str] = set()  # any argument may be one, because `sudo` and others start programs
+    is_joined = False
     for number, argument in enumerate(arguments):
         name = argument[-OPTION_CHARS:].lower().replace("\\", "/").rpartition("/")[2]
-        if not number or name in KNOWN_PROGRAMS or name.startswith(JOINED_PROGRAMS):
-            program = name  # `sudo`, `docker exec` and others start another program
+        programs.add(name)
+        is_joined = is_joined or name.startswith(JOINED_PROGRAMS)
         option = arguments[number - 1] if number else ""
         assignment = _ASSIGNMENT().match(argument)
-        if _takes_secret(option, program) and not (argument.startswith("-") and len(argument) < 3):
+        if _takes_secret(option, programs) and not (argument.startswith("-") and len(argument) < 3):
             hidden[number] = _hide_password(argument) if option in USER_OPTIONS else REDACTED
-        elif program.startswith(JOINED_PROGRAMS) and argument.startswith("-p") and len(argument) > 2:
+        elif is_joined and argument.startswith("-p") and len(argument) > 2:
             hidden[number] = f"-p{REDACTED}"
-        elif program in USER_PROGRAMS and argument.startswith(("-u", "--user=", "--proxy-user=")):
+        elif programs & USER_PROGRAMS and argument.startswith(("-u", "--user=", "--proxy-user=")):
             hidden[number] = _hide_password(argument)
         elif assignment and is_secret_name(assignment[2]):
             hidden[number] = f"{assignment[1]}{REDACTED}"
     return hidden
 
 
-def _takes_secret(option: str, program: str) -> bool:
+def _takes_secret(option: str, programs: set[str]) -> bool:
     if not option.startswith("-") or "=" in option or len(option) > OPTION_CHARS:
         return False
     if option in USER_OPTIONS:
-        return program in USER_PROGRAMS
-    if option == "-p":
-        return program in PASSWORD_PROGRAMS
-    if option == "-a":
-        return program == "redis-cli"
+        return bool(programs & USER_PROGRAMS)
+    if option in PASSWORD_OPTIONS:
+        return bool(programs & PASSWORD_OPTIONS[option])
     name = option.lstrip("-")
     return is_secret_name(name) or name.lower() == "pass"
 

@@ -346,6 +346,38 @@ def test_command_line_loses_its_password_however_a_language_prints_it(text: str)
     assert redact_text(redacted) == redacted
 
 
+@pytest.mark.parametrize(
+    "text",
+    [
+        "['tool', '--out', PosixPath('/a'), '--password', 'Zebra7Horse']",
+        "[PosixPath('/bin/mysql'), b'-pZebra7Horse']",
+        "[tool, --password, Zebra7Horse]",
+        r'"[\"tool\",\"--token\",\"Zebra7Horse\"]"',
+        "docker login -u bob -p 'Zebra7Horse'",
+    ],
+)
+def test_paths_and_quotes_in_a_command_line_do_not_protect_its_password(text: str):
+    assert redact_text(text) == text.replace("Zebra7Horse", REDACTED)
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        "redis-cli -a Zebra7Horse save",
+        "mysql -u docker -pZebra7Horse db",
+        "az login -u bob -p Zebra7Horse",
+        "twine upload -p Zebra7Horse",
+        "curl -su bob:Zebra7Horse host",
+        "sshpass -pZebra7Horse ssh",
+        "sqlcmd -U sa -P Zebra7Horse",
+        "ldapsearch -w Zebra7Horse",
+    ],
+)
+def test_short_option_loses_its_password_in_a_line_and_in_a_list(command: str):
+    for text in (command, str(command.split())):
+        assert redact_text(text) == text.replace("Zebra7Horse", REDACTED)
+
+
 class Broken:
     def __repr__(self) -> str:
         raise RuntimeError("no")

@@ -8,6 +8,7 @@ compares them.
 import contextlib
 import fcntl
 import os
+import stat
 import sys
 import tempfile
 import textwrap
@@ -39,6 +40,11 @@ def check(key: str, value: object) -> tuple[Setting, str, Any]:
 def set_values(path: Path, values: Mapping[str, object]) -> None:
     """Write settings by key, all or none. Raises `ConfigError`."""
     changes = [check(key, value) for key, value in values.items()]
+    if values.get("notify.webhook") and path.exists() and path.stat().st_mode & stat.S_IROTH:
+        raise ConfigError(
+            f"{path}: other users can read this file, and notify.webhook is a secret. "
+            "Use the systemd credential notify-webhook, or AGGREGATOR_NOTIFY_WEBHOOK"
+        )
     with locked(path):
         wanted = read_toml(path) if path.exists() else {}  # its errors say more than those of tomlkit
         document = tomlkit.parse(path.read_text("utf-8")) if path.exists() else tomlkit.document()
@@ -77,22 +83,16 @@ def is_toml_of(text: str, wanted: Mapping[str, Any]) -> bool:
 
 @contextlib.contextmanager
 def locked(path: Path) -> Generator[None]:
-    """Let one command at a time edit the file. The lock is on its folder, because an edit replaces the file."""
-    folder = Path(os.path.realpath(path)).parent
-    with contextlib.suppress(OSError):  # `replace` names the problem
-        folder.mkdir(parents=True, exist_ok=True)
-    try:
-        handle = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
-    except OSError as error:
-        raise ConfigError(
-            f"{folder}: cannot open this folder ({error.strerror}). Check its owner and mode"
-        ) from None
-    try:
-        with contextlib.suppress(OSError):  # some network file systems cannot lock a folder
+    """Let one command at a time edit the file. The lock file is private, so that no other user can hold the lock."""
+    target = Path(os.path.realpath(path))
+    with contextlib.ExitStack() as held:
+        with contextlib.suppress(OSError):  # `replace` names the problem
+            target.parent.mkdir(parents=True, exist_ok=True)
+            lock = target.parent / f".{target.name}.lock"
+            handle = os.open(lock, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o600)
+            held.callback(os.close, handle)
             fcntl.flock(handle, fcntl.LOCK_EX)
         yield
-    finally:
-        os.close(handle)
 
 
 def replace(path: Path, text: str) -> None:

@@ -1,5 +1,6 @@
 """Settings: their sources, and the messages for invalid ones."""
 
+import fcntl
 import os
 import subprocess
 import sys
@@ -240,7 +241,7 @@ def test_setting_a_value_keeps_comments_mode_and_links(tmp_path: Path) -> None:
     assert load(link, NOTHING).config.filing.labels == ("bug", "a, b")
     assert link.readlink() == Path("kept", "real.toml")
     assert real.stat().st_mode & 0o777 == 0o640
-    assert [each.name for each in real.parent.iterdir()] == ["real.toml"]
+    assert {each.name for each in real.parent.iterdir()} == {"real.toml", ".real.toml.lock"}
 
 
 def test_an_entry_of_a_table_has_its_own_key(tmp_path: Path) -> None:
@@ -323,6 +324,29 @@ def test_two_edits_at_the_same_time_are_both_kept(tmp_path: Path) -> None:
     second.join()
     config = load(path, {}).config
     assert (config.log.level, config.bundle.interval) == ("debug", 300.0)
+
+
+def test_lock_on_the_folder_does_not_block_an_edit(tmp_path: Path) -> None:
+    change = threading.Thread(target=set_values, args=(tmp_path / "config.toml", {"log.level": "debug"}))
+    folder = os.open(tmp_path, os.O_RDONLY)  # every user can do this in /etc
+    try:
+        fcntl.flock(folder, fcntl.LOCK_EX)
+        change.start()
+        change.join(20)
+        assert not change.is_alive()
+    finally:
+        os.close(folder)
+    assert not any(each.stat().st_mode & 0o077 for each in tmp_path.iterdir())
+
+
+def test_webhook_is_not_written_into_a_file_that_everybody_can_read(tmp_path: Path) -> None:
+    path = tmp_path / "config.toml"
+    set_values(path, {"notify.webhook": "https://example.org/old"})
+    path.chmod(0o644)
+    with pytest.raises(ConfigError, match="other users can read"):
+        set_values(path, {"notify.webhook": "https://example.org/new"})
+    set_values(path, {"notify.webhook": ""})
+    assert "example.org" not in path.read_text()
 
 
 def test_root_and_the_service_user_use_the_paths_of_the_service(monkeypatch: pytest.MonkeyPatch) -> None:

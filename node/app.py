@@ -188,8 +188,14 @@ async def serve_socket(
 async def serve_port(
     address: str, metrics: Metrics, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
 ) -> None:
-    """Serve the metrics on a loopback port. Raises `SocketError` before it has started."""
-    with bind_loopback(address) as bound:
+    """Serve the metrics on a loopback port. Any user can take that port first, so the node also runs without it."""
+    try:
+        bound = bind_loopback(address)
+    except SocketError as error:
+        log.error("no metrics on the port until the node restarts", reason=str(error))
+        task_status.started()
+        return
+    with bound:
         await serve_metrics(bound, metrics, task_status)
 
 

@@ -140,6 +140,7 @@ class Queries:
                 *([Reason.STOPPED.value] if is_stopped(self._state) else []),
                 *([f"{COPIED}. {remedy}"] if remedy else []),
                 *([sentry.trouble] if sentry and sentry.trouble else []),
+                *([cluster.network.trouble] if cluster and cluster.network.trouble else []),
             ],
             gossip=cluster.statistics() if cluster else {},
             filing=Filing(

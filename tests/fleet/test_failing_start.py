@@ -12,6 +12,7 @@ from contextlib import ExitStack, closing
 from pathlib import Path
 from typing import NamedTuple
 
+import httpx
 import pytest
 
 from node.ingest.sockets import bind
@@ -138,6 +139,11 @@ def port_of_the_network_in_use(node: DaemonProcess, held: Held) -> None:
     node.environment["AGGREGATOR_NETWORK_ENABLED"] = "yes"
 
 
+def foreign_address(node: DaemonProcess, _held: Held) -> None:
+    node.environment["AGGREGATOR_NETWORK_LISTEN"] = "/ip4/203.0.113.7/tcp/4001"
+    node.environment["AGGREGATOR_NETWORK_ENABLED"] = "yes"
+
+
 def setting(text: str) -> Prepare:
     return lambda node, _held: node.config.write_text(node.config.read_text() + text)
 
@@ -207,9 +213,8 @@ CASES = {
     "control socket of a program": Case(
         listener("control.sock", STREAM), "control.sock", "is listening", "stop it"
     ),
-    "port in use": Case(port_in_use, "", "cannot listen on 127.0.0.1", "choose another"),
-    "port of the network in use": Case(
-        port_of_the_network_in_use, "", "cannot listen on /ip4/127.0.0.1/tcp", "choose another address"
+    "address of another machine": Case(
+        foreign_address, "", "cannot listen on /ip4/203.0.113.7/tcp", "choose another address"
     ),
     "unknown group": Case(
         variable("AGGREGATOR_INGEST_GROUP", "no-such-group"), "", "no group", "create it"
@@ -240,7 +245,7 @@ def ended(
     with ExitStack() as held:
         for number, (name, case) in enumerate(CASES.items()):
             nodes[name] = DaemonProcess(tmp_path_factory.mktemp(f"n{number}-", numbered=False))
-            if case.prepare is port_of_the_network_in_use:
+            if case.prepare is foreign_address:
                 founded.copy("alice", nodes[name].directory)
             case.prepare(nodes[name], held)
         done = start_all(nodes, without_powers)
@@ -285,6 +290,20 @@ def send(node: DaemonProcess, session: bytes, kinds: range) -> int:
         sender.send(*numbered([error(number) for number in kinds])[following - 1 :])
         assert sender.answers_to(len(kinds))[-1] == {"ack": len(kinds)}
     return following
+
+
+def test_user_who_takes_the_ports_does_not_stop_the_node(tmp_path: Path, founded: Founded) -> None:
+    node = DaemonProcess(tmp_path)
+    founded.copy("alice", tmp_path)
+    with ExitStack() as held:
+        port_in_use(node, held)
+        port_of_the_network_in_use(node, held)
+        held.enter_context(node)
+        send(node, new_session(), range(1, 2))
+        transport = httpx.HTTPTransport(uds=str(tmp_path / "control.sock"))
+        with httpx.Client(transport=transport, timeout=PATIENCE) as control:
+            assert "uses another port" in control.get("http://node/v1/status").text
+        assert "control.metrics: cannot listen" in node.output.read_text()
 
 
 def test_truncated_database_log_loses_only_its_end_and_counts_nothing_twice(tmp_path: Path) -> None:

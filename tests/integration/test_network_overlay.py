@@ -146,10 +146,17 @@ async def test_an_address_that_cannot_be_listened_on_is_refused_with_the_remedy(
     async with fleet_in(tmp_path) as fleet:
         alice = await fleet.start("alice", announce=("/dns/fleet.example.com/tcp/4001",))
         assert alice.addresses == [f"/dns/fleet.example.com/tcp/4001/p2p/{alice.peer_id}"]
-        taken = str(stack_of(alice).host.get_transport_addrs()[0])
-        for address in (taken, "/ip4/192.0.2.1/tcp/4001"):
-            with pytest.raises(NetworkError, match=r"choose another address under network\.listen"):
-                await fleet.make("bob", listen=(address,)).run()
+        with pytest.raises(NetworkError, match=r"choose another address under network\.listen"):
+            await fleet.make("bob", listen=("/ip4/192.0.2.1/tcp/4001",)).run()
+
+
+async def test_node_whose_port_is_taken_still_reaches_its_fleet(tmp_path: Path) -> None:
+    async with fleet_in(tmp_path) as fleet:
+        alice = await fleet.start("alice")
+        taken = stack_of(alice).listening()
+        bob = await fleet.start("bob", listen=taken, seeds=tuple(alice.addresses))
+        await until(bob.peers)
+        assert taken[0] in bob.trouble
 
 
 async def test_an_unreachable_seed_is_logged_once_and_tried_again(tmp_path: Path) -> None:

@@ -40,6 +40,10 @@ from node.cluster.network.workarounds import MAX_MESSAGE, check_version
 HIGH_WATER = 256
 FLUSH_SECONDS = 0.05  # what left a queue is on the wire by then
 REBUILD_SECONDS = 1.0  # between the end of a stack and the next one
+OTHER_PORT = (
+    "so the node uses another port, which other machines may not reach. "
+    "Stop the program that uses the port, or change network.listen. Then restart the node"
+)
 
 log = structlog.get_logger("network")
 
@@ -51,6 +55,7 @@ class Network:
         """`private_key`: an Ed25519 seed. Raises NetworkError if another version of libp2p is installed."""
         check_version()
         self.stack: Stack | None = None  # None while it is built; only for this folder and its tests
+        self.trouble = ""  # says that the node does not listen on its configured port
         self._settings = settings
         self._private_key = private_key
         self._keys = key_pair(private_key)
@@ -155,7 +160,7 @@ class Network:
         """Run until cancelled; started when it listens. Raises NetworkError if it cannot listen."""
         hush()
         for address in self._listen:
-            check_port(address)
+            check_port(_with_free_port(address))
         await trio.to_thread.run_sync(self._book.load)
         listens = trio.Event()
         try:
@@ -173,11 +178,15 @@ class Network:
                 await self._run_stack(listens)
             except* Exception as group:
                 if not listens.is_set() and group.subgroup(NetworkError):
-                    raise  # the node waits for its first start, so its operator must hear of it
+                    if self.trouble:
+                        raise  # the node waits for its first start, so its operator must hear of it
+                    # Any user can take the port first. From another port, the node still reaches its fleet.
+                    self.trouble = f"cannot listen on {', '.join(self._listen)}, {OTHER_PORT}"
+                    self._listen = tuple(map(_with_free_port, self._listen))
                 log.warning(
                     "network failed",
                     reason=describe(group),
-                    remedy="the node restarts its networking automatically",
+                    remedy=self.trouble or "the node restarts its networking automatically",
                 )
             await trio.sleep(REBUILD_SECONDS)
 
@@ -211,6 +220,10 @@ class Network:
         if self.stack is None:
             return []
         return list(self._listen)
+
+
+def _with_free_port(address: str) -> str:
+    return f"{address.partition('/tcp/')[0]}/tcp/0"
 
 
 @asynccontextmanager

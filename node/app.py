@@ -134,7 +134,7 @@ async def run(
                 await inner.start(notifier.run)
                 await inner.start(serve_socket, passed.get("control"), paths.control, control)
                 if config.control.metrics:
-                    await inner.start(metrics.serve, bind_loopback(config.control.metrics))
+                    await inner.start(serve_port, config.control.metrics, metrics)
                 await inner.start(ingest.run, passed)
                 await inner.start(serve_sentry, settings, sentry, passed.get("sentry"))
                 if reloads:
@@ -181,6 +181,19 @@ async def serve_socket(
     """Answer on the control socket. Raises `SocketError` before it has started."""
     with contextlib.closing(passed or bind(path, socket.SOCK_STREAM, CONTROL_MODE)) as bound:
         await serve(bound.socket, control, task_status)
+
+
+async def serve_port(
+    address: str, metrics: Metrics, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
+) -> None:
+    """Serve the metrics on a loopback port. Any user can take that port first, so the node also runs without it."""
+    try:
+        bound = bind_loopback(address)
+    except SetupError as error:
+        log.error("no metrics on the port until the node restarts", reason=str(error))
+        task_status.started()
+        return
+    await metrics.serve(bound, task_status)
 
 
 async def serve_sentry(
@@ -256,6 +269,7 @@ async def examine(
             facts,
             neighbours=cluster.neighbours(),
             others=len(cluster.replica.roster.members()) - 1,
+            network=cluster.network.trouble,
             crowded=cluster.handshake.is_crowded(),
             addresses=cluster.network.others,  # a presence may name 0.0.0.0, which nobody can dial
             clocks=cluster.clocks(),

@@ -79,6 +79,9 @@ def send(path: Path, record: dict[str, Any]) -> Reported:
             stream.sendall(msgspec.json.encode(record) + b"\n")
             with stream.makefile("rb") as answers:
                 answer = msgspec.json.decode(answers.readline(ANSWER_BYTES), type=dict[str, Any])
+        except PermissionError:
+            remedy = "add this user to the group of that socket, and log in again"
+            raise Unreachable(path, "this user may not report errors", remedy) from None
         except (OSError, msgspec.DecodeError) as error:
             raise Unreachable(path, f"no node accepts errors there ({error})", START) from None
     if answer.get("error"):

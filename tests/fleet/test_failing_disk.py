@@ -255,3 +255,11 @@ async def test_command_that_cannot_write_names_the_file_and_changes_nothing(
     assert (ran.code, len(ran.err.splitlines()), "Traceback" in ran.err) == (1, 1, False), ran.err
     assert ran.err.startswith("aggregator: ")
     assert home.config.read_text() == "[bundle]\nthreshold = 3\n"
+
+
+async def test_report_without_permission_names_the_group(tmp_path: Path) -> None:
+    home = Home(tmp_path)
+    home.config.write_text("")
+    home.ingest.touch(mode=0)
+    ran = await home.run("report", "disk full", wrap=without_powers)
+    assert (ran.code, "add this user to the group" in ran.err) == (3, True), ran.err

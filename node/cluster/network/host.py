@@ -5,6 +5,7 @@
 A peer that reaches a listener before the pubsub service runs would end the host, so the listener comes last.
 """
 
+import errno
 import socket
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import asynccontextmanager
@@ -117,7 +118,7 @@ async def _close_connections(swarm: Swarm) -> None:
         await close_all([*swarm.get_connections(), *swarm.listeners.values()])
 
 
-def check_port(address: str) -> None:
+def check_port(address: str, *, may_be_taken: bool = False) -> None:
     """Raise NetworkError if this node cannot listen there. The library would share the port with another process."""
     host, port = host_and_port(address)
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
@@ -126,6 +127,8 @@ def check_port(address: str) -> None:
         try:
             probe.bind((host, port))
         except OSError as error:
+            if may_be_taken and error.errno == errno.EADDRINUSE:
+                return
             hint = "choose another address under network.listen, or stop the program that uses it"
             raise NetworkError(f"cannot listen on {address}: {error.strerror}; {hint}") from error
 

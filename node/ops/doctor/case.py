@@ -44,6 +44,7 @@ class NodeFacts:
     losses: Sequence[Finding] = ()  # programs that lost errors
     neighbours: Sequence[str] = ()  # peer ids of the members that it is connected with
     sentry: str = ""  # why Sentry SDKs cannot connect
+    network: str = ""  # why other machines may not reach it
     others: int = 0  # known members besides this node
     crowded: bool = False  # by strangers that know the network key
     addresses: Sequence[str] = ()  # of other members, with peer ids

@@ -101,6 +101,9 @@ async def check_machines(case: Case) -> list[Finding]:
     if not case.config.network.enabled:
         found = "network.enabled is off, so this machine is alone"
         return [unknown("machines", found, "aggregator config set network.enabled true")]
+    if node and node.network:
+        found, _, remedy = node.network.rpartition(": ")
+        return [problem("machines", found, remedy)]
     if node and node.crowded:
         found = "non-members keep connecting with an old invitation, and may block new machines"
         return [problem("machines", found, ROTATE)]

@@ -3,11 +3,18 @@
 Counts and decisions may change meanwhile. So loop over a copy, and ask again about each item.
 """
 
-from collections.abc import Generator
-from typing import TypeVar
+from __future__ import annotations
 
-T = TypeVar("T")
-Slowly = Generator[None, None, T]  # yields between two steps, and returns the result
+from collections.abc import Generator
+
+TYPE_CHECKING = False  # the client imports this file, and `typing` is slow to import
+if TYPE_CHECKING:
+    from typing import TypeVar
+
+    T = TypeVar("T")
+    Slowly = Generator[None, None, T]  # yields between two steps, and returns the result
+else:
+    Slowly = Generator
 
 
 def finish(work: Slowly[T]) -> T:

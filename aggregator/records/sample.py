@@ -13,7 +13,7 @@ import msgspec
 from msgspec.structs import replace
 
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
-from aggregator.redact import hide_keys, make_private, redact_context
+from aggregator.redact import hide_keys, make_private, redact_context_in_steps
 from aggregator.steps import Slowly
 
 T = TypeVar("T", bound=msgspec.Struct)
@@ -35,13 +35,14 @@ def next_due(passed: int, chance: float) -> int:
 
 
 def redact_in_steps(record: ErrorRecord, sender: Mapping[str, Any]) -> Slowly[ErrorRecord]:
-    """The record without its secrets. Its context describes the `sender`. A step takes a few milliseconds at most."""
+    """The record without its secrets. Its context describes the `sender`. A step handles one long text at most."""
     exceptions: list[ExceptionInfo] = []
     for exception in record.exceptions:
         frames: list[Frame] = []
         for frame in exception.frames:
             frame = _redact_fields(frame, "function", "module", "file", "source")
-            frames.append(replace(frame, variables=redact_context(frame.variables)))
+            variables = yield from redact_context_in_steps(frame.variables)
+            frames.append(replace(frame, variables=variables))
             yield
         exception = _redact_fields(exception, "type", "module")
         exceptions.append(replace(exception, frames=frames))
@@ -51,7 +52,7 @@ def redact_in_steps(record: ErrorRecord, sender: Mapping[str, Any]) -> Slowly[Er
     for line in hide_keys(record.logs):
         logs.append(make_private(line))
         yield
-    context = redact_context(record.context)
+    context = yield from redact_context_in_steps(record.context)
     yield
     redacted = replace(
         _redact_fields(record, "message", "type", "service", "release", "environment", "id"),

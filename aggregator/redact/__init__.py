@@ -16,6 +16,7 @@ from aggregator.redact.values import (
     make_private,
     redact_command,
     redact_context,
+    redact_context_in_steps,
     redact_environment,
     redact_value,
 )
@@ -30,6 +31,7 @@ __all__ = [
     "make_private",
     "redact_command",
     "redact_context",
+    "redact_context_in_steps",
     "redact_environment",
     "redact_lines",
     "redact_text",

@@ -108,7 +108,7 @@ def may_show_command(text: str) -> bool:
 
 def hide_in_lists(text: str) -> str:
     """`text` without the secrets in the command lines that it shows as lists."""
-    return _LIST().sub(_replace_list, text)
+    return _LIST().sub(_replace_list, text) if may_show_command(text) else text
 
 
 def _replace_list(match: re.Match[str]) -> str:
@@ -130,11 +130,13 @@ def hide_options(arguments: Sequence[str]) -> list[str]:
     programs: set[str] = set()  # any argument may be one, because `sudo` and others start programs
     is_joined = False
     for number, argument in enumerate(arguments):
+        if not argument:
+            continue
         name = argument[-OPTION_CHARS:].lower().replace("\\", "/").rpartition("/")[2]
         programs.add(name)
         is_joined = is_joined or name.startswith(JOINED_PROGRAMS)
         option = arguments[number - 1] if number else ""
-        assignment = _ASSIGNMENT().match(argument)
+        assignment = "=" in argument and _ASSIGNMENT().match(argument)
         if _takes_secret(option, programs) and not (argument.startswith("-") and len(argument) < 3):
             hidden[number] = _hide_password(argument) if option in USER_OPTIONS else REDACTED
         elif is_joined and argument.startswith("-p") and len(argument) > 2:

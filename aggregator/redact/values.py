@@ -11,6 +11,7 @@ from aggregator import limits
 from aggregator.redact.assignments import is_quantity, is_secret_name, is_secret_variable
 from aggregator.redact.shapes import REDACTED, lazy_pattern
 from aggregator.redact.text import hide_options, redact_text
+from aggregator.steps import Slowly, finish
 
 TYPE_CHECKING = False  # importing `typing` would take longer than everything else here
 if TYPE_CHECKING:
@@ -70,11 +71,15 @@ def redact_value(value: Any, key: str = "") -> Any:
 
     A part that is too deep, too long or has too many items is replaced by `CUT`. Other objects become their `repr`.
     """
-    return _Redaction(redact_text).redact(value, key, 0)
+    return finish(_Redaction(redact_text).redact(value, key, 0))
 
 
 def redact_context(context: Mapping[str, Any], home: str = "") -> dict[str, Any]:
     """The context of a record without its secrets and home directories, within the limits of a whole context."""
+    return finish(redact_context_in_steps(context, home))
+
+
+def redact_context_in_steps(context: Mapping[str, Any], home: str = "") -> Slowly[dict[str, Any]]:
     redaction = _Redaction(
         partial(make_private, home=home), limits.CONTEXT_ALL_ITEMS, limits.CONTEXT_ALL_CHARS
     )
@@ -91,30 +96,34 @@ class _Redaction:
         self._items = items
         self._chars = chars
 
-    def redact(self, value: Any, key: str, depth: int) -> Any:
+    def redact(self, value: Any, key: str, depth: int) -> Slowly[Any]:
         """`depth`: the number of lists and maps around `value`."""
+        yield
         if issubclass(type(value), Mapping):
-            return self.redact_map(value, key, depth) if depth < DEPTH else CUT
+            return (yield from self.redact_map(value, key, depth)) if depth < DEPTH else CUT
         if issubclass(type(value), (list, tuple, set, frozenset)):
-            return self._redact_list(value, key, depth) if depth < DEPTH else CUT
+            return (yield from self._redact_list(value, key, depth)) if depth < DEPTH else CUT
         if value is None or isinstance(value, bool):
             return value
         if isinstance(value, (int, float)) and -limits.INTEGER <= value < limits.INTEGER:
             return REDACTED if is_secret_name(key) and not is_quantity(key) else value
         return self._redact_text(_show(value), key)
 
-    def redact_map(self, value: Mapping[Any, Any], key: str, depth: int) -> dict[str, Any]:
+    def redact_map(self, value: Mapping[Any, Any], key: str, depth: int) -> Slowly[dict[str, Any]]:
         redacted: dict[str, Any] = {}
         for name, item in value.items():
             if len(redacted) >= limits.CONTEXT_ITEMS or self._items <= 0:
                 redacted[CUT] = len(value) - len(redacted)
                 break
             self._items -= 1
+            yield
             name = self._redact_text(_show(name), "")[: limits.NAME_CHARS]
-            redacted[name] = self.redact(item, key if is_secret_name(key) else name, depth + 1)
+            redacted[name] = yield from self.redact(
+                item, key if is_secret_name(key) else name, depth + 1
+            )
         return redacted
 
-    def _redact_list(self, value: Iterable[Any], key: str, depth: int) -> list[Any]:
+    def _redact_list(self, value: Iterable[Any], key: str, depth: int) -> Slowly[list[Any]]:
         items = list(value)
         if all(isinstance(item, str) for item in items):
             items = hide_options(items[: limits.CONTEXT_ITEMS + 1])  # it may be a command line
@@ -123,7 +132,7 @@ class _Redaction:
             if len(redacted) >= limits.CONTEXT_ITEMS or self._items <= 0:
                 return [*redacted, CUT]
             self._items -= 1
-            redacted.append(self.redact(item, key, depth + 1))
+            redacted.append((yield from self.redact(item, key, depth + 1)))
         return redacted
 
     def _redact_text(self, text: str, key: str) -> str:

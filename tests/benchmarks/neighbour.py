@@ -109,6 +109,12 @@ def many_lists(number: int) -> bytes:
     return frame({"message": "lists", "type": f"T{number:x}", "context": {"a": lists}})
 
 
+def command_lines(number: int) -> bytes:
+    """Lists of arguments are the slowest text to redact."""
+    text = "['mysql','-px'," + "'-'," * 2_000 + " key=a1"
+    return frame({"message": text, "type": f"T{number:x}", "context": dict.fromkeys("abcd", text)})
+
+
 def datagrams(directory: Path) -> None:
     """Send new errors, small and large in turn."""
     with connect(directory, socket.SOCK_DGRAM) as sender:
@@ -153,6 +159,7 @@ ATTACKS: dict[str, tuple[int, Callable[[Path], None]]] = {
     "empty": (ATTACKER, flood_with(lambda _: bytes(200_000))),
     "blank": (ATTACKER, flood_with(lambda _: b"{}" + b"\n" * 200_000)),
     "lists": (ATTACKER, flood_with(many_lists)),
+    "commands": (ATTACKER, flood_with(command_lines)),
     "datagrams": (ATTACKER, datagrams),
     "sessions": (ATTACKER, sessions),
     "spool": (OUTSIDER, spool),

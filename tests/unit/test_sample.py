@@ -93,3 +93,13 @@ def test_samples_contain_no_secrets_or_home_directories() -> None:
 def test_id_and_time_of_a_record_are_redacted_too() -> None:
     record = ErrorRecord(message="a", id="password=hunter2hunter2", time="password=hunter2hunter2")
     assert b"hunter2" not in encode(finish(redact_in_steps(record, {})))
+
+
+def test_node_can_pause_between_the_texts_of_a_context_and_of_variables() -> None:
+    texts = {f"text{number}": "key=a1 " * 30 for number in range(40)}
+    raised = ExceptionInfo("E", frames=[Frame(variables=texts)])
+    for record in (
+        ErrorRecord(message="a", context={"nested": [texts]}),
+        ErrorRecord(message="a", exceptions=[raised]),
+    ):
+        assert len(list(redact_in_steps(record, {}))) >= len(texts)

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from tests.fleet.filing_node import FilingNode, Setting
-from tests.fleet.founding import Founded, found
+from tests.fleet.founding import NAMES, Founded, found
 from tests.fleet.shop import Shop
 from tests.fleet.stories import new_shop
 from tests.integration.standin import Hub, started
@@ -25,9 +25,9 @@ def hub() -> Generator[Hub]:
 
 @pytest.fixture(scope="session")
 def founded(tmp_path_factory: pytest.TempPathFactory) -> Generator[Founded]:
-    """Eight nodes that the command line joined into one fleet. None of them runs."""
+    """Five nodes that the command line joined into one fleet. None of them runs."""
     with ExitStack() as reserved:
-        yield found(Path(tmp_path_factory.mktemp("founded")), reserved)
+        yield found(Path(tmp_path_factory.mktemp("founded")), reserved, NAMES[:5])
 
 
 @pytest.fixture

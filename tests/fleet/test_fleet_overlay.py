@@ -1,15 +1,23 @@
 """Eight nodes that know one seed exchange counts, also after the seed has died."""
 
+from collections.abc import Generator
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 
 from tests.fleet.fleet import PATIENCE, fleet, name, together
-from tests.fleet.founding import NAMES, Founded
+from tests.fleet.founding import NAMES, Founded, found
 from tests.integration.standin import Hub
 from tests.sender import error
 
 SEED, *OTHERS = NAMES
+
+
+@pytest.fixture
+def founded(tmp_path: Path) -> Generator[Founded]:
+    with ExitStack() as reserved:
+        yield found(tmp_path / "founded", reserved)
 
 
 @pytest.mark.slow

@@ -7,6 +7,7 @@ If a commit fails, the growing batch is refused too: a later number of a session
 one. Programs keep what was not acknowledged.
 """
 
+import math
 import re
 from collections import Counter
 from collections.abc import Callable
@@ -36,6 +37,7 @@ log = structlog.get_logger("ingest")
 ROOM = 512  # errors, answers and clients of one batch: to count and answer them takes a few milliseconds
 # seconds for which sessions are remembered, and back to which a record's own time is believed
 MEMORY = 30 * DAY
+PAUSE = 0.002  # seconds between two slices of redaction, unless a record arrives
 
 SERVICES = 32  # further ones are counted together
 DROPPED = "dropped"  # by the program; every other reason is the first word of an answer
@@ -209,15 +211,18 @@ class Batcher:
     async def drain(self) -> None:
         """Return when everything that was taken is committed, with its samples."""
         while self._committing or not self.batch.empty or self.sampler.waiting:
+            if self.sampler.waiting:
+                self._changed.set()
             await (self._committing or self.batch).done.wait()
 
     async def run(self) -> None:
         """Commit batches until cancelled. Call `drain` first."""
         while True:
-            await self._changed.wait()
+            # Without this pause, each step from a socket to its answer would wait for a slice of redaction.
+            with trio.move_on_after(PAUSE if self.sampler.waiting else math.inf):
+                await self._changed.wait()
             self._changed = trio.Event()
-            while not self.batch.empty or self.sampler.waiting:
-                await self._commit_batch()
+            await self._commit_batch()
 
     async def _commit_batch(self) -> None:
         batch, self.batch = self.batch, Batch(self.batch.number + 1)

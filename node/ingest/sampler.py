@@ -7,6 +7,7 @@ Each commit takes along what is redacted in one slice of time: a single new erro
 import secrets
 from collections import Counter, OrderedDict
 from collections.abc import Generator
+from time import monotonic, thread_time
 from typing import Any, Generic, TypeVar
 
 import structlog
@@ -58,6 +59,7 @@ log = structlog.get_logger("ingest")
 DAY_BYTES = 16 * 1024 * 1024  # of one user, so that samples fill neither memory nor disk
 ID_BYTES = 16
 LEAST_BYTES = 1024  # that a record counts for
+LONG_SLICE = 0.01  # seconds; one crafted text takes about twice as long
 DEFAULT = Client()
 
 Redaction = Generator[None, None, Sample | None]
@@ -72,6 +74,7 @@ class Sampler:
         self._random = secrets.SystemRandom()
         self._queue: FairQueue[Redaction] = FairQueue()
         self._current: Redaction | None = None
+        self._paused_until = 0.0
         self._day = 0
         # bytes of the day, by user, and by user and service
         self._taken: Counter[int | tuple[int, str]] = Counter()
@@ -106,7 +109,9 @@ class Sampler:
     def redact(self) -> list[Sample]:
         """Redact samples for one slice of time. A large one goes on in the next slice."""
         samples: list[Sample] = []
-        time = Slice()
+        if self._current and monotonic() < self._paused_until:
+            return samples
+        time, began = Slice(), thread_time()
         while self.waiting:
             self._current = self._current or self._queue.take()
             try:
@@ -117,6 +122,8 @@ class Sampler:
                     samples.append(end.value)
             if time.is_over():
                 break
+        if (spent := thread_time() - began) > LONG_SLICE:
+            self._paused_until = monotonic() + 3 * spent  # so that no answer waits for two such slices
         return samples
 
     def _take_room(self, error: Seen, day: int, size: int, *, first: bool) -> bool:

@@ -111,7 +111,7 @@ def many_lists(number: int) -> bytes:
 
 def command_lines(number: int) -> bytes:
     """Lists of arguments are the slowest text to redact."""
-    text = "['mysql','-px'," + "'-'," * 2_000 + " key=a1"
+    text = f"{number} ['mysql','-px'," + "'-'," * 2_000 + " key=a1"
     return frame({"message": text, "type": f"T{number:x}", "context": dict.fromkeys("abcd", text)})
 
 

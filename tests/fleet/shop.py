@@ -11,7 +11,7 @@ from aggregator.github import ref
 from tests.integration.standin import Hub
 
 PATIENCE = 120.0  # seconds for an eventual result, with many takeover ages and restarts
-BETWEEN = 0.05  # seconds between two checks
+BETWEEN = 0.1  # seconds between two checks
 COUNT = re.compile(r"^\*\*([\d,]+) times?\b", re.MULTILINE)
 
 T = TypeVar("T")

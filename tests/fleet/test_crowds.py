@@ -5,7 +5,7 @@ import resource
 import socket
 import time
 from collections.abc import Generator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 
 import pytest
@@ -47,11 +47,10 @@ def crowd(node: DaemonProcess, data: bytes) -> Generator[None]:
 
 def report(node: DaemonProcess, records: int) -> None:
     """Send the records in one session and wait until all are acknowledged."""
-    sender = Sender(node.socket, timeout=PATIENCE)
-    sender.hello(new_session())
-    sender.send(*numbered([error(1)] * records))
-    assert sender.answers_to(records)[-1] == {"ack": records}
-    sender.close()
+    with closing(Sender(node.socket, timeout=PATIENCE)) as sender:
+        sender.hello(new_session())
+        sender.send(*numbered([error(1)] * records))
+        assert sender.answers_to(records)[-1] == {"ack": records}
 
 
 @pytest.fixture(scope="module")

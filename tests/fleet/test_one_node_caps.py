@@ -21,7 +21,7 @@ class LaterNode(FilingNode):
 
     def __init__(self, directory: Path, shop: Shop) -> None:
         later = {"bundle.window": "15m", "filing.closing_grace": "15m", "filing.paused": True}
-        super().__init__(directory, shop, {**CAPS, **later})
+        super().__init__(directory, shop, {**CAPS, **later, "filing.takeover_age": "60s"})
         self._offset = directory / "offset"
         self._offset.write_text("0")
         self.program = ("-m", "tests.fleet.later_node", str(self._offset))
@@ -51,7 +51,7 @@ def file_what_may_be(node: LaterNode) -> int:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("due", [60, pytest.param(500, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("due", [60, 500])
 def test_due_errors_are_all_filed_within_the_caps_even_if_they_stopped_occurring(
     tmp_path: Path, due: int
 ) -> None:

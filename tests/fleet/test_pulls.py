@@ -23,6 +23,9 @@ FILES = {
     "worker.py": "import requests\nimport yaml\n\nprint(yaml.safe_load('a: 1'))\n",
     "requirements.txt": "requests==2.32.3\n",
 }
+# This fix installs nothing, so its check is quick.
+SCRIPT = {"backup.sh": "#!/bin/sh\n"}
+DENIED = {"type": "Error", "message": "spawn /app/backup.sh EACCES"}
 
 
 def crash(**more: Any) -> Map:
@@ -102,19 +105,16 @@ def test_missing_package_gets_a_draft_that_becomes_ready(shop: Shop, start: Star
 
 
 async def test_pull_request_survives_the_death_of_the_node_that_creates_it(
-    tmp_path: Path, founded: Founded, hub: Hub, index: str
+    tmp_path: Path, founded: Founded, hub: Hub
 ) -> None:
     """The node is killed while GitHub works on its request. The next one finds the draft, and makes no second one."""
-    pulls = f'[pulls]\nrepositories = ["acme/{tmp_path.name}"]\nenvironment = ["PIP_INDEX_URL"]\n'
+    pulls = f'[pulls]\nrepositories = ["acme/{tmp_path.name}"]\n'
     names = ("alice", "bob", "carol")
-    async with fleet(founded, hub, tmp_path, *names, settings=TAKING_OVER + pulls, start=()) as some:
-        some.hub.steer("/commits", {"repository": some.hub.repository, "files": FILES})
-        for node in some:
-            node.environment["PIP_INDEX_URL"] = index
-        await some.start(*names)
+    async with fleet(founded, hub, tmp_path, *names, settings=TAKING_OVER + pulls) as some:
+        some.hub.steer("/commits", {"repository": some.hub.repository, "files": SCRIPT})
         await some.linked()
         for node in some:  # the worker crashes on three machines
-            await node.report(crash())
+            await node.report(DENIED)
         some.hub.fault("SLOW", method="POST", path=f"*{some.hub.base}/pulls", seconds=1)
 
         async def asked() -> bool:
@@ -139,12 +139,10 @@ async def test_pull_request_survives_the_death_of_the_node_that_creates_it(
         assert pull["body"].startswith(f"Fixes #{issue['number']}\n")
 
 
-def test_list_does_not_ask_for_an_approval_twice(shop: Shop, start: Start, index: str) -> None:
-    shop.hub.steer("/commits", {"repository": shop.name, "files": FILES})
-    chosen = settings(shop, index)
-    chosen["changed"]["pulls.protected"] = ["requirements.txt"]
-    node = start(**chosen)
-    node.report(crash(count=3))
+def test_list_does_not_ask_for_an_approval_twice(shop: Shop, start: Start) -> None:
+    shop.hub.steer("/commits", {"repository": shop.name, "files": SCRIPT})
+    node = start({"pulls.repositories": [shop.name], "pulls.protected": list(SCRIPT)})
+    node.report({**DENIED, "count": 3})
     (row,) = eventually(lambda: node.cli("pulls", "list"), "the waiting fix", shown=node.story)
     node.cli("panic")  # holds the fix back, as the limit of an hour does
     node.cli("pulls", "approve", row["group"])
@@ -161,7 +159,6 @@ async def test_both_sides_of_a_partition_propose_and_make_one_pull_request(
     """GitHub holds the claim or the draft of the first node, and the second node sends its own meanwhile."""
     chosen = f'{TAKING_OVER}[pulls]\nrepositories = ["acme/{tmp_path.name}"]\n'
     names = ("alice", "bob")
-    denied = {"type": "Error", "message": "spawn /app/backup.sh EACCES", "count": 3}
     async with fleet(founded, hub, tmp_path, *names, settings=chosen, cables=True) as some:
 
         async def shows(node: FleetNode, state: str) -> bool:
@@ -174,7 +171,7 @@ async def test_both_sides_of_a_partition_propose_and_make_one_pull_request(
 
         await some.linked()
         for node in some:
-            await node.report(denied)
+            await node.report({**DENIED, "count": 3})
         # The error gets its issue, but no fix, because the script is not in the repository yet.
         await wait_state("refused")
         (row,) = await some["alice"].errors()
@@ -183,7 +180,7 @@ async def test_both_sides_of_a_partition_propose_and_make_one_pull_request(
             await some.leader([name])
 
         place = {"repository": some.hub.repository}
-        some.hub.steer("/commits", {**place, "files": {"backup.sh": "#!/bin/sh\n"}})
+        some.hub.steer("/commits", {**place, "files": SCRIPT})
         some.hub.fault("SLOW", method="POST", path=f"*{some.hub.base}/{held}", seconds=12)
         reset = DecisionRequest(action="reset", subject=row.signature)
         before = len(some.requests("POST", held))

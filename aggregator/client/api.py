@@ -113,7 +113,7 @@ def capture(
 
     In a burst, errors with the same message from the same lines of code share one record until it is sent.
     The record keeps the context and log lines of the first error, and its id is returned.
-    While more than 128 records wait, errors from the same lines are added up even if their messages differ.
+    While more than 128 records wait, errors from the same lines are combined even if their messages differ.
     """
     client = _client
     if client is None:
@@ -146,7 +146,7 @@ def report(
 ) -> str:
     """Report an error that is not an exception, and that occurred `count` (1 to 1,000,000) times. Returns its id.
 
-    In a burst, calls from the same line of the program are added up like exceptions.
+    In a burst, calls from the same line of the program are combined, as exceptions are.
     """
     client = _client
     if client is None:

@@ -182,7 +182,7 @@ def add_pulls(verbs: Verbs) -> None:
     verbs.add(
         "classify",
         "pulls.classify_lines",
-        "classify the cause; errors are read as JSON lines from standard input",
+        "read errors as JSON lines from standard input, and classify their causes",
     )
 
 

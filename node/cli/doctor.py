@@ -36,7 +36,7 @@ def find_problems(cli: Cli, offline: bool) -> list[Finding]:
         loaded = cli.loaded
     except ConfigError as error:
         return [
-            problem("configuration", line, "correct it: `aggregator config check`")
+            problem("configuration", line, "correct it, then run `aggregator config check`")
             for line in str(error).split("\n")
         ]
     found = [ok("configuration", str(loaded.path or "no file, only defaults and environment"))]

@@ -156,7 +156,7 @@ def banned_text(banned: Banned) -> str:
     names = ", ".join(banned.machines) or banned.subject
     if not banned.since:
         return f"No longer banned: {names}"
-    return f"Banned: {names}. It still has the network key; to replace that: aggregator rotate-key"
+    return f"Banned: {names}. Banned machines keep the network key; to replace it: aggregator rotate-key"
 
 
 def rotate_key(cli: Cli, now: bool = False) -> Answer:

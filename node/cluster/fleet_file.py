@@ -83,7 +83,8 @@ def load_fleet(directory: Path, peer: str) -> FleetFile | None:
         )
     if file.member.peer != peer:
         raise IdentityError(
-            f"{path}: belongs to the node {file.member.peer}, but this is {peer} (a replaced key, or a copied file?): "
+            f"{path}: belongs to the node {file.member.peer}, but this node is {peer} "
+            "(its key was replaced, or the file was copied): "
             f"restore {directory / NODE_KEY}, or move {path} away and join again"
         )
     marker_path = directory / MARKER_KEY

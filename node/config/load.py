@@ -36,8 +36,8 @@ TOKEN = re.compile(
 )
 SECRET_KEY = re.compile(r"token|secret|passw|credential|private_?key", re.IGNORECASE)
 NO_TOKENS = (
-    "this file must not contain tokens. Remove it, revoke it if others could read it, and use a systemd credential, "
-    "GITHUB_TOKEN, GH_TOKEN or `gh auth login`"
+    "this file must not contain tokens. Remove the token, and revoke it if others could read it. "
+    "Instead, use a systemd credential, GITHUB_TOKEN, GH_TOKEN or `gh auth login`"
 )
 
 

@@ -13,7 +13,7 @@ from aggregator.text import truncate
 _TASK = """\
 # Repair an error
 
-A program of this repository has failed. The current folder contains the repository.
+A program in this repository has failed. The current folder contains the repository.
 
 1. Find the cause in the code.
 2. Repair it with the smallest change that fits the style of the project.

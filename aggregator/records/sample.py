@@ -64,6 +64,7 @@ def redact_in_steps(record: ErrorRecord, sender: Mapping[str, Any]) -> Slowly[Er
         logs=logs,
         context={**context, "sender": dict(sender)},
     )
+    yield
     return redacted.cut()  # `[redacted]` may be longer than the secret
 
 

@@ -23,7 +23,7 @@ from aggregator.pulls.restraint import records
 from aggregator.state import generation_of, issue_subject, joined, machine_name, merge_subject
 from aggregator.text import rfc3339
 from node.api.error_index import ErrorIndex, UnknownNameError
-from node.api.queries import NoIdentityError, summary_of
+from node.api.queries import NoFleetError, summary_of
 from node.api.schemas import (
     Ban,
     Banned,
@@ -171,11 +171,11 @@ class Commands:
     async def ban(self, request: Ban) -> Banned:
         """Ban a machine, or all that joined with an invitation. Earlier counts stay.
 
-        Raises `UnknownNameError`, `BadRequestError`, `NoIdentityError`, `IdentityError` and `StoreError`.
+        Raises `UnknownNameError`, `BadRequestError`, `NoFleetError`, `IdentityError` and `StoreError`.
         """
         context, cluster = self._services.context, self._services.cluster
         if cluster is None:
-            raise NoIdentityError
+            raise NoFleetError
         members = cluster.replica.roster.members()
         subject = self._find_member(request.subject, members)
         banned = sorted(each.peer for each in members if subject in _names(each))
@@ -210,9 +210,9 @@ class Commands:
         return found.pop()
 
     async def rotate_key(self, request: Rotate) -> Rotated:
-        """Make a new network key. Raises `NoIdentityError` and `IdentityError`."""
+        """Make a new network key. Raises `NoFleetError` and `IdentityError`."""
         if self._services.cluster is None:
-            raise NoIdentityError
+            raise NoFleetError
         key, unconfirmed = await self._services.cluster.rotation.rotate(request.now)
         machines = [machine_name(self._state, peer) for peer in unconfirmed]
         return Rotated(key.generation, rfc3339(key.starts), unconfirmed, machines)

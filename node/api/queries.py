@@ -80,11 +80,13 @@ def find_losses(losses: Mapping[tuple[str, str], "Loss"], now: float) -> list[Fi
     for service, count in sorted(refused.items()):
         text = f"lost {plural(count, 'error')}, which this node refused: {answers[service]}"
         remedy = "correct what the program sends (docs/ingest.md), or update its library"
+        if answers[service].startswith("key "):
+            remedy = "give the program's Sentry SDK that DSN"
         found.append(Finding("program", service, "problem", text, remedy))
     return found
 
 
-class NoIdentityError(ValueError):
+class NoFleetError(ValueError):
     """The request is about a fleet, but this node is alone."""
 
     def __init__(self) -> None:
@@ -398,9 +400,9 @@ class Queries:
     # The fleet
 
     async def peers(self) -> list[PeerRow]:
-        """All nodes of the fleet, this one first. Raises `NoIdentityError`."""
+        """All nodes of the fleet, this one first. Raises `NoFleetError`."""
         if self._cluster is None:
-            raise NoIdentityError
+            raise NoFleetError
         return MemberList(self._cluster, self._clock).peers()
 
     async def pulls(self) -> list[PullRow]:

@@ -27,7 +27,7 @@ from aggregator.text import UNREADABLE, brief
 from node.api.commands import BadRequestError, Commands
 from node.api.error_index import UnknownNameError
 from node.api.metrics import CONTENT_TYPE, Metrics
-from node.api.queries import NoIdentityError, Queries
+from node.api.queries import NoFleetError, Queries
 from node.api.schemas import Ban, DecisionRequest, ErrorFilter, Panic, Rotate
 from node.clock import run_in_slices
 from node.config import SetupError
@@ -128,7 +128,7 @@ def _endpoint(run: Handler) -> Callable[[Request], Awaitable[Response]]:
             return answer if isinstance(answer, Response) else _json(answer)
         except UnknownNameError as error:
             status, text = 404, brief(error)
-        except (BadRequestError, NoIdentityError, *UNREADABLE) as error:
+        except (BadRequestError, NoFleetError, *UNREADABLE) as error:
             status, text = 400, brief(error)
         except SetupError as error:
             status, text = 409, str(error)

@@ -195,10 +195,11 @@ class Receiver:
             await trio.lowlevel.checkpoint()
         else:
             await trio.lowlevel.wait_readable(self._epoll.fileno())
+        await self._batcher.wait_room()
         for handle, _ in self._epoll.poll(0):
             connection = self._connections.get(handle)
             self._ready.add(connection.user if connection else -handle, handle)
-        await self._batcher.wait_room()
+        self._ready.postpone(self._heavy)
         self._batcher.begin_round()
         all_read = call_with_alarms(self._take_turns, after=LONG_ROUND)
         await self._greet()

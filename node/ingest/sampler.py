@@ -6,7 +6,7 @@ Each commit takes along what is redacted in one slice of time: a single new erro
 
 import secrets
 from collections import Counter, OrderedDict
-from collections.abc import Generator
+from collections.abc import Container, Generator
 from time import monotonic, thread_time
 from typing import Any, Generic, TypeVar
 
@@ -43,6 +43,11 @@ class FairQueue(Generic[T]):
         entries[entry] = None
         if first:
             entries.move_to_end(entry, last=False)
+
+    def postpone(self, users: Container[int]) -> None:
+        """Let all other users go before these."""
+        for user in [user for user in self._users if user in users]:
+            self._users[user] = self._users.pop(user)
 
     def take(self) -> T:
         """The next entry. There must be one."""

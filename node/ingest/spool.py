@@ -120,6 +120,7 @@ class SpoolReader:
             stream.leave()
 
     async def _take_turn(self, stream: RecordStream, path: Path, data: bytes) -> None:
+        await self._batcher.wait_answered(lambda client: client.user != stream.user)
         await self._batcher.wait_room()
         self._batcher.begin_round()
         stream.feed(bytearray(data), len(data), Slice())

@@ -497,3 +497,11 @@ def test_users_take_turns_whatever_the_number_of_their_connections() -> None:
     taken = [turns.take() for _ in range(4)]
     assert taken == ["noisy 0", "quiet", "noisy 1", "noisy 2"]
     assert not turns
+
+
+def test_postponed_users_go_last_and_keep_their_order() -> None:
+    turns: FairQueue[int] = FairQueue()
+    for user in (3, 1, 2):
+        turns.add(user, user)
+    turns.postpone({1, 3})
+    assert [turns.take() for _ in range(3)] == [2, 3, 1]

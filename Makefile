@@ -8,6 +8,7 @@ REQUIREMENTS := tests/compatibility/requirements
 QUIET := --quiet --disable-pip-version-check
 # Two workers each run one file at a time, starting with the long fleet tests.
 TEST_WORKERS ?= 2
+TESTS = not slow and not long
 PREFIX ?= /usr/local
 DESTDIR ?=
 SEEDS ?= 20
@@ -19,7 +20,7 @@ LOG ?=
 MINUTES ?= 60
 SITUATION ?=
 
-.PHONY: help demo test trace faults slow soak compatibility fuzz check format types setup upgrade clean simulate install uninstall show-install
+.PHONY: help demo test test-all trace faults slow soak compatibility fuzz check format types setup upgrade clean simulate install uninstall show-install
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 14
@@ -28,9 +29,12 @@ demo: $(STAMP) ## show with three local nodes that each bug gets exactly one iss
 	@sh tools/check_namespaces.sh
 	@$(BIN)/python -m tests.demo $(DEMO_ARGS)
 
-test: check ## check style and types, and run all but the slow tests (under 15 minutes)
+test: check ## check style and types, and run the quick tests (under 6 minutes)
 	@sh tools/check_namespaces.sh
-	@$(BIN)/python -m pytest -n $(TEST_WORKERS) --dist loadfile --no-loadscope-reorder $(TEST_ARGS)
+	@$(BIN)/python -m pytest -n $(TEST_WORKERS) --dist loadfile --no-loadscope-reorder -m '$(TESTS)' $(TEST_ARGS)
+
+test-all: TESTS = not slow
+test-all: test ## the same with the demo and the long scenarios, as CI runs it (about 9 minutes)
 
 faults: $(STAMP) ## kill, freeze and disconnect real nodes (under an hour): make faults FAULTS=kill,partition LOG=rounds.jsonl
 	@sh tools/check_namespaces.sh

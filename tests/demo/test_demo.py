@@ -20,6 +20,8 @@ import pytest
 from tests.demo.cast import NODES
 from tests.demo.story import STORY
 
+pytestmark = pytest.mark.long
+
 ROOT = Path(__file__).parents[2]
 PATIENCE = 300  # seconds until the test ends a demo that hangs
 DEMO = (sys.executable, "-m", "tests.demo")

@@ -3,11 +3,14 @@
 import subprocess
 import sys
 
+import pytest
+
 from tests.fleet.harness import ROOT
 
 PATIENCE = 900.0  # seconds, so that a broken run ends
 
 
+@pytest.mark.long
 def test_fleet_with_mixed_faults_files_each_bug_once_and_counts_exactly() -> None:
     command = [sys.executable, "-m", "tests.faults", "--faults", "short"]
     done = subprocess.run(

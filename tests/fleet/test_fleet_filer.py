@@ -56,6 +56,7 @@ async def file_all(some: Fleet, *names: str, issues: int) -> None:
     assert len(titles) == len(set(titles)) == issues, titles
 
 
+@pytest.mark.long
 async def test_only_the_filer_sends_requests_until_it_is_killed(
     tmp_path: Path, founded: Founded, hub: Hub
 ) -> None:

@@ -56,6 +56,7 @@ async def report_on_both_sides(some: Fleet) -> None:
     await together(lambda node: node.report(*map(error, BUGS)), some)
 
 
+@pytest.mark.long
 async def test_two_partitions_agree_after_an_hour_and_have_one_issue_per_bug(
     tmp_path: Path, founded: Founded, hub: Hub
 ) -> None:

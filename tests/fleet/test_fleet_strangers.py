@@ -97,6 +97,7 @@ async def test_join_refuses_an_expired_invitation_and_names_the_remedy(
     assert not (tmp_path / "state").exists()
 
 
+@pytest.mark.long
 async def test_counts_of_a_banned_member_have_no_effect_on_any_node(
     tmp_path: Path, founded: Founded, hub: Hub
 ) -> None:

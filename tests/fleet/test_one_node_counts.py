@@ -83,6 +83,7 @@ ROUNDS = [5, pytest.param(20, marks=pytest.mark.slow)]
 
 
 @pytest.mark.parametrize("rounds", ROUNDS)
+@pytest.mark.long
 def test_killed_node_loses_no_report_and_counts_none_twice(start: Start, rounds: int) -> None:
     chance = random.Random(rounds)
     node = start({"filing.issues": False})

@@ -112,12 +112,14 @@ def goes_wrong(case: Case) -> Story:
     return story
 
 
+@pytest.mark.long
 def test_node_shows_the_reason_of_a_single_fault_and_recovers(hub: Hub, tmp_path: Path) -> None:
     """Without ticks, because an early bundle could recover before the test has checked the reason."""
     stories = {str(case): goes_wrong(case) for case in ONCE}
     assert tell(hub, tmp_path, stories, {"bundle.interval": NO_TICKS}) == []
 
 
+@pytest.mark.long
 def test_node_shows_the_reason_of_a_lasting_fault_until_it_ends(hub: Hub, tmp_path: Path) -> None:
     assert tell(hub, tmp_path, {str(case): goes_wrong(case) for case in UNTIL_CLEARED}) == []
 

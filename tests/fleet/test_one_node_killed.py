@@ -82,6 +82,7 @@ def arrived(shop: Shop, step: Step) -> bool:
     )
 
 
+@pytest.mark.long
 def test_node_killed_before_any_step_creates_one_issue(hub: Hub, tmp_path: Path) -> None:
     assert tell(hub, tmp_path, {step.name: killed_at(step, BEFORE) for step in STEPS}) == []
 
@@ -112,6 +113,7 @@ ROUNDS = [5, pytest.param(20, marks=pytest.mark.slow)]
 
 
 @pytest.mark.parametrize("rounds", ROUNDS)
+@pytest.mark.long
 def test_node_killed_at_random_moments_creates_one_issue_per_error(
     shop: Shop, start: Start, rounds: int
 ) -> None:

@@ -104,6 +104,7 @@ def test_missing_package_gets_a_draft_that_becomes_ready(shop: Shop, start: Star
     assert node.run_cli("pulls", "approve", "s1-").returncode == 1
 
 
+@pytest.mark.long
 async def test_pull_request_survives_the_death_of_the_node_that_creates_it(
     tmp_path: Path, founded: Founded, hub: Hub
 ) -> None:

@@ -48,11 +48,13 @@ def failed() -> list[Failed]:
 
 
 @pytest.mark.parametrize("seed", range(1, 31))
+@pytest.mark.long
 def test_one_node_keeps_its_promises(seed: int) -> None:
     play(SCENARIOS["single_node"](seed))
 
 
 @pytest.mark.parametrize("seed", range(1, 7))
+@pytest.mark.long
 def test_a_fleet_keeps_its_promises(seed: int) -> None:
     play(SCENARIOS["fleet"](seed))
 
@@ -168,6 +170,7 @@ def test_plan_that_once_broke_a_promise_keeps_it_now(case: Any) -> None:
     play(case.plan)
 
 
+@pytest.mark.long
 def test_same_seed_gives_the_same_run_in_another_process() -> None:
     code = "from tests.simulation import plan, story; print(story.play(plan.fleet(4)).fingerprint)"
     other = subprocess.run(

@@ -30,7 +30,7 @@ def main() -> None:
         node_main()
     except ImportError as error:  # a command imports what it needs
         sys.exit(
-            f"aggregator: only `aggregator exec` works without the node ({error}). To install it: {INSTALL}"
+            f"aggregator: only `aggregator exec` works without the node ({error}). To install the node: {INSTALL}"
         )
 
 

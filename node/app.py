@@ -190,7 +190,7 @@ async def serve_port(
     try:
         bound = bind_loopback(address)
     except SetupError as error:
-        log.error("no metrics on the port until the node restarts", reason=str(error))
+        log.error("the metrics port stays closed until the node restarts", reason=str(error))
         task_status.started()
         return
     await metrics.serve(bound, task_status)

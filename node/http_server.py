@@ -227,6 +227,6 @@ class HttpServer:
         oldest.cancel()
         if greedy not in self._warned:
             self._warned.add(greedy)
-            reason = f"user {greedy} has the most, and the port allows {self._most}"
+            reason = f"user {greedy} has the most connections, and the port allows {self._most}"
             log.warning("closing connections", reason=reason)
         return greedy

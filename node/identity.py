@@ -146,7 +146,7 @@ def write_key(path: Path, key: bytes, what: str) -> None:
 def load_or_make_marker_key(path: Path) -> bytes:
     """The marker key in the file `path`, which is created if needed. Raises `IdentityError`."""
     try:
-        return read_key(path, "marker key", "restore it from another node of the fleet")
+        return read_key(path, "marker key", "restore it from another node in the fleet")
     except FileNotFoundError:
         key = secrets.token_bytes(KEY_BYTES)
         write_key(path, key, "marker key")

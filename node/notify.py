@@ -87,7 +87,9 @@ def find_targets(loaded: Loaded, environment: Mapping[str, str]) -> Targets:
     try:
         return Targets(notify.command, Webhook(path.read_text("utf-8", "replace")), source)
     except OSError as error:
-        return Targets(notify.command, source=source, trouble=f"cannot read it ({error.strerror})")
+        return Targets(
+            notify.command, source=source, trouble=f"cannot read the credential ({error.strerror})"
+        )
     except ValueError as error:
         return Targets(notify.command, source=source, trouble=str(error))
 

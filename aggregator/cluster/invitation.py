@@ -136,5 +136,5 @@ def read_token(text: str, verify: Verify, is_address: Callable[[str], bool]) -> 
 
 def _damaged(why: str) -> BadToken:
     return BadToken(
-        f"the invitation is damaged or cut off ({why}): copy all of it, or ask for a new one"
+        f"the invitation is damaged or cut off ({why}): copy the whole invitation, or ask for a new one"
     )

@@ -244,7 +244,7 @@ def reopen(work: Work, issue: Issue) -> Steps[Outcome]:
     if reopened >= settings.flap_limit:
         text = (
             f"This issue was already reopened {reopened} times, so it stays closed. "
-            f"The error occurred again: {counts}.\n\nReopen it if the error still needs a fix."
+            f"The error occurred again: {counts}.\n\nReopen the issue if the error still needs a fix."
         )
         yield from comment_once(settings, issue, flapping, text, retry.settled_events)
         return task.outcome("filed", Reason.FLAPPING, issue.number)

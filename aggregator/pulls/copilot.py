@@ -34,7 +34,7 @@ def why_busy(records: Iterable[PullRecord], now: float) -> str:
         if record.state == "assigned":
             return "Copilot is working on another issue"
         if record.fixer == COPILOT and record.state == "refused" and now - record.at < DAY:
-            return "Copilot did not start on an earlier issue, so it gets none for a day"
+            return "Copilot did not start on an earlier issue, so it gets no issues for a day"
     return ""
 
 

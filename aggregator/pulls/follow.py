@@ -126,7 +126,7 @@ def give_up(this: OpenPull, settings: FilingSettings) -> Steps[PullRecord]:
     """No further attempt makes sense: tell a person, once."""
     text = (
         "The checks on this pull request are failing, and another attempt would not help. Please "
-        "push to its branch, or close it. If the checks turn green, it becomes ready for review."
+        "push to its branch, or close it. If the checks pass, the draft is marked ready for review."
     )
     yield from comment(this, settings, "failed", text)
     yield from ask(AddLabels(this.repository, this.record.number, (MANUAL,)))

@@ -254,19 +254,19 @@ def body(proposal: Proposal) -> str:
     files = [code_span(change.path) for change in checked.changes]
     where = " and ".join(filter(None, (", ".join(files[:-1]), files[-1])))
     explanation = truncate(redact_text(checked.explanation), EXPLANATION_BYTES)
-    without = "With the tests of this branch and the old code" if fix.tests else "Without the change"
+    without = "With this branch's tests and the old code" if fix.tests else "Without the change"
     extra = [command for command in proposal.extra if command not in fix.check]
     parts = [
         f"{'Fixes' if fix.closes else 'Related to'} #{proposal.task.number}",
         f"{prose(redact_text(fix.reason))} This changes {where}, and nothing else.",
-        explanation and f"The tool explains its change:\n\n> {prose(explanation)}",
+        explanation and f"The tool that wrote this change explains it:\n\n> {prose(explanation)}",
         "This check ran in a fresh copy of the repository:",
         fenced(redact_text("\n".join(map(show, fix.check)))),
         _with_output(f"{without}, it **fails**", checked.output_before),
         _with_output("With the change, it **passes**", checked.output),
-        *(f"{code_span(redact_text(show(command)))} passes with it, too." for command in extra),
-        "---\nerror-aggregator proposes this change. It stays a draft until all checks are green, and only people "
-        "merge it. To reject it, close it: it will not be proposed again. To change it, push to its branch.",
+        *(f"{code_span(redact_text(show(command)))} also passes with the change." for command in extra),
+        "---\nerror-aggregator proposes this change. It stays a draft until all checks are green, and only a person "
+        "merges it. To reject the fix for good, close this pull request. To edit the fix, push to this branch.",
     ]
     return "\n\n".join(filter(None, parts))
 

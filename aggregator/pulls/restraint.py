@@ -120,7 +120,7 @@ def why_rest(fixer: str, shared: SharedState, now: float) -> str:
     """Why a fixer makes no further attempt today; empty: it does. Each attempt of an engine costs money."""
     recent = (each for each in _since_reset(fixer, shared) if now - each.at < DAY)
     if sum(each.state == "refused" for each in recent) >= PER_DAY:
-        return f"{PER_DAY} fixes from {fixer} failed their check within a day, so it is paused"
+        return f"{PER_DAY} fixes from {fixer} failed their check within a day, so that fixer is paused"
     return ""
 
 

@@ -72,7 +72,7 @@ def _explain_place(place: Place, path: list[Place]) -> str:
     if not place.function:
         return "part of the enclosing function"
     if place.rank != path[-1].rank:
-        return f"{RANKS[place.rank]}, and {RANKS[path[-1].rank]} frames take precedence"
+        return f"{RANKS[place.rank]} code; {RANKS[path[-1].rank]} frames take precedence"
     return "only wraps other functions" if place.around else "part of a recursion"
 
 

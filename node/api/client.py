@@ -44,11 +44,11 @@ BUNDLE_SECONDS = 600.0  # the node talks to GitHub, which may ask for a pause
 DOCTOR_SECONDS = 120.0  # the node asks GitHub about each repository
 NOTIFY_SECONDS = 900.0  # the node may try several times
 ROTATE_SECONDS = 60.0  # the node waits for the members to confirm
-REMEDY = "start one with `aggregator node`, or specify its socket with --socket"
+REMEDY = "start a node with `aggregator node`, or specify its socket with --socket"
 OTHER_USER = "run this as the user that runs the node, or as root"
-SEE_LOG = "see its log (journalctl -u error-aggregator for the service), and restart it if it still does not answer"
+SEE_LOG = "read the node's log (service: journalctl -u error-aggregator), and restart the node if this continues"
 OTHER_VERSION = (
-    "restart it with the installed version (systemctl restart error-aggregator for the service)"
+    "restart the node to run the installed version (service: systemctl restart error-aggregator)"
 )
 
 
@@ -154,7 +154,7 @@ class Client:
         if status >= 400:
             raise Refused(_error_in(received))
         if status >= 300:
-            raise Refused("it does not exist")  # an empty name leads to another address
+            raise Refused("that name does not exist")  # an empty name leads to another address
         try:
             return msgspec.json.decode(received, type=answer)
         except msgspec.DecodeError as error:

@@ -110,7 +110,7 @@ class Commands:
                     changes += [("suppress", subject, None), ("generation", subject, generation)]
         if not changes:
             raise BadRequestError(
-                "none of its services has a repository: set github.repository or github.routes"
+                "no repository is configured for this error: set github.repository or github.routes"
             )
         return changes
 
@@ -181,7 +181,7 @@ class Commands:
         banned = sorted(each.peer for each in members if subject in _names(each))
         if context.peer in banned and not request.lift:
             raise BadRequestError(
-                "this machine cannot ban itself: copy fleet.key to another one, and run the command there"
+                "this machine cannot ban itself: copy fleet.key to another machine, and run the command there"
             )
         seal = await cluster.rotation.make_seal()
         # a full second: all nodes agree about it

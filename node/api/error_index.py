@@ -41,7 +41,7 @@ class ErrorIndex:
         if name in ledger:
             return ledger.group_of(name)
         if len(name) < SHORTEST:
-            raise UnknownNameError(f"{name} is too short: {SEE_NAMES}")
+            raise UnknownNameError(f"the name {name} is too short: {SEE_NAMES}")
         found = ledger.groups_with([each for each in ledger.signatures() if each.startswith(name)])
         found |= {group for group in ledger.groups() if group.startswith(name)}
         if not found:

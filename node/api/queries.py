@@ -75,13 +75,13 @@ def find_losses(losses: Mapping[tuple[str, str], "Loss"], now: float) -> list[Fi
     for service, count in sorted(dropped.items()):
         text = f"dropped {plural(count, 'error')}, because too many were waiting or the node was down"
         only = f" --service {quote(service)}" if service else ""
-        remedy = f"run `aggregator errors{only}` and fix the most frequent one"
+        remedy = f"run `aggregator errors{only}` and fix the most frequent error"
         found.append(Finding("program", service, "problem", text, remedy))
     for service, count in sorted(refused.items()):
         text = f"lost {plural(count, 'error')}, which this node refused: {answers[service]}"
         remedy = "correct what the program sends (docs/ingest.md), or update its library"
         if answers[service].startswith("key "):
-            remedy = "give the program's Sentry SDK that DSN"
+            remedy = "set that DSN in the program's Sentry SDK"
         found.append(Finding("program", service, "problem", text, remedy))
     return found
 

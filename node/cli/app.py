@@ -15,9 +15,7 @@ from aggregator import limits
 from node.cli.command import USAGE, Cli, execute
 
 STATES = ("new", "due", "waiting", "filed", "muted", "refused")
-JSON_LINES = (
-    "its name in `aggregator errors`; without it, errors are read as JSON lines from standard input"
-)
+JSON_LINES = "a name from `aggregator errors` (default: read errors as JSON lines from standard input)"
 
 
 class Verb(argparse.ArgumentParser):
@@ -88,7 +86,7 @@ class Verbs:
     def add_decision(self, name: str, text: str) -> Verb:
         verb = self.add(name, "operate.decide", text)
         verb.set_defaults(action=name)
-        verb.text("name", "its name in `aggregator errors`, or a prefix of the name", metavar="ERROR")
+        verb.text("name", "a name from `aggregator errors`, or its first characters", metavar="ERROR")
         return verb
 
     def add_bare(self, name: str, run: str, text: str, **options: Any) -> Verb:
@@ -127,7 +125,7 @@ def add_queries(verbs: Verbs) -> None:
     verb = verbs.add(
         "show", "queries.show", "show one error: where it occurs, when it began, and its stack trace"
     )
-    verb.text("name", "its name in `aggregator errors`, or a prefix of the name", metavar="ERROR")
+    verb.text("name", "a name from `aggregator errors`, or its first characters", metavar="ERROR")
     verb = verbs.add(
         "explain",
         "preview.explain",
@@ -144,7 +142,7 @@ def add_queries(verbs: Verbs) -> None:
 def add_decisions(verbs: Verbs) -> None:
     verbs.title("Triage an error")
     verb = verbs.add_decision("mute", "do not create an issue for an error")
-    verb.number("--until-rate", "until more than N occur in 15 minutes")
+    verb.number("--until-rate", "until it occurs more than N times in 15 minutes")
     verb.text("--until-release", "until it occurs in this release", metavar="RELEASE")
     verb.text(
         "--until-environment", "until it occurs in this environment, such as production", metavar="NAME"
@@ -158,7 +156,7 @@ def add_decisions(verbs: Verbs) -> None:
     verb.text("other", "the other error", metavar="OTHER")
     verb = verbs.add_decision("split", "undo `merge`")
     verb.text(
-        "other", "separate it from this error only (default: from all)", metavar="OTHER", nargs="?"
+        "other", "separate ERROR from this error only (default: from all)", metavar="OTHER", nargs="?"
     )
 
 
@@ -168,12 +166,12 @@ def add_pulls(verbs: Verbs) -> None:
     verb.flag("--close", "also close this fleet's pull requests")
     verb.flag("--end", "let all machines write to GitHub again")
     verbs = Verbs(verbs.add_bare("pulls", "", "view and manage the pull requests that fix errors"))
-    verbs.add_query("list", "pulls.pulls", "list the pull requests, and why an error has none")
+    verbs.add_query("list", "pulls.pulls", "list the pull requests, and show why some errors have none")
     verb = verbs.add("show", "pulls.show", "show one pull request")
     verb.text("name", "the name of the error, or the number of the pull request", metavar="NAME")
     verbs.add("log", "pulls.log", "show what this machine has changed on GitHub, and who decided what")
     for name, text, about in (
-        ("approve", "propose a fix that changes many files or protected ones", "the name of the error"),
+        ("approve", "allow a fix that changes many files or protected files", "the name of the error"),
         ("reset", "look for a fix again, or re-enable a stopped fixer", "an error, or a fixer"),
     ):
         verb = verbs.add(name, "operate.decide", text)
@@ -197,7 +195,7 @@ def add_reports(verbs: Verbs) -> None:
     verb.choice("--severity", "the severity of the error", limits.SEVERITIES)
     verb.text(
         "--fingerprint",
-        "group by this, not by the message; may be repeated",
+        "group errors by this text, not by the message; may be repeated",
         action="append",
         default=None,
     )
@@ -221,7 +219,10 @@ def add_fleet(verbs: Verbs) -> None:
     verb.text("--name", "the name of the fleet (default: the name of this machine)")
     verb = verbs.add("invite", "invite.invite", "print an invitation for another machine")
     verb.text(
-        "--expires", "how long it is valid, such as 30m (default: 24h)", default="24h", metavar="TIME"
+        "--expires",
+        "how long the invitation is valid, such as 30m (default: 24h)",
+        default="24h",
+        metavar="TIME",
     )
     verb.number("--uses", "the number of machines that may use it (default: 1)", most=1_000, default=1)
     verb.text(
@@ -230,7 +231,7 @@ def add_fleet(verbs: Verbs) -> None:
         action="append",
         default=None,
     )
-    verb.flag("--allow-loopback", "for several nodes on one machine")
+    verb.flag("--allow-loopback", "allow loopback addresses, for several nodes on one machine")
     verb = verbs.add("join", "join.join", "join a fleet; asks for the invitation")
     verb.add_argument("arguments", nargs=argparse.REMAINDER, help=argparse.SUPPRESS)
     verb.flag("--untested", "join even if no machine answers now")
@@ -239,10 +240,10 @@ def add_fleet(verbs: Verbs) -> None:
         "leader", "queries.leader", "show which machine creates the issues, and why the others do not"
     )
     verb = verbs.add("ban", "operate.ban", "exclude a machine from the fleet")
-    verb.text("name", "its ID in `aggregator machines`, or a prefix of an invitation ID", metavar="ID")
+    verb.text("name", "an ID from `aggregator machines`, or a prefix of an invitation ID", metavar="ID")
     verb.flag("--lift", "lift the ban")
     verb = verbs.add("rotate-key", "operate.rotate_key", "replace the fleet's network key in one hour")
-    verb.flag("--now", "replace it immediately (for a stolen key)")
+    verb.flag("--now", "replace the key immediately (if it was stolen)")
 
 
 def add_operation(verbs: Verbs) -> None:
@@ -253,9 +254,9 @@ def add_operation(verbs: Verbs) -> None:
     verb.flag("--verbose", "show all findings, not only the problems")
     verb = verbs.add("enable", "settings.enable", "create issues on GitHub")
     verb.text("--github-repo", "the repository for the issues", metavar="OWNER/REPO")
-    verb.flag("--sentry", "accept errors from Sentry SDKs instead, and print the DSN")
+    verb.flag("--sentry", "accept errors from Sentry SDKs and print the DSN; does not turn on issues")
     verb.text(
-        "--github-token", "show how to give the token to the node; it is not stored", metavar="TOKEN"
+        "--github-token", "show how to give the token to the node; does not store TOKEN", metavar="TOKEN"
     )
     verbs.add("disable", "settings.disable", "stop creating issues; errors are still counted")
     verbs.add("pause", "settings.disable", "the same as `disable`")
@@ -273,7 +274,9 @@ def add_operation(verbs: Verbs) -> None:
     verb = verbs.add("set", "settings.set_setting", "change one setting, and reload the running node")
     verb.text("key", "such as filing.issues, or bundle.services.web", metavar="KEY")
     verb.text("value", "lists as a,b,c; tables as a=1,b=2", metavar="VALUE")
-    verbs.add("check", "settings.check_settings", "check the file and the environment")
+    verbs.add(
+        "check", "settings.check_settings", "check the configuration file and environment variables"
+    )
 
 
 def readable(text: str) -> str:

@@ -97,7 +97,7 @@ def execute(
         close_output()
         place = f"{error.filename}: " if error.filename else ""
         return complain(
-            f"{place}{error.strerror or error}: check its owner and mode, and the free disk space",
+            f"{place}{error.strerror or error}: check file permissions and free disk space",
             PROBLEM,
         )
 

@@ -19,7 +19,7 @@ from node.ops.doctor import case, examine, make_case
 from node.ops.doctor.case import ok, problem, unknown
 from node.ops.doctor.sockets import check_client, check_client_spool
 
-START = "systemctl start error-aggregator, or aggregator node. If it uses another socket: --socket PATH"
+START = "systemctl start error-aggregator, or aggregator node. If the node uses another socket: --socket PATH"
 SYSTEM_CONTROL = "/run/error-aggregator/control.sock"
 STYLES = {case.OK: "32", case.PROBLEM: "1;31", case.UNKNOWN: "33"}
 
@@ -41,7 +41,8 @@ def find_problems(cli: Cli, offline: bool) -> list[Finding]:
         ]
     found = [ok("configuration", str(loaded.path or "no file, only defaults and environment"))]
     found += [
-        problem("configuration", warning, "unset it, or correct its name") for warning in loaded.warnings
+        problem("configuration", warning, "unset the variable, or correct its name")
+        for warning in loaded.warnings
     ]
     spools: list[str] = []
     try:
@@ -67,7 +68,7 @@ def explain(cli: Cli, error: Unreachable | Refused) -> Finding:
             socket,
         )
     if isinstance(error, Forbidden):
-        return unknown("node", "belongs to another user", "to check it: sudo aggregator doctor", socket)
+        return unknown("node", "belongs to another user", "sudo aggregator doctor", socket)
     if isinstance(error, Silent):
         return problem("node", error.found, error.remedy)
     if os.path.exists(socket):

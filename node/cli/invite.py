@@ -59,7 +59,7 @@ def invited_text(invited: Invited) -> str:
     print(
         f"This invitation is a secret. It gives access to the fleet {invited.fleet} and all its data.\n"
         f"It is valid for {plural(invited.uses, 'machine')} until {invited.expires}, and is not shown again.\n"
-        "On the other machine, run `aggregator join`, and paste it there. Do not pass it as an argument.\n"
+        "On the other machine, run `aggregator join`, and paste the invitation. Do not pass it as an argument.\n"
         f"The other machine must be able to reach one of these addresses:\n{addresses}\n",
         file=sys.stderr,
     )

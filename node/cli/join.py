@@ -90,7 +90,7 @@ def read_input() -> str:
         return sys.stdin.read()
     except UnicodeDecodeError:
         raise Problem(
-            "standard input is not text, so it holds no invitation: aggregator join < FILE"
+            "standard input is not text, so it is not an invitation: run `aggregator join`, and paste one"
         ) from None
 
 
@@ -165,8 +165,9 @@ def require_answer(tested: Sequence[Tested]) -> None:
     reasons = "".join(f"\n  {each.why}" for each in tested) or "\n  the invitation has no address"
     raise Problem(
         f"no machine in the fleet responded, so this one did not join:{reasons}\n"
-        "start the node there (aggregator node) and open its port, or create an invitation with an address that this "
-        "machine can reach (aggregator invite --address). `aggregator doctor` there finds other causes. "
+        "start the node on the inviting machine (aggregator node) and open its port, "
+        "or create an invitation with an address that this "
+        "machine can reach (aggregator invite --address). For other causes, run `aggregator doctor` there. "
         "To join anyway: --untested"
     )
 
@@ -178,8 +179,8 @@ def joined_text(joined: Joined) -> str:
         f"No answer from {each.address}: {each.why}" for each in joined.addresses if not each.answered
     ]
     if not joined.let_in_by:
-        lines.append("The first machine that it reaches will admit it, unless the invitation expires.")
-        lines.append("If none does, run `aggregator doctor` on one of them.")
+        lines.append("This machine must reach a fleet member before the invitation expires.")
+        lines.append("If it does not connect, run `aggregator doctor` on a fleet member.")
     places = fields([("Settings", joined.config), ("Data", joined.directory)])
     following = "restart the node" if joined.running else "aggregator node"
     return "\n".join([*lines, "", places, "", f"Next: {following}"])

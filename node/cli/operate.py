@@ -167,13 +167,13 @@ def rotate_key(cli: Cli, now: bool = False) -> Answer:
 def rotated_text(rotated: Rotated, now: bool) -> str:
     lines = [f"All machines switch to network key {rotated.generation} at {rotated.starts}."]
     if rotated.unconfirmed:
-        lines.append("These machines have not confirmed it:")
+        lines.append("These machines have not confirmed the new key:")
         for name, peer in zip(rotated.machines, rotated.unconfirmed, strict=True):
             lines.append(f"  {name} ({peer})")
         if now:
             lines.append("Machines that are not connected need a new invitation (aggregator invite).")
         else:
             lines.append(
-                "Start them before that time. Otherwise they need a new invitation (aggregator invite)."
+                "Start their nodes before the switch. Otherwise they need a new invitation (aggregator invite)."
             )
     return "\n".join(lines)

@@ -85,7 +85,7 @@ def problems_in(status: Status) -> list[str]:
     found = [status.storage] if status.storage else []
     found += status.warnings
     found += [
-        f"no issues in {repository}: {why(reason)}"
+        f"cannot create issues in {repository}: {why(reason)}"
         for repository, reason in status.filing.trouble.items()
     ]
     found += [
@@ -124,7 +124,7 @@ def errors(
         state=state, service=service, environment=environment, severity=severity, limit=shown
     )
     found = cli.node.errors(wanted)
-    more = "\nThere may be more: --limit 1000" if len(found) == shown != limit else ""
+    more = "\nThere may be more. To see them, add --limit 1000" if len(found) == shown != limit else ""
     return Answer(found, lambda _: errors_table(found) + more)
 
 
@@ -188,7 +188,7 @@ def mute_text(mute: dict[str, Any] | None) -> str:
         case None:
             return ""
         case {"until": "rate", "count": count}:
-            return f"until more than {count:,} occur in 15 minutes"
+            return f"until it occurs more than {count:,} times in 15 minutes"
         case {"until": "release", "release": name} | {"until": "environment", "environment": name}:
             return f"until it occurs in {name}"
         case _:

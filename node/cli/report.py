@@ -15,7 +15,7 @@ from node.cli.tables import safe
 
 SECONDS = 5.0  # for an answer
 ANSWER_BYTES = 64 * 1024
-START = "start one with `aggregator node`, or specify its socket with AGGREGATOR_SOCKET"
+START = "start a node with `aggregator node`, or specify its socket with AGGREGATOR_SOCKET"
 
 
 class Reported(msgspec.Struct, frozen=True):
@@ -80,7 +80,7 @@ def send(path: Path, record: dict[str, Any]) -> Reported:
             with stream.makefile("rb") as answers:
                 answer = msgspec.json.decode(answers.readline(ANSWER_BYTES), type=dict[str, Any])
         except PermissionError:
-            remedy = "add this user to the group of that socket, and log in again"
+            remedy = "add this user to the socket's group, and log in again"
             raise Unreachable(path, "this user may not report errors", remedy) from None
         except (OSError, msgspec.DecodeError) as error:
             raise Unreachable(path, f"no node accepts errors there ({error})", START) from None

@@ -102,7 +102,7 @@ def enable(cli: Cli, github_repo: str = "", github_token: str = "", sentry: bool
     if sentry:
         if github_repo or github_token:
             raise Usage(
-                "--sentry cannot be combined with --github-repo: run `aggregator enable` once for each"
+                "--sentry cannot be combined with GitHub options: run `aggregator enable` once for each"
             )
         return enable_sentry(cli)
     filing, github = cli.loaded.config.filing, cli.loaded.config.github

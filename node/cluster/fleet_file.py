@@ -35,7 +35,7 @@ NAME = "fleet.json"
 KEY_NAME = "fleet.key"
 NODE_KEY = "key"  # of this node, beside the fleet file
 FINGERPRINT = b"error-aggregator marker key\0"
-RESTORE = "restore it, or move it away and join again"
+RESTORE = "restore the file, or move it away and join again"
 
 
 class FleetFile(msgspec.Struct, frozen=True, kw_only=True):
@@ -88,13 +88,13 @@ def load_fleet(directory: Path, peer: str) -> FleetFile | None:
             f"restore {directory / NODE_KEY}, or move {path} away and join again"
         )
     marker_path = directory / MARKER_KEY
-    copy = "copy it from another node of the fleet, or join again with a new invitation"
+    copy = "copy the file from another node in the fleet, or join again with a new invitation"
     if not marker_path.exists():
         raise IdentityError(f"{marker_path}: is missing: {copy}")
     marker = load_or_make_marker_key(marker_path)
     if file.marker != fingerprint(marker):
         raise IdentityError(
-            f"{marker_path}: is not the marker key of this fleet, so the fleet would create its issues again: {copy}"
+            f"{marker_path}: is not this fleet's marker key, so the node would create duplicate issues: {copy}"
         )
     return file
 
@@ -141,7 +141,7 @@ def load_fleet_key(directory: Path, fleet: bytes) -> Identity:
         ) from None
     if key.public != fleet:
         raise IdentityError(
-            f"{path}: is the key of another fleet: restore the one that `aggregator init` created here"
+            f"{path}: belongs to another fleet: restore the key that `aggregator init` created here"
         )
     return key
 

@@ -135,7 +135,9 @@ class Gossip:
                 self.received_pages += len(validated.pages)
             except StoreError as error:
                 log.error(
-                    "could not save a message", reason=str(error), remedy="the next sync fetches it"
+                    "could not save a message from another node",
+                    reason=str(error),
+                    remedy="the next sync fetches it",
                 )
 
     async def _say_goodbye(self) -> None:

@@ -107,7 +107,7 @@ class Handshake:
             log.debug("membership handshake failed", peer=peer, reason=str(error))
         except StoreError as error:
             log.error(
-                "could not save a member",
+                "could not save a node's membership",
                 peer=peer,
                 reason=str(error),
                 remedy="the next handshake tries again",
@@ -147,7 +147,10 @@ class Handshake:
                 else "was refused for an unknown reason"
             )
             log.warning(
-                "refused by a node of the fleet", peer=peer, reason=f"this node {reason}", remedy=REMEDY
+                "a fleet member refused this node",
+                peer=peer,
+                reason=f"this node {reason}",
+                remedy=REMEDY,
             )
             await self._network.disconnect(peer)
 

@@ -92,7 +92,7 @@ def check_joinable(directory: Path, token: Token, now: float) -> FleetFile | Non
     before = read(path)
     if before is not None and before.id != token.fleet:
         raise IdentityError(
-            f"{path}: this node is a member of another fleet ({before.name}): to leave that one, stop the node and "
+            f"{path}: this node is a member of another fleet ({before.name}): to leave that fleet, stop the node and "
             f"move {path} away"
         )
     if now > token.invitation.expires:
@@ -149,9 +149,7 @@ def save_fleet(
     )
     reason = file.why_not()
     if reason is not None:
-        raise IdentityError(
-            f"this node cannot join with the invitation: it {reason.value}; ask for a new one"
-        )
+        raise IdentityError(f"this node cannot join: it {reason.value}; ask for a new invitation")
     write_key(directory / MARKER_KEY, token.marker_key, "marker key")
     save(directory, file)
     return file

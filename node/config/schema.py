@@ -62,11 +62,11 @@ class Ingest(Struct, frozen=True):
     socket_mode: Annotated[
         str,
         Meta(pattern=r"^0?[0-7]{3}\Z"),
-        'Mode of the sockets, such as "0660". systemd units have their own setting for it.',
+        'Mode of the sockets, such as "0660". Under systemd, set SocketMode= in the socket units.',
     ] = "0660"
     group: Annotated[
         Text,
-        "Group that owns the sockets. Empty: the node's own. systemd units have their own setting for it.",
+        "Group that owns the sockets. Empty: the node's group. Under systemd, set SocketGroup= in the socket units.",
     ] = ""
     spool: Annotated[
         tuple[Text, ...],
@@ -107,7 +107,7 @@ class Bundle(Struct, frozen=True):
         Threshold, "An error gets an issue after this many occurrences within `lookback`."
     ] = 3
     lookback: Annotated[
-        Lookback, "Older occurrences do not count towards the threshold. At most a week."
+        Lookback, "How long an occurrence counts towards the threshold. At most a week."
     ] = Lookback("24h")
     thresholds: Annotated[
         Mapping[Severity, Threshold],
@@ -131,7 +131,7 @@ class Filing(Struct, frozen=True):
     title: Annotated[Text, "Title of a new issue."] = FILING.title
     stack_trace: Annotated[bool, "Include stack traces in issues."] = FILING.stack_trace
     closing_grace: Annotated[
-        Duration, "An error that occurs within this time after its issue was closed does not reopen it."
+        Duration, "How long a newly closed issue stays closed even if its error occurs again."
     ] = Duration(FILING.closing_grace)
     issues_per_hour: Annotated[
         Number, "Maximum new issues per hour in each repository, for the whole fleet."
@@ -172,9 +172,10 @@ class Github(Struct, frozen=True):
     app_id: Annotated[
         Number, "ID of a GitHub App that creates the issues, instead of a token. 0: none."
     ] = 0
-    installation_id: Annotated[Number, "Installation ID of that App."] = 0
+    installation_id: Annotated[Number, "Installation ID of the GitHub App."] = 0
     app_key_file: Annotated[
-        Text, "The App's private key, mode 0600. Empty: the systemd credential github-app-key."
+        Text,
+        "File with the GitHub App's private key, mode 0600. Empty: the systemd credential github-app-key.",
     ] = ""
     write_interval: Annotated[Duration, "For tests: minimum time between writes to GitHub."] = Duration(
         "1s"

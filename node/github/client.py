@@ -151,7 +151,7 @@ class GitHubClient:
     async def _call(self, work: Callable[[Github], T], resource: str, *, write: bool) -> T:
         wait = self._limited_until.get(resource, 0.0) - self._clock.elapsed()
         if wait > 0:
-            raise NotSent(Reason.RATE_LIMITED, "GitHub asked us to wait", wait)
+            raise NotSent(Reason.RATE_LIMITED, "the rate limit has not been reset yet", wait)
         self.statistics.calls += 1
         try:
             answer = await anyio.to_thread.run_sync(

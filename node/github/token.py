@@ -101,14 +101,14 @@ async def _ask_gh(environment: Mapping[str, str], host: str) -> str:
 def _app_key(environment: Mapping[str, str], app: App) -> GitHubToken:
     path = app.key_file or find_credential(environment, APP_KEY_CREDENTIAL)
     if path is None:
-        remedy = f"set github.app_key_file or the credential {APP_KEY_CREDENTIAL}"
+        remedy = f"set github.app_key_file or the systemd credential {APP_KEY_CREDENTIAL}"
         raise TokenError(f"GitHub App {app.app_id} has no key: {remedy}")
     key = _read(path)
     if app.key_file and path.stat().st_mode & 0o077:
         raise TokenError(f"{path}: other users can read this key; run: chmod 600 {path}")
     if "PRIVATE KEY-----" not in key:
         raise TokenError(
-            f"{path}: this is not a private key in PEM format; download one from the settings page of the GitHub App"
+            f"{path}: this is not a private key in PEM format; download one from the GitHub App's settings page"
         )
     return GitHubToken(f"GitHub App key {path}", TokenKind.APP, Secret(key), app)
 

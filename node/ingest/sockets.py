@@ -193,7 +193,7 @@ def _lock(path: Path) -> int:
     except OSError:
         os.close(handle)
         raise SocketError(
-            f"{path}: another node is listening there: stop it, or give this one another path"
+            f"{path}: another node is listening there: stop it, or give this node another socket path"
         ) from None
     return handle
 

@@ -223,7 +223,7 @@ def open_spool(path: Path, oldest: float) -> FileIO:
         if found.st_size > FILE_BYTES:
             raise BadSpool(f"it has {found.st_size} bytes: at most {FILE_BYTES}")
         if found.st_ctime < oldest:  # its owner cannot choose this time
-            raise BadSpool("the node no longer remembers its session")
+            raise BadSpool("it is too old to check whether its errors were already counted")
         fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BaseException:
         os.close(handle)

@@ -221,7 +221,7 @@ class PullService:
                 if failure.stops:
                     raise
                 about = {"repository": repository, "number": record.number}
-                log.warning("cannot follow a pull request", reason=str(failure), **about)
+                log.warning("cannot check the state of a pull request", reason=str(failure), **about)
         return failed
 
     async def _follow(self, this: OpenPull, listed: Pulls) -> PullRecord | None:

@@ -84,7 +84,7 @@ def remedy_of(role: str, path: Path) -> str:
     user = "--user " if path.is_relative_to(OF_A_USER) else ""
     unit = UNITS.get(role, "its socket unit")
     edit = f"systemctl {user}edit {unit}"
-    return f"set SocketMode= and SocketGroup= with `{edit}`, stop the node, and restart these units (docs/install.md)"
+    return f"set SocketMode= and SocketGroup= with `{edit}`, stop the node, and restart the sockets (docs/install.md)"
 
 
 class Manager:

@@ -61,7 +61,7 @@ def main() -> None:
     except Refused as error:
         answer = {"error": str(error)}
     except Exception as error:
-        answer = {"error": f"the runner failed: {error!r}"}
+        answer = {"error": f"the sandbox failed: {error!r}"}
     sys.stdout.buffer.write(json.dumps(answer).encode() + b"\n")
     sys.stdout.buffer.flush()
 
@@ -187,7 +187,9 @@ class Copy:
                 process.wait(LOOK)
                 break
             if used_memory() > self.memory:
-                raise Refused(f"the programs need more than {self.memory // 1024**2:,} MiB of memory")
+                raise Refused(
+                    f"the programs in the sandbox need more than {self.memory // 1024**2:,} MiB of memory"
+                )
         with contextlib.suppress(ProcessLookupError):
             os.killpg(process.pid, signal.SIGKILL)
         return process.returncode == 0

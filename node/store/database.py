@@ -28,24 +28,24 @@ class Trouble(Enum):
         "(see the kernel's log); until you fix this, programs keep their errors"
     )
     READ_ONLY = (
-        "it cannot be written: check its owner and mode, and those of its directory, and whether it is "
-        "mounted read-only"
+        "the database cannot be written: check the owner and mode of the file and its directory, "
+        "and whether the disk is mounted read-only"
     )
     CORRUPT = (
-        "it is damaged: stop the node, then restore a backup or move the file away; without it, the node "
-        "creates a new one and gets the counts of the last day from its fleet"
+        "the database is damaged: stop the node, then restore a backup or move the file away; without it, the node "
+        "creates a new one and gets the last day's counts from its fleet"
     )
-    FOREIGN = "it is not an error-aggregator database: move it away, or give this node a node.directory of its own"
+    FOREIGN = "the file is not an error-aggregator database: move it away, or give this node its own node.directory"
     OTHER_VERSION = (
-        "another version of this program wrote it: run that version, or move the file away; the node then creates a "
-        "new one, and gets the counts of the last day from its fleet"
+        "another version of this program wrote the database: run that version, or move the file away; "
+        "the node then creates a new one, and gets the last day's counts from its fleet"
     )
     MOVED = (
-        "it was moved or removed while the node was running, so new data would be lost: put it back, or restart the "
-        "node; until then, programs keep their errors"
+        "the database was moved or removed while the node was running, so new data would be lost: "
+        "put it back, or restart the node; until then, programs keep their errors"
     )
     IN_USE = (
-        "another node uses this directory: stop that one, or give this one a node.directory of its own"
+        "another node uses this directory: stop that node, or give this one a node.directory of its own"
     )
     FAILED = "the operation failed"
 

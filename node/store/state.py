@@ -49,7 +49,7 @@ class StateStore:
         try:
             await self.decide("machine", self._peer, name)
         except StoreError as error:
-            log.warning("could not store the host name of this machine", reason=str(error))
+            log.warning("could not store this machine's host name", reason=str(error))
 
     async def put_fact(self, key: FactKey, fact: Fact) -> None:
         await self.merge([(key, fact)], [])

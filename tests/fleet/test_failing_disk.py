@@ -229,7 +229,7 @@ async def test_node_with_a_full_disk_accepts_pages_of_a_new_peer_later(
             await alice.report(error(1))
 
             async def complained() -> bool:
-                return bool(bob.lines("could not save a member"))
+                return bool(bob.lines("could not save a node's membership"))
 
             await until(complained, PATIENCE)
             assert await bob.shown() == {}
@@ -262,4 +262,4 @@ async def test_report_without_permission_names_the_group(tmp_path: Path) -> None
     home.config.write_text("")
     home.ingest.touch(mode=0)
     ran = await home.run("report", "disk full", wrap=without_powers)
-    assert (ran.code, "add this user to the group" in ran.err) == (3, True), ran.err
+    assert (ran.code, "add this user to the socket's group" in ran.err) == (3, True), ran.err

@@ -138,7 +138,7 @@ def test_join_needs_an_answer_unless_it_is_untested(tmp_path: Path):
     joined = bob.do(join, stdin=f"  {line[:50]}\n{line[50:]}\n", untested=True)
     assert joined.code == 0
     assert "has joined the fleet" in joined.out
-    assert "will admit it" in joined.out
+    assert "must reach a fleet member" in joined.out
     assert "was already in the fleet" in bob.do(join, stdin=line, untested=True).out
 
 

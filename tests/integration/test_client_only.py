@@ -63,7 +63,7 @@ def test_other_commands_say_how_to_install_the_node(installed: Path, tmp_path: P
     for arguments in (("status",), ("doctor",), ("node",)):
         done = run(f"{installed}/bin/aggregator", *arguments, folder=tmp_path)
         assert (done.returncode, done.stdout) == (1, "")
-        assert done.stderr.endswith("To install it: pip install 'error-aggregator[node]'\n")
+        assert done.stderr.endswith("To install the node: pip install 'error-aggregator[node]'\n")
         assert len(done.stderr.splitlines()) == 1
 
 

@@ -125,8 +125,13 @@ def permissions(**levels: str) -> Setup:
         (repository(has_issues=False), "repository", "has issues disabled", "enable issues"),
         (repository(private=False), "repository", "is public", "filing.public_repositories"),
         (repository(empty=True), "repository", "has no commit", "push a first commit"),
-        (permissions(issues="read"), "permission", "Issues: write is missing", "grant it"),
-        (permissions(contents="none"), "permission", "Contents: write is missing", "grant it"),
+        (permissions(issues="read"), "permission", "Issues: write is missing", "grant this permission"),
+        (
+            permissions(contents="none"),
+            "permission",
+            "Contents: write is missing",
+            "grant this permission",
+        ),
     ],
     ids=lambda value: getattr(value, "__qualname__", None),
 )
@@ -622,7 +627,7 @@ async def test_a_running_node_examines_itself(tmp_path: Path) -> None:
             Refused("the disk is full"),
             "problem",
             "is running, but cannot run its checks: the disk is full",
-            "see its log",
+            "read the node's log",
         ),
     ],
 )

@@ -284,7 +284,7 @@ async def test_a_new_network_key_is_made_and_the_members_without_it_are_listed(t
     async with node(tmp_path, there) as (desk, _):
         for now in (False, True):
             ran = await ask(desk, rotate_key, now=now)
-            assert (PEERS["bob"] in ran.out, "before that time" in ran.out) == (True, not now)
+            assert (PEERS["bob"] in ran.out, "before the switch" in ran.out) == (True, not now)
     assert there.rotated == [False, True]
 
 

@@ -21,7 +21,7 @@ async def test_a_node_with_a_used_up_invitation_logs_the_reason_and_the_remedy(t
             )
 
             def warnings() -> list[Any]:
-                return [each for each in logged if each["event"] == "refused by a node of the fleet"]
+                return [each for each in logged if each["event"] == "a fleet member refused this node"]
 
             await until(lambda: bool(warnings()))
             line = warnings()[0]  # the node may have asked again

@@ -220,9 +220,9 @@ def test_explain_shows_every_step():
     explained = explain(error("order 17 of 'bob' is gone", frames=frames))
     steps = [f"{name}: {text}" for name, text in explained.steps]
     assert "type: ValueError" in steps
-    assert "frame: runpy._run: interpreter, and program frames take precedence" in steps
+    assert "frame: runpy._run: interpreter code; program frames take precedence" in steps
     assert "frame: shop.cli.main: counts" in steps
-    assert "frame: requests.api.get: library, and program frames take precedence" in steps
+    assert "frame: requests.api.get: library code; program frames take precedence" in steps
     assert "message: order 17 of 'bob' is gone" in steps
     assert "value: number: 17 -> <n>" in steps
     assert "value: quoted: 'bob' -> <q>" in steps

@@ -75,7 +75,7 @@ class _Launcher(NamedTuple):
 
 
 def repair_style(record: ErrorRecord, checkout: Checkout) -> Fix | None:
-    """Run the tool with the version and the settings of the project. It makes only safe changes."""
+    """Run the tool using the project's tool version and settings. It makes only safe changes."""
     files = checkout.files
     output = "\n".join([record.message, *record.logs])
     for tool in (*_FOR_PYTHON, *_FOR_NODE):
@@ -98,7 +98,7 @@ def repair_style(record: ErrorRecord, checkout: Checkout) -> Fix | None:
             fixer="code-style",
             title=f"Fix the style of {what} with {name}",
             reason=f"`{' '.join(tool.check)}` fails. `{' '.join(tool.repair)}` repaired the reported "
-            "files, with the version and the settings of the project.",
+            "files, using the project's tool version and settings.",
             edit=(launcher.run(tool.repair, paths),),
             check=(launcher.run(tool.check, paths),),
             network=True,

@@ -48,7 +48,7 @@ def add_to_environment_example(record: ErrorRecord, checkout: Checkout) -> Fix |
         fixer="environment-example",
         title=f"Add {name} to {example}",
         reason=f"`{reading}` needs the environment variable `{name}`, but `{example}` does not list it. "
-        "You still have to set its value where the program runs.",
+        "You still have to set the variable where the program runs.",
         changes=(checkout.change(example, content),),
         check=(("grep", "-Eq", f"^(export )?{name}=", example),),
         closes=False,

@@ -22,7 +22,7 @@ TEST_SECONDS = 5.0  # for one address
 ROTATE = "on the first machine: aggregator rotate-key. An hour later, create new invitations"
 SET_CLOCK = "enable time synchronisation: timedatectl set-ntp true"
 NO_ANSWER = (
-    "start the node there, and open its port for this machine. "
+    "start the node on the other machine, and open its port for this machine. "
     "If it is running, its network key may differ: "
     "run `aggregator invite` there, and `aggregator join` here"
 )
@@ -99,7 +99,7 @@ async def check_machines(case: Case) -> list[Finding]:
             )
         ]
     if not case.config.network.enabled:
-        found = "network.enabled is off, so this machine is alone"
+        found = "network.enabled is off, so this machine does not connect to its fleet"
         return [unknown("machines", found, "aggregator config set network.enabled true")]
     if node and node.network:
         found, _, remedy = node.network.rpartition(": ")
@@ -176,4 +176,4 @@ def check_webhook(source: Path, case: Case) -> Finding:
     remedy = "keep the address in the systemd credential notify-webhook, and remove it from the file"
     if source.stat().st_uid == case.user:  # else the node could no longer read its configuration
         remedy = f"chmod 600 {source}"
-    return problem("notify", f"other users can read its address in {source}", remedy, "webhook")
+    return problem("notify", f"other users can read the webhook address in {source}", remedy, "webhook")

@@ -10,7 +10,7 @@ from node.github.repository import RepositoryFacts
 from node.ops.doctor.case import Case, ok, problem, unknown
 
 LOG_IN = (
-    "`gh auth login` as the node's user; GITHUB_TOKEN in the node's environment; or, under systemd, "
+    "run `gh auth login` as the node's user, set GITHUB_TOKEN in the node's environment, or, under systemd, set "
     "LoadCredential=github-token:/path/to/file (mode 0600); then restart the node"
 )
 TOKENS = "https://github.com/settings/tokens"
@@ -105,7 +105,7 @@ async def check_permissions(
         elif reason is Reason.CLAIM_REFUSED:
             found.append(problem("repository", "has no commits yet", "push a first commit", name))
         else:
-            remedy = f"grant it to the token (or app) at {TOKENS}"
+            remedy = f"grant this permission to the token (or app) at {TOKENS}"
             found.append(
                 problem("permission", f"{permission} is missing; it is needed {purpose}", remedy, name)
             )
@@ -124,7 +124,7 @@ def explain(failure: Failure, check: str, name: str, case: Case) -> Finding:
             remedy = f"check the name, or give the token access to it at {TOKENS}"
             return problem(check, "does not exist, or the token cannot see it", remedy, name)
         case Reason.FORBIDDEN:
-            return problem(check, str(failure), f"grant it to the token at {TOKENS}", name)
+            return problem(check, str(failure), f"grant the permission to the token at {TOKENS}", name)
         case Reason.RATE_LIMITED:
             return unknown(
                 check, str(failure), f"try again in {failure.retry_after or LIMIT_WAIT:.0f} s", name
@@ -146,7 +146,7 @@ def check_routes(case: Case) -> list[Finding]:
     if not missing:
         return [ok("route", "every service has a repository")]
     found = "errors from this service get no issues, because it has no repository"
-    remedy = "aggregator config set github.repository OWNER/REPOSITORY for all, or add this service to github.routes"
+    remedy = "add this service to github.routes, or run `aggregator config set github.repository OWNER/REPOSITORY`"
     return [problem("route", found, remedy, service or "(no name)") for service in missing[:NAMED]]
 
 

@@ -68,7 +68,7 @@ def check_files(case: Case) -> list[Finding]:
     except OSError as error:
         return [no_access("file", error, directory, "list")]
     wrong = [found for path in paths if (found := check_file(path, case.user))]
-    return wrong[:NAMED] or [ok("file", "the node can use all files in it", str(directory))]
+    return wrong[:NAMED] or [ok("file", "the node can use all files in this directory", str(directory))]
 
 
 def is_in_use(path: Path) -> bool:

@@ -59,7 +59,7 @@ def check_socket(role: str, mode: int, group: str, case: Case) -> Finding:
         return unknown(
             "socket", f"belongs to a node run by {user_name(seen.st_uid)}", OTHER_PLACE, about
         )
-    remedy = "restart the node, which sets mode and group"
+    remedy = "restart the node, which resets the socket's mode and group"
     if role in case.places.passed:
         remedy = remedy_of(role, path)
     its_mode = stat.S_IMODE(seen.st_mode)
@@ -81,7 +81,9 @@ def check_folder(folder: Path, mode: int, case: Case) -> list[Finding]:
         return []
     if seen.st_mode & 0o002 and not seen.st_mode & stat.S_ISVTX:
         remedy = f"give ingest.socket a directory of its own; or, if nothing else uses this one, chmod 0755 {folder}"
-        return [problem("socket", "any user can replace the sockets in it", remedy, str(folder))]
+        return [
+            problem("socket", "any user can replace the sockets in this directory", remedy, str(folder))
+        ]
     is_for_others = case.config.ingest.group or mode & 0o006
     closed = [each for each in (folder, *folder.parents) if not each.stat().st_mode & 0o001]
     if not is_for_others or not closed:
@@ -154,8 +156,8 @@ def explain_denied(path: Path, runtime: str | None) -> tuple[str, str]:
     user = user_name(os.getuid())
     if runtime and path.is_relative_to(runtime) and not os.access(runtime, os.X_OK):
         reason = f"XDG_RUNTIME_DIR is {runtime}, which belongs to another user"
-        return reason, f"unset it, or log in as {user} instead of using su"
-    reason = f"{user} may not write to it"
+        return reason, f"unset the variable, or log in as {user} instead of using su"
+    reason = f"{user} may not write to this socket"
     try:
         group = grp.getgrgid(path.stat().st_gid).gr_name
     except (OSError, KeyError):

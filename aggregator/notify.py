@@ -114,7 +114,7 @@ def filing_event(news: News, known: Knowledge, now: float, url_of: Callable[[str
         detail = f" ({_harmless(outcome.text)})" if outcome.text else ""
         hint = "; see `aggregator doctor`" if news.kind == FAILURE else ""
         waiting = plural(news.waiting, "error")
-        text = f"{reason.value}{detail}; waiting: {waiting}{hint}: {repository}"
+        text = f"{reason.value}{detail}; waiting: {waiting} for {repository}{hint}"
         return replace(event, text=text, count=news.waiting)
     url = url_of(repository, outcome.number) if outcome.number else ""
     event = replace(event, number=outcome.number, url=url, group=outcome.group)

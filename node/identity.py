@@ -74,7 +74,8 @@ def load_or_make(path: Path, what: str = "node's key") -> Identity:
 
 def load(path: Path, what: str = "node's key") -> Identity:
     """The identity in the file `path`. Raises `FileNotFoundError` or `IdentityError`, which names it as `what`."""
-    return from_seed(read_key(path, what, "restore it, or remove it to become a new node"))
+    otherwise = ", or remove it to become a new node" if what == "node's key" else " from a backup"
+    return from_seed(read_key(path, what, f"restore it{otherwise}"))
 
 
 def from_seed(seed: bytes) -> Identity:

@@ -219,7 +219,7 @@ def error_text(row: ErrorRow) -> str:
 
 def bundles(cli: Cli) -> Answer:
     found = cli.node.bundles()
-    columns = ("ERROR", "TIMES", "DUE SINCE", "WAITING FOR", "TITLE")
+    columns = ("ERROR", "TIMES", "DUE SINCE", "REASON", "TITLE")
     rows: list[tuple[object, ...]] = []
     for row in found:
         reason = (

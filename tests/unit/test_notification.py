@@ -251,6 +251,6 @@ def test_the_text_of_an_event_names_the_error_and_the_issue() -> None:
     problem = News("failure", outcome(Reason.FORBIDDEN)._replace(text=f"no {SECRET} @you"), 3)
     event = filing_event(problem, known, NOW, lambda _place, _number: "")
     assert event.text.startswith(f"{Reason.FORBIDDEN.value} (no ")
-    assert event.text.endswith("; waiting: 3 errors; see `aggregator doctor`: acme/shop")
+    assert event.text.endswith("; waiting: 3 errors for acme/shop; see `aggregator doctor`")
     assert SECRET not in event.text
     assert "@you" not in event.text

@@ -105,7 +105,9 @@ def check_database(case: Case) -> Finding:
     path = case.places.directory / NAME
     error = case.node.storage if case.node else why_not(path)
     if error:
-        return problem("database", error.detail or "cannot be used", error.trouble.value, str(path))
+        found, _, remedy = error.trouble.value.partition(": ")
+        detail = f" ({error.detail})" if error.detail else ""
+        return problem("database", found + detail, remedy or "check the disk", str(path))
     return ok("database", "can be used", str(path))
 
 

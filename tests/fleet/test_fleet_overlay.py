@@ -15,9 +15,9 @@ SEED, *OTHERS = NAMES
 
 
 @pytest.fixture
-def founded(tmp_path: Path) -> Generator[Founded]:
+def founded(tmp_path_factory: pytest.TempPathFactory) -> Generator[Founded]:
     with ExitStack() as reserved:
-        yield found(tmp_path / "founded", reserved)
+        yield found(tmp_path_factory.mktemp("eight"), reserved)
 
 
 @pytest.mark.slow

@@ -60,6 +60,7 @@ def test_due_errors_are_all_filed_within_the_caps_even_if_they_stopped_occurring
         for first in range(0, due, 100):
             numbers = range(first, min(first + 100, due))
             node.report(*[error(n, severity="high" if n in worst else "low") for n in numbers] * 3)
+        node.bundle()  # a bundle that began before the last report has ended now
         assert node.run_cli("resume").returncode == 0  # everything is due at the first bundle that files
         filed = file_what_may_be(node)
         assert filed == 20

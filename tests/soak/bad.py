@@ -1,6 +1,7 @@
 """Clients that make every possible mistake. The node must answer each one with a short reason."""
 
 import contextlib
+import os
 import re
 import socket
 import subprocess
@@ -9,6 +10,7 @@ from pathlib import Path
 
 import trio
 
+from aggregator.limits import CONNECTIONS
 from tests.fleet.harness import ROOT
 from tests.hostile import ANSWER_BYTES, BAD, Bad
 from tests.integration.kit import Talker
@@ -72,7 +74,10 @@ async def _crowd(site: Site, size: int, data: bytes, stays: float) -> None:
     await trio.sleep(stays)
     for each in crowd:
         each.close()
-    await trio.sleep(1)  # until the node has closed them, too
+    while True:  # until the node has closed them, too
+        await trio.sleep(1)
+        if len(os.listdir(f"/proc/{site.node.pid}/fd")) < CONNECTIONS // 2:
+            break
     site.crowded = False
 
 

@@ -222,7 +222,7 @@ class Receiver:
             user = connection.user if connection else -handle
             spent[user] += thread_time_ns() - began
             self._heavy.discard(user)
-            if time.is_over():
+            if time.is_over() or self._batcher.batch.room <= 0:
                 self._heavy.add(max(spent, key=spent.__getitem__))
                 return False
         return True

@@ -1,13 +1,13 @@
 """Keeps a few records of each error as samples, without their secrets.
 
-Redacting a record costs as much as counting hundreds. So the chosen records wait in a queue in which users take turns.
+Redacting a record costs as much as counting hundreds. So the chosen records wait, and users share the time equally.
 Each commit takes along what is redacted in one slice of time: a single new error is stored together with its sample.
 """
 
 import secrets
-from collections import Counter, OrderedDict
+from collections import Counter, OrderedDict, deque
 from collections.abc import Container, Generator
-from time import monotonic, thread_time
+from time import monotonic, thread_time, thread_time_ns
 from typing import Any, Generic, TypeVar
 
 import structlog
@@ -77,8 +77,8 @@ class Sampler:
         self._counts = counts
         self._client = client
         self._random = secrets.SystemRandom()
-        self._queue: FairQueue[Redaction] = FairQueue()
-        self._current: Redaction | None = None
+        self._queues: dict[int, deque[Redaction]] = {}  # by user; none is empty
+        self._spent = Counter[int]()  # nanoseconds by user; a new queue starts level with the lowest
         self._paused_until = 0.0
         self._day = 0
         # bytes of the day, by user, and by user and service
@@ -87,7 +87,7 @@ class Sampler:
     @property
     def waiting(self) -> bool:
         """Whether there is something to redact."""
-        return self._current is not None or bool(self._queue)
+        return bool(self._queues)
 
     def choose(
         self,
@@ -109,27 +109,39 @@ class Sampler:
         sample = Sample(
             self._counts.origin, error.signature, error.service, error.user, day, slot, name, frame
         )
-        self._queue.add(error.user, self._redact(sample, json, sender))
+        if error.user not in self._queues:
+            self._spent[error.user] = min((self._spent[user] for user in self._queues), default=0)
+            self._queues[error.user] = deque()
+        self._queues[error.user].append(self._redact(sample, json, sender))
 
     def redact(self) -> list[Sample]:
         """Redact samples for one slice of time. A large one goes on in the next slice."""
         samples: list[Sample] = []
-        if self._current and monotonic() < self._paused_until:
+        if monotonic() < self._paused_until:
             return samples
         time, began = Slice(), thread_time()
         while self.waiting:
-            self._current = self._current or self._queue.take()
-            try:
-                next(self._current)
-            except StopIteration as end:
-                self._current = None
-                if end.value:
-                    samples.append(end.value)
+            if sample := self._take_step():
+                samples.append(sample)
             if time.is_over():
                 break
-        if (spent := thread_time() - began) > LONG_SLICE:
+        if self.waiting and (spent := thread_time() - began) > LONG_SLICE:
             self._paused_until = monotonic() + 3 * spent  # so that no answer waits for two such slices
         return samples
+
+    def _take_step(self) -> Sample | None:
+        """Work for the user who has had the least time, because one crafted sample can take a second."""
+        user = min(self._queues, key=self._spent.__getitem__)
+        queue, began = self._queues[user], thread_time_ns()
+        try:
+            return next(queue[0])
+        except StopIteration as end:
+            queue.popleft()
+            if not queue:
+                del self._queues[user]
+            return end.value
+        finally:
+            self._spent[user] += thread_time_ns() - began
 
     def _take_room(self, error: Seen, day: int, size: int, *, first: bool) -> bool:
         """A service gets at most half of what the other services of its user have left, and less for second samples."""

@@ -19,7 +19,7 @@ from aggregator import limits, signature
 from aggregator.records.record import BadRecord, ErrorRecord
 from aggregator.signature import Signed
 from node import clock
-from node.ingest import known_errors, messages, receiver, sockets
+from node.ingest import batcher, known_errors, messages, receiver, sockets
 from node.ingest.known_errors import GENERATION, KnownErrors
 from node.ingest.receiver import HELD_BYTES
 from node.ingest.sampler import FairQueue
@@ -497,6 +497,24 @@ def test_users_take_turns_whatever_the_number_of_their_connections() -> None:
     taken = [turns.take() for _ in range(4)]
     assert taken == ["noisy 0", "quiet", "noisy 1", "noisy 2"]
     assert not turns
+
+
+async def test_user_who_fills_every_batch_does_not_starve_a_postponed_user(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(batcher, "ROOM", 8)
+    monkeypatch.setattr(clock, "LEAST", 0)
+    from_users(monkeypatch, [QUIET, NOISY])
+    async with ingesting(tmp_path) as node:
+        quiet, noisy = await node.talk(), await node.talk()
+        monkeypatch.setattr(clock, "SECONDS", 0)  # so the first record uses up a slice
+        await quiet.send(error(1))
+        await quiet.answer()
+        monkeypatch.setattr(clock, "SECONDS", PATIENCE)
+        await noisy.send(*[{"message": "m"}] * 600)
+        await quiet.send(error(1))
+        await quiet.answer()
+        assert node.counted("records") < 300
 
 
 def test_postponed_users_go_last_and_keep_their_order() -> None:

@@ -1,4 +1,4 @@
-"""Users share the space for samples."""
+"""Users share the space and the time for samples."""
 
 from types import SimpleNamespace
 from typing import Any, cast
@@ -33,13 +33,29 @@ def report(
     return error.reservoir
 
 
+def redact_all(sampler: Sampler) -> list[int]:
+    """The users of the samples, in the order in which the samples are finished."""
+    users: list[int] = []
+    while sampler.waiting:
+        users += [sample.user for sample in sampler.redact()]
+    return users
+
+
 def test_user_who_always_sends_new_errors_displaces_no_samples_of_others() -> None:
     sampler = new_sampler()
     while report(sampler, NOISY, "Noisy").ids:
         pass
     assert report(sampler, QUIET, "Quiet").ids
-    first = [sample.user for sample in sampler.redact()][:2]
-    assert first == [NOISY, QUIET]
+    assert QUIET in redact_all(sampler)
+
+
+def test_expensive_sample_does_not_delay_the_samples_of_another_user() -> None:
+    sampler = new_sampler()
+    body = msgspec.msgpack.encode({"message": "m", "logs": ["['--token','x'," + "''," * 660] * 128})
+    error = KnownErrors().find(messages.decode(body), memoryview(body), json=False, user=NOISY)
+    sampler.choose(error.template, error.reservoir, 0, body, json=False, sender={})
+    report(sampler, QUIET, "Quiet", records=2)
+    assert redact_all(sampler) == [QUIET, QUIET, NOISY]
 
 
 def test_each_service_gets_half_of_the_remaining_space_every_day() -> None:

@@ -248,6 +248,12 @@ SHAPES: tuple[Shape, ...] = (
     _password_option("redis-cli", "-a"),
     _password_option("sqlcmd|ipmitool|zip ", "-P"),
     _password_option("ldapsearch", "-w"),
+    Shape(  # keytool, aws and smbclient, in a shell or in a list of arguments
+        "storepass|keypass|aws_se|smbclient",
+        r"((?:-storepass|-keypass|set[ ,'\"]{1,4}aws_(?:secret_access_key|session_token))[ ,'\"]{1,4}+"
+        r"|-U[ ,'\"]{1,4}+[\w.\\/@]{1,64}+%)(?!\[)[^\s'\"]++",
+        rf"\1{REDACTED}",
+    ),
     Shape(  # a list of arguments as Java prints it, or as JSON inside JSON
         "--password|--token|--secret|--api-key",
         r"(--(?:password|token|secret|api-key)(?:, |\\\", ?\\\"))(?![\-\[])[^\s,\]\\]++(?=[,\]\\])",

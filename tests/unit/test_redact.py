@@ -371,6 +371,9 @@ def test_paths_and_quotes_in_a_command_line_do_not_protect_its_password(text: st
         "sshpass -pZebra7Horse ssh",
         "sqlcmd -U sa -P Zebra7Horse",
         "ldapsearch -w Zebra7Horse",
+        "keytool -list -storepass Zebra7Horse",
+        "smbclient //host/share -U bob%Zebra7Horse",
+        "aws configure set aws_secret_access_key Zebra7Horse",
     ],
 )
 def test_short_option_loses_its_password_in_a_line_and_in_a_list(command: str):

@@ -41,8 +41,9 @@ def redact_in_steps(record: ErrorRecord, sender: Mapping[str, Any]) -> Slowly[Er
         frames: list[Frame] = []
         for frame in exception.frames:
             frame = _redact_fields(frame, "function", "module", "file", "source")
-            variables = yield from redact_context_in_steps(frame.variables)
-            frames.append(replace(frame, variables=variables))
+            if frame.variables:
+                frame = replace(frame, variables=(yield from redact_context_in_steps(frame.variables)))
+            frames.append(frame)
             yield
         exception = _redact_fields(exception, "type", "module")
         exceptions.append(replace(exception, frames=frames))

@@ -57,8 +57,8 @@ def _key(sent: Sent, stack: bytes, user: int) -> Hashable:
     texts = (
         sent.message,
         stack,
-        bytes(sent.stack_trace),
-        bytes(sent.messages),
+        bytes(sent.stack_trace) if sent.stack_trace else b"",  # an empty copy takes time, too
+        bytes(sent.messages) if sent.messages else b"",
         sent.type,
         sent.service,
         sent.release,

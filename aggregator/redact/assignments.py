@@ -57,7 +57,7 @@ def _has_secret_word(lowered: str) -> bool:
 def is_secret_variable(name: str) -> bool:
     """Whether an environment variable may never leave the process. In doubt it is one: nobody misses a variable."""
     lowered = _STRICT().sub("", name.lower())
-    return any(word in lowered for word in WORDS) or is_secret_name(name)
+    return any(word in lowered for word in (*WORDS, "aggregator_notify")) or is_secret_name(name)
 
 
 def is_quantity(name: str) -> bool:
@@ -66,13 +66,19 @@ def is_quantity(name: str) -> bool:
 
 
 _PAIR = lazy_pattern(
-    r"(?<![\w.\-])(?P<dash>-{1,3})?(?P<name>\w[\w.\-]{0,200}+)(?P<close>\\{0,3}[\"'`]?\]?)"
-    r"(?P<sep>\s{0,4}(?:=>|:=|=(?!=)|:(?!:|//)|%3[Dd])\s{0,4}|(?(dash)[ \t]{1,4}(?=[^\s\-])|(?!)))"
+    r"(?:\\r\\n|(?<![\w.\-]))(?P<dash>-{1,3})?(?P<name>\w[\w.\-]{0,200}+)(?P<close>\\{0,3}[\"'`]?\]?)"
+    r"(?P<sep>(?:: str(?= = [\"']))?"
+    r"(?: {5,32}+|\s{0,4})(?:=>|:=|=(?!=)|:(?!:|//)|%3[Dd])(?: {5,32}+|\s{0,4})"
+    r"|(?(dash)[ \t]{1,4}(?=[^\s\-])|(?!)))"
 )
 _XML = lazy_pattern(r"<(?P<name>[A-Za-z][\w.\-]{0,64})>(?P<value>[^<>]{1,512})</")
 # A header in a list: `(b'x-api-key', b'…')`.
 _TUPLE = lazy_pattern(
     r"(?P<head>\(b?(?P<quote>['\"])(?P<name>[\w.\-]{1,64}+)(?P=quote), b?['\"])(?P<value>[^'\"\n]{1,4096}+)(?=['\"]\))"
+)
+# An environment variable as Kubernetes and ECS write it.
+_ENTRY = lazy_pattern(
+    r"(?P<head>name['\"]: ?['\"](?P<name>[\w.\-]{1,64}+)['\"],\s{0,64}+['\"]value['\"]: ?['\"])(?P<value>[^'\"\n]++)"
 )
 # A field that pydantic refuses: its name is on the line before.
 _FIELD = lazy_pattern(
@@ -86,7 +92,7 @@ _JUDGED = 256  # characters of a value that are read before it is known to be a 
 _BARE = r"(?:\[redacted\]|[^\s\"'<>,;&)}\]\[]|[\[<]|[,;&)}\]]{1,64}+(?=[^\s\"'<>,;&)}\]])(?![\w.\-]{1,40}[\"']?[=:]))"
 # Only the first `_JUDGED` characters, so that what is not hidden is not read to its end for each name within it.
 _VALUE = lazy_pattern(
-    r"(?P<open>[bBuUrRfF]{0,2}(?:(?:\\{0,3}\"){3}|(?:\\{0,3}'){3}|\\{0,3}[\"'`]))"
+    r"(?P<open>(?:Some\(|SecretStr\()?[bBuUrRfF]{0,2}(?:(?:\\{0,3}\"){3}|(?:\\{0,3}'){3}|\\{0,3}[\"'`]))"
     rf"|(?P<box>[\[({{](?!redacted\]|\{{)[^\])}}]{{0,{_JUDGED}}}+[\])}}]?+)"
     rf"|(?P<bare>(?>{_BARE}{{1,{_JUDGED}}}))"
 )
@@ -141,12 +147,16 @@ def hide_assigned(text: str) -> str:
     while span:
         parts += (text[end : span[0]], REDACTED)
         end = span[1]
-        span = _find_secret(text, end)
+        # After a name without a value, such as a section in YAML, the hidden word may be the next name.
+        inner = _PAIR().match(text, span[0])
+        span = _find_secret(text, span[0] if inner and inner.end() >= end else end)
     text = "".join((*parts, text[end:]))
     if "[parameters: " in text:
         text = _hide_parameters(text)
     if "input_value=" in text:
         text = _FIELD().sub(_replace_after_name, text)
+    if "value" in text:
+        text = _ENTRY().sub(_replace_after_name, text)
     if "', " in text:
         text = _TUPLE().sub(_replace_after_name, text)
     return _XML().sub(_replace_element, text) if "</" in text else text

@@ -222,6 +222,8 @@ SHAPES: tuple[Shape, ...] = (
         r"://(?P<user>[^\s/:@\"'<>?#\[\]]{1,128}+@[\w.\-]{1,253}+):(?!\d{1,5}(?:[/?#\s\"']|\Z))[^\s\"'<>/?#@]{1,256}+@",
         _replace_password,
     ),
+    # the address of a MySQL database in Go
+    Shape("@tcp(|@unix(", r":[^\s:\"']{1,256}@(?=tcp\(|unix\()", f":{REDACTED}@"),
     Shape("jdbc:oracle", r"(jdbc:oracle:\w{1,10}:[^/\s]{1,64})/[^@\s]{1,128}@", rf"\1/{REDACTED}@"),
     Shape(
         "bearer|basic",

@@ -11,10 +11,13 @@ from aggregator.redact.shapes import REDACTED, find_shapes, hide_shapes, lazy_pa
 ROUNDS = 5  # two are nearly always enough; the bound keeps hostile text from costing more
 KEY_HEADERS = ("Proc-Type:", "DEK-Info:", "Comment:")
 QUERY = re.compile(r"(?<=[\w/.\-])\?[^\s\"'<>?=]*=[^\s\"'<>]*")
+_COLOUR = lazy_pattern(r"\x1b\[[0-9;?]{0,32}+[A-Za-z]")
 
 
 def redact_text(text: str) -> str:
-    """`text` without its secrets."""
+    """`text` without its secrets and terminal colours."""
+    if "\x1b" in text:  # loggers put colours between a name and its value
+        text = _COLOUR().sub("", text)
     lowered = text.lower()
     shapes = find_shapes(lowered)
     named = may_name_secret(lowered)

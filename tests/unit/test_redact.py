@@ -447,3 +447,31 @@ def test_map_after_a_secret_name_is_not_taken_for_a_placeholder() -> None:
     for text in (repr(settings), json.dumps(settings, indent=2), json.dumps(json.dumps(settings))):
         assert "Zebra7Horse" not in redact_text(text)
     assert redact_text("password={password}") == "password={password}"
+
+
+@pytest.mark.parametrize(
+    "form",
+    [
+        "\x1b[36mpassword\x1b[0m=\x1b[35m%s\x1b[0m",
+        "{ password: \x1b[32m'%s'\x1b[39m }",
+        "dial app:%s@tcp(db:3306)/shop",
+        "{'name': 'DB_PASSWORD', 'value': '%s'}",
+        '{"name":"API_TOKEN","value":"%s"}',
+        'Config { password: Some("%s") }',
+        'password: str = "%s"',
+        "PASSWORD         = %s",
+        "Password:         %s",
+        "basic_auth:\n  password: %s",
+        'DB_PASSWORD=\nAPI_KEY="%s"',
+        r"b'GET / HTTP/1.1\r\nAuthorization: Token %s\r\n'",
+        r"b'GET / HTTP/1.1\r\nCookie: a=b; sid=%s\r\n'",
+    ],
+)
+def test_formatting_does_not_protect_a_secret_from_redaction(form: str) -> None:
+    redacted = redact_text(form % "Zebra7horse")
+    assert "Zebra7horse" not in redacted
+    assert redact_text(redacted) == redacted
+
+
+def test_notification_settings_never_leave_the_process() -> None:
+    assert not redact_environment({"AGGREGATOR_NOTIFY_WEBHOOK": "https://chat.example.com/hooks/x7"})

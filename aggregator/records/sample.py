@@ -7,6 +7,7 @@ so all others cost only a comparison.
 
 import math
 from collections.abc import Mapping
+from functools import lru_cache
 from typing import Any, TypeVar
 
 import msgspec
@@ -19,6 +20,9 @@ from aggregator.steps import Slowly
 T = TypeVar("T", bound=msgspec.Struct)
 
 SLOTS = 2  # samples that a node keeps of a signature and day
+
+# Samples repeat the names in their frames. Decoding has cut these names, so the cache stays small.
+_redact_name = lru_cache(maxsize=1_024)(make_private)
 
 
 def next_due(passed: int, chance: float) -> int:
@@ -56,9 +60,10 @@ def redact_in_steps(record: ErrorRecord, sender: Mapping[str, Any]) -> Slowly[Er
     context = yield from redact_context_in_steps(record.context)
     yield
     redacted = replace(
-        _redact_fields(record, "message", "type", "service", "release", "environment", "id"),
+        _redact_fields(record, "type", "service", "release", "environment", "id"),
         user="",  # it is counted, not kept
         time=make_private(record.time) if isinstance(record.time, str) else record.time,
+        message=make_private(record.message),
         messages=messages,
         exceptions=exceptions,
         fingerprint=[make_private(part) for part in record.fingerprint],
@@ -70,5 +75,5 @@ def redact_in_steps(record: ErrorRecord, sender: Mapping[str, Any]) -> Slowly[Er
 
 
 def _redact_fields(struct: T, *names: str) -> T:
-    texts = {name: make_private(getattr(struct, name)) for name in names}
+    texts = {name: _redact_name(getattr(struct, name)) for name in names}
     return replace(struct, **texts)

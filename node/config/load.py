@@ -182,7 +182,8 @@ def display(setting: Setting, value: object) -> Any:
 
 def show(value: object) -> str:
     """Hostile text on one short line, without secrets."""
-    text = TOKEN.sub(REDACTED, redact_text(str(value)))
+    # Redaction would remove a colour code, which may be the very mistake that the message is about.
+    text = TOKEN.sub(REDACTED, redact_text(str(value).replace("\x1b", r"\x1b")))
     return brief("".join(each if each.isprintable() else ascii(each)[1:-1] for each in text))
 
 

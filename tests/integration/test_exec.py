@@ -179,7 +179,8 @@ def test_exec_does_not_wait_for_background_processes_of_the_command(
 @pytest.mark.parametrize("name", ["TERM", "HUP", "USR1"])
 def test_exec_forwards_signals(tmp_path: Path, node: FakeNode, name: str) -> None:
     script = f"trap 'echo stopped; exit 0' {name}; echo ready; while :; do sleep 0.05; done"
-    with start(tmp_path, EXEC.format(argv=["sh", "-c", script])) as process:
+    undo_nohup = "import signal; signal.signal(signal.SIGHUP, signal.SIG_DFL)\n"
+    with start(tmp_path, undo_nohup + EXEC.format(argv=["sh", "-c", script])) as process:
         assert process.stdout is not None
         assert process.stdout.readline() == "ready\n"
         process.send_signal(signal.Signals[f"SIG{name}"])

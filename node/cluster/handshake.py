@@ -62,8 +62,11 @@ class Handshake:
 
     async def run(self) -> None:
         """Until cancelled: greet every new neighbour."""
-        if self.own.signature:
-            await self._publish([self.own])
+        try:
+            await self._publish([self.own] if self.own.signature else [])
+        except StoreError as error:
+            remedy = "the next sync fetches it from a neighbour"
+            log.error("could not save this node's membership", reason=str(error), remedy=remedy)
         greeting: set[str] = set()
         async with trio.open_nursery() as nursery:
             while True:

@@ -6,9 +6,12 @@ from pathlib import Path
 
 import pytest
 import trio
+from structlog.testing import capture_logs
 
+from aggregator.cluster.membership import member_decision
 from aggregator.state import Fact, FactKey, IssueState
 from node.cluster import handshake
+from node.store import Store, StoreError, Trouble
 from tests.integration.meshes import Founders, MeshNode, node
 from tests.unit.factories import name, seen
 
@@ -51,6 +54,25 @@ async def test_a_late_node_catches_up_with_counts_and_shared_state(tmp_path: Pat
             await until(lambda: bob.state.shared.fact(key) == Fact(IssueState.FILED, 1.0, 7))
             await until(lambda: bob.state.shared.value("mute", name(2)) is not None)
             await until(lambda: bob.mesh.election.is_synced())
+
+
+async def test_a_new_member_survives_a_full_disk_at_its_first_start(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def refuse(*_: object) -> None:
+        raise StoreError(Trouble.FULL, tmp_path)
+
+    founders = Founders()
+    monkeypatch.setattr(Store, "commit", refuse)
+    with capture_logs() as logs:
+        async with node(founders, tmp_path / "alice") as alice:
+            await until(lambda: any("the disk is full" in each.get("reason", "") for each in logs))
+            monkeypatch.undo()
+            async with node(founders, tmp_path / "bob", alice.address) as bob:
+                await alice.counting.count([seen(1, 5)], {}, [])
+                await until(lambda: counts(bob) == {name(1): 5})
+                own = member_decision(alice.mesh.handshake.own)
+                await until(lambda: alice.state.shared.value(own.kind, own.subject) == own.value)
 
 
 async def test_a_stranger_has_no_effect(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -17,7 +17,7 @@ class Reason(Enum):
     FILING_OFF = "issues are off; to create them: aggregator enable"
     # which node files, and when
     NOT_ELECTED = "another machine creates the issues for this repository"
-    NOT_SYNCED = "is catching up with the other machines"
+    NOT_SYNCED = "the node is catching up with the other machines"
     CAP_REACHED = "the limit on new issues was reached; the most severe errors go first"
     RATE_LIMITED = "GitHub's rate limit was reached"
     GITHUB_AWAY = "GitHub is not responding"

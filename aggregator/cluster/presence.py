@@ -94,6 +94,11 @@ class FirstSync:
     def __init__(self, now: float) -> None:
         self._began = self._called = now
         self._has_neighbour = self._complete = False
+        self._wait_alone = self.ALONE
+
+    def expect_nobody(self) -> None:
+        """This node knows no other node, so it does not wait for one."""
+        self._wait_alone = 0.0
 
     def on_neighbour(self) -> None:
         self._has_neighbour = True
@@ -110,7 +115,7 @@ class FirstSync:
         return (
             self._complete
             or waited >= self.LONGEST
-            or (not self._has_neighbour and waited >= self.ALONE)
+            or (not self._has_neighbour and waited >= self._wait_alone)
         )
 
     def _notice_sleep(self, now: float) -> None:

@@ -155,6 +155,8 @@ class Cluster:
         self.network.handle(samples.PROTOCOL, self._for_members(self.samples.handle))
         async with trio.open_nursery() as outer:
             network_scope = await outer.start(self._run_network)
+            if len(self.replica.roster.members()) == 1 and not self.network.others:
+                self.first_sync.expect_nobody()
             try:
                 async with trio.open_nursery() as nursery:
                     for part in (self.handshake, self.sync, self.rotation, self.gossip, self.samples):

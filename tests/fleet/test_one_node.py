@@ -86,6 +86,18 @@ async def test_three_reports_become_one_issue_and_a_restart_adds_none(tmp_path: 
         assert len(writes(hub)) == 1
 
 
+async def test_the_only_machine_of_a_fleet_creates_issues_right_after_its_start(tmp_path: Path):
+    with started() as hub:
+        home = Home(tmp_path, AGGREGATOR_NETWORK_LISTEN="/ip4/127.0.0.1/tcp/0", GITHUB_TOKEN=hub.token)
+        home.config.write_text(f'[github]\napi_url = "{hub.url}"\n[bundle]\ninterval = "{NO_TICKS}"\n')
+        assert (await home.run("init")).code == 0
+        assert (await home.run("enable", "--github-repo", hub.repository)).code == 0
+        async with running(home):
+            await home.run("report", "disk full", "--severity", "critical")
+            filed = await home.run("bundle", "--now")
+        assert writes(hub) == ["Error: disk full"], filed.out
+
+
 NOTICE = "has been automatically reported: queued"
 
 

@@ -56,6 +56,20 @@ async def test_a_late_node_catches_up_with_counts_and_shared_state(tmp_path: Pat
             await until(lambda: bob.mesh.election.is_synced())
 
 
+async def test_only_a_node_that_knows_no_other_one_skips_the_first_sync(tmp_path: Path) -> None:
+    founders = Founders()
+    async with node(founders, tmp_path / "alice") as alice:
+        assert alice.mesh.election.is_synced()
+        async with node(founders, tmp_path / "bob", alice.address) as bob:
+            await until(lambda: alice.mesh.neighbours() != [] and bob.mesh.neighbours() != [])
+            gone = bob.address
+    (tmp_path / "alice" / "addresses.json").unlink(missing_ok=True)
+    async with node(founders, tmp_path / "alice") as alice:  # knows a member, but no address
+        assert not alice.mesh.election.is_synced()
+    async with node(founders, tmp_path / "carol", gone) as carol:  # knows an address, but no member
+        assert not carol.mesh.election.is_synced()
+
+
 async def test_a_new_member_survives_a_full_disk_at_its_first_start(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -123,9 +123,10 @@ async def ask_to_join(request: Member, length: int, addresses: Sequence[str], as
             continue
         reason = read_refusal(answer)
         if reason in Reason.__members__ and reason != Reason.NOT_LET_IN.name:
-            raise IdentityError(
-                f"the fleet refused this node: it {Reason[reason].value}; ask for a new invitation (aggregator invite)"
-            )
+            text = f"the fleet refused this node: it {Reason[reason].value}"
+            if reason != Reason.OTHER_PROTOCOL.name:  # that reason names its own remedy
+                text += "; ask for a new invitation (aggregator invite)"
+            raise IdentityError(text)
         hello = decode_hello(answer)
         member = decode_member(hello.member) if hello else None
         if member and member.admission == request.admission:

@@ -42,7 +42,8 @@ with sentry-sdk](compatibility.md) shows what is reported.
 - **An exception counts once**, even if it is logged, raised again, logged by the framework, and ends the program.
 - **A logged error without an exception** is named after its format string. So write
   `logger.error("order %s failed", id)` rather than `logger.error(f"order {id} failed")`.
-- **A failed request** is sent with its method, its route such as `/orders/<id>`, and its status, but without values.
+- **A failed request** is sent with its method, its route such as `/orders/<id>`, and its status.
+  The values in its URL are not sent.
   If the framework has loaded the user already, a short hash of the user's id is sent, too. Anybody who sees the hash
   can test whether it matches a given id.
 - **Requests that succeed cost nothing.** An error costs the program a few microseconds, and a background thread

@@ -108,8 +108,8 @@ def capture(
     it stands for the usual one. `user` is the id of the affected person; only a hash of it is sent. `logs` replaces the
     last log lines.
 
-    An exception counts once, even if it is also logged or ends the program. A repeated call returns the same id.
-    It counts again only if the program reports it again at the same place, as in a loop.
+    An exception counts once, even if it is also logged or ends the program. It counts again only if the program reports
+    it again at the same place, as in a loop. Any other repeated call returns the same id.
 
     In a burst, errors with the same message from the same lines of code share one record until it is sent.
     The record keeps the context and log lines of the first error, and its id is returned.

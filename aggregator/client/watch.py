@@ -29,6 +29,8 @@ if TYPE_CHECKING:
 def watch(main: Any = None, /, *, service: str | None = None, release: str | None = None) -> Any:
     """Wrap a main function, sync or async: `main = watch(main)`, `@watch`, `@watch(service="…")`, `with watch(): …`.
 
+    It calls `install()` unless the program has done so, and reports an exception that ends the function or the block.
+
     With `AGGREGATOR_DISABLED=1` it returns the function itself.
     """
     watching = Watch(service, release)

@@ -56,8 +56,9 @@ class Ingest(Struct, frozen=True):
 
     socket: Annotated[
         Text,
-        "The stream socket; the other sockets are beside it. Empty: $AGGREGATOR_SOCKET, else ingest.sock in "
-        "$XDG_RUNTIME_DIR/error-aggregator, else (and for the service) in /run/error-aggregator.",
+        "The stream socket; the other sockets are beside it. Empty: $AGGREGATOR_SOCKET, else "
+        "$XDG_RUNTIME_DIR/error-aggregator/ingest.sock. For the service, or if $XDG_RUNTIME_DIR is not set, "
+        "the default path is /run/error-aggregator/ingest.sock.",
     ] = ""
     socket_mode: Annotated[
         str,

@@ -47,7 +47,7 @@ LOGS = (
     Situation("`logging`: the text contains a traceback", "log_traceback.py"),
     Situation("An exception is logged twice and ends the program", "log_and_die.py"),
     Situation(
-        "An exception is logged, and `raise … from` it ends the program",
+        "A logged exception causes another (`raise … from`), which ends the program",
         "log_and_wrap.py",
         errors=2,
     ),

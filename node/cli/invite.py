@@ -72,7 +72,7 @@ def invited_text(invited: Invited) -> str:
 # Link-local addresses are left out, and loopback addresses unless they are asked for.
 
 
-EXPECTED = "expected /ip4/192.0.2.1/tcp/4001, /dns/host.example/tcp/4001 or host:port"
+EXPECTED = "expected /ip4/192.0.2.1/tcp/4718, /dns/host.example/tcp/4718 or host:port"
 
 
 def addresses_to_offer(network: Network, given: Sequence[str], peer: str, loopback: bool) -> list[str]:
@@ -83,7 +83,7 @@ def addresses_to_offer(network: Network, given: Sequence[str], peer: str, loopba
     if not offered:
         raise Problem(
             "this machine has no address that others can reach: set network.announce, or give --address "
-            "/ip4/192.0.2.1/tcp/4001 (for a demo on one machine, --allow-loopback)"
+            "/ip4/192.0.2.1/tcp/4718 (for a demo on one machine, --allow-loopback)"
         )
     return list(dict.fromkeys(offered))
 

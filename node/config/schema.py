@@ -273,7 +273,7 @@ class Network(Struct, frozen=True):
 
     enabled: Annotated[bool, "Connect to the other nodes in the fleet."] = True
     listen: Annotated[tuple[ListenAddress, ...], "Addresses to listen on."] = (
-        ListenAddress("/ip4/0.0.0.0/tcp/4001"),
+        ListenAddress("/ip4/0.0.0.0/tcp/4718"),  # IPFS uses 4001, the usual port of libp2p
     )
     announce: Annotated[
         tuple[TransportAddress, ...],
@@ -281,7 +281,7 @@ class Network(Struct, frozen=True):
     ] = ()
     seeds: Annotated[
         tuple[NodeAddress, ...],
-        'Nodes to contact first, such as "/ip4/192.0.2.1/tcp/4001/p2p/12D3KooW…", besides those in the invitation.',
+        'Nodes to contact first, such as "/ip4/192.0.2.1/tcp/4718/p2p/12D3KooW…", besides those in the invitation.',
     ] = ()
     mdns: Annotated[bool, "Look for nodes on the local network."] = False
 

@@ -41,7 +41,7 @@ class Secret:
         raise TypeError("a secret cannot be pickled or copied")
 
 
-# The address of a node is `/ip4/10.0.0.1/tcp/4001`, and has `/p2p/<peer id>` at its end for a certain node. Addresses
+# The address of a node is `/ip4/10.0.0.1/tcp/4718`, and has `/p2p/<peer id>` at its end for a certain node. Addresses
 # also come from other nodes, so one strict pattern checks them before libp2p parses them.
 MAX_ADDRESS_CHARS = 200
 LAST_PORT = 65_535
@@ -163,7 +163,7 @@ class TransportAddress(str):
 
     def __new__(cls, given: object) -> Self:
         if not checked(str(given)):
-            raise ValueError('expected an address such as "/ip4/192.0.2.1/tcp/4001"')
+            raise ValueError('expected an address such as "/ip4/192.0.2.1/tcp/4718"')
         return super().__new__(cls, given)
 
 
@@ -172,7 +172,7 @@ class ListenAddress(str):
 
     def __new__(cls, given: object) -> Self:
         if not checked(str(given), port_zero=True):
-            raise ValueError('expected an address such as "/ip4/0.0.0.0/tcp/4001"')
+            raise ValueError('expected an address such as "/ip4/0.0.0.0/tcp/4718"')
         return super().__new__(cls, given)
 
 
@@ -182,7 +182,7 @@ class NodeAddress(str):
     def __new__(cls, given: object) -> Self:
         if not split_peer(str(given)):
             raise ValueError(
-                'expected an address with a peer id, such as "/ip4/192.0.2.1/tcp/4001/p2p/12D3KooW…"'
+                'expected an address with a peer id, such as "/ip4/192.0.2.1/tcp/4718/p2p/12D3KooW…"'
             )
         return super().__new__(cls, given)
 

@@ -233,6 +233,13 @@ def test_invite_offers_all_interfaces_and_loopback_only_on_request(tmp_path: Pat
     assert others.code == 0 or "network.announce" in others.err
 
 
+def test_a_new_fleet_leaves_the_ports_of_ipfs_free(tmp_path: Path):
+    addresses = (
+        founded(tmp_path / "alice").do(invite, as_json=True, allow_loopback=True).json["addresses"]
+    )
+    assert {each.split("/")[4] for each in addresses} == {"4718"}
+
+
 def test_invite_offers_the_announced_addresses(tmp_path: Path):
     alice = founded(tmp_path / "alice")
     alice.do(set_setting, key="network.announce", value="/dns/shop.example/tcp/4001")

@@ -48,7 +48,7 @@ async def ask_address(
     pair = split_peer(multiaddr)
     if pair is None:
         raise NetworkError(
-            f"not a node address: {multiaddr!r} (expected /ip4/10.0.0.1/tcp/4001/p2p/<peer id>)"
+            f"not a node address: {multiaddr!r} (expected /ip4/10.0.0.1/tcp/4718/p2p/<peer id>)"
         )
     address, peer_id = pair
     keys = key_pair(key)

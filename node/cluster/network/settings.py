@@ -18,7 +18,7 @@ class NetworkSettings:
     # The private network key of the fleet, 64 hex digits. Empty only in tests: then anybody may connect.
     psk: str = field(repr=False)
     # Where to listen. Port 0 takes a free port and keeps it.
-    listen: tuple[str, ...] = ("/ip4/0.0.0.0/tcp/4001",)
+    listen: tuple[str, ...] = ()
     # Addresses to tell others instead of those in `listen`, for machines behind NAT.
     announce: tuple[str, ...] = ()
     # Where to begin: addresses with /p2p/<peer id>. One that answers is enough.

@@ -102,6 +102,11 @@ _AFTER_CODE = (
     " validation error",
     " error resp",
 )
+_HTTP_STATUSES = (
+    *("400 Bad Request", "401 Unauthorized", "403 Forbidden", "404 Not Found", "405 Method Not Allowed"),
+    *("408 Request Timeout", "409 Conflict", "422 Unprocessable", "429 Too Many Requests"),
+    *("500 Internal Server Error", "502 Bad Gateway", "503 Service Unavailable", "504 Gateway Time"),
+)
 _CODE_CHARS = 5
 _WORD_CHARS = 16  # a longer word with digits was made by a program
 _SEPARATOR = re.compile(r"([\-_/+])")
@@ -227,7 +232,9 @@ def _replace_quoted(text: str) -> str:
 def _is_code(text: str, value: Value) -> bool:
     is_short = value.end - value.start <= _CODE_CHARS
     return is_short and (
-        text.endswith(_BEFORE_CODE, 0, value.start) or text.startswith(_AFTER_CODE, value.end)
+        text.endswith(_BEFORE_CODE, 0, value.start)
+        or text.startswith(_AFTER_CODE, value.end)
+        or text.startswith(_HTTP_STATUSES, value.start)
     )
 
 

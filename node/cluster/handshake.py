@@ -153,7 +153,7 @@ class Handshake:
                 "a fleet member refused this node",
                 peer=peer,
                 reason=f"this node {reason}",
-                remedy=REMEDY,
+                remedy="update the older node" if refused == Reason.OTHER_PROTOCOL.name else REMEDY,
             )
             await self._network.disconnect(peer)
 

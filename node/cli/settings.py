@@ -29,6 +29,7 @@ NOT_STORED = (
     "ways: `gh auth login` as the node's user; GITHUB_TOKEN in the node's environment; or, under systemd, "
     "LoadCredential=github-token:/path/to/file (mode 0600)"
 )
+NEXT_RUN = "To create the first issues without waiting: aggregator bundle --now"
 NO_REPOSITORY = "no repository is configured yet: aggregator enable --github-repo owner/repository"
 
 
@@ -116,7 +117,10 @@ def enable(cli: Cli, github_repo: str = "", github_token: str = "", sentry: bool
     warnings = [NOT_STORED] if github_token else []
     if not (github_repo or github.repository or github.routes):
         warnings.append(NO_REPOSITORY)
-    return change(cli, values, warnings)
+    answer = change(cli, values, warnings)
+    if answer.value.node != RELOADED or answer.value.warnings:
+        return answer
+    return Answer(answer.value, f"{changed_text(answer.value)}\n{NEXT_RUN}")
 
 
 def enable_sentry(cli: Cli) -> Answer:
@@ -232,7 +236,8 @@ def reload_node(cli: Cli) -> str:
 
 def changed_text(changed: Changed) -> str:
     lines = [f"{key} = {literal(value)}" for key, value in changed.values.items()]
-    lines.append(f"written to {changed.path}; node: {changed.node}")
+    verb = "is" if changed.node == NOT_RUNNING else "was"
+    lines += [f"Saved in {changed.path}", f"The node {verb} {changed.node}."]
     lines += [f"warning: {warning}" for warning in changed.warnings]
     if changed.sentry_dsn:
         lines += ["", f"SENTRY_DSN={changed.sentry_dsn}"]

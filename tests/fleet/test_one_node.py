@@ -65,7 +65,9 @@ async def test_three_reports_become_one_issue_and_a_restart_adds_none(tmp_path: 
             assert (await home.run("bundle", "--now", "--json")).json["created"] == 0
             assert writes(hub) == []  # no request before filing was enabled
 
-            assert "node: reloaded" in (await home.run("enable", "--github-repo", hub.repository)).out
+            enabled = (await home.run("enable", "--github-repo", hub.repository)).out
+            assert "The node was reloaded." in enabled
+            assert "aggregator bundle --now" in enabled
             filed = await home.run("bundle", "--now", "--json")
             assert filed.json["calls"] >= 3  # the list, the claim, the issue
             assert filed.json["created"] == 1, filed.out + log_of(home)

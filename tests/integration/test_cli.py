@@ -525,4 +525,4 @@ async def test_a_named_file_is_written_with_a_warning_if_the_node_does_not_read_
         assert ran.json["node"] == f"not reloaded, because it reads another file, {home.config}"
         assert (view.reloads, "threshold = 9" in other.read_text()) == (0, True)
         same = await home.bare("--config", f"{tmp_path}/./config.toml", "disable")
-        assert (same.code, view.reloads, "node: reloaded" in same.out) == (0, 1, True)
+        assert (same.code, view.reloads, "was reloaded" in same.out) == (0, 1, True)

@@ -31,7 +31,9 @@ def test_messages_of_popular_libraries_have_readable_titles():
 
 
 def test_title_keeps_an_http_status_but_no_other_number_before_its_words():
-    assert "returned 503 Service Unavailable for <n> in" in title("returned 503 Service Unavailable for 12")
+    assert "returned 503 Service Unavailable for <n> in" in title(
+        "returned 503 Service Unavailable for 12"
+    )
     assert "order <n> Not Found" in title("order 417 Not Found")
 
 

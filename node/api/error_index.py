@@ -11,7 +11,7 @@ from aggregator.counts.writer import OVERFLOW_NAME
 from aggregator.issues import schedule
 from aggregator.issues.due import Policy, Verdict, filed_number, judge
 from aggregator.reason import Reason
-from aggregator.state import FactKey, canonical
+from aggregator.state import FactKey, canonical, is_stopped
 from aggregator.steps import Slowly
 from node.api.schemas import IssueRef
 from node.api.services import Services
@@ -29,7 +29,7 @@ class ErrorIndex:
     def __init__(self, services: Services) -> None:
         self.known = services.known
         self._issues, self._context = services.issues, services.context
-        self._is_alone = services.cluster is None
+        self._cluster = services.cluster
 
     @property
     def policy(self) -> Policy:
@@ -112,12 +112,20 @@ class ErrorIndex:
             return verdict._replace(reason=Reason.FILING_OFF)
         outcome = self._issues.outcomes.get((verdict.repository, group))
         if outcome is None:
-            reason = self._issues.github.why_no_candidate(verdict.repository) if self._is_alone else None
-            is_stuck = reason and verdict.state == "due"
-            return verdict._replace(state="waiting", reason=reason) if is_stuck else verdict
+            reason = self._why_stuck(verdict.repository) if verdict.state == "due" else None
+            return verdict._replace(state="waiting", reason=reason) if reason else verdict
         if verdict.state == "due" and outcome.state != "filed":
             return verdict._replace(state=outcome.state, reason=outcome.reason)
         if verdict.state == "filed" and outcome.number:
             state = "refused" if outcome.state == "refused" else "filed"
             return verdict._replace(state=state, reason=outcome.reason)
         return verdict
+
+    def _why_stuck(self, repository: str) -> Reason | None:
+        """Why no machine can create issues in this repository; None: one can."""
+        if is_stopped(self.known.shared):
+            return Reason.STOPPED
+        reason = self._issues.github.why_no_candidate(repository)
+        if reason and self._cluster and self._cluster.election.rank_candidates(repository).order:
+            return None
+        return reason

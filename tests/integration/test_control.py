@@ -3,7 +3,9 @@
 import socket
 from collections.abc import AsyncGenerator, Callable
 from contextlib import asynccontextmanager, closing
+from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any, TypeVar
 
 import httpx
@@ -18,11 +20,13 @@ from aggregator.state import Fact, FactKey, IssueState
 from aggregator.text import rfc3339
 from node.api import error_index
 from node.api.client import Client, Refused, Unreachable
+from node.api.commands import Commands
 from node.api.error_index import ErrorIndex
-from node.api.schemas import DecisionRequest, ErrorFilter, ErrorRow
+from node.api.schemas import DecisionRequest, ErrorFilter, ErrorRow, Panic
 from node.api.server import serve
+from node.cluster.service import Ranking
 from node.ingest.sockets import bind
-from tests.integration.view import NOW, RECORD, REPOSITORY, WINDOW, FakeView, some_view
+from tests.integration.view import NOW, RECORD, REPOSITORY, WINDOW, FakeView, examine, some_view
 from tests.unit.factories import BOB, name, tally
 
 T = TypeVar("T")
@@ -181,6 +185,27 @@ async def test_an_error_that_is_due_tells_why_it_gets_no_issue(tmp_path: Path):
         status = await ask(client.status)
     assert (row.state, row.reason) == (plan.state, plan.reason) == ("waiting", "NO_TOKEN")
     assert status.filing.trouble == {REPOSITORY: "NO_TOKEN"}
+
+
+@pytest.mark.parametrize(("candidates", "reason"), [([], Reason.NO_TOKEN), (["bob"], Reason.DUE)])
+def test_an_error_in_a_fleet_is_due_only_if_a_machine_can_create_its_issue(
+    tmp_path: Path, candidates: list[str], reason: Reason
+):
+    def rank_candidates(_repository: str) -> Ranking:
+        return Ranking(candidates, Reason.NO_TOKEN)
+
+    view = some_view(tmp_path)
+    view.github.token = None
+    cluster = SimpleNamespace(election=SimpleNamespace(rank_candidates=rank_candidates))
+    (verdict,) = ErrorIndex(replace(view.services, cluster=cluster)).judge(name(2))
+    assert verdict.reason is reason
+
+
+async def test_no_error_is_due_during_a_panic(tmp_path: Path):
+    view = some_view(tmp_path)
+    await Commands(view.services, examine).panic(Panic())
+    (verdict,) = ErrorIndex(view.services).judge(name(2))
+    assert (verdict.state, verdict.reason) == ("waiting", Reason.STOPPED)
 
 
 async def test_the_outcome_of_a_filed_error_leaves_it_filed(tmp_path: Path):

@@ -8,8 +8,11 @@ from collections.abc import Iterable
 
 from aggregator import limits
 from aggregator.counts.writer import OVERFLOW_NAME
+from aggregator.github import STOP
 from aggregator.issues import schedule
 from aggregator.issues.due import Policy, Verdict, filed_number, judge
+from aggregator.issues.election import LASTING
+from aggregator.issues.task import Outcome
 from aggregator.reason import Reason
 from aggregator.state import FactKey, canonical, is_stopped
 from aggregator.steps import Slowly
@@ -19,6 +22,8 @@ from node.config.live import issue_address
 
 SHORTEST = 4  # characters of a name that may stand for it
 SEE_NAMES = "`aggregator errors` lists the names in its first column"
+# obstacles to a whole run that a person can remove
+REMOVABLE = (LASTING & STOP) | {Reason.STOPPED, Reason.FILING_OFF, Reason.NO_TOKEN}
 
 
 class UnknownNameError(LookupError):
@@ -111,7 +116,7 @@ class ErrorIndex:
         if verdict.state == "due" and not self._context.settings.config.filing.is_on:
             return verdict._replace(reason=Reason.FILING_OFF)
         outcome = self._issues.outcomes.get((verdict.repository, group))
-        if outcome is None:
+        if outcome is None or self._is_outdated(outcome, verdict):
             reason = self._why_stuck(verdict.repository) if verdict.state == "due" else None
             return verdict._replace(state="waiting", reason=reason) if reason else verdict
         if verdict.state == "due" and outcome.state != "filed":
@@ -120,6 +125,15 @@ class ErrorIndex:
             state = "refused" if outcome.state == "refused" else "filed"
             return verdict._replace(state=state, reason=outcome.reason)
         return verdict
+
+    def _is_outdated(self, outcome: Outcome, verdict: Verdict) -> bool:
+        """Whether a person has refiled the error or removed its obstacle since the last run."""
+        if verdict.state == "due" and outcome.number:
+            return True
+        return outcome.reason in REMOVABLE and outcome.reason not in (
+            self._issues.why_not(outcome.repository),
+            self._issues.github.troubles.known.get(outcome.repository.lower()),
+        )
 
     def _why_stuck(self, repository: str) -> Reason | None:
         """Why no machine can create issues in this repository; None: one can."""

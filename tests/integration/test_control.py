@@ -14,6 +14,7 @@ import trio
 
 from aggregator.issues import schedule
 from aggregator.issues.due import Knowledge, Policy, Verdict, judge
+from aggregator.issues.election import LONGEST
 from aggregator.issues.task import Outcome
 from aggregator.reason import Reason
 from aggregator.state import Fact, FactKey, IssueState
@@ -206,6 +207,28 @@ async def test_no_error_is_due_during_a_panic(tmp_path: Path):
     await Commands(view.services, examine).panic(Panic())
     (verdict,) = ErrorIndex(view.services).judge(name(2))
     assert (verdict.state, verdict.reason) == ("waiting", Reason.STOPPED)
+
+
+async def test_an_error_is_due_again_as_soon_as_its_obstacle_is_removed(tmp_path: Path):
+    """The next run may be 15 minutes away."""
+    view = some_view(tmp_path)
+    async with serving(view, tmp_path / "c.sock") as client:
+        for outcome in (
+            Outcome(name(2), REPOSITORY, "waiting", Reason.FILING_OFF),
+            Outcome(name(2), REPOSITORY, "waiting", Reason.STOPPED),
+            Outcome(name(2), REPOSITORY, "waiting", Reason.NO_TOKEN),
+            Outcome(name(2), REPOSITORY, "refused", Reason.GONE, 7),  # before `refile`
+            Outcome(name(2), REPOSITORY, "refused", Reason.NOT_PLANNED, 7),
+        ):
+            view.came(outcome)
+            assert (await ask(client.preview, name(2))).reason == "DUE", outcome
+        public = Outcome(name(2), REPOSITORY, "refused", Reason.REPOSITORY_PUBLIC)
+        view.came(public)
+        view.github.learn([public])
+        view.clock.time += LONGEST + 1
+        assert (await ask(client.preview, name(2))).reason == "REPOSITORY_PUBLIC"
+        view.github.troubles.clear()  # as a reload does
+        assert len((await ask(lambda: client.bundle(dry_run=True))).planned) == 1
 
 
 async def test_the_outcome_of_a_filed_error_leaves_it_filed(tmp_path: Path):

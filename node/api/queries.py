@@ -356,7 +356,7 @@ class Queries:
             at=rfc3339(now),
             dry_run=True,
             unique=len(groups),
-            meeting_threshold=len(due),
+            meeting_threshold=len({key.group for key, *_ in (*self._state.facts(), *due)} & set(groups)),
             planned=planned,
         )
 

@@ -38,9 +38,7 @@ def bundle(cli: Cli, now: bool = False, dry_run: bool = False) -> Answer:
 
 
 def summary_text(summary: Summary) -> str:
-    lines = [
-        f"{plural(summary.unique, 'error')}, {summary.meeting_threshold:,} at or above the threshold"
-    ]
+    lines = [f"{plural(summary.unique, 'error')}, {summary.meeting_threshold:,} due or with an issue"]
     if summary.dry_run:
         lines.append(f"{plural(len(summary.planned), 'issue')} would be created")
     else:

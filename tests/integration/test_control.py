@@ -283,7 +283,7 @@ async def test_a_dry_run_shows_texts_and_files_nothing(tmp_path: Path):
     view = some_view(tmp_path)
     async with serving(view, tmp_path / "c.sock") as client:
         summary = await ask(lambda: client.bundle(dry_run=True))
-    assert (summary.dry_run, summary.unique, summary.meeting_threshold) == (True, 4, 1)
+    assert (summary.dry_run, summary.unique, summary.meeting_threshold) == (True, 4, 2)
     assert [plan.group for plan in summary.planned] == [name(2)]
     assert summary.planned[0].labels == ["error-aggregator", "bug", "severity:high"]
     assert "shop/orders.py" in summary.planned[0].body

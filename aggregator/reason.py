@@ -42,7 +42,7 @@ class Reason(Enum):
     PULL_READY = "a pull request is ready for review"
     PULL_FAILED = "a pull request is failing its checks; fix it or close it"
     # never again
-    NOT_PLANNED = "closed as not planned by a person with write access"
+    NOT_PLANNED = "closed as not planned; for a new issue: aggregator refile"
     GONE = "its issue was deleted; for a new one: aggregator refile"
     MISSING = "its issue is missing on GitHub; if that continues, the issue counts as deleted"
     TRANSFERRED = "its issue was moved to a repository for which this fleet creates no issues"

@@ -20,6 +20,7 @@ from aggregator.cluster.membership import BAN_KIND, Member
 from aggregator.counts.tally import counted_name
 from aggregator.pulls.fixers import FIXERS
 from aggregator.pulls.restraint import records
+from aggregator.reason import Reason
 from aggregator.state import generation_of, issue_subject, joined, machine_name, merge_subject
 from aggregator.text import rfc3339
 from node.api.error_index import ErrorIndex, UnknownNameError
@@ -80,6 +81,9 @@ class Commands:
             case "mute":
                 return [("mute", group, _end_of_mute(request))]
             case "unmute":
+                reason = self._errors.judge(group)[0].reason
+                if reason in (Reason.NOT_PLANNED, Reason.GONE) and not self._state.value("mute", group):
+                    raise BadRequestError(f"{request.subject} is not muted: {reason.value}")
                 return [("mute", group, None)]
             case "forget":
                 return [("forget", group, int(self._services.context.clock.now()))]

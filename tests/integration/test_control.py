@@ -17,7 +17,7 @@ from aggregator.issues.due import Knowledge, Policy, Verdict, judge
 from aggregator.issues.election import LONGEST
 from aggregator.issues.task import Outcome
 from aggregator.reason import Reason
-from aggregator.state import Fact, FactKey, IssueState
+from aggregator.state import Fact, FactKey, IssueState, issue_subject
 from aggregator.text import rfc3339
 from node.api import error_index
 from node.api.client import Client, Refused, Unreachable
@@ -347,6 +347,14 @@ async def test_invalid_decision_is_refused_with_a_reason(tmp_path: Path):
             with pytest.raises(Refused, match=why):
                 await ask(client.decide, decision)
     assert view.audit == []
+
+
+async def test_unmute_names_the_remedy_if_the_issue_was_closed_as_not_planned(tmp_path: Path):
+    view = some_view(tmp_path)
+    await view.services.state.decide("suppress", issue_subject(name(3), REPOSITORY), "NOT_PLANNED")
+    async with serving(view, tmp_path / "c.sock") as client:
+        with pytest.raises(Refused, match=r"is not muted: closed as not planned.*aggregator refile"):
+            await ask(client.decide, DecisionRequest(action="unmute", subject=name(3)))
 
 
 async def test_statistics_add_up(tmp_path: Path):

@@ -146,7 +146,7 @@ class IssueService:
         while True:
             interval = self._context.settings.config.bundle.interval
             at = next_run(outcomes, self._context.clock.now(), interval)
-            await self._wait_until(at + min(self._others.delay, interval / 4))
+            await self._wait_until(at + min(self._others.delay, interval / 4), interval)
             try:
                 outcomes = (await self.bundle()).outcomes
             except StoreError as error:
@@ -298,8 +298,8 @@ class IssueService:
         self.outcome_counts += reasons
         return done
 
-    async def _wait_until(self, moment: float) -> None:
-        """Sleep until `moment`, or until this node has to file what it left to another one.
+    async def _wait_until(self, moment: float, interval: float) -> None:
+        """Sleep until `moment`, until `interval` is shortened, or until this node takes over from another one.
 
         The steps are short, so a clock that is set is noticed. If it is set back, this waits no longer.
         """
@@ -309,6 +309,8 @@ class IssueService:
             await trio.sleep(
                 min(left + AFTER_TICK, pulse_of(self._context.settings.config.filing.takeover_age))
             )
+            if self._context.settings.config.bundle.interval < interval:
+                return
             taken = [each for each in self._schedule.left() if self.why_not(each) is None]
             if taken:
                 log.info("this node creates the issues from now on", repositories=taken)

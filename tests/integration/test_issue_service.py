@@ -180,3 +180,19 @@ async def test_changed_clock_does_not_delay_a_bundle(
         await trio.sleep(2 * 900)
         nursery.cancel_scope.cancel()
     assert len(runs) >= 2
+
+
+async def test_shorter_interval_takes_effect_at_once(
+    node: Node, autojump_clock: trio.testing.MockClock
+) -> None:
+    node.clock.ahead = -trio.current_time()  # the next 15 minutes begin now
+    runs, settings = list[float](), node.service.github.settings
+    node.service.on_outcomes(lambda _: runs.append(trio.current_time()))
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(node.service.run)
+        await trio.sleep(1.0)
+        settings.environment = {**settings.environment, "AGGREGATOR_BUNDLE_INTERVAL": "1m"}
+        settings.reload()
+        await trio.sleep(120)
+        nursery.cancel_scope.cancel()
+    assert runs

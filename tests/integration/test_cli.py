@@ -22,7 +22,7 @@ from node.cli.queries import issues_text
 from node.config.load import SYSTEM_FILE
 from tests.integration.run_cli import Home, verbs
 from tests.integration.test_control import serving
-from tests.integration.view import NOW, REPOSITORY, FakeView, some_view
+from tests.integration.view import NOW, ON, REPOSITORY, FakeView, some_view
 from tests.unit.factories import name, tally
 
 ERROR_KEYS = {
@@ -392,6 +392,15 @@ async def test_init_says_that_a_running_node_must_be_restarted(tmp_path: Path):
         first, again = await home.run("init"), await home.run("init")
     assert "restart the node" in first.out
     assert "restart the node" not in again.out
+
+
+async def test_leader_does_not_deny_the_repository_while_issues_are_paused(tmp_path: Path):
+    view, home = (
+        some_view(tmp_path, ON.replace("issues = true", "issues = true\npaused = true")),
+        Home(tmp_path),
+    )
+    async with serving(view, home.socket):
+        assert (await home.run("leader")).out.startswith("Issues are off or paused, or ")
 
 
 async def test_wrong_command_is_named_in_one_short_line(tmp_path: Path):

@@ -99,13 +99,14 @@ def problems_in(status: Status) -> list[str]:
 def issues_text(status: Status) -> str:
     if Reason.STOPPED.value in status.warnings:
         return "stopped; to continue: aggregator panic --end"
+    names = [f"{status.machines.get(peer, peer)} for {name}" for name, peer in status.leader.items()]
+    if names:
+        off = "paused on this machine" if status.filing.paused else "off on this machine"
+        return f"{'on' if status.filing.enabled else off}; created by {', '.join(names)}"
     if status.filing.paused:
         return "paused; to continue: aggregator resume"
     if not status.filing.enabled:
         return f"off; to create them: {TURN_ON}"
-    names = [f"{status.machines.get(peer, peer)} for {name}" for name, peer in status.leader.items()]
-    if names:
-        return f"on; created by {', '.join(names)}"
     if status.filing.candidates and not status.settled:
         return "on; looking for other machines first, which takes up to two minutes"
     return "on, but no machine can create them; to see why: aggregator leader"

@@ -403,6 +403,15 @@ async def test_leader_does_not_deny_the_repository_while_issues_are_paused(tmp_p
         assert (await home.run("leader")).out.startswith("Issues are off or paused, or ")
 
 
+async def test_status_says_that_another_machine_still_creates_issues(tmp_path: Path):
+    async with node(tmp_path) as (home, _):
+        status = msgspec.convert((await home.run("status", "--json")).json, Status)
+    for paused, word in ((True, "paused"), (False, "off")):
+        filing = msgspec.structs.replace(status.filing, enabled=False, paused=paused)
+        fleet = msgspec.structs.replace(status, leader={REPOSITORY: "bob"}, filing=filing)
+        assert issues_text(fleet) == f"{word} on this machine; created by bob for {REPOSITORY}"
+
+
 async def test_wrong_command_is_named_in_one_short_line(tmp_path: Path):
     ran = await Home(tmp_path).bare("mut", "s1-0")
     assert ran.code == 2

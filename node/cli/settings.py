@@ -58,8 +58,8 @@ class Changed(msgspec.Struct, frozen=True):
 
 def show_settings(cli: Cli) -> Answer:
     entries = [entry_of(cli, setting) for setting in SETTINGS.values()]
-    rows = [(each.key, literal(each.value), os.path.basename(each.source)) for each in entries]
-    return Answer(entries, table(("SETTING", "VALUE", "SOURCE"), rows, ""))
+    rows = [(each.key, os.path.basename(each.source), literal(each.value)) for each in entries]
+    return Answer(entries, table(("SETTING", "SOURCE", "VALUE"), rows, ""))
 
 
 def entry_of(cli: Cli, setting: Setting) -> Entry:

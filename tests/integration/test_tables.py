@@ -1,16 +1,22 @@
-"""Tables show the text of an error without its control characters."""
+"""Tables fit the terminal, and show the text of an error without its control characters."""
 
 import json
+import sys
 from pathlib import Path
+from types import SimpleNamespace
 
 import msgspec
+import pytest
 
 from aggregator.records.record import ErrorRecord
 from aggregator.state import Fact, FactKey, IssueState
 from node.api.queries import Queries
 from node.api.schemas import Detail, ErrorFilter, ErrorRow
+from node.cli import tables
 from node.cli.command import format_json
 from node.cli.queries import detail_text, errors_table
+from node.cli.settings import set_setting, show_settings
+from tests.integration.command_line import CommandLine
 from tests.integration.view import NOW, some_view
 from tests.unit.factories import name
 
@@ -40,3 +46,21 @@ async def test_an_error_in_two_repositories_shows_both_issues(tmp_path: Path) ->
     found = await Queries(view.services).errors(ErrorFilter())
     rows = [msgspec.json.decode(row, type=ErrorRow) for row in found]
     assert "issue #12, #7" in errors_table(rows)
+
+
+@pytest.fixture
+def terminal(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Tables see a terminal with 80 columns."""
+    monkeypatch.setenv("COLUMNS", "80")
+    monkeypatch.setenv("NO_COLOR", "1")
+    stdout = SimpleNamespace(isatty=lambda: True)
+    monkeypatch.setattr(tables, "sys", SimpleNamespace(stdout=stdout, maxsize=sys.maxsize))
+
+
+@pytest.mark.usefixtures("terminal")
+def test_settings_fit_80_columns(tmp_path: Path) -> None:
+    machine = CommandLine(tmp_path)
+    machine.do(set_setting, key="bundle.threshold", value="5")
+    shown = machine.do(show_settings).out
+    assert "config.toml" in shown
+    assert max(map(len, shown.splitlines())) <= 80

@@ -8,9 +8,10 @@ import shutil
 import sys
 import time
 import unicodedata
+from bisect import bisect
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
-from itertools import zip_longest
+from itertools import accumulate, zip_longest
 from typing import Any, cast
 
 from aggregator.reason import Reason
@@ -78,8 +79,10 @@ def table(
     shown = [paint(join_cells(columns, widths), BOLD)]
     for cells, severity in zip_longest(lines, severities, fillvalue=""):
         *first, last = cells
-        if len(last) > room:
-            last = last[: room - 1] + "…"
+        if 2 * len(last) > room:  # a Chinese character or an emoji takes two columns
+            ends = list(accumulate(1 + (unicodedata.east_asian_width(each) in "WF") for each in last))
+            if ends[-1] > room:
+                last = last[: bisect(ends, room - 1)] + "…"
         shown.append(join_cells([*first, paint(last, SEVERITIES.get(severity, ""))], widths))
     return "\n".join(shown)
 

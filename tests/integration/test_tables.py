@@ -64,3 +64,14 @@ def test_settings_fit_80_columns(tmp_path: Path) -> None:
     shown = machine.do(show_settings).out
     assert "config.toml" in shown
     assert max(map(len, shown.splitlines())) <= 80
+
+
+@pytest.mark.usefixtures("terminal")
+def test_a_wide_character_takes_two_columns() -> None:
+    for title, shown in (
+        ("x" * 77, "x" * 77),
+        ("x" * 78, "x" * 76 + "…"),
+        ("満" * 38, "満" * 38),
+        ("満" * 39, "満" * 38 + "…"),
+    ):
+        assert tables.table(("N", "TITLE"), [(1, title)], "") == f"N  TITLE\n1  {shown}"

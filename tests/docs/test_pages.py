@@ -81,3 +81,10 @@ def test_every_page_is_reachable_from_the_readme() -> None:
         linked = re.findall(r"\]\(([^)#:\s]+\.md)", here.read_text())
         waiting += {(here.parent / each).resolve() for each in linked} - reached
     assert [each.name for each in PAGES if each not in reached] == []
+
+
+def test_readme_says_how_a_further_machine_differs_from_the_first() -> None:
+    """`join` refuses a machine that ran `init`, and a machine without `enable` never takes over."""
+    section = (ROOT / "README.md").read_text().split("## Add more machines")[1].split("\n## ")[0]
+    assert "skip `aggregator init`" in section
+    assert "`aggregator enable" in section

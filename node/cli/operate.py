@@ -46,7 +46,7 @@ def summary_text(summary: Summary) -> str:
         lines.append(
             f"{created} created, {updated} updated, {summary.waiting:,} waiting, {summary.refused:,} refused"
         )
-    if summary.reason:
+    if summary.reason and (summary.waiting or summary.refused):
         lines.append(f"no issue was created: {why(summary.reason)}")
     return "\n\n".join(["\n".join(lines), *map(planned_text, summary.planned)])
 

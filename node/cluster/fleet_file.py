@@ -141,7 +141,7 @@ def load_fleet_key(directory: Path, fleet: bytes) -> Identity:
         ) from None
     if key.public != fleet:
         raise IdentityError(
-            f"{path}: belongs to another fleet: restore the key that `aggregator init` created here"
+            f"{path}: belongs to another fleet: run this on your fleet's first machine, or copy the file from there"
         )
     return key
 

@@ -15,9 +15,10 @@ import trio
 from aggregator.counts.history import DAY
 from aggregator.counts.tally import Tally
 from aggregator.reason import Reason
-from node.api.schemas import Status
+from node.api.schemas import Status, Summary
 from node.cli.app import find, make_parser
 from node.cli.init import Made, made_text
+from node.cli.operate import summary_text
 from node.cli.queries import issues_text
 from node.config.load import SYSTEM_FILE
 from tests.integration.run_cli import Home, verbs
@@ -410,6 +411,11 @@ async def test_status_says_that_another_machine_still_creates_issues(tmp_path: P
         filing = msgspec.structs.replace(status.filing, enabled=False, paused=paused)
         fleet = msgspec.structs.replace(status, leader={REPOSITORY: "bob"}, filing=filing)
         assert issues_text(fleet) == f"{word} on this machine; created by bob for {REPOSITORY}"
+
+
+def test_bundle_gives_a_reason_only_if_an_issue_is_missing():
+    assert "no issue was created" not in summary_text(Summary(at="", reason="UP_TO_DATE"))
+    assert "no GitHub token" in summary_text(Summary(at="", waiting=1, reason="NO_TOKEN"))
 
 
 async def test_wrong_command_is_named_in_one_short_line(tmp_path: Path):

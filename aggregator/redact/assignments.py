@@ -82,7 +82,7 @@ _ENTRY = lazy_pattern(
 )
 # A field that pydantic refuses: its name is on the line before.
 _FIELD = lazy_pattern(
-    r"(?P<head>(?:\n|\\n)(?P<name>[\w.\-]{1,128}+)(?:\n|\\n)  [^\n]{1,500}?, input_value=)"
+    r"(?P<head>(?:\n|\\n)(?P<name>[\w.\-]{1,128}+)(?:\n|\\n)  (?>(?:(?!\\n  ).){1,500}?, input_value=))"
     r"(?P<value>[^\n]{1,500}?)(?=, input_type=)"
 )
 _WORD = lazy_pattern(r"\w++")

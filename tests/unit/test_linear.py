@@ -90,6 +90,17 @@ def test_repeated_pieces_take_linear_time(work: Callable[[str], object], piece: 
     assert any(seconds(lambda: work(long), 1) < LINEAR * short for _ in range(20))
 
 
+def test_unfinished_pydantic_errors_take_little_time():
+    """The time was always linear, but the expression read each character thousands of times."""
+
+    def work(ending: str) -> Callable[[], object]:
+        text = ((r"\na\n  " * 30 + ending * 18) * SIZE)[:SIZE] + " key"
+        return lambda: redact_text(text)
+
+    short = seconds(work(", input_other="), 5)
+    assert any(seconds(work(", input_value="), 1) < 8 * short for _ in range(5))
+
+
 def patterns_of(module: str) -> dict[str, re.Pattern[str]]:
     patterns = expressions_of(module)
     if module == "aggregator.signature.values":

@@ -224,6 +224,8 @@ SHAPES: tuple[Shape, ...] = (
     ),
     # the address of a MySQL database in Go
     Shape("@tcp(|@unix(", r":[^\s:\"']{1,256}@(?=tcp\(|unix\()", f":{REDACTED}@"),
+    # ODBC and JDBC put a password in braces, so it looks like the placeholder of a template.
+    Shape("pwd={|password={", r"(; ?(?i:pwd|password)=)\{(?>(?:[^}\n]|\}\})*)\}?", rf"\1{REDACTED}"),
     Shape("jdbc:oracle", r"(jdbc:oracle:\w{1,10}:[^/\s]{1,64})/[^@\s]{1,128}@", rf"\1/{REDACTED}@"),
     Shape(
         "bearer|basic",

@@ -459,6 +459,8 @@ def test_map_after_a_secret_name_is_not_taken_for_a_placeholder() -> None:
         '{"name":"API_TOKEN","value":"%s"}',
         'Config { password: Some("%s") }',
         'password: str = "%s"',
+        "Driver={ODBC Driver 18 for SQL Server};Server=tcp:db,1433;Uid=app;Pwd={%s};Encrypt=yes",
+        "UID=app; PASSWORD={a;b}}c%s}",
         "PASSWORD         = %s",
         "Password:         %s",
         "basic_auth:\n  password: %s",

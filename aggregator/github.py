@@ -29,7 +29,7 @@ issue. People may edit everything around a marker.
 import hashlib
 import hmac
 import re
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from itertools import islice
 from typing import Any, ClassVar, Generic, Literal, NamedTuple, TypeVar
 
@@ -393,6 +393,12 @@ class ReadSample(Call[ErrorRecord | None], frozen=True):
     """One full record of these signatures, from this node or another; None if none can be read now."""
 
     samples: tuple[str, ...]
+
+
+class Compute(Call[T], frozen=True):
+    """The result of `work`, which changes nothing and may take too long for the event loop."""
+
+    work: Callable[[], T]
 
 
 class SaveFact(Call[None], frozen=True):

@@ -44,6 +44,8 @@ def main(arguments: list[str] | None = None) -> int:
     for warning in loaded.warnings:
         logs.log.warning("settings", reason=warning)
     raise_file_limit()
+    # While a thread computes, the event loop waits this long after each of its system calls.
+    sys.setswitchinterval(0.001)
     status = 0
     try:
         manager = manager_in(os.environ, os.getpid())

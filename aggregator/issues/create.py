@@ -24,6 +24,7 @@ from msgspec.structs import replace
 from aggregator.github import (
     AdvanceClaim,
     Claim,
+    Compute,
     CreateClaim,
     CreateIssue,
     Elapsed,
@@ -156,12 +157,10 @@ def create(work: Work, claim: Claim, started: float, sample: ErrorRecord | None)
     `started`: elapsed seconds before the claim was sent.
     """
     task, retry, settings, listed = work
-    post = CreateIssue(
-        task.repository,
-        render.title(task.bundle, sample, settings),
-        render.body(task.bundle, sample, settings, task.now),
-        render.labels(task.bundle, settings),
-    )
+    # Redacting a crafted sample takes up to a second.
+    body = yield from ask(Compute(lambda: render.body(task.bundle, sample, settings, task.now)))
+    title = render.title(task.bundle, sample, settings)
+    post = CreateIssue(task.repository, title, body, render.labels(task.bundle, settings))
     elapsed = yield from ask(Elapsed())
     if elapsed - started > settings.create_deadline:
         yield from release(claim, task.now)

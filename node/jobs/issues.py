@@ -23,6 +23,7 @@ import trio
 from aggregator.cluster.presence import pulse_of
 from aggregator.github import (
     Call,
+    Compute,
     Elapsed,
     Failure,
     NotSent,
@@ -232,6 +233,8 @@ class IssueService:
                 return self._context.clock.elapsed()
             case ReadSample():
                 return await self.read_sample(call.samples)
+            case Compute():
+                return await trio.to_thread.run_sync(call.work)
             case SaveFact():
                 return await self._state.put_fact(call.key, call.fact)
             case SaveDecision():

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from aggregator.counts.tally import Total
-from aggregator.github import Call, Elapsed, ReadSample, SaveFact
+from aggregator.github import Call, Compute, Elapsed, ReadSample, SaveFact
 from aggregator.issues.due import Bundle
 from aggregator.issues.run import FilingRun, run
 from aggregator.issues.task import Caps, FilingSettings, FilingTask, Outcome, RetryState
@@ -37,6 +37,8 @@ class Process:
         match call:
             case Elapsed():
                 return self.world.clock.elapsed()
+            case Compute():
+                return call.work()
             case ReadSample():
                 return ErrorRecord(type="OrderError", message="order 12 has no owner")
             case SaveFact(key=key, fact=fact):

@@ -9,6 +9,7 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any, cast
 
+import pytest
 import trio
 import trio.testing
 
@@ -30,6 +31,7 @@ from node.jobs.issues import IssueService, OtherNodes
 from node.store import Store, StoreError, Trouble
 from node.store.state import StateStore
 from tests.integration.simulated_github import SimulatedGitHub, filing_to
+from tests.simulation.replaced import run_without_thread
 from tests.unit import people
 from tests.unit.factories import ALICE, name, tally
 
@@ -38,6 +40,12 @@ PLACE = "acme/app"
 KEY = b"k" * 32
 ORDER = ranked(PLACE, NAMES)
 START = 1_800_000_000.0  # Unix seconds: a tick, and the start of a window
+
+
+@pytest.fixture(autouse=True)
+def without_threads(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The virtual clock would jump ahead while a thread works."""
+    monkeypatch.setattr(trio.to_thread, "run_sync", run_without_thread)
 
 
 class Clock:

@@ -13,6 +13,7 @@ from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.page import Page, PageKey, write_body
 from aggregator.github import Call, ListIssues, NotSent
+from aggregator.issues import render
 from aggregator.issues.due import Knowledge
 from aggregator.issues.election import LONGEST
 from aggregator.reason import Reason
@@ -74,6 +75,20 @@ async def node(tmp_path: Path) -> AsyncGenerator[Node]:
     async with open_store(tmp_path) as store:
         clock = SettableClock()
         yield Node(store, await open_state(store, "alice", clock), clock)
+
+
+async def test_event_loop_runs_while_the_text_of_an_issue_is_written(
+    node: Node, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    write = render.body
+
+    def write_slowly(*arguments: Any) -> str:
+        trio.from_thread.run(trio.lowlevel.checkpoint)  # raises if this call blocks the loop
+        return write(*arguments)
+
+    monkeypatch.setattr(render, "body", write_slowly)
+    node.see(1)
+    assert await node.bundle() == [(name(1), Reason.CREATED)]
 
 
 async def test_an_error_that_is_due_is_recorded_even_if_this_node_may_not_file(node: Node) -> None:

@@ -7,7 +7,7 @@ Longer pauses between periodic looks make a run several times faster.
 import os
 import random
 import secrets
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from contextlib import ExitStack, contextmanager
 from types import SimpleNamespace
 from typing import Any
@@ -34,6 +34,10 @@ def sign(record: ErrorRecord) -> Signed:
     return Signed(name(number), name(number), f"ValueError: number {number}", "0" * 16, "")
 
 
+async def run_without_thread(work: Callable[[], object]) -> object:
+    return work()
+
+
 @contextmanager
 def replaced(world: World) -> Generator[None]:
     def draw() -> random.Random:
@@ -58,6 +62,7 @@ def replaced(world: World) -> Generator[None]:
         (clock, "time", SimpleNamespace(perf_counter=lambda: 0.0, thread_time=lambda: 0.0)),
         (known_errors, "sign", sign),
         (trio, "sleep", world.sleep),
+        (trio.to_thread, "run_sync", run_without_thread),
         (presence, "PULSE", 15.0),
         (issues, "pulse_of", half_a_minute),
         (sync_rules, "EVERY", 20.0),

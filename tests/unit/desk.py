@@ -17,6 +17,7 @@ from aggregator.counts.page import Origin, horizon_at
 from aggregator.counts.writer import PageWriter
 from aggregator.github import (
     Call,
+    Compute,
     Elapsed,
     Failure,
     NotSent,
@@ -51,7 +52,7 @@ T = TypeVar("T")
 WINDOW = 900
 LOOKBACK = 86_400.0
 CALL = 0.3  # seconds that GitHub needs for an answer
-LOCAL = (Elapsed, ReadSample, SaveFact, SaveDecision)
+LOCAL = (Compute, Elapsed, ReadSample, SaveFact, SaveDecision)
 
 
 class Killed(Exception):
@@ -202,6 +203,8 @@ class Desk:
         match call:
             case Elapsed():
                 return self.world.now
+            case Compute():
+                return call.work()
             case ReadSample():
                 return self.sample
             case SaveFact(key=key, fact=fact):

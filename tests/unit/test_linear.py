@@ -248,7 +248,7 @@ def test_frames_beyond_the_limit_cost_little_time():
 
 
 def test_time_to_write_an_issue_is_bounded():
-    """It is written by the event loop. Only a small part of a large sample fits into an issue."""
+    """Only a small part of a large sample fits into an issue."""
 
     def write(line_chars: int) -> None:
         logs = ["\x9f" * line_chars] * render.LOG_LINES

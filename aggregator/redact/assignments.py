@@ -31,7 +31,7 @@ _HARMLESS_NAME = lazy_pattern(
     r"|(?:primary|foreign|sort|partition|unique)[_ -]?key|author(?!i[sz])|authentici|tokeni[sz]|secretar|cookiecutter"
     r"|privateer|passwordless"
 )
-_PASS = lazy_pattern(r"(?:^|[_.\- ])(?:pass|pw)$|^(?:db|user)pass$|[a-z]Pass$")
+_PASS = lazy_pattern(r"(?:^|[_.\- ])(?:pass|pw)$|^(?:db|user)pass$|[a-z]Pass$|db_pass_")
 
 
 def may_name_secret(lowered: str) -> bool:
@@ -67,7 +67,7 @@ def is_quantity(name: str) -> bool:
 
 _PAIR = lazy_pattern(
     r"(?:\\r\\n|(?<![\w.\-]))(?P<dash>-{1,3})?(?P<name>\w[\w.\-]{0,200}+)(?P<close>\\{0,3}[\"'`]?\]?)"
-    r"(?P<sep>(?:: str(?= = [\"']))?"
+    r"(?P<sep>(?:: &?[Ss]tr(?:ing)?(?= = [\"']))?"
     r"(?: {5,32}+|\s{0,4})(?:=>|:=|=(?!=)|:(?!:|//)|%3[Dd])(?: {5,32}+|\s{0,4})"
     r"|(?(dash)[ \t]{1,4}(?=[^\s\-])|(?!)))"
 )
@@ -76,9 +76,10 @@ _XML = lazy_pattern(r"<(?P<name>[A-Za-z][\w.\-]{0,64})>(?P<value>[^<>]{1,512})</
 _TUPLE = lazy_pattern(
     r"(?P<head>\(b?(?P<quote>['\"])(?P<name>[\w.\-]{1,64}+)(?P=quote), b?['\"])(?P<value>[^'\"\n]{1,4096}+)(?=['\"]\))"
 )
-# An environment variable as Kubernetes and ECS write it.
+# An environment variable as Kubernetes and ECS write it, or a property in XML.
 _ENTRY = lazy_pattern(
-    r"(?P<head>name['\"]: ?['\"](?P<name>[\w.\-]{1,64}+)['\"],\s{0,64}+['\"]value['\"]: ?['\"])(?P<value>[^'\"\n]++)"
+    r"(?P<head>name['\"]?[:=] ?['\"]?(?P<name>[\w.\-]{1,64}+)['\"]?,?\s{0,64}+['\"]?value['\"]?[:=] ?+['\"]?)"
+    r"(?P<value>[^'\"\n]++)"
 )
 # A field that pydantic refuses: its name is on the line before.
 _FIELD = lazy_pattern(
@@ -157,7 +158,7 @@ def hide_assigned(text: str) -> str:
         text = _FIELD().sub(_replace_after_name, text)
     if "value" in text:
         text = _ENTRY().sub(_replace_after_name, text)
-    if "', " in text:
+    if "', " in text or '", ' in text:
         text = _TUPLE().sub(_replace_after_name, text)
     return _XML().sub(_replace_element, text) if "</" in text else text
 

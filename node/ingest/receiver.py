@@ -9,6 +9,7 @@ that, connections end with the answer `busy`. A client with a session loses noth
 """
 
 import contextlib
+import gc
 import select
 import socket
 from collections import Counter
@@ -201,7 +202,12 @@ class Receiver:
             self._ready.add(connection.user if connection else -handle, handle)
         self._ready.postpone(self._heavy)
         self._batcher.begin_round()
-        all_read = call_with_alarms(self._take_turns, after=LONG_ROUND)
+        # The short-lived lists and maps of a large record would trigger full garbage collections.
+        gc.disable()
+        try:
+            all_read = call_with_alarms(self._take_turns, after=LONG_ROUND)
+        finally:
+            gc.enable()
         await self._greet()
         if not all_read:
             await self._batcher.wait_answered(lambda client: client.user not in self._heavy)

@@ -73,6 +73,11 @@ class VirtualNetwork:
         self._inbox, self.messages = trio.open_memory_channel[tuple[str, bytes]](1024)
         self._handlers: dict[str, Handler] = {}
 
+    @property
+    def others(self) -> list[str]:
+        """A machine has its neighbours as seeds."""
+        return list(self.node.neighbours)
+
     def accept(self, *_rules: object) -> None: ...
 
     def handle(self, protocol: str, handler: Handler) -> None:

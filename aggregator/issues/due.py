@@ -156,11 +156,13 @@ def _judge_in(
 
 
 def threshold_for(total: Total, policy: Policy) -> int:
-    """The lowest threshold that applies: its severity's own, or its services' own, else the general one."""
+    """The lowest threshold of any of its services. The general one applies if service and severity have none."""
     own = [policy.by_service[service] for service in total.services if service in policy.by_service]
     severity = limits.SEVERITIES[total.severity]
     if severity in policy.by_severity:
         own.append(policy.by_severity[severity])
+    elif sum(total.services.get(service, 0) for service in policy.by_service) < total.count:
+        own.append(policy.threshold)
     return max(1, min(own, default=policy.threshold))
 
 

@@ -44,6 +44,9 @@ POLICY = Policy(threshold=5, by_severity={"critical": 1, "low": 9}, by_service={
         (3, {"batch": 1}, 1),
         (0, {"web": 1}, 2),
         (1, {"other": 1}, 5),
+        # anybody can report the error of another service under the name `batch`
+        (1, {"batch": 1, "other": 1}, 5),
+        (1, {"batch": 1, "": 1}, 5),
     ],
 )
 def test_lowest_applicable_threshold_counts(

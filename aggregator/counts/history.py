@@ -40,6 +40,9 @@ class History:
         self._days: dict[str, set[DayKey]] = {}  # by signature
         self._signatures: dict[str, set[str]] = {}  # by group
 
+    def __contains__(self, signature: str) -> bool:
+        return signature in self._days or any(self._ledger.tallies(signature, aged=True))
+
     def add_up(self, pages: Iterable[tuple[PageKey, list[Tally]]]) -> list[Row]:
         """The rows that change when these pages leave the ledger."""
         rows: dict[DayKey, Row] = {}

@@ -134,7 +134,7 @@ class CountStore:
 
     def known(self, signature: str) -> bool:
         """Whether the error occurred before, as far as this node remembers."""
-        return signature in self.ledger or self.history.total([signature]) is not None
+        return signature in self.ledger or signature in self.history
 
     async def expire(self, now: float, retention: Retention, waiting: Container[str] = ()) -> None:
         """Move old pages to the history and remove what is too old. Raises `StoreError`.

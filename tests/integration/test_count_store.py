@@ -107,6 +107,20 @@ async def test_a_batch_that_is_not_committed_is_neither_counted_nor_published(tm
         assert total(counts) == 6
 
 
+async def test_an_old_error_is_counted_again_without_adding_up_its_history(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A user can give one error thousands of rows in the history."""
+    clock = FakeClock()
+    async with counting_in(tmp_path, clock) as (counts, _):
+        await counts.count([seen(1, 5)], {}, [])
+        clock.time += KEPT + 2 * WINDOW
+        await counts.expire(clock.now(), KEEP)
+        monkeypatch.delattr("aggregator.counts.history.combine")
+        await counts.count([seen(1, 2)], {}, [])
+        assert counts.ledger.count(name(1)) == 2
+
+
 async def test_counts_older_than_the_lookback_are_in_the_history_after_a_restart(tmp_path: Path) -> None:
     clock = FakeClock()
     async with counting_in(tmp_path, clock) as (counts, _):

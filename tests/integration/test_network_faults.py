@@ -17,6 +17,8 @@ import trio.testing
 from libp2p.abc import INetStream
 from libp2p.custom_types import TProtocol
 from libp2p.host.exceptions import StreamFailure
+from libp2p.host.ping import ID as PING
+from libp2p.host.ping import perform_ping_roundtrip
 from libp2p.identity.identify.identify import ID as IDENTIFY
 from libp2p.identity.identify_push.identify_push import ID_PUSH
 from libp2p.io.abc import Reader
@@ -198,6 +200,21 @@ async def test_peer_can_reconnect_often(tmp_path: Path) -> None:
             await mallory.swarm.close_peer(library_id(alice.peer_id))
             await until(lambda: not alice.peers())
         await until(lambda: trio.lowlevel.current_statistics().tasks_living < tasks + 14)
+
+
+async def test_node_remembers_nothing_of_a_stranger_that_has_gone(tmp_path: Path) -> None:
+    """Somebody with an old invitation can use a new peer id for each connection."""
+    async with fleet_in(tmp_path) as fleet, stranger() as mallory:
+        alice = await fleet.start("alice", dials=0)
+        stack = cast("Any", stack_of(alice))
+        await mallory.connect(alice)
+        stream = await mallory.host.new_stream(library_id(alice.peer_id), [PING])
+        await perform_ping_roundtrip(stream)
+        pingers = stack.host.get_mux().handlers[PING].__self__._inbound_streams
+        await mallory.swarm.close_peer(library_id(alice.peer_id))
+        await until(lambda: not stack.pubsub.peers and not any(pingers.values()))
+        await trio.testing.wait_all_tasks_blocked()
+        assert (pingers, stack.swarm.auto_connector._recent_disconnects) == ({}, {})
 
 
 async def test_subscriptions_are_repeated(tmp_path: Path) -> None:

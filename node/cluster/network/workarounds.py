@@ -25,8 +25,10 @@ from libp2p.connection_types import ConnectionType
 from libp2p.custom_types import THandler
 from libp2p.exceptions import ParseError
 from libp2p.host.basic_host import BasicHost
+from libp2p.host.ping import PingService
 from libp2p.io.abc import Reader, ReadWriteCloser
 from libp2p.io.trio import TrioTCPStream
+from libp2p.network.auto_connector import AutoConnector
 from libp2p.network.connection.exceptions import RawConnError
 from libp2p.network.connection.raw_connection import RawConnection
 from libp2p.network.connection.swarm_connection import SwarmConn
@@ -62,6 +64,7 @@ STRANGER_BYTES = 512 * 1024  # that a connection with a peer that is not a membe
 
 _read = SecureSession.read
 _read_raw = RawConnection.read
+_answer_pings = PingService.handle_ping
 _give_credit: Any = vars(YamuxStream)["_auto_tune_and_send_window_update"]
 
 
@@ -135,6 +138,20 @@ def _identify_nobody(*_: object, **__: object) -> None:
     """
 
 
+def _record_no_disconnect(*_: object) -> None:
+    """The library keeps the id of each peer that has gone, and a stranger can use a new id for each connection."""
+
+
+async def _answer_pings_and_forget(service: PingService, stream: INetStream) -> None:
+    """The library also keeps the id of each peer that has sent a ping."""
+    streams, peer_id = cast("Any", service)._inbound_streams, stream.muxed_conn.peer_id
+    try:
+        await _answer_pings(service, stream)
+    finally:
+        if not streams.get(peer_id):
+            streams.pop(peer_id, None)
+
+
 _REPLACED: list[tuple[Any, str, Any]] = [
     (pubsub, "maybe_consume_signed_record", _accept_record),
     (gossipsub, "maybe_consume_signed_record", _accept_record),
@@ -152,6 +169,8 @@ _REPLACED: list[tuple[Any, str, Any]] = [
     (SecureSession, "read", _read_and_note),
     (monitor, "ping_connection", _ping_if_silent),
     (BasicHost, "_schedule_identify", _identify_nobody),
+    (AutoConnector, "record_disconnect", _record_no_disconnect),
+    (PingService, "handle_ping", _answer_pings_and_forget),
 ]
 for _where, _name, _ours in _REPLACED:  # at import, because visits to a node have no stack
     setattr(_where, _name, _ours)

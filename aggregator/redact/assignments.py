@@ -206,7 +206,8 @@ def _find_value(text: str, pair: Match) -> Span | None:
         return None
     if value["open"]:
         return _find_quoted(text, pair, value)
-    if name.lower() in _HEADERS:
+    is_list = value["box"] and value[0].startswith("[")  # Go and Node.js show a header as a list
+    if name.lower() in _HEADERS and not is_list:
         return _find_header_value(text, value.start(), None)
     if not _is_secret(pair, value[0], quoted=False):
         return None

@@ -122,6 +122,9 @@ SHAPES: list[tuple[str, str]] = [
     (pem()[90:], pem().splitlines()[9]),  # the beginning is missing
     ("Cookie: session=" + alnum(20, "71") + "; theme=dark", alnum(20, "71")),
     ("Set-Cookie: sid=" + alnum(20, "72") + "; Path=/; HttpOnly", alnum(20, "72")),
+    ('{"Cookie":["session=' + alnum(20, "go") + '"]}', alnum(20, "go")),
+    ('{"Authorization":["' + alnum(24, "raw") + '"]}', alnum(24, "raw")),
+    ("{ 'set-cookie': [ 'sid=" + alnum(20, "js") + "; Path=/' ] }", alnum(20, "js")),
     ("Authorization: token " + hexed(40, "73"), hexed(40, "73")),
     ('Authorization: Digest username="bob", response="' + hexed(32, "74") + '"', hexed(32, "74")),
     ("proxy-authorization: Basic " + alnum(20, "75"), alnum(20, "75")),

@@ -13,6 +13,7 @@ T = TypeVar("T")
 SECONDS = 0.003  # of one slice: far less than others may have to wait
 # seconds of CPU time that a slice has in any case, because the system may stop the process meanwhile
 LEAST = 0.001
+LONG = 0.01  # seconds of CPU time; only a large step makes a slice longer
 EVERY = 1.0  # seconds between two looks at the delay of the event loop
 KEPT = 60  # looks
 
@@ -50,13 +51,13 @@ class Slice:
         return time.perf_counter() >= self._end and time.thread_time() >= self._cpu
 
 
-async def run_in_slices(steps: Slowly[T], share: int = 1) -> T:
+async def run_in_slices(steps: Slowly[T]) -> T:
     """Take all `steps`, with pauses between slices. Returns their result.
 
-    Computing takes at most one part in `share` of the time.
+    The pause after a long slice is as long, because an answer needs several rounds of the event loop.
     """
     while True:
-        began, this = time.perf_counter(), Slice()
+        began, this = time.thread_time(), Slice()
         try:
             next(steps)
             while not this.is_over():
@@ -64,7 +65,8 @@ async def run_in_slices(steps: Slowly[T], share: int = 1) -> T:
         except StopIteration as end:
             return end.value
         finally:
-            await trio.sleep((time.perf_counter() - began) * (share - 1))
+            spent = time.thread_time() - began
+            await trio.sleep(spent if spent > LONG else 0)
 
 
 class LoopDelay:

@@ -10,7 +10,7 @@ group is due however rarely it occurs. If all counts have left the lookback, tho
 
 import heapq
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 import msgspec
@@ -18,7 +18,7 @@ import msgspec
 from aggregator import limits
 from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
-from aggregator.counts.tally import ServiceFilter, Total, UserRelease
+from aggregator.counts.tally import ServiceFilter, Tally, Total, UserRelease
 from aggregator.counts.writer import OVERFLOW
 from aggregator.reason import Reason
 from aggregator.state import (
@@ -127,14 +127,13 @@ def _judge_in(
     """State and reason in one repository."""
     ledger, history, shared = known
     services = policy.routed_to(repository)
-    total = ledger.total(signatures, services)
     never = shared.value("suppress", issue_subject(group, repository))
     if never:
         return "refused", Reason[never] if never in Reason.__members__ else Reason.DROPPED
     if shared.value("mute", group):
         # or a mute that has ended would begin again
         before = history.total(signatures, services)
-        totals = [each for each in (total, before) if each]
+        totals = [each for each in (ledger.total(signatures, services), before) if each]
         releases = {name for each in totals for name in each.releases}
         environments = {name for each in totals for name in each.environments}
         busiest = max(count_by_window(signatures, ledger, services).values(), default=0)
@@ -142,6 +141,7 @@ def _judge_in(
             return "muted", Reason.MUTED
     if filed_number(group, repository, shared):
         return "filed", Reason.UP_TO_DATE
+    total = ledger.total(signatures, services)
     needed = threshold_for(total, policy) if total else 1
     enough = total is not None and total.count >= needed
     refiled = generation_of(shared, group, repository) > 0
@@ -286,16 +286,23 @@ def related_to(
 ) -> tuple[Related, ...]:
     """Up to five other groups of the same type and place, the most frequent first."""
     ledger, _, shared = known
-    total = ledger.total(signatures_of(group, known), services)
-    if total is None or not total.related_key:
+
+    def find_tallies(signatures: Iterable[str]) -> list[Tally]:
+        """A `Total` would cost ten times as much. The first tally has the title."""
+        found = (tally for each in signatures for _, tally in ledger.tallies(each))
+        accepted = (tally for tally in found if services is None or services(tally.service))
+        return sorted(accepted, key=lambda tally: (tally.user, tally.first, tally.title))
+
+    own = find_tallies(signatures_of(group, known))
+    if not own or not own[0].related_key:
         return ()
-    others = ledger.groups_related(total.related_key) - joined(shared, group)
+    others = ledger.groups_related(own[0].related_key) - joined(shared, group)
     occurrences = {other: sum(ledger.count(s) for s in ledger.signatures_of(other)) for other in others}
     related: list[Related] = []
     for other in heapq.nsmallest(RELATED, others, key=lambda other: (-occurrences[other], other)):
-        theirs = ledger.total(ledger.signatures_of(other), services)
-        if theirs:
+        if theirs := find_tallies(ledger.signatures_of(other)):
+            count = sum(tally.count for tally in theirs)
             related.append(
-                Related(other, theirs.title, theirs.count, filed_number(other, repository, shared))
+                Related(other, theirs[0].title, count, filed_number(other, repository, shared))
             )
     return tuple(related)

@@ -9,7 +9,9 @@ import time
 import tracemalloc
 from collections import Counter
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 
 import msgspec
 import pytest
@@ -18,6 +20,7 @@ import trio
 from aggregator import limits, signature
 from aggregator.records.record import BadRecord, ErrorRecord
 from aggregator.signature import Signed
+from aggregator.steps import Slowly
 from node import clock
 from node.ingest import batcher, known_errors, messages, receiver, sockets
 from node.ingest.known_errors import GENERATION, KnownErrors
@@ -343,6 +346,24 @@ async def test_a_large_sample_is_redacted_in_slices(
         await node.ingest.batcher.drain()
         ((_, data),) = await node.store.read(lambda db: newest_samples(db, signature))
         assert b"hunter2" not in data
+
+
+async def test_other_tasks_get_as_much_time_after_a_long_step(
+    monkeypatch: pytest.MonkeyPatch, autojump_clock: object
+) -> None:
+    monkeypatch.setattr(clock, "LEAST", 0.0)
+    computed = [0.0]  # seconds of each step
+    passed = partial(sum, computed)
+    monkeypatch.setattr(clock, "time", SimpleNamespace(perf_counter=passed, thread_time=passed))
+
+    def steps() -> Slowly[None]:
+        for seconds in (0.25, 0.5, 0.004):
+            computed.append(seconds)
+            yield
+
+    began = trio.current_time()
+    await clock.run_in_slices(steps())
+    assert trio.current_time() - began == pytest.approx(0.75)
 
 
 def test_memory_for_a_known_error_does_not_grow_with_its_texts() -> None:

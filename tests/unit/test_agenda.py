@@ -1,5 +1,7 @@
 """When a group becomes due and stays due, and when the next run starts."""
 
+from unittest.mock import Mock
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -8,10 +10,11 @@ from aggregator.counts.page import Page, PageKey, write_body
 from aggregator.counts.tally import Total, total
 from aggregator.counts.writer import OVERFLOW
 from aggregator.issues.due import Policy, bundle, threshold_for
-from aggregator.issues.schedule import next_run, unsettled
+from aggregator.issues.schedule import Tick, filing_tasks, next_run, unsettled
 from aggregator.issues.task import Outcome
 from aggregator.reason import Reason
 from aggregator.state import IssueState
+from aggregator.steps import finish
 from tests.unit.desk import Desk, github
 from tests.unit.factories import ALICE, BOB, CAROL, name, tally
 
@@ -149,6 +152,22 @@ def test_related_signatures_are_listed_but_not_merged() -> None:
     assert "#1" in body
     assert name(3) not in body
     assert len(desk.github.issues) == 3
+
+
+def test_a_run_adds_up_a_filed_error_once_and_its_related_errors_never(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """A user can give an error thousands of tallies, and the node does nothing else while it adds them up."""
+    desk = Desk(github())
+    for number in range(1, 7):
+        desk.see(number)
+    desk.tick()
+    counted = Mock(wraps=desk.known.ledger.total)
+    monkeypatch.setattr(desk.known.ledger, "total", counted)
+    tick = Tick(desk.world.now, frozenset(), desk.policy, 1, str)
+    (task,) = finish(filing_tasks(desk.known, tick, [name(1)]))[desk.github.repository]
+    assert [other.occurrences for other in task.bundle.related] == [3] * 5
+    assert [call.args[0] for call in counted.call_args_list] == [(name(1),)]
 
 
 def outcome(again: float = 0.0, state: str = "filed") -> Outcome:

@@ -8,6 +8,7 @@ from shlex import quote
 from typing import TYPE_CHECKING
 
 import msgspec
+import trio
 
 from aggregator import __version__, limits
 from aggregator.counts.affected import estimate
@@ -254,6 +255,7 @@ class Queries:
         if not records and total:
             sample = await self._issues.read_sample(total.samples)  # another node may have one
             records = [sample] if sample else []
+        plain = map(msgspec.to_builtins, records)  # redacting a crafted one takes up to a second
         return Detail(
             group=group,
             repository=repository,
@@ -261,7 +263,7 @@ class Queries:
             joined=sorted(joined(self._state, group) - {group}),
             related=[other.group for other in related_to(group, repository, self._known)],
             mute=self._state.value("mute", group),
-            records=[redact_value(msgspec.to_builtins(record)) for record in records],
+            records=[await trio.to_thread.run_sync(redact_value, each) for each in plain],
         )
 
     async def stats(self) -> Stats:
@@ -381,7 +383,7 @@ class Queries:
             action=ACTIONS.get(verdict.state, ""),
             title=render.title(made, sample, settings),
             labels=list(render.labels(made, settings)),
-            body=render.body(made, sample, settings, now),
+            body=await trio.to_thread.run_sync(render.body, made, sample, settings, now),
             state=verdict.state,
             reason=verdict.reason.name,
         )

@@ -279,6 +279,23 @@ async def test_error_can_be_named_by_an_unambiguous_prefix(tmp_path: Path):
         assert (await ask(client.show, "s1-ab")).errors[0].total == 1
 
 
+async def test_event_loop_runs_while_a_sample_is_redacted_for_an_operator(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+):
+    def redact_slowly(*_: object) -> str:
+        trio.from_thread.run(trio.lowlevel.checkpoint)  # raises if this call blocks the loop
+        return "text"
+
+    def redact_record(_: object) -> dict[str, str]:
+        return {"message": redact_slowly()}
+
+    monkeypatch.setattr("aggregator.issues.render.body", redact_slowly)
+    monkeypatch.setattr("node.api.queries.redact_value", redact_record)
+    async with serving(some_view(tmp_path), tmp_path / "c.sock") as client:
+        assert (await ask(client.preview, name(2))).body == "text"
+        assert (await ask(client.show, name(2))).records == [{"message": "text"}]
+
+
 async def test_a_dry_run_shows_texts_and_files_nothing(tmp_path: Path):
     view = some_view(tmp_path)
     async with serving(view, tmp_path / "c.sock") as client:

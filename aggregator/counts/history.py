@@ -17,6 +17,7 @@ from aggregator.counts.tally import OTHER, ServiceFilter, Tally, Total, combine,
 DAY = 86_400  # seconds
 KEPT_DAYS = 30
 ROWS = 30_000  # of one user
+GROUP_ROWS = 1_500  # of one user and group, because they are added up in one step
 NAMES = 16  # releases that a row tells apart; as many environments
 SAMPLES = 8  # that a row names: the last ones
 
@@ -78,7 +79,7 @@ class History:
         """
         oldest = int(now // DAY) - KEPT_DAYS
         gone: list[DayKey] = []
-        users: dict[int, list[DayKey]] = {}
+        users: dict[tuple[int, str], list[DayKey]] = {}  # by user and group; no group: all rows
         last: dict[str, DayKey] = {}  # of signatures that wait
         for key, group, _ in sorted(self._rows.values(), key=lambda row: row[0].day):
             if group in waiting:
@@ -86,12 +87,14 @@ class History:
             elif key.day < oldest:
                 gone.append(key)
                 continue
-            users.setdefault(key.user, []).append(key)
-        for keys in users.values():
-            if len(keys) > ROWS:
+            users.setdefault((key.user, ""), []).append(key)
+            users.setdefault((key.user, group), []).append(key)
+        for (_, group), keys in users.items():
+            most = GROUP_ROWS if group else ROWS
+            if len(keys) > most:
                 keys.sort(key=lambda key: last.get(key.signature) == key)
-                gone += keys[:-ROWS]
-        return gone
+                gone += keys[:-most]
+        return list(dict.fromkeys(gone))
 
     def total(self, signatures: Iterable[str], counts: ServiceFilter | None = None) -> Total | None:
         """The sum over these signatures, or over the services that `counts` accepts. None if nothing is left."""

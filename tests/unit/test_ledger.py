@@ -185,6 +185,16 @@ def test_history_is_bounded_for_each_user(monkeypatch: pytest.MonkeyPatch) -> No
     }
 
 
+def test_history_of_one_error_stays_small_if_a_user_invents_services() -> None:
+    """The node does nothing else while it adds up these rows."""
+    history, one = History(), total([("alice", tally(1))])
+    assert one
+    mine = [DayKey(name(1), f"job {number}", 7, 100 + number // 500) for number in range(2_000)]
+    others = [DayKey(name(1), "web", 8, 100), DayKey(name(2), "web", 7, 100)]
+    history.put([(key, key.signature, one) for key in mine + others])
+    assert history.expired(120 * DAY) == mine[:500]
+
+
 def test_errors_that_wait_forever_use_bounded_memory_and_are_not_forgotten(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

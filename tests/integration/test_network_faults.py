@@ -4,6 +4,7 @@ import socket
 import struct
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, cast
@@ -30,7 +31,7 @@ from libp2p.peer.envelope import seal_record
 from libp2p.peer.peer_record import PeerRecord
 from libp2p.pubsub.pb import rpc_pb2
 from libp2p.security.secure_session import SecureSession
-from libp2p.stream_muxer.yamux.yamux import TYPE_DATA, YAMUX_HEADER_FORMAT, Yamux
+from libp2p.stream_muxer.yamux.yamux import FLAG_SYN, TYPE_DATA, YAMUX_HEADER_FORMAT, Yamux
 from libp2p.utils import encode_varint_prefixed
 from multiaddr import Multiaddr
 
@@ -110,6 +111,20 @@ async def test_a_stranger_cannot_fill_the_memory_with_a_stream_that_nobody_reads
                 await stream.muxed_conn.secured_conn.write(frame)
         await until(lambda: alice.statistics().rejected["receive buffer full"] == 1)
         await until(lambda: not alice.peers())
+
+
+async def test_a_stranger_that_opens_many_streams_is_disconnected(tmp_path: Path) -> None:
+    """Each stream costs a task, and thousands of them delay all others."""
+    async with fleet_in(tmp_path) as fleet, stranger() as mallory:
+        alice = fleet.make("alice", repair_after=1000.0)
+        alice.accept(lambda _: True, lambda _: False)
+        await fleet.run(alice)
+        connection = cast("Any", (await mallory.connect(alice)).muxed_conn)
+        await until(alice.peers)
+        opening = partial(struct.pack, YAMUX_HEADER_FORMAT, 0, TYPE_DATA, FLAG_SYN)
+        await connection.secured_conn.write(b"".join(opening(n, 0) for n in range(101, 301, 2)))
+        await until(lambda: not alice.peers())
+        assert alice.statistics().rejected["too many streams"]
 
 
 async def test_other_tasks_run_between_frames_that_arrived_together() -> None:

@@ -61,6 +61,7 @@ REMEMBER_SECONDS = 120  # how long the id of a message is known
 CLOSE_SECONDS = 1.0  # for saying goodbye to one peer
 LOOK_SECONDS = 0.1  # between two looks at whether a peer has become a member
 STRANGER_BYTES = 512 * 1024  # that a connection with a peer that is not a member may hold unread
+STRANGER_STREAMS = 32  # of such a connection; the library starts a task for each, however many there are
 
 _read = SecureSession.read
 _read_raw = RawConnection.read
@@ -351,12 +352,15 @@ class GuardedSwarm(Swarm):
         handle = self.common_stream_handler
 
         async def guarded(stream: INetStream) -> None:
+            connection, peer_id = cast("Any", stream.muxed_conn), str(stream.muxed_conn.peer_id)
+            if len(connection.streams) > STRANGER_STREAMS and not self._links.is_member(peer_id):
+                self._statistics.reject("too many streams", peer_id)
+                await connection.close()
+                return
             try:
                 await handle(stream)
             except Exception as error:
-                self._statistics.reject(
-                    "bad stream", f"from {stream.muxed_conn.peer_id}: {describe(error)}"
-                )
+                self._statistics.reject("bad stream", f"from {peer_id}: {describe(error)}")
                 await stream.reset()
 
         self.set_stream_handler(guarded)

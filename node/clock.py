@@ -54,7 +54,7 @@ class Slice:
 async def run_in_slices(steps: Slowly[T]) -> T:
     """Take all `steps`, with pauses between slices. Returns their result.
 
-    The pause after a long slice is as long, because an answer needs several rounds of the event loop.
+    After a long slice, the pause lasts as long as the slice, because an answer needs several rounds of the event loop.
     """
     while True:
         began, this = time.thread_time(), Slice()

@@ -79,7 +79,7 @@ class History:
         """
         oldest = int(now // DAY) - KEPT_DAYS
         gone: list[DayKey] = []
-        users: dict[tuple[int, str], list[DayKey]] = {}  # by user and group; no group: all rows
+        users: dict[tuple[int, str], list[DayKey]] = {}  # by user and group; "" stands for all groups
         last: dict[str, DayKey] = {}  # of signatures that wait
         for key, group, _ in sorted(self._rows.values(), key=lambda row: row[0].day):
             if group in waiting:

@@ -117,7 +117,7 @@ def _overflow(seen: Seen) -> Seen:
     return Seen(
         signature=OVERFLOW_NAME,
         group=OVERFLOW_NAME,
-        title="Overflow: more different errors than a window holds",
+        title="Overflow: too many different errors to count separately",
         related_key="",
         count=seen.count,
         first=seen.first,

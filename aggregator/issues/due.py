@@ -156,7 +156,10 @@ def _judge_in(
 
 
 def threshold_for(total: Total, policy: Policy) -> int:
-    """The lowest threshold of any of its services. The general one applies if service and severity have none."""
+    """The lowest threshold that is set for the error's severity or for any of its services.
+
+    The general threshold also applies if the severity and at least one service have no threshold of their own.
+    """
     own = [policy.by_service[service] for service in total.services if service in policy.by_service]
     severity = limits.SEVERITIES[total.severity]
     if severity in policy.by_severity:

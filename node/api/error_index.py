@@ -22,7 +22,7 @@ from node.config.live import issue_address
 
 SHORTEST = 4  # characters of a name that may stand for it
 SEE_NAMES = "`aggregator errors` lists the names in its first column"
-# obstacles to a whole run that a person can remove
+# obstacles that stop a whole run, and that a person can remove
 REMOVABLE = (LASTING & STOP) | {Reason.STOPPED, Reason.FILING_OFF, Reason.NO_TOKEN}
 
 

@@ -272,7 +272,7 @@ def machines(cli: Cli) -> Answer:
 
 def leader(cli: Cli) -> Answer:
     found = cli.node.leader()
-    none = f"Issues are off or paused, or no repository is configured.\nTo create them: {TURN_ON}"
+    none = f"Issues are off or paused, or no repository is configured.\nTo create issues: {TURN_ON}"
     return Answer(found, lambda _: "\n\n".join(map(leading_text, found)) or none)
 
 

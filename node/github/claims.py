@@ -133,7 +133,7 @@ def create_object(g: Github, repository: Repository, kind: str, content: dict[st
     try:
         created = send(g, "POST", f"{repository.url}/git/{kind}", content)
     except UnknownObjectException as error:
-        raise Rejected(Reason.FORBIDDEN, f"{text_of(error)}: the token may not write contents") from None
+        raise Rejected(Reason.FORBIDDEN, f"{text_of(error)}: the token cannot write contents") from None
     except GithubException as error:
         raise _refusal(error) from None
     return msgspec.convert(created["sha"], str)

@@ -28,7 +28,7 @@ BY_NUMBER = re.compile(r"/repositories/(\d+)")
 BY_NAME = re.compile(r"/repos/([^/?#]+/[^/?#]+)")
 REMEDIES = {
     Reason.REPOSITORY_PUBLIC: "add it to filing.public_repositories, or make it private",
-    Reason.FORBIDDEN: "it is archived, or the token may not write its contents",
+    Reason.FORBIDDEN: "it is archived, or the token cannot write its contents",
     Reason.ISSUES_OFF: "enable issues in its settings",
 }
 

@@ -151,7 +151,9 @@ class Batcher:
         batch = self.batch
         batch.records += 1
         at = sent.time
-        if type(at) is not float or not self.oldest <= at <= self._now:
+        if at is None:
+            at = self._now
+        elif type(at) is not float or not self.oldest <= at <= self._now:
             at = min(max(sent.seconds(self._now), self.oldest), self._now)
         if error.batch == batch.number:
             error.count += sent.count

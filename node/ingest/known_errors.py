@@ -54,7 +54,7 @@ def _without_variables(stack: bytes, json: bool) -> bytes:
 
 
 def _key(sent: Sent, stack: bytes, user: int) -> Hashable:
-    texts = (
+    fields = (
         sent.message,
         stack,
         bytes(sent.stack_trace) if sent.stack_trace else b"",  # an empty copy takes time, too
@@ -63,9 +63,12 @@ def _key(sent: Sent, stack: bytes, user: int) -> Hashable:
         sent.service,
         sent.release,
         sent.environment,
+        sent.severity,
+        sent.handled,
+        sent.ended,
+        tuple(sent.fingerprint),
     )
-    way = (sent.severity, sent.handled, sent.ended, *sent.fingerprint)
-    return user, len(sent.message), len(stack), hash(texts), hash(way)
+    return user, len(sent.message), len(stack), hash(fields)
 
 
 @dataclass(slots=True, eq=False)

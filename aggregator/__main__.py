@@ -40,7 +40,8 @@ def prefer_installed_modules() -> None:
     named = os.environ.get("PYTHONPATH", "").split(os.pathsep)
     try:
         last = {os.path.abspath(folder) for folder in ("", *named)} - {own}
-        sys.path[:] = sorted((*sys.path, own), key=lambda folder: os.path.abspath(folder) in last)
+        folders = [*sys.path, own]
+        sys.path[:] = sorted(folders, key=lambda folder: os.path.abspath(folder) in last)
     except OSError:  # the current folder was removed
         return
 

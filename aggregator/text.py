@@ -51,6 +51,14 @@ def plural(count: int, thing: str) -> str:
     return f"{count:,} {thing}" if count == 1 else f"{count:,} {thing}s"
 
 
+def join_with_and(words: list[str]) -> str:
+    """`a`, `a and b`, `a, b and c`."""
+    if len(words) < 2:
+        return "".join(words)
+    *others, last = words
+    return ", ".join(others) + " and " + last
+
+
 def rfc3339(seconds: float) -> str:
     """Unix `seconds` as `2026-07-01T12:00:00Z`."""
     return datetime.fromtimestamp(seconds, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")

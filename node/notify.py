@@ -243,7 +243,8 @@ class Notifier:
     async def test(self) -> None:
         """Send a test to all targets. Returns when it has arrived, or the node has given up."""
         text = "This is a test. Notifications from error-aggregator arrive here."
-        await self._send([Event(kind="test", at=rfc3339(self._context.clock.now()), text=text)])
+        now = self._context.clock.now()
+        await self._send([Event(kind="test", at=rfc3339(now), text=text)])
 
     async def _send(self, events: list[Event], omitted: int = 0) -> None:
         async with self._sending:

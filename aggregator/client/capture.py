@@ -47,7 +47,10 @@ def is_library(file: str) -> bool:
 def find_caller() -> FrameType:
     """The frame of the program that reports or logs something."""
     frame = sys._getframe(1)  # pyright: ignore[reportPrivateUsage] - `inspect` takes 10 ms to import
-    while frame.f_back is not None and str(frame.f_globals.get("__name__")).partition(".")[0] in LOGGERS:
+    while frame.f_back is not None:
+        module = str(frame.f_globals.get("__name__"))
+        if module.partition(".")[0] not in LOGGERS:
+            break
         frame = frame.f_back
     return frame
 

@@ -121,7 +121,9 @@ def find_stack_trace(arguments: Sequence[str], lines: Sequence[str]) -> Sequence
 def _leave_out_starters(arguments: Sequence[str]) -> Sequence[str]:
     """`bash x.sh` for `timeout 60 nice bash x.sh`."""
     for _ in range(DEPTH):
-        inner = range(1, len(arguments)) if _STARTERS.match(os.path.basename(arguments[0])) else ()
+        if not _STARTERS.match(os.path.basename(arguments[0])):
+            break
+        inner = range(1, len(arguments))
         start = next((index for index in inner if _is_command(arguments[index])), 0)
         arguments = arguments[start:]
     return arguments

@@ -141,7 +141,8 @@ def _start(arguments: Sequence[str], environment: dict[str, str]) -> subprocess.
     import shutil
 
     # Like shells, run a script without `#!` as a shell script.
-    return _start(["/bin/sh", shutil.which(arguments[0]) or arguments[0], *arguments[1:]], environment)
+    script, *rest = arguments
+    return _start(["/bin/sh", shutil.which(script) or script, *rest], environment)
 
 
 def _copy_errors(process: subprocess.Popen[bytes], tail: bytearray) -> None:

@@ -65,7 +65,8 @@ class Frameworks:
         if name not in self._waiting:
             return None
         finders = (finder for finder in list(sys.meta_path) if finder is not self)
-        spec = next(filter(None, (finder.find_spec(name, path, target) for finder in finders)), None)
+        specs = (finder.find_spec(name, path, target) for finder in finders)
+        spec = next(filter(None, specs), None)
         loader: Any = getattr(spec, "loader", None)
 
         def exec_module(module: ModuleType) -> None:

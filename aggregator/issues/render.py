@@ -42,7 +42,7 @@ from aggregator.records.record import ErrorRecord
 from aggregator.records.traceback_text import describe_frame, request_and_task, trace
 from aggregator.redact import redact_text, redact_value
 from aggregator.signature import raised_at, sign
-from aggregator.text import clock_time, fenced, inline, one_line, plural, word
+from aggregator.text import clock_time, fenced, inline, join_with_and, one_line, plural, word
 
 BODY_CHARS = 65_536  # of an issue or a comment: GitHub takes no more
 NAMES = 3  # of machines, services or releases in the line; further ones are counted
@@ -86,7 +86,8 @@ def needs_update(old: IssueStatus | None, new: IssueStatus, interval: float) -> 
     age = abs(new.updated - old.updated)  # the clock that wrote it need not be ours
     if age < interval:
         return False
-    return len(str(new.count)) > len(str(old.count)) or (age > STALE and new.last > old.last)
+    gained_digit = len(str(new.count)) > len(str(old.count))
+    return gained_digit or (age > STALE and new.last > old.last)
 
 
 def status_line(bundle: Bundle, status: IssueStatus) -> str:
@@ -126,7 +127,7 @@ def enumerated(names: Collection[str]) -> str:
     shown = [word(name[:NAME_CHARS]) for name in list(names)[:NAMES]]
     if len(names) > NAMES:
         shown.append(f"{len(names) - NAMES:,} more")
-    return " and ".join(filter(None, (", ".join(shown[:-1]), *shown[-1:])))
+    return join_with_and(shown)
 
 
 def _most(counts: Mapping[str, int]) -> list[str]:
@@ -186,11 +187,12 @@ _DANGLING = re.compile(r"(?<!\s)\s++(?:in|on|at|-|:)\s*+\Z|\A\s*+(?:in|on|at|-|:
 def title(bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings) -> str:
     """The issue's title: one line of at most 256 characters, inert."""
     kind, message, function = _words(bundle.total.title, record)
+    services = bundle.total.services
     values = {
         "type": kind,
         "message": short(message, MESSAGE_CHARS),
         "function": function,
-        "service": max(bundle.total.services, key=lambda s: (bundle.total.services[s], s), default=""),
+        "service": max(services, key=lambda name: (services[name], name), default=""),
         "severity": limits.SEVERITIES[bundle.total.severity],
     }
     text = fill(settings.title if message else _MESSAGE.sub("", settings.title), values)

@@ -202,7 +202,8 @@ def newly_due(
                     backlogs[repository] = yield from _count_by_user(known, policy, repository, is_open)
                 users = _users_of(known, policy, group, repository)
                 backlog = backlogs[repository]
-                if users and min(backlog[user] for user in users) >= max(backlog.values(), default=0):
+                largest = max(backlog.values(), default=0)
+                if users and all(backlog[user] >= largest for user in users):
                     continue
                 backlog.update(users)
             waiting[repository] += 1

@@ -39,8 +39,10 @@ def classify(text: str, model: Model) -> Cause:
     rule, scores = match_rule(text), score(words_of(text), model)
     scores[CATEGORIES.index(rule or "unknown")] += TRUST if rule else DOUBT
     highest = max(scores)
-    chance = round(min(1 / sum(math.exp(each - highest) for each in scores), 0.99), 3)
-    return Cause(CATEGORIES[scores.index(highest)] if chance >= GUESS else "unknown", chance)
+    softmax = 1 / sum(math.exp(each - highest) for each in scores)
+    chance = round(min(softmax, 0.99), 3)
+    best = CATEGORIES[scores.index(highest)]
+    return Cause(best if chance >= GUESS else "unknown", chance)
 
 
 def text_of(record: ErrorRecord) -> str:
@@ -139,7 +141,7 @@ def words_of(text: str) -> set[str]:
     for line in text.splitlines():
         stems = [stem for word in _WORD.findall(line) if (stem := _stem(word))]
         groups = sorted({_GROUPS[stem] for stem in stems if stem in _GROUPS})
-        words.update(
-            stems, map(" ".join, pairwise(stems)), groups, map("+".join, combinations(groups, 2))
-        )
+        adjacent_stems = map(" ".join, pairwise(stems))
+        group_pairs = map("+".join, combinations(groups, 2))
+        words.update(stems, adjacent_stems, groups, group_pairs)
     return words

@@ -17,7 +17,11 @@ Command = tuple[str, ...]  # a program and its arguments; no shell is involved
 
 def show(command: Command) -> str:
     """The command as people type it, and a shell script as its lines."""
-    return command[2] if command[:2] == ("sh", "-ec") and len(command) == 3 else join(command)
+    match command:
+        case ("sh", "-ec", lines):
+            return lines
+        case _:
+            return join(command)
 
 
 class Checkout(NamedTuple):

@@ -32,7 +32,17 @@ from aggregator.pulls.fix import Checked, Command, Fix, show
 from aggregator.pulls.restraint import find_conflict, records, why_ask
 from aggregator.redact import redact_text
 from aggregator.state import PullRecord, SharedState, issue_subject
-from aggregator.text import brief, code_span, fenced, one_line, plain, prose, truncate, word
+from aggregator.text import (
+    brief,
+    code_span,
+    fenced,
+    join_with_and,
+    one_line,
+    plain,
+    prose,
+    truncate,
+    word,
+)
 
 MANUAL = "needs-manual-fix"  # label
 NO_FIXER = "no fixer is certain of the cause"
@@ -251,8 +261,7 @@ def _keep_checks(text: str) -> str:
 def body(proposal: Proposal) -> str:
     """The description of a pull request: the change, its reason, its checks, and how to reject it."""
     fix, checked = proposal.fix, proposal.checked
-    files = [code_span(change.path) for change in checked.changes]
-    where = " and ".join(filter(None, (", ".join(files[:-1]), files[-1])))
+    where = join_with_and([code_span(change.path) for change in checked.changes])
     explanation = truncate(redact_text(checked.explanation), EXPLANATION_BYTES)
     without = "With this branch's tests and the old code" if fix.tests else "Without the change"
     extra = [command for command in proposal.extra if command not in fix.check]

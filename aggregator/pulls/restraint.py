@@ -48,7 +48,9 @@ def room(listed: Pulls, recorded: Mapping[str, PullRecord]) -> int:
     created = {pull.branch: pull.created_at for pull in listed.pulls if pull.branch.startswith(BRANCHES)}
     created |= {branch_of(group): each.at for group, each in recorded.items() if each.number}
     ages = [listed.at - at for at in created.values()]
-    return min(PER_HOUR - sum(age < HOUR for age in ages), PER_DAY - sum(age < DAY for age in ages))
+    last_hour = sum(age < HOUR for age in ages)
+    last_day = sum(age < DAY for age in ages)
+    return min(PER_HOUR - last_hour, PER_DAY - last_day)
 
 
 def why_ask(changes: Sequence[Change], protected: Iterable[str]) -> str:

@@ -91,7 +91,8 @@ Reader = Callable[[list[str], int], Read]
 
 def parse_traceback(text: str) -> StackTrace | None:
     """The last stack trace in `text`, or None if there is none near its end."""
-    lines = [line.rstrip("\r") for line in text.split("\n")[-LINES:] if not line.startswith(_EMITTED)]
+    tail = text.split("\n")[-LINES:]
+    lines = [line.rstrip("\r") for line in tail if not line.startswith(_EMITTED)]
     last: Raised | None = None
     index = end = 0
     while index < len(lines):
@@ -179,15 +180,19 @@ def _read_at(lines: list[str], start: int) -> Read:
 def _find_head(lines: list[str], frame: int) -> int:
     """The number of the line in which the message before a frame begins."""
     begin = frame
-    while (
-        begin > max(0, frame - BEFORE) and lines[begin - 1].strip() and not _AT.match(lines[begin - 1])
-    ):
+    while begin > max(0, frame - BEFORE):
+        above = lines[begin - 1]
+        if not above.strip() or _AT.match(above):
+            break
         begin -= 1
     typed = [(index, found) for index in range(begin, frame) if (found := _HEAD.match(lines[index]))]
     for index, found in typed:
         if found["before"] or _is_type(found["type"]):
             return index
-    return next((index for index, found in typed if found["type"][0].isupper()), max(begin, frame - 1))
+    for index, found in typed:
+        if found["type"][0].isupper():
+            return index
+    return max(begin, frame - 1)
 
 
 def _is_type(name: str) -> bool:
@@ -202,7 +207,8 @@ def _read_head(lines: list[str]) -> Raised:
     if not found:
         return Raised("Error", "", "\n".join(lines))
     module, type = split_type(found["type"].replace("$", "."))
-    return Raised(type, module, "\n".join([found["message"] or "", *lines[1:]]).strip())
+    message = "\n".join([found["message"] or "", *lines[1:]])
+    return Raised(type, module, message.strip())
 
 
 def _read_java(line: str) -> Frame | None:
@@ -290,7 +296,8 @@ def _read_rust(lines: list[str], start: int) -> Read:
         if lines[index].startswith(("stack backtrace:", "note: run with ")) or is_other(lines[index]):
             break
         index += 1
-    raised = Raised("panic", "", old["message"] if old else "\n".join(lines[start + 1 : index]).strip())
+    below = "\n".join(lines[start + 1 : index]).strip()
+    raised = Raised("panic", "", old["message"] if old else below)
     if index < len(lines) and lines[index].startswith("stack backtrace:"):
         raised.frames, index = _read_backtrace(lines, index + 1)
         _reverse_frames(raised)

@@ -134,7 +134,9 @@ class _Chain:
 def split_type(name: str) -> tuple[str, str]:
     """Module and name of a type. Names of modules do not begin with a capital letter."""
     parts = name.split(".")
-    start = next((index for index, part in enumerate(parts) if part[:1].isupper()), len(parts) - 1)
+    start = 0
+    while start < len(parts) - 1 and not parts[start][:1].isupper():
+        start += 1
     return ".".join(parts[:start]), ".".join(parts[start:])
 
 

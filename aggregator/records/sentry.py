@@ -307,7 +307,8 @@ def _format_breadcrumb(crumb: Map) -> str:
         address = _long_text(data.get("url")).partition("?")[0]
         method = _text(data.get("method") or data.get("http.request.method"))
         message = " ".join(filter(None, (method, address, _text(data.get("status_code")))))
-    clock, level = _format_clock(_read_time(crumb.get("timestamp"))), _text(crumb.get("level")).upper()
+    clock = _format_clock(_read_time(crumb.get("timestamp")))
+    level = _text(crumb.get("level")).upper()
     text = hide_queries(_long_text(message, limits.LOG_LINE_CHARS - LINE_HEAD_CHARS))
     return f"{clock} {level or 'INFO'} {_text(crumb.get('category'))}: {text}"
 

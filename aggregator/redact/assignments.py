@@ -167,7 +167,8 @@ def _hide_parameters(text: str) -> str:
     """SQLAlchemy shows a statement and its values. If they have no names, the columns tell whether one is secret."""
     head, mark, values = text.partition("[parameters: ")
     statement = head.rpartition("[SQL: ")[2]
-    if not values.startswith(("(", "[(")) or not any(map(is_secret_name, _WORD().findall(statement))):
+    is_unnamed = values.startswith(("(", "[("))
+    if not is_unnamed or not any(map(is_secret_name, _WORD().findall(statement))):
         return text
     _, end, rest = values.rpartition("]")
     return f"{head}{mark}{REDACTED}{end}{rest if end else ''}"

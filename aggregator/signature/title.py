@@ -180,8 +180,9 @@ def _join_first_lines(message: str) -> str:
         if is_enough or line.startswith(_DETAILS):
             break
         if line:
-            is_one_sentence = text[-1:].islower() and line[0].islower() and text.split()[-1].islower()
-            text = f"{text.rstrip(':')}{' ' if is_one_sentence else ': '}{line}"
+            is_unfinished = text[-1:].islower() and text.split()[-1].islower()
+            separator = " " if is_unfinished and line[0].islower() else ": "
+            text = text.rstrip(":") + separator + line
     return text
 
 

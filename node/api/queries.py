@@ -67,7 +67,9 @@ Due = tuple[FactKey, Verdict, Total | None]
 
 def find_losses(losses: Mapping[tuple[str, str], "Loss"], now: float) -> list[Finding]:
     """The programs that lost errors within the last 24 hours, and what to do about it."""
-    dropped, refused, answers = Counter[str](), Counter[str](), dict[str, str]()
+    dropped = Counter[str]()
+    refused = Counter[str]()
+    answers: dict[str, str] = {}
     for (service, reason), loss in sorted(losses.items(), key=lambda item: item[1].last):
         if now - loss.last <= DAY:
             (dropped if reason == "dropped" else refused)[service] += loss.count
@@ -354,11 +356,12 @@ class Queries:
             if verdict.state in ("due", "waiting") and len(planned) < most:
                 plan = await self._plan(key.group, verdict)
                 planned += [plan] if plan else []
+        reached = {key.group for key, *_ in (*self._state.facts(), *due)}
         return Summary(
             at=rfc3339(now),
             dry_run=True,
             unique=len(groups),
-            meeting_threshold=len({key.group for key, *_ in (*self._state.facts(), *due)} & set(groups)),
+            meeting_threshold=len(reached.intersection(groups)),
             planned=planned,
         )
 

@@ -176,7 +176,8 @@ def detail_text(detail: Detail) -> str:
         lines = trace(record).splitlines() or [f"{record.type_name}: {record.message}"]
         parts.append("\n".join(map(safe, lines)))
         if record.logs:
-            parts.append("\n".join([paint("Log", BOLD), *map(safe, record.logs[-LOG_LINES:])]))
+            logs = map(safe, record.logs[-LOG_LINES:])
+            parts.append("\n".join([paint("Log", BOLD), *logs]))
         # as literals, because a process id is not a count
         context = record.context | request_and_task(record)
         parts.append(fields((key, literal(value)) for key, value in context.items() if key != "env"))

@@ -152,7 +152,8 @@ def let_systemd_keep_port(address: str) -> bool:
     if not systemctl:
         return False
     show = [systemctl, "show", "--property=Listen", "--value", SENTRY_UNIT.name]
-    if address not in subprocess.run(show, capture_output=True, text=True, check=False).stdout.split():  # noqa: S603  # fixed words
+    shown = subprocess.run(show, capture_output=True, text=True, check=False)  # noqa: S603  # fixed words
+    if address not in shown.stdout.split():
         return False
     if SENTRY_UNIT.exists():
         return True

@@ -103,7 +103,8 @@ def check(job: dict[str, Any], room: str, archive: str) -> dict[str, Any]:
     if not edited:
         return {"failed_before": True, "passed_after": False, "changes": changes, "output": output}
     with Copy(job, room, "before", archive) as copy:
-        copy.write([each for each in changes if fix["tests"] and re.search(fix["tests"], each["path"])])
+        if tests := fix["tests"]:
+            copy.write([each for each in changes if re.search(tests, each["path"])])
         passed, before = copy.run(fix["check"])
     if passed:
         return {"failed_before": False, "passed_after": False, "changes": [], "output": before}

@@ -216,7 +216,8 @@ async def check_key(caller: ReadWriteCloser, psk: str, nonces: deque[bytes]) -> 
         raise SaidNothing
     nonce = shown[:NONCE_BYTES]
     encrypted = shown[NONCE_BYTES:]
-    if len(shown) < SHOWN_BYTES or Salsa20.new(bytes.fromhex(psk), nonce).decrypt(encrypted) != HELLO:
+    key = bytes.fromhex(psk)
+    if len(shown) < SHOWN_BYTES or Salsa20.new(key, nonce).decrypt(encrypted) != HELLO:
         raise NetworkError(f"{caller.get_remote_address()} did not use the network key")
     if nonce in nonces:
         raise NetworkError(f"{caller.get_remote_address()} replayed another connection's handshake")

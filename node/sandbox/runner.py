@@ -97,6 +97,7 @@ def check(job: dict[str, Any], room: str, archive: str) -> dict[str, Any]:
     with Copy(job, room, "edit", archive) as copy:
         original = copy.files()
         copy.write(fix["changes"])
+        Path(copy.environment["TMPDIR"], "error.md").write_bytes(fix["task"].encode())
         edited, output = copy.run(fix["edit"])
         changes = copy.changes(original)
         explained, explanation = copy.run([["sh", "-c", 'cat "$TMPDIR/explanation"']])

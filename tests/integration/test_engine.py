@@ -43,11 +43,11 @@ EXPLAIN = 'echo "The list can be empty." >"$TMPDIR/explanation"'
 FINISH = "echo COMPLETE_TASK_AND_SUBMIT_FINAL_OUTPUT"  # mini-swe-agent ends after it
 AGENT = f"""
 import json, os, subprocess, sys, urllib.request
-command, task = "", open(sys.argv[1], "rb").read()
+command, task = "", sys.argv[1].encode()
 while command != {FINISH!r}:
     answer = json.load(urllib.request.urlopen(os.environ["OPENAI_BASE_URL"], task))
     command = json.loads(answer["choices"][0]["message"]["tool_calls"][0]["function"]["arguments"])["command"]
-    subprocess.run(command, shell=True, check=True)
+    task = subprocess.check_output(command, shell=True)
 """
 SMALL_ENGINE = ("python3", "-c", AGENT)
 
@@ -84,12 +84,13 @@ def serve_model(*commands: str) -> Generator[tuple[str, list[str]]]:
 async def run_engine(engine: Command, *commands: str) -> Proposal:
     test = tuple(DOCUMENTED["check"])
     fix = engine_fix(engine, test, RECORD)
-    with serve_model(*commands) as (address, requests):
+    with serve_model('cat "$TMPDIR/error.md"', *commands) as (address, requests):
         of_node = {"OPENAI_BASE_URL": address, "OPENAI_API_KEY": KEY}
         variables = {name: of_node[name] for name in DOCUMENTED["environment"]}
         checked = await check_fix(fix, PROJECT, test, **variables)
     assert requests, checked.output
-    assert RECORD.message in requests[0]
+    assert "/error.md" in requests[0]
+    assert RECORD.message in requests[1]
     return replace(PullDesk(PullGitHub()).proposal(checked, fix), extra=(test,))
 
 
@@ -130,3 +131,9 @@ async def test_pull_request_does_not_show_the_key_of_the_model() -> None:
     text = body(await run_engine(SMALL_ENGINE, REPAIR, PROVE, explain, show))
     assert text.count("I used") == 3
     assert KEY not in text
+
+
+async def test_no_command_line_shows_the_error() -> None:
+    look = 'cat /proc/[0-9]*/cmdline | grep -c "division by zer[o]" >"$TMPDIR/explanation" || true'
+    proposal = await run_engine(SMALL_ENGINE, REPAIR, PROVE, look)
+    assert proposal.checked.explanation == "0"

@@ -29,7 +29,7 @@ def test_error_text_stays_within_the_json_of_the_task() -> None:
         assert rest.isascii()
 
 
-def test_task_fits_into_an_argument() -> None:
+def test_task_stays_short_however_long_the_error_is() -> None:
     text = "\x00" * 8_000
     record = ErrorRecord(message=text, type="E", logs=[text] * 50)
     assert len(describe(record, RUN_TESTS).encode()) < 128 * 1024

@@ -35,6 +35,11 @@ class Pull(msgspec.Struct, frozen=True, kw_only=True):
     created_at: float  # Unix seconds
     closed_at: float  # 0 while open
     copilot_fixes: tuple[int, ...] = ()  # the issues that it closes, if Copilot opened it
+    outsider: str = ""  # login of its author; empty for an app, a member or a collaborator
+
+    def is_by_stranger(self, own_login: str) -> bool:
+        """Anybody can open a pull request from our branch. GitHub may not show that our account is a member."""
+        return self.outsider.lower() not in ("", own_login.lower())
 
 
 class Pulls(NamedTuple):

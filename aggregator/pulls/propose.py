@@ -11,7 +11,17 @@ from collections.abc import Iterable
 import msgspec
 from msgspec.structs import replace
 
-from aggregator.github import Claim, Elapsed, Failure, ReadClaim, Rejected, SaveDecision, Steps, ask
+from aggregator.github import (
+    Claim,
+    EditIssue,
+    Elapsed,
+    Failure,
+    ReadClaim,
+    Rejected,
+    SaveDecision,
+    Steps,
+    ask,
+)
 from aggregator.issues.create import claim_for, is_filed, put_into_claim, win
 from aggregator.issues.listing import comment_once, read_open
 from aggregator.issues.render import MUTE_CHARS
@@ -30,6 +40,7 @@ from aggregator.pulls.calls import (
 )
 from aggregator.pulls.fix import Checked, Command, Fix, show
 from aggregator.pulls.restraint import find_conflict, records, why_ask
+from aggregator.reason import Reason
 from aggregator.redact import redact_text
 from aggregator.state import PullRecord, SharedState, issue_subject
 from aggregator.text import (
@@ -49,6 +60,7 @@ NO_FIXER = "no fixer is certain of the cause"
 NO_SAMPLE = "no reachable machine has the details of the error"
 FIXER = re.compile(r"\nFixer: ([\w-]{1,40})$")  # the last line of our commit messages
 SKIP_CHECKS = re.compile(r"\[((?:skip|no)[ -](?:ci|actions)|(?:ci|actions)[ -]skip)\]", re.IGNORECASE)
+RACES = 3  # pull requests of strangers that are closed for one fix
 TITLE_CHARS = 100
 OUTPUT_BYTES, OUTPUT_LINES, EXPLANATION_BYTES = 8_000, 25, 1_000
 FILES, PATH_CHARS = 10, 200  # that a record names, because other nodes refuse a large decision
@@ -76,7 +88,8 @@ def settle(
     """Propose a fix, or record why not. None: another process does it."""
     branch = branch_of(proposal.task.group)
     for pull in listed.pulls:
-        if pull.branch == branch:  # the answer of an earlier run was lost, or the shared state
+        # the answer of an earlier run was lost, or the shared state
+        if pull.branch == branch and not pull.is_by_stranger(settings.login):
             return (yield from record(proposal, pull))
     held = hold_back(proposal, shared, protected)
     if held is None:
@@ -182,9 +195,7 @@ def propose(proposal: Proposal, settings: FilingSettings, retry: RetryState) -> 
     sha = yield from ask(commit_of(proposal))
     if (yield from ask(Elapsed())) - started > settings.create_deadline:
         return None
-    branch = branch_of(task.group)
-    post = CreatePull(task.repository, title(proposal), body(proposal), branch, proposal.head.branch)
-    pull = yield from ask(post)
+    pull = yield from create_draft(proposal, settings.login)
     saved = yield from record(proposal, pull, sha)
     try:
         yield from put_into_claim(task, settings, pull.number, won)
@@ -192,6 +203,18 @@ def propose(proposal: Proposal, settings: FilingSettings, retry: RetryState) -> 
     except Failure:  # the list of pull requests shows what the claim does not
         return saved
     return saved
+
+
+def create_draft(proposal: Proposal, login: str) -> Steps[Pull]:
+    """GitHub allows one open pull request for a branch. If a stranger has opened it first, close that one."""
+    repository, branch = proposal.task.repository, branch_of(proposal.task.group)
+    post = CreatePull(repository, title(proposal), body(proposal), branch, proposal.head.branch)
+    for _ in range(RACES):
+        pull = yield from ask(post)
+        if not pull.is_by_stranger(login):
+            return pull
+        yield from ask(EditIssue(repository, pull.number, open=False))
+    raise Rejected(Reason.REJECTED, "a stranger keeps opening pull requests from the branch of the fix")
 
 
 def commit_of(proposal: Proposal, previous: str = "") -> PushCommit:

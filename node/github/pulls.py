@@ -19,6 +19,7 @@ import trio
 from github import Github, GithubException, UnknownObjectException
 
 from aggregator.github import NotSent, Rejected, Unsure
+from aggregator.issues.listing import INSIDERS
 from aggregator.pulls.calls import (
     AddLabels,
     AssignCopilot,
@@ -77,13 +78,16 @@ class WirePull(msgspec.Struct, frozen=True):
     body: str | None = None
     draft: bool = False
     user: WireUser | None = None
+    author_association: str = "NONE"
     closed_at: datetime | None = None
     merged_at: datetime | None = None
 
 
 def pull_of(wire: WirePull) -> Pull:
     here = wire.head.repo is not None and wire.head.repo == wire.base.repo
-    by_copilot = here and wire.user is not None and wire.user.login in COPILOT_LOGINS
+    author = wire.user.login if wire.user else "ghost"  # GitHub's name for a deleted account
+    by_copilot = here and author in COPILOT_LOGINS
+    by_insider = wire.author_association in INSIDERS or author.endswith("[bot]")
     return Pull(
         number=wire.number,
         node_id=wire.node_id,
@@ -95,6 +99,7 @@ def pull_of(wire: WirePull) -> Pull:
         created_at=wire.created_at.timestamp(),
         closed_at=wire.closed_at.timestamp() if wire.closed_at else 0.0,
         copilot_fixes=tuple(map(int, CLOSES.findall(wire.body or ""))) if by_copilot else (),
+        outsider="" if by_insider or by_copilot else author,
     )
 
 
@@ -250,7 +255,7 @@ async def create_pull(session: Session, call: CreatePull) -> Pull:
             if not says(error, 422, "already exists"):
                 raise
             # GitHub ignores a branch without its owner, and lists everything
-            query = {"head": f"{repository.owner.login}:{call.branch}"}
+            query = {"head": f"{repository.owner.login}:{call.branch}", "base": call.base}
             data, *_ = get(g, url, query)
         return pull_of(msgspec.convert(data, WirePull))
 

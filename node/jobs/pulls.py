@@ -203,6 +203,8 @@ class PullService:
             group = pull.branch.removeprefix(BRANCHES)
             if group == pull.branch or not filed_number(group, repository, self._shared):
                 continue
+            if pull.is_by_stranger(self._issues.filing_settings.login):
+                continue
             if found := resume(self._record((repository, group)) or PullRecord("none"), pull):
                 await self._drive(save(group, repository, found))
 

@@ -13,6 +13,7 @@ from aggregator.issues.task import RetryState
 from aggregator.pulls.calls import (
     AddLabels,
     AssignCopilot,
+    CreatePull,
     Head,
     ListFiles,
     ListOwnCommits,
@@ -60,12 +61,16 @@ async def world() -> AsyncGenerator[World]:
 
 
 async def propose_once(
-    world: World, process: Process, retry: RetryState, number: int
+    world: World, process: Process, retry: RetryState, number: int, races: int = 0
 ) -> PullRecord | None:
-    """One run. The record that it saved, also if it failed afterwards."""
+    """One run. The record that it saved, also if it failed afterwards. `races`: how often a stranger is faster."""
     github, saved = world.github(), list[PullRecord | None]()
 
     async def perform(call: Call[Any]) -> Any:
+        nonlocal races
+        if isinstance(call, CreatePull) and races:
+            races -= 1
+            await world.person("open_pull", login="mallory", head=call.branch)
         if isinstance(call, Elapsed):
             return world.clock.elapsed()
         if isinstance(call, SaveDecision):
@@ -211,3 +216,30 @@ async def test_label_can_be_removed_twice(world: World) -> None:
     for _ in range(2):
         await github.perform(RemoveLabel(SHOP, number, "goes"))
     assert [each["name"] for each in (await world.issues())[0]["labels"]] == ["stays"]
+
+
+async def test_pull_request_that_a_stranger_opens_from_our_branch_is_replaced(world: World) -> None:
+    record = await propose_once(world, started(world), RetryState(), 1, races=2)
+    assert record
+    listed = await world.github().perform(ListPulls(SHOP))
+    assert [(pull.outsider, pull.open) for pull in listed.pulls] == [
+        ("", True),
+        ("mallory", False),
+        ("mallory", False),
+    ]
+    assert record.number == listed.pulls[0].number
+
+
+async def test_fix_is_proposed_after_a_persistent_stranger_has_stopped(world: World) -> None:
+    process, retry = started(world), RetryState()
+    await world.person("open")
+    refused = await propose_once(world, process, retry, 1, races=9)
+    assert refused
+    assert (refused.state, "a stranger" in refused.why) == ("refused", True)
+    records: list[PullRecord | None] = []
+    for _ in range(2):
+        records.append(await propose_once(world, process, retry, 1))
+        world.clock.ahead += 700  # longer than the takeover age
+    listed = await world.github().perform(ListPulls(SHOP))
+    (ours,) = (pull for pull in listed.pulls if pull.open)
+    assert {record.number for record in records if record} == {ours.number}

@@ -503,3 +503,16 @@ async def test_pull_requests_count_for_the_limit_after_others_pushed_them_off_th
         await node.state.decide("pull", issue_subject(name(number), PLACE), record)
     await node.work(1)
     assert node.record(1) is None
+
+
+@pytest.mark.parametrize("is_ours", [True, False])
+async def test_unrecorded_pull_request_is_followed_only_if_no_stranger_opened_it(
+    node: Repairing, is_ours: bool
+) -> None:
+    node.hub.loses = CreatePull
+    await node.work(1)
+    (number,) = node.hub.pulls
+    node.hub.change(number, outsider=node.service.filing_settings.login if is_ours else "mallory")
+    node.fix = None
+    await node.work()
+    assert node.states(1) == ["draft" if is_ours else "none"]

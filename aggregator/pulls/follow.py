@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from aggregator.counts.tally import UserRelease
 from aggregator.github import EditIssue, ReadIssue, Rejected, Steps, ask
+from aggregator.issues.due import Knowledge, signatures_of
 from aggregator.issues.listing import DAY, comment_once
 from aggregator.issues.task import FilingSettings
 from aggregator.pulls.calls import AddLabels, MarkReady, Pull, ReadChecks, RemoveLabel
@@ -48,7 +49,18 @@ class OpenPull(NamedTuple):
     repository: str
     group: str
     record: PullRecord
-    releases: frozenset[UserRelease]  # in which the error has occurred
+    releases: frozenset[UserRelease]  # see `known_releases`
+
+
+def known_releases(group: str, known: Knowledge) -> frozenset[UserRelease]:
+    """The releases that a merged fix excuses: none if several users have reported the error.
+
+    A fix comes from the sample of one user. It must not silence the errors of another one.
+    """
+    signatures = signatures_of(group, known)
+    totals = [each for each in (known.ledger.total(signatures), known.history.total(signatures)) if each]
+    users = {user for total in totals for user in total.users}
+    return totals[0].user_releases if len(users) == 1 else frozenset()
 
 
 def resume(old: PullRecord, pull: Pull) -> PullRecord | None:

@@ -19,7 +19,7 @@ import trio
 from msgspec.structs import replace
 
 from aggregator.github import Call, EditIssue, Failure, NotSent, Rejected, Steps, ask
-from aggregator.issues.due import Knowledge, bundle, filed_number, judge, known_total
+from aggregator.issues.due import Knowledge, bundle, filed_number, judge
 from aggregator.issues.listing import DAY, read_open
 from aggregator.issues.schedule import Place
 from aggregator.issues.task import FilingTask, Outcome, RetryState
@@ -28,7 +28,7 @@ from aggregator.pulls.calls import BRANCHES, Head, ListPulls, Pulls, ReadHead, R
 from aggregator.pulls.classify import Model, classify, text_of
 from aggregator.pulls.fix import Checked, Checkout, Command, Fix
 from aggregator.pulls.fixers.engine import engine_fix
-from aggregator.pulls.follow import OpenPull, follow, resume, try_again
+from aggregator.pulls.follow import OpenPull, follow, known_releases, resume, try_again
 from aggregator.pulls.propose import (
     MANUAL,
     NO_FIXER,
@@ -214,8 +214,7 @@ class PullService:
         for group, record in restraint.records(self._shared, repository).items():
             if record.state not in (*restraint.OPEN, "assigned"):
                 continue
-            total = known_total(group, self._known)
-            this = OpenPull(repository, group, record, total.user_releases if total else frozenset())
+            this = OpenPull(repository, group, record, known_releases(group, self._known))
             try:
                 if red := await self._follow(this, listed):
                     failed.append(this._replace(record=red))

@@ -59,10 +59,10 @@ class Node:
     def why_not(self, _repository: str) -> Reason | None:
         return self.reason
 
-    def see(self, *numbers: int) -> None:
-        """Let these errors occur often enough to be due."""
+    def see(self, *numbers: int, **fields: object) -> None:
+        """Let these errors occur often enough to be due. `fields`: of their tallies."""
         self.pages += 1
-        tallies = [tally(number, 5) for number in numbers]
+        tallies = [tally(number, 5, **fields) for number in numbers]
         self.known.ledger.put(Page(PageKey(ALICE, WINDOW, self.pages), 1, write_body(tallies)), tallies)
 
     async def bundle(self) -> list[tuple[str, Reason]]:

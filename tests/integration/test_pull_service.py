@@ -516,3 +516,17 @@ async def test_unrecorded_pull_request_is_followed_only_if_no_stranger_opened_it
     node.fix = None
     await node.work()
     assert node.states(1) == ["draft" if is_ours else "none"]
+
+
+@pytest.mark.parametrize(("users", "excused"), [([7], ((7, "1.0"),)), ([7, 8], ())])
+async def test_merged_fix_excuses_old_releases_only_if_one_user_reported_the_error(
+    node: Repairing, users: list[int], excused: object
+) -> None:
+    for user in users:
+        node.see(1, user=user, releases={"1.0": 5})
+    await node.work()
+    node.hub.change(*node.hub.pulls, merged=True, open=False)
+    await node.work()
+    record = node.record()
+    assert record
+    assert (record.state, record.releases) == ("merged", excused)

@@ -113,6 +113,7 @@ class PullRecord(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown
     number: int = 0
     attempt: int = 0  # commits that we have proposed
     head: str = ""  # the last one of them
+    title: str = ""
     files: tuple[str, ...] = ()  # that it changes
     checks: Literal["", "green", "red"] = ""  # how they ended for the first time; empty: undecided
     why: str = ""

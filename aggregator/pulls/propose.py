@@ -111,7 +111,8 @@ def explain(task: FilingTask, held: PullRecord, settings: FilingSettings) -> Ste
             again = f"To try again, run `aggregator pulls reset {task.group[:MUTE_CHARS]}`."
             text = f"This error gets no pull request, because {held.why}.\n\n{again}"
             yield from ask(AddLabels(task.repository, task.number, (MANUAL,)))
-        event = f"pull-{held.state}-{task.number}-{held.after}"
+        # A fix may wait for many pull requests in turn. One comment about that is enough.
+        event = f"pull-{'queued' if held.after else held.state}-{task.number}"
         yield from comment_once(settings, issue, event, text, set())
     return (yield from save(task.group, task.repository, held))
 
@@ -139,12 +140,21 @@ def hold_back(proposal: Proposal, shared: SharedState, protected: Iterable[str])
     if number := find_conflict(checked.changes, others):
         why = f"waits for #{number}, which changes the same file"
         return replace(record, state="waiting", why=why, after=number)
-    reason = why_ask(checked.changes, protected)
+    reason = why_ask(checked.changes, protected) or why_unwanted(proposal, others)
     why = f"waits for `aggregator pulls approve {bundle.group[:MUTE_CHARS]}`, because {reason}"
     # The fix is made again after the approval, and an engine may then change other files.
     if reason and why != shared.value("approve", issue_subject(bundle.group, bundle.repository)):
         return replace(record, state="waiting", why=why)
     return None
+
+
+def why_unwanted(proposal: Proposal, others: Iterable[PullRecord]) -> str:
+    """Several errors can have the same fix. Empty: nobody has rejected it."""
+    files = set(limit_paths(change.path for change in proposal.checked.changes))
+    for other in others:
+        if other.state == "rejected" and other.title == title(proposal) and set(other.files) == files:
+            return f"somebody closed the same fix in #{other.number}"
+    return ""
 
 
 def refusal(proposal: Proposal, why: str) -> PullRecord:
@@ -240,7 +250,7 @@ def record(proposal: Proposal, pull: Pull, pushed: str = "") -> Steps[PullRecord
     made = PullRecord(state, proposal.fix.fixer, int(pull.created_at), pull.number)
     if pushed:
         files = limit_paths(change.path for change in proposal.checked.changes)
-        made = replace(made, attempt=1, head=pushed, files=files)
+        made = replace(made, attempt=1, head=pushed, title=title(proposal), files=files)
     else:
         made = yield from recover_pushes(task.repository, made)
     return (yield from save(task.group, task.repository, made))
@@ -254,7 +264,9 @@ def recover_pushes(repository: str, record: PullRecord) -> Steps[PullRecord]:
     files = limit_paths((yield from ask(ListFiles(repository, record.number))))
     named = FIXER.search(commits[0].message)
     fixer = named[1] if named else record.fixer
-    return replace(record, fixer=fixer, attempt=len(commits), head=commits[-1].sha, files=files)
+    subject = truncate(commits[0].message.partition("\n")[0], TITLE_CHARS)
+    record = replace(record, fixer=fixer, title=subject, files=files)
+    return replace(record, attempt=len(commits), head=commits[-1].sha)
 
 
 def limit_paths(paths: Iterable[str]) -> tuple[str, ...]:

@@ -490,6 +490,7 @@ async def test_pull_requests_of_a_stranger_from_our_branch_do_not_use_up_the_lim
     (ours,) = node.hub.pulls.values()
     for number in (ours.number, *range(100, 110)):
         node.hub.pulls[number] = replace(ours, number=number, open=False)
+    node.fix = replace(FIX, title="Add requests to the dependencies")
     await node.work(2)
     assert node.states(1, 2) == ["rejected", "draft"]
 
@@ -530,3 +531,36 @@ async def test_merged_fix_excuses_old_releases_only_if_one_user_reported_the_err
     record = node.record()
     assert record
     assert (record.state, record.releases) == ("merged", excused)
+
+
+@pytest.mark.parametrize("loses", [None, CreatePull])
+async def test_rejected_fix_needs_an_approval_to_come_back_for_another_error(
+    node: Repairing, loses: type | None
+) -> None:
+    node.hub.loses = loses
+    await node.work(1)
+    await node.work(2)
+    (number,) = node.hub.pulls
+    node.hub.change(number, open=False)
+    await node.work()
+    held = node.record(2)
+    assert held
+    assert (f"the same fix in #{number}" in held.why, len(node.hub.pulls)) == (True, 1)
+    await node.state.decide("approve", issue_subject(name(2), PLACE), held.why)
+    await node.work()
+    assert node.states(1, 2) == ["rejected", "draft"]
+
+
+async def test_rejected_fix_does_not_hold_back_another_fix_of_the_same_file(node: Repairing) -> None:
+    await node.work(1)
+    node.hub.change(*node.hub.pulls, open=False)
+    node.fix = replace(FIX, title="Add requests to the dependencies")
+    await node.work(2)
+    assert node.states(1, 2) == ["rejected", "draft"]
+
+
+async def test_issue_says_once_that_its_fix_waits_for_other_pull_requests(node: Repairing) -> None:
+    await node.work(1, 2, 3)
+    node.hub.change(*node.hub.pulls, merged=True, open=False)
+    await node.work()
+    assert (node.states(1, 2, 3), len(node.comments(3))) == (["merged", "draft", "waiting"], 1)

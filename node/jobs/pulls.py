@@ -9,7 +9,6 @@ from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from functools import cache
 from importlib import resources
-from itertools import islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
@@ -19,7 +18,7 @@ import trio
 from msgspec.structs import replace
 
 from aggregator.github import Call, EditIssue, Failure, NotSent, Rejected, Steps, ask
-from aggregator.issues.due import Knowledge, bundle, filed_number, judge
+from aggregator.issues.due import Knowledge, bundle, filed_number, judge, known_total
 from aggregator.issues.listing import DAY, read_open
 from aggregator.issues.schedule import Place
 from aggregator.issues.task import FilingTask, Outcome, RetryState
@@ -66,6 +65,9 @@ OPEN = frozenset({Reason.CREATED, Reason.FOUND, Reason.UPDATED, Reason.UP_TO_DAT
 AT_ONCE = 50  # errors for which a run looks for a fix
 NEWS = {"ready": Reason.PULL_READY, "failed": Reason.PULL_FAILED}  # by state
 AGAIN = DAY  # seconds before the node looks again for a fix of an error that had none
+OUTAGE = (
+    "the limit on new issues was reached, so this may be an outage; fixes resume when no error waits"
+)
 
 log = structlog.get_logger("pulls")
 
@@ -119,7 +121,7 @@ class PullService:
         self._archive = folder / "repository.tar.gz"
         self._config = context.settings.config.pulls
         self._seen: set[Place] = set()  # errors with an open issue
-        self._flooded: set[str] = set()  # repositories with too many new errors: probably an outage
+        self._capped: set[Place] = set()  # errors that wait for the limit on new issues
         self._swept: set[str] = set()  # repositories that `panic --close` has searched for lost drafts
         self._tried: dict[Place, float] = {}  # elapsed time when no fix was found
         self._retries: defaultdict[Place, RetryState] = defaultdict(RetryState)
@@ -128,7 +130,8 @@ class PullService:
 
     def on_outcomes(self, outcomes: Sequence[Outcome]) -> None:
         """A run of issues has ended."""
-        self._flooded = {each.repository for each in outcomes if each.reason is Reason.CAP_REACHED}
+        capped = (each for each in outcomes if each.reason is Reason.CAP_REACHED)
+        self._capped = {(each.repository, each.group) for each in capped}
         self._seen.update((each.repository, each.group) for each in outcomes if each.reason in OPEN)
         self._wake.set()
 
@@ -179,8 +182,8 @@ class PullService:
     async def _propose_all(self, repository: str, listed: Pulls, failed: list[OpenPull]) -> None:
         records = restraint.records(self._shared, repository)
         own = {group: each for group, each in records.items() if each.fixer != copilot.COPILOT}
-        room = restraint.room(listed, own) if repository not in self._flooded else 0
-        due = list(islice(self._due(repository), AT_ONCE)) if room > 0 else []
+        room = restraint.room(listed, own)
+        due = await self._choose(repository) if room > 0 else []
         if not failed and not due:
             return
         try:
@@ -260,6 +263,27 @@ class PullService:
             self._notify(Outcome(this.group, this.repository, "filed", NEWS[now.state], now.number))
 
     # New pull requests
+
+    async def _choose(self, repository: str) -> list[str]:
+        """The groups to take up now. A user with too many new errors probably has an outage, and gets no fixes."""
+        flooding = set[int]()
+        for group in [group for place, group in self._capped if place == repository]:
+            flooding |= await self._users_of(group)
+        chosen: list[str] = []
+        for group in self._due(repository):
+            if len(chosen) == AT_ONCE:
+                break
+            if not flooding or await self._users_of(group) - flooding:
+                chosen.append(group)
+            elif self._record((repository, group)) is None:
+                held = PullRecord("none", at=int(self._clock.now()), why=OUTAGE)
+                await self._drive(save(group, repository, held))
+        return chosen
+
+    async def _users_of(self, group: str) -> frozenset[int]:
+        await trio.lowlevel.checkpoint()  # there may be thousands of groups
+        total = known_total(group, self._known)
+        return total.users if total else frozenset()
 
     def _due(self, repository: str) -> Iterator[str]:
         """The groups that may get a pull request now."""

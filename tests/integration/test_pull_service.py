@@ -564,3 +564,16 @@ async def test_issue_says_once_that_its_fix_waits_for_other_pull_requests(node: 
     node.hub.change(*node.hub.pulls, merged=True, open=False)
     await node.work()
     assert (node.states(1, 2, 3), len(node.comments(3))) == (["merged", "draft", "waiting"], 1)
+
+
+async def test_flood_of_one_user_holds_back_only_the_fixes_of_that_user(node: Repairing) -> None:
+    node.see(1, 3, user=7)
+    node.see(2, user=8)
+    await node.bundle()
+    node.pulls.on_outcomes([Outcome(name(3), PLACE, "waiting", Reason.CAP_REACHED)])
+    await node.pulls.work()
+    held = node.record(1)
+    assert held
+    assert (node.states(1, 2), "outage" in held.why) == (["none", "draft"], True)
+    await node.work()
+    assert node.states(1) == ["waiting"]  # for the same file

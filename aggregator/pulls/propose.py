@@ -50,6 +50,7 @@ from aggregator.text import (
     join_with_and,
     one_line,
     plain,
+    plural,
     prose,
     truncate,
     word,
@@ -296,7 +297,8 @@ def _keep_checks(text: str) -> str:
 def body(proposal: Proposal) -> str:
     """The description of a pull request: the change, its reason, its checks, and how to reject it."""
     fix, checked = proposal.fix, proposal.checked
-    where = join_with_and([code_span(change.path) for change in checked.changes])
+    files = [code_span(change.path) for change in checked.changes]
+    where = join_with_and(files) if len(files) <= FILES else plural(len(files), "file")
     explanation = truncate(redact_text(checked.explanation), EXPLANATION_BYTES)
     without = "With this branch's tests and the old code" if fix.tests else "Without the change"
     extra = [command for command in proposal.extra if command not in fix.check]
@@ -305,7 +307,7 @@ def body(proposal: Proposal) -> str:
         f"{prose(redact_text(fix.reason))} This changes {where}, and nothing else.",
         explanation and f"The tool that wrote this change explains it:\n\n> {prose(explanation)}",
         "This check ran in a fresh copy of the repository:",
-        fenced(redact_text("\n".join(map(show, fix.check)))),
+        fenced(truncate(redact_text("\n".join(map(show, fix.check))), OUTPUT_BYTES)),
         _with_output(f"{without}, it **fails**", checked.output_before),
         _with_output("With the change, it **passes**", checked.output),
         *(f"{code_span(redact_text(show(command)))} also passes with the change." for command in extra),

@@ -141,3 +141,10 @@ def test_repository_is_not_searched_once_for_each_name() -> None:
     assert fix is not None
     assert "901 files" in fix.title
     assert files.searches < 10
+
+
+def test_file_that_is_reported_under_two_names_is_repaired_once() -> None:
+    _, files, command = REPAIRED["black, pinned by a requirement"]
+    fix = find_fix(failed(f"would reformat /srv/app/main.py\n{BLACK}"), Checkout(files))
+    assert fix is not None
+    assert show(fix.edit[0]).endswith(command)

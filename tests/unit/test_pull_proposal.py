@@ -159,3 +159,10 @@ def test_error_text_cannot_turn_off_the_checks_of_a_commit() -> None:
     fix = replace(FIX, title="Fix Error: [skip ci]", reason="It says [Actions  Skip].")
     message = commit_of(PullDesk(PullGitHub()).proposal(fix=fix)).message
     assert message.startswith("Fix Error: (skip ci)\n\nIt says (Actions Skip).")
+
+
+def test_description_of_a_large_fix_stays_within_the_limit_of_github() -> None:
+    paths = [f"{'folder/' * 15}{number}.py" for number in range(1_000)]
+    checked = replace(CHECKED, changes=tuple(Change(path, b"") for path in paths))
+    proposal = PullDesk(PullGitHub()).proposal(checked, replace(FIX, check=(("black", *paths),)))
+    assert len(body(proposal).encode()) < 65_536

@@ -84,9 +84,10 @@ def repair_style(record: ErrorRecord, checkout: Checkout) -> Fix | None:
         names = set(re.findall(tool.reported, output, re.MULTILINE))
         if len(names) > MOST_NAMES:
             continue
-        paths = sorted(filter(None, find_files(names, files)))
-        if not names or len(paths) < len(names):
+        found = set(find_files(names, files))
+        if not found or None in found:
             continue
+        paths = sorted(filter(None, found))
         name = tool.repair[0]
         launcher = (
             _pin_for_python(name, files) if tool in _FOR_PYTHON else _pin_for_node(name, paths, files)

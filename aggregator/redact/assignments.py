@@ -8,7 +8,7 @@ In doubt the value is hidden. The only exception is an everyday word, such as `k
 """
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import lru_cache
 
 from aggregator.redact.shapes import REDACTED, lazy_pattern
@@ -67,19 +67,34 @@ def is_quantity(name: str) -> bool:
 
 _PAIR = lazy_pattern(
     r"(?:\\r\\n|(?<![\w.\-]))(?P<dash>-{1,3})?(?P<name>\w[\w.\-]{0,200}+)(?P<close>\\{0,3}[\"'`]?\]?)"
-    r"(?P<sep>(?:: &?[Ss]tr(?:ing)?(?= = [\"']))?"
+    r"(?P<sep>(?: string(?= = [\"`]))?"
     r"(?: {5,32}+|\s{0,4})(?:=>|:=|=(?!=)|:(?!:|//)|%3[Dd])(?: {5,32}+|\s{0,4})"
     r"|(?(dash)[ \t]{1,4}(?=[^\s\-])|(?!)))"
 )
+# A source line with a type: `password: Optional[str] = "…"`. It has the same groups as `_PAIR`.
+_TYPED = lazy_pattern(
+    r"(?P<dash>)(?P<name>\w[\w.\-]{0,200}+)(?P<close>): (?:&(?:'static )?|[a-z]{1,16}+\.)?"
+    r"(?:str|string|bytes|[A-Z][A-Za-z]{1,32}+)(?:[\[<][^=\n]{1,64}[\]>])?\??(?: ?\| ?\w{1,32}+){0,3}"
+    r"(?P<sep> = )(?=(?:Some\(|SecretStr\()?[bBrRfF]{0,2}\\{0,3}[\"'`])"
+)
 _XML = lazy_pattern(r"<(?P<name>[A-Za-z][\w.\-]{0,64})>(?P<value>[^<>]{1,512})</")
+_PROPERTY = lazy_pattern(
+    r"(?P<head> (?:name|key)=\"(?P<name>[\w.\-]{1,64}+)\">)(?P<value>[^<>\s][^<>]{0,512}+)(?=</)"
+)
 # A header in a list: `(b'x-api-key', b'…')`.
 _TUPLE = lazy_pattern(
     r"(?P<head>\(b?(?P<quote>['\"])(?P<name>[\w.\-]{1,64}+)(?P=quote), b?['\"])(?P<value>[^'\"\n]{1,4096}+)(?=['\"]\))"
 )
-# An environment variable as Kubernetes and ECS write it, or a property in XML.
+# A name and its value in two fields, as Kubernetes, AWS and XML settings write them. It ends where the value begins.
+_QUOTE = r"(?:\\{0,3}['\"])?"
 _ENTRY = lazy_pattern(
-    r"(?P<head>name['\"]?[:=] ?['\"]?(?P<name>[\w.\-]{1,64}+)['\"]?,?\s{0,64}+['\"]?value['\"]?[:=] ?+['\"]?)"
-    r"(?P<value>[^'\"\n]++)"
+    r"(?:[nN]ame|Key|key(?![:=] ?[\w.]{0,64}[kK]ey, ))"  # `key=cache_key, value=rows` is source code
+    rf"{_QUOTE} ?(?:=>|[:=]) ?{_QUOTE}(?P<name>[\w.\-]{{1,64}}+){_QUOTE},?\s{{0,64}}+"
+    rf"{_QUOTE}(?:Parameter)?[vV]alue{_QUOTE} ?(?:=>|[:=]) ?+(?P<open>{_QUOTE})"
+)
+# Such a value without quotes may contain spaces. It ends with its line or its entry.
+_ENTRY_VALUE = lazy_pattern(
+    r"(?>(?:\[redacted\]|(?![}\]]{1,4}+[,:]?(?:[\s{]|\Z)|,? ?ValueFrom:)[^'\"\n])*)"
 )
 # A field that pydantic refuses: its name is on the line before.
 _FIELD = lazy_pattern(
@@ -93,12 +108,18 @@ _JUDGED = 256  # characters of a value that are read before it is known to be a 
 _BARE = r"(?:\[redacted\]|[^\s\"'<>,;&)}\]\[]|[\[<]|[,;&)}\]]{1,64}+(?=[^\s\"'<>,;&)}\]])(?![\w.\-]{1,40}[\"']?[=:]))"
 # Only the first `_JUDGED` characters, so that what is not hidden is not read to its end for each name within it.
 _VALUE = lazy_pattern(
-    r"(?P<open>(?:Some\(|SecretStr\()?[bBuUrRfF]{0,2}(?:(?:\\{0,3}\"){3}|(?:\\{0,3}'){3}|\\{0,3}[\"'`]))"
-    rf"|(?P<box>[\[({{](?!redacted\]|\{{)[^\])}}]{{0,{_JUDGED}}}+[\])}}]?+)"
+    r"(?P<open>(?:Some\(|SecretStr\(|\s{0,64}+string\(\d{1,9}\) )?"  # the last is PHP's `var_dump`
+    r"[bBuUrRfF]{0,2}(?:(?:\\{0,3}\"){3}|(?:\\{0,3}'){3}|\\{0,3}[\"'`]))"
+    rf"|(?P<box>(?:\[\]\w{{1,16}}+\{{|[\[({{])(?!redacted\]|\{{)[^\])}}]{{0,{_JUDGED}}}+[\])}}]?+)"
     rf"|(?P<bare>(?>{_BARE}{{1,{_JUDGED}}}))"
 )
 _REST = lazy_pattern(rf"(?>{_BARE}*)")
 _BOX_REST = lazy_pattern(rf"[^\])}}]*+[\])}}]?+(?>{_BARE}*)")
+# A list of strings, which may contain brackets: `['a', 'b']`, or `[]string{"a", "b"}` in Go.
+_STRINGS = lazy_pattern(
+    r"\[(?:\]string\{)?(?>(?:\s{0,64}+(?:\"(?>(?:[^\"\\\n]|\\.){0,4096})\"|'[^'\n]{0,4096}+'),?){1,32})"
+    r"\s{0,64}+[\]}]"
+)
 _QUOTED = {  # up to the closing quote, or to the end where that was cut off
     '"': lazy_pattern(r'(?>(?:[^"\\]++|\\[\s\S])*)'),
     "'": lazy_pattern(r"(?>(?:[^'\\]++|\\[\s\S])*)"),
@@ -144,23 +165,48 @@ def hide_assigned(text: str) -> str:
     """`text` without the values of secret names."""
     parts: list[str] = []
     end = 0
-    span = _find_secret(text, 0)
-    while span:
-        parts += (text[end : span[0]], REDACTED)
-        end = span[1]
-        # After a name without a value, such as a section in YAML, the hidden word may be the next name.
-        inner = _PAIR().match(text, span[0])
-        span = _find_secret(text, span[0] if inner and inner.end() >= end else end)
+    # Both read the original text, because one may hide a name that the other needs.
+    for start, stop in sorted((*_find_assigned(text), *_find_entries(text))):
+        if start >= end:
+            parts += (text[end:start], REDACTED)
+        end = max(end, stop)
     text = "".join((*parts, text[end:]))
     if "[parameters: " in text:
         text = _hide_parameters(text)
     if "input_value=" in text:
         text = _FIELD().sub(_replace_after_name, text)
-    if "value" in text:
-        text = _ENTRY().sub(_replace_after_name, text)
+    if '">' in text:
+        text = _PROPERTY().sub(_replace_after_name, text)
     if "', " in text or '", ' in text:
         text = _TUPLE().sub(_replace_after_name, text)
     return _XML().sub(_replace_element, text) if "</" in text else text
+
+
+def _find_assigned(text: str) -> Iterator[Span]:
+    span = _find_secret(text, 0)
+    while span:
+        yield span
+        start, end = span
+        # After a name without a value, such as a section in YAML, the hidden word may be the next name.
+        inner = _PAIR().match(text, start)
+        span = _find_secret(text, start if inner and inner.end() >= end else end)
+
+
+def _find_entries(text: str) -> Iterator[Span]:
+    """The secrets in entries such as `{Name:DB_PASSWORD Value:…}`."""
+    if "value" not in text and "Value" not in text:
+        return
+    end = 0
+    while entry := _ENTRY().search(text, end):
+        name, opening = entry["name"], entry["open"]
+        start = end = entry.end()
+        if not is_secret_name(name):
+            continue
+        end = _find_end(_choose_body(opening) if opening else _ENTRY_VALUE, text, start)
+        value = text[start:end]
+        is_harmless = _EMPTY().match(value) or (_NUMBER().match(value) and is_quantity(name))
+        if not is_harmless and _is_secret_after_name(name, value):
+            yield start, end
 
 
 def _hide_parameters(text: str) -> str:
@@ -175,9 +221,12 @@ def _hide_parameters(text: str) -> str:
 
 
 def _replace_after_name(match: Match) -> str:
-    name, value = match["name"], match["value"]
-    is_harmless = _EVERYDAY().match(name) and _PLAIN().match(value)
-    return match[0] if is_harmless or not is_secret_name(name) else f"{match['head']}{REDACTED}"
+    is_secret = _is_secret_after_name(match["name"], match["value"])
+    return f"{match['head']}{REDACTED}" if is_secret else match[0]
+
+
+def _is_secret_after_name(name: str, value: str) -> bool:
+    return is_secret_name(name) and not (_EVERYDAY().match(name) and _PLAIN().match(value))
 
 
 def _replace_element(match: Match) -> str:
@@ -202,11 +251,14 @@ def _find_value(text: str, pair: Match) -> Span | None:
         return None  # `KeyError: 'id'`
     if _lists_keys(text, pair):
         return None
+    pair = _TYPED().match(text, pair.start("name")) or pair
     value = _VALUE().match(text, pair.end())
     if value is None:
         return None
     if value["open"]:
         return _find_quoted(text, pair, value)
+    if pair["close"] and text.startswith((f"{REDACTED},", f"{REDACTED}}}"), value.start()):
+        return None  # a list that is hidden already; the next header follows
     is_list = value["box"] and value[0].startswith("[")  # Go and Node.js show a header as a list
     if name.lower() in _HEADERS and not is_list:
         return _find_header_value(text, value.start(), None)
@@ -214,20 +266,25 @@ def _find_value(text: str, pair: Match) -> Span | None:
         return None
     is_open_box = value["box"] and value[0][-1] not in "])}"
     rest = _BOX_REST if is_open_box else _REST
-    return value.start(), _find_end(rest, text, value.end())
+    return value.start(), max(
+        _find_end(rest, text, value.end()), _find_end(_STRINGS, text, value.start())
+    )
 
 
 def _find_quoted(text: str, pair: Match, value: Match) -> Span | None:
     """Start and end of a secret between quotes."""
-    opening, start = value["open"], value.end()
-    bodies = _ESCAPED if "\\" in opening else _QUOTED
-    body = bodies[opening[-1]]
+    body, start = _choose_body(value["open"]), value.end()
     if pair["name"].lower() in _HEADERS:
         return _find_header_value(text, start, _find_end(body, text, start))
     beginning = text[start : _find_end(body, text, start, start + _JUDGED)]
     if not _is_secret(pair, beginning, quoted=True):
         return None
     return start, _find_end(body, text, start)
+
+
+def _choose_body(opening: str) -> Callable[[], re.Pattern[str]]:
+    """The pattern that reads from the quote `opening` to its closing quote."""
+    return (_ESCAPED if "\\" in opening else _QUOTED)[opening[-1]]
 
 
 def _find_end(pattern: Callable[[], re.Pattern[str]], text: str, start: int, most: int = 2**62) -> int:

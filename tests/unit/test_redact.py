@@ -87,6 +87,15 @@ BENIGN = [
     "private: true",
     "mysql -p",
     "python -u main.py:12",
+    'http.Header{"Accept":[]string{"*/*"}}',
+    "[{Name:DB_HOST Value:db} {Name:MAX_TOKENS Value:4096} {Name:USE_AUTH Value:true}]",
+    "EnvVar{Name:DB_PASSWORD,Value:,ValueFrom:nil,}",
+    '<add key="Theme" value="dark"/>',
+    '<property name="timeout">30</property>',
+    "cache.set(key=cache_key, value=rows)",
+    "password: Optional[str] = None",
+    'host: Optional[str] = "localhost"',
+    'unknown key: url = "https://example.org"',
 ]  # fmt: skip
 
 PLACES: dict[str, Callable[[str], str]] = {
@@ -479,6 +488,62 @@ def test_formatting_does_not_protect_a_secret_from_redaction(form: str) -> None:
     redacted = redact_text(form % "Zebra7horse")
     assert "Zebra7horse" not in redacted
     assert redact_text(redacted) == redacted
+
+
+@pytest.mark.parametrize(
+    "form",
+    [
+        "[{Name:DB_PASSWORD Value:%s} {Name:PORT Value:80}]",
+        "EnvVar{Name:DB_PASSWORD,Value:%s,ValueFrom:nil,}",
+        'v1.EnvVar{Name:"DB_PASSWORD", Value:"%s", ValueFrom:(*v1.EnvVarSource)(nil)}',
+        "[{'Name': 'DB_PASSWORD', 'Value': '%s'}]",
+        r"{\"name\":\"DB_PASSWORD\",\"value\":\"%s\"}",
+        '{"name"=>"DB_PASSWORD", "value"=>"%s"}',
+        "[{name: DB_HOST, value: db}, {name: DB_PASSWORD, value: %s}]",
+        "[{name=DB_HOST, value=db}, {name=DB_PASSWORD, value=%s}]",
+        "env:[map[name:DB_HOST value:db] map[name:DB_PASSWORD value:%s]]",
+        '<add key="DbPassword" value="%s"/>',
+        '<property name="password">%s</property>',
+        'password: Optional[str] = "%s"',
+        'secret: str | None = "%s"',
+        'API_KEY: typing.Final = "%s"',
+        'password: SecretStr = SecretStr("%s")',
+        'const TOKEN: &\'static str = "%s";',
+        'val password: String? = "%s"',
+        'var password string = "%s"',
+        'if debug: password = "%s"',
+        '["password"]=>\n      string(10) "%s"',
+    ],
+)
+def test_entries_and_typed_lines_lose_only_their_secret(form: str) -> None:
+    for secret in ("Zebra7horse", "zebrahorse", "zebra horse, 7}x"):
+        assert redact_text(form % secret) == form % REDACTED
+    assert redact_text(form % REDACTED) == form % REDACTED
+
+
+@pytest.mark.parametrize(
+    "form",
+    [
+        'http.Header{"X-Api-Key":[]string{"%s"}, "Accept":[]string{"*/*"}}',
+        'http.Header{"Authorization":[]string{"Token %s"}, "Accept":[]string{"*/*"}}',
+        r'http.Header{"Cookie":[]string{"state={\"a\":0}; sid=%s"}, "Accept":[]string{"*/*"}}',
+        r"http.Header{\"Cookie\":[]string{\"sid=%s\"}, \"Accept\":[]string{\"*/*\"}}",
+        """{ 'set-cookie': [ 'prefs={"a":1}', 'sid=%s; HttpOnly' ], 'Accept': '*/*' }""",
+        '{"key":"DB_PASSWORD","value":"%s"}, {"Accept":"*/*"}',
+        "{'ParameterKey': 'DBPassword', 'ParameterValue': '%s'}, {'Accept': '*/*'}",
+        'name: DB_PASSWORD, value: a;token="%s", Accept: */*',
+    ],
+)
+def test_header_lists_and_key_fields_lose_their_secret_and_keep_what_follows(form: str) -> None:
+    redacted = redact_text(form % "Zebra7horse")
+    assert "Zebra7horse" not in redacted
+    assert redacted.endswith(form[form.index("Accept") :])
+    assert redact_text(redacted) == redacted
+
+
+def test_a_hidden_header_list_does_not_take_the_next_name_with_it() -> None:
+    redacted = redact_text("""{"Cookie":[]string{"a=b"}} password='Zebra7horse'""")
+    assert redacted == """{"Cookie":[redacted]} password='[redacted]'"""
 
 
 def test_notification_settings_never_leave_the_process() -> None:

@@ -31,7 +31,7 @@ from libp2p.peer.envelope import seal_record
 from libp2p.peer.peer_record import PeerRecord
 from libp2p.pubsub.pb import rpc_pb2
 from libp2p.security.secure_session import SecureSession
-from libp2p.stream_muxer.yamux.yamux import FLAG_SYN, TYPE_DATA, YAMUX_HEADER_FORMAT, Yamux
+from libp2p.stream_muxer.yamux.yamux import FLAG_RST, FLAG_SYN, TYPE_DATA, YAMUX_HEADER_FORMAT, Yamux
 from libp2p.utils import encode_varint_prefixed
 from multiaddr import Multiaddr
 
@@ -39,7 +39,7 @@ from node.cluster.network import Network, NetworkError, discovery, host
 from node.cluster.network import test_address as probe
 from node.cluster.network.host import TOPIC
 from node.cluster.network.settings import library_id
-from node.cluster.network.workarounds import check_version, known_tcp
+from node.cluster.network.workarounds import STRANGER_STREAMS, check_version, known_tcp
 from tests.integration.network_fleet import (
     OTHER_PSK,
     PATIENCE,
@@ -125,6 +125,33 @@ async def test_a_stranger_that_opens_many_streams_is_disconnected(tmp_path: Path
         await connection.secured_conn.write(b"".join(opening(n, 0) for n in range(101, 301, 2)))
         await until(lambda: not alice.peers())
         assert alice.statistics().rejected["too many streams"]
+
+
+async def test_a_stranger_that_resets_each_of_many_streams_is_disconnected(tmp_path: Path) -> None:
+    async with fleet_in(tmp_path) as fleet, stranger() as mallory:
+        alice = fleet.make("alice", repair_after=1000.0)
+        alice.accept(lambda _: True, lambda _: False)
+        await fleet.run(alice)
+        connection = cast("Any", (await mallory.connect(alice)).muxed_conn)
+        await until(alice.peers)
+        opening = partial(struct.pack, YAMUX_HEADER_FORMAT, 0, TYPE_DATA, FLAG_SYN | FLAG_RST)
+        await connection.secured_conn.write(b"".join(opening(n, 0) for n in range(101, 301, 2)))
+        await until(lambda: not alice.peers())
+        assert alice.statistics().rejected["too many streams"]
+
+
+async def test_streams_of_a_member_do_not_count_towards_the_limit_for_strangers(tmp_path: Path) -> None:
+    members = set[str]()
+    async with fleet_in(tmp_path) as fleet, stranger() as bob:
+        alice = fleet.make("alice", repair_after=1000.0)
+        alice.accept(lambda _: True, members.__contains__)
+        await fleet.run(alice)
+        await bob.connect(alice)
+        for number in range(2 * STRANGER_STREAMS):
+            if number == STRANGER_STREAMS // 2:
+                members.add(bob.peer_id)
+            await (await bob.host.new_stream(library_id(alice.peer_id), [IDENTIFY])).reset()
+        assert not alice.statistics().rejected["too many streams"]
 
 
 async def test_other_tasks_run_between_frames_that_arrived_together() -> None:

@@ -61,7 +61,7 @@ REMEMBER_SECONDS = 120  # how long the id of a message is known
 CLOSE_SECONDS = 1.0  # for saying goodbye to one peer
 LOOK_SECONDS = 0.1  # between two looks at whether a peer has become a member
 STRANGER_BYTES = 512 * 1024  # that a connection with a peer that is not a member may hold unread
-STRANGER_STREAMS = 32  # of such a connection; the library starts a task for each, however many there are
+STRANGER_STREAMS = 32  # that such a peer may open on a connection; the library starts a task for each
 
 _read = SecureSession.read
 _read_raw = RawConnection.read
@@ -353,10 +353,13 @@ class GuardedSwarm(Swarm):
 
         async def guarded(stream: INetStream) -> None:
             connection, peer_id = cast("Any", stream.muxed_conn), str(stream.muxed_conn.peer_id)
-            if len(connection.streams) > STRANGER_STREAMS and not self._links.is_member(peer_id):
-                self._statistics.reject("too many streams", peer_id)
-                await connection.close()
-                return
+            if not self._links.is_member(peer_id):
+                # Closed streams count, too, because a stranger can reset each stream at once.
+                connection.stranger_streams = getattr(connection, "stranger_streams", 0) + 1
+                if connection.stranger_streams > STRANGER_STREAMS:
+                    self._statistics.reject("too many streams", peer_id)
+                    await connection.close()
+                    return
             try:
                 await handle(stream)
             except Exception as error:

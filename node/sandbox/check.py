@@ -138,12 +138,10 @@ def find_secrets(environment: Mapping[str, str]) -> Iterator[tuple[str, str]]:
     """The secret values, and the passwords in addresses, with the names of their variables."""
     for name, value in environment.items():
         if redact_value(value, name) != value:
-            password = re.search(r"://[^/@]*:([^/@]+)@", value)
-            yield from (
-                (name, each)
-                for each in (value, password[1] if password else "")
-                if len(each) >= SHORTEST
-            )
+            passwords = re.findall(r"://[^/@]*:([^/@]+)@", value)
+            # The longest comes first. Hiding a password inside another one would leave the rest of that one.
+            passwords.sort(key=len, reverse=True)
+            yield from ((name, each) for each in (value, *passwords) if len(each) >= SHORTEST)
 
 
 async def why_not(network: bool = True) -> str:

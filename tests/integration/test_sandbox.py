@@ -21,7 +21,7 @@ from node import sandbox
 from node.ops.doctor.case import OK, PROBLEM
 from node.ops.doctor.machine import check_sandbox
 from node.sandbox import LIMITS, Limits, SandboxError, read_checkout, runner, start
-from node.sandbox.check import read_answer
+from node.sandbox.check import find_secrets, read_answer
 from tests.integration.programs import ROOT
 
 MIB = 1024**2
@@ -244,6 +244,15 @@ async def test_results_that_cannot_be_proposed_are_refused(tmp_path: Path) -> No
         fix = fix_of(sh("false"), edit=[sh(command)])
         with pytest.raises(SandboxError, match=reason):
             await sandbox.check(fix, archive, environment, (), False)
+
+
+def test_every_password_in_a_list_of_addresses_is_a_secret() -> None:
+    value = (
+        "https://bot:index-4711@a.example/simple https://b.example:8443/simple "
+        "https://bot:short@c.example https://ci:index-4711-b@d.example/simple"
+    )
+    found = [secret for _, secret in find_secrets({"PIP_EXTRA_INDEX_URL": value})]
+    assert found == [value, "index-4711-b", "index-4711"]
 
 
 async def test_check_that_needs_the_network_does_not_run_without_permission(tmp_path: Path) -> None:

@@ -27,7 +27,7 @@ from node.store.state import StateStore
 FLUSH = 0.25  # seconds from a change until it is sent; further changes in that time go with it
 LOOK = 0.5  # seconds between two looks at whether this node's presence has changed
 LAST_MESSAGES = 8  # after the goodbye
-GOODBYE = 1.0  # seconds that a node which ends may take to say so
+GOODBYE = 3.0  # seconds that a node which ends may take to say so
 
 log = structlog.get_logger("gossip")
 

@@ -2,6 +2,7 @@
 
 import contextlib
 import io
+import threading
 import time
 from collections.abc import Callable
 from pathlib import Path
@@ -100,3 +101,18 @@ def test_two_machines_form_a_fleet_change_its_key_and_separate(tmp_path: Path) -
         assert alice.sees(bob)["reason"] == "BANNED"
         assert alice.do(rotate_key, now=True).json["generation"] == 3
         assert bob.file().network_keys[0].generation == 2
+
+
+def test_machine_that_is_busy_for_a_moment_still_gets_the_goodbye_of_another(tmp_path: Path) -> None:
+    with contextlib.ExitStack() as running:
+        alice, bob = (Machine(tmp_path / each, running) for each in ("alice", "bob"))
+        alice.do(init, name="shop")
+        running.enter_context(alice)
+        bob.do(join, stdin=alice.do(invite, allow_loopback=True).json["token"])
+        running.enter_context(bob)
+        until(lambda: both_here(alice, bob))
+        alice.freeze()
+        threading.Timer(0.3, alice.thaw).start()
+        bob.stop()
+        until(lambda: alice.sees(bob)["state"] != "here")
+        assert alice.sees(bob)["state"] == "left"

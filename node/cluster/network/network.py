@@ -10,11 +10,13 @@ fails, everything below this file is built anew.
 """
 
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 import structlog
 import trio
 from libp2p.custom_types import TProtocol
+from libp2p.network.health.ping_probe import ping_connection
 
 from node.cluster import NetworkError
 from node.cluster.network import discovery
@@ -36,6 +38,7 @@ from node.cluster.network.workarounds import MAX_MESSAGE, check_version
 # messages waiting for a neighbour at which publishing waits; well below the queue's end
 HIGH_WATER = 256
 FLUSH_SECONDS = 0.05  # what left a queue is on the wire by then
+PING_SECONDS = 10.0
 REBUILD_SECONDS = 1.0  # between the end of a stack and the next one
 OTHER_PORT = (
     "so the node uses another port, which other machines may not reach: "
@@ -117,10 +120,15 @@ class Network:
         await trio.lowlevel.checkpoint()
 
     async def flush(self) -> None:
-        """Wait until the neighbours' queues are empty. Set a deadline: that of a frozen neighbour stays full."""
+        """Wait until the neighbours have read all messages. Set a deadline, because a frozen one never does."""
         while self.stack is not None and self.stack.longest_queue():  # noqa: ASYNC110
             await trio.sleep(0.01)
         await trio.sleep(FLUSH_SECONDS)
+        # A busy neighbour drops unread messages when the connection closes. It answers a ping after it has read them.
+        async with trio.open_nursery() as nursery:
+            for link in self._links.members():
+                for connection in self._links.connections_of(link.peer_id):
+                    nursery.start_soon(partial(ping_connection, connection, ping_timeout=PING_SECONDS))
 
     async def request(self, peer: str, protocol: str, payload: bytes, deadline: float) -> bytes:
         """The answer of a connected peer, at most 1 MiB each way, within `deadline` seconds. Raises NetworkError.

@@ -89,7 +89,8 @@ class SpoolReader:
 
     async def _read_file(self, user: int, path: Path) -> None:
         try:
-            with await trio.to_thread.run_sync(open_spool, path, self._batcher.oldest + DAY) as file:
+            oldest = self._batcher.oldest + DAY
+            with await trio.to_thread.run_sync(open_spool, path, user, oldest) as file:
                 await self._read(user, path, file)
         except BadSpool as error:
             self._note("spool files removed", path, str(error))
@@ -208,8 +209,11 @@ def _remove(path: Path) -> None:
         path.unlink()
 
 
-def open_spool(path: Path, oldest: float) -> FileIO:
-    """The file with a lock on it. Raises `BadSpool`, or `BlockingIOError` while somebody writes to it. Blocks."""
+def open_spool(path: Path, user: int, oldest: float) -> FileIO:
+    """The file of `user` with a lock on it. Blocks.
+
+    Raises `BadSpool`, `BlockingIOError` while somebody writes to it, and `FileNotFoundError` if it has gone.
+    """
     try:
         handle = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
     except OSError as error:
@@ -218,6 +222,8 @@ def open_spool(path: Path, oldest: float) -> FileIO:
         raise
     try:
         found = os.fstat(handle)
+        if user_behind(found.st_uid) != user:
+            raise FileNotFoundError("the file of another user has replaced it")
         if not stat.S_ISREG(found.st_mode) or found.st_nlink != 1:
             raise BadSpool("it is not a regular file, or it has a second hard link")
         if found.st_size > FILE_BYTES:

@@ -17,6 +17,7 @@ import trio
 from structlog.testing import capture_logs
 
 from node.clock import Slice
+from node.identity import user_behind
 from node.ingest import spool as spools
 from node.ingest.record_stream import RecordStream
 from node.ingest.spool import FILE_BYTES
@@ -201,9 +202,9 @@ async def test_users_take_turns_whatever_the_number_of_their_files(
             found[int(path.name[:2], 16)].append(path)
         return found
 
-    def open_spool(path: Path, oldest: float) -> FileIO:
+    def open_spool(path: Path, _user: int, oldest: float) -> FileIO:
         opened.append(path.stem)
-        return original(path, oldest)
+        return original(path, user_behind(os.getuid()), oldest)
 
     original = spools.open_spool
     monkeypatch.setattr(spools, "open_spool", open_spool)
@@ -318,3 +319,19 @@ async def test_other_files_are_left_alone(tmp_path: Path) -> None:
     async with ingesting(tmp_path, ingest__spool_interval=0.01) as node:
         await drained(node)
         assert path.exists()
+
+
+async def test_file_that_is_replaced_after_a_look_counts_for_its_own_owner(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    path = spool(tmp_path, numbered([error(1)]))
+    looks, find = [{os.getuid() + 1: [path]}], spools.find_spools
+
+    def find_other_owner_first(directories: Sequence[Path]) -> dict[int, list[Path]]:
+        return looks.pop() if looks else find(directories)
+
+    monkeypatch.setattr(spools, "find_spools", find_other_owner_first)
+    with patch.object(spools, "RecordStream", wraps=RecordStream) as read:
+        async with ingesting(tmp_path, ingest__spool_interval=0.01) as node:
+            await node.until(lambda: node.counts() == {title(1): 1})
+    assert {call.args[1]["uid"] for call in read.call_args_list} == {os.getuid()}

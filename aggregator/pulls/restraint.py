@@ -39,13 +39,14 @@ def records(shared: SharedState, repository: str = "") -> dict[str, PullRecord]:
     return found
 
 
-def room(listed: Pulls, recorded: Mapping[str, PullRecord]) -> int:
+def room(listed: Pulls, recorded: Mapping[str, PullRecord], login: str) -> int:
     """How many new pull requests a repository may get now. `recorded`: our own ones, by group.
 
     Strangers can push ours off GitHub's list, or open further ones from our branches. So each branch counts once, and
     its record decides.
     """
-    created = {pull.branch: pull.created_at for pull in listed.pulls if pull.branch.startswith(BRANCHES)}
+    ours = (pull for pull in listed.pulls if not pull.is_by_stranger(login))
+    created = {pull.branch: pull.created_at for pull in ours if pull.branch.startswith(BRANCHES)}
     created |= {branch_of(group): each.at for group, each in recorded.items() if each.number}
     ages = [listed.at - at for at in created.values()]
     last_hour = sum(age < HOUR for age in ages)

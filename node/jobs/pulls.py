@@ -182,7 +182,7 @@ class PullService:
     async def _propose_all(self, repository: str, listed: Pulls, failed: list[OpenPull]) -> None:
         records = restraint.records(self._shared, repository)
         own = {group: each for group, each in records.items() if each.fixer != copilot.COPILOT}
-        room = restraint.room(listed, own)
+        room = restraint.room(listed, own, self._issues.filing_settings.login)
         due = await self._choose(repository) if room > 0 else []
         if not failed and not due:
             return

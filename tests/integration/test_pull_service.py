@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from aggregator.github import Call, Unsure
 from aggregator.issues.due import bundle
 from aggregator.issues.task import Outcome
-from aggregator.pulls.calls import CreatePull, Head, PushCommit, ReadHead
+from aggregator.pulls.calls import CreatePull, Head, PushCommit, ReadHead, branch_of
 from aggregator.pulls.fix import Change, Checked, Checkout, Fix
 from aggregator.pulls.propose import MANUAL
 from aggregator.reason import Reason
@@ -577,3 +577,16 @@ async def test_flood_of_one_user_holds_back_only_the_fixes_of_that_user(node: Re
     assert (node.states(1, 2), "outage" in held.why) == (["none", "draft"], True)
     await node.work()
     assert node.states(1) == ["waiting"]  # for the same file
+
+
+async def test_pull_requests_of_a_stranger_from_leftover_branches_do_not_use_up_the_limit(
+    node: Repairing,
+) -> None:
+    await node.work(1)
+    (ours,) = node.hub.pulls.values()
+    node.hub.change(ours.number, merged=True, open=False)
+    for number in range(100, 110):
+        branch = branch_of(name(number))
+        node.hub.pulls[number] = replace(ours, number=number, branch=branch, outsider="mallory")
+    await node.work(2)
+    assert node.states(1, 2) == ["merged", "draft"]

@@ -68,12 +68,12 @@ def test_three_pull_requests_an_hour_and_ten_a_day() -> None:
 
         return Pulls(tuple(pull(*each) for each in enumerate(ages)), 1e9)
 
-    assert room(listed(), {}) == 3
-    assert room(listed(10, 20, 30), {}) == 0
-    assert room(listed(10, 4000), {}) == 2
-    assert room(listed(*[5000] * 9), {}) == 1
-    assert room(listed(*[90_000] * 50), {}) == 3
-    assert room(listed(10, 20, 30, branch="feature"), {}) == 3
+    assert room(listed(), {}, "bot") == 3
+    assert room(listed(10, 20, 30), {}, "bot") == 0
+    assert room(listed(10, 4000), {}, "bot") == 2
+    assert room(listed(*[5000] * 9), {}, "bot") == 1
+    assert room(listed(*[90_000] * 50), {}, "bot") == 3
+    assert room(listed(10, 20, 30, branch="feature"), {}, "bot") == 3
 
 
 def test_operator_approves_large_and_risky_changes() -> None:

@@ -17,7 +17,7 @@ from aggregator import limits
 from aggregator.client.capture import is_library
 from aggregator.redact import (
     ALLOWED,
-    hide_keys,
+    hide_multiline,
     hide_queries,
     home_to_tilde,
     make_private,
@@ -154,7 +154,7 @@ def home() -> str:
 
 def redact_log(lines: Sequence[LogLine | str]) -> list[str]:
     """Log lines as they are sent. Each line of the program's log is redacted only once."""
-    texts = hide_keys([line if isinstance(line, str) else line.text for line in lines])
+    texts = hide_multiline([line if isinstance(line, str) else line.text for line in lines])
     redacted: list[str] = []
     for line, text in zip(lines, texts, strict=True):
         if isinstance(line, str):

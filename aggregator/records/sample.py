@@ -14,7 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
-from aggregator.redact import hide_keys, make_private, redact_context_in_steps
+from aggregator.redact import hide_multiline, make_private, redact_context_in_steps
 from aggregator.steps import Slowly
 
 T = TypeVar("T", bound=msgspec.Struct)
@@ -54,7 +54,7 @@ def redact_in_steps(record: ErrorRecord, sender: Mapping[str, Any]) -> Slowly[Er
     messages = [make_private(message) for message in record.messages]
     yield
     logs: list[str] = []
-    for line in hide_keys(record.logs):
+    for line in hide_multiline(record.logs):
         logs.append(make_private(line))
         yield
     context = yield from redact_context_in_steps(record.context)

@@ -8,7 +8,7 @@ expression when it is first needed. All functions take linear time, whatever the
 """
 
 from aggregator.redact.shapes import REDACTED
-from aggregator.redact.text import hide_keys, hide_queries, redact_lines, redact_text
+from aggregator.redact.text import hide_multiline, hide_queries, redact_lines, redact_text
 from aggregator.redact.values import (
     ALLOWED,
     CUT,
@@ -25,7 +25,7 @@ __all__ = [
     "ALLOWED",
     "CUT",
     "REDACTED",
-    "hide_keys",
+    "hide_multiline",
     "hide_queries",
     "home_to_tilde",
     "make_private",

@@ -66,7 +66,7 @@ def is_quantity(name: str) -> bool:
 
 
 _PAIR = lazy_pattern(
-    r"(?:\\r\\n|(?<![\w.\-]))(?P<dash>-{1,3})?(?P<name>\w[\w.\-]{0,200}+)(?P<close>\\{0,3}[\"'`]?\]?)"
+    r"(?:\\r\\{1,4}n|(?<![\w.\-]))(?P<dash>-{1,3})?(?P<name>\w[\w.\-]{0,200}+)(?P<close>\\{0,3}[\"'`]?\]?)"
     r"(?P<sep>(?: string(?= = [\"`]))?"
     r"(?: {5,32}+|\s{0,4})(?:=>|:=|=(?!=)|:(?!:|//)|%3[Dd])(?: {5,32}+|\s{0,4})"
     r"|(?(dash)[ \t]{1,4}(?=[^\s\-])|(?!)))"
@@ -87,9 +87,11 @@ _TUPLE = lazy_pattern(
 )
 # A name and its value in two fields, as Kubernetes, AWS and XML settings write them. It ends where the value begins.
 _QUOTE = r"(?:\\{0,3}['\"])?"
+_QUOTES = _QUOTE * 2  # Python's Sentry SDK sends the `repr` of a name, in two pairs of quotes
 _ENTRY = lazy_pattern(
     r"(?:[nN]ame|Key|key(?![:=] ?[\w.]{0,64}[kK]ey, ))"  # `key=cache_key, value=rows` is source code
-    rf"{_QUOTE} ?(?:=>|[:=]) ?{_QUOTE}(?P<name>[\w.\-]{{1,64}}+){_QUOTE},?\s{{0,64}}+"
+    rf"{_QUOTE} ?(?:=>|[:=]) ?{_QUOTES}(?P<name>[\w.\-/:]{{1,64}}+){_QUOTES},?\s{{0,64}}+"
+    rf"(?:{_QUOTE}[tT]ype{_QUOTE}: ?{_QUOTES}\w{{1,32}}+{_QUOTES},\s{{0,64}}+)?"
     rf"{_QUOTE}(?:Parameter)?[vV]alue{_QUOTE} ?(?:=>|[:=]) ?+(?P<open>{_QUOTE})"
 )
 # Such a value without quotes may contain spaces. It ends with its line or its entry.
@@ -103,18 +105,28 @@ _FIELD = lazy_pattern(
 )
 _WORD = lazy_pattern(r"\w++")
 _JUDGED = 256  # characters of a value that are read before it is known to be a secret
+# In the `repr` of a request or a file, a value ends at an escaped line end that is followed by the next name.
+_SAME_LINE = r"(?!(?:\\{1,4}r)?\\{1,4}n[\w.\-]{1,64}+ ?[:=])"
+# A generated password in a variable may contain any punctuation: `DB_PASSWORD=x(Y<z&…`.
+_GENERATED = lazy_pattern(
+    r"(?!\$[({]|\{\{|os\.|\[redacted\])(?=\S{0,127}[a-z])(?=\S{0,127}[A-Z])"
+    r"[^\s\"'`\\]{8,128}+(?<![,;.])(?!\S)"
+)
 
 # A closing mark ends an unquoted value, unless more of it follows that does not look like the next pair.
-_BARE = r"(?:\[redacted\]|[^\s\"'<>,;&)}\]\[]|[\[<]|[,;&)}\]]{1,64}+(?=[^\s\"'<>,;&)}\]])(?![\w.\-]{1,40}[\"']?[=:]))"
+_BARE = _SAME_LINE + (
+    r"(?:\[redacted\]|[^\s\"'<>,;&)}\]\[]|[\[<]"
+    r"|[,;&)}\]]{1,64}+(?=[^\s\"'<>,;&)}\]])(?![\w.\-]{1,40}[\"']?[=:]))"
+)
 # Only the first `_JUDGED` characters, so that what is not hidden is not read to its end for each name within it.
 _VALUE = lazy_pattern(
     r"(?P<open>(?:Some\(|SecretStr\(|\s{0,64}+string\(\d{1,9}\) )?"  # the last is PHP's `var_dump`
     r"[bBuUrRfF]{0,2}(?:(?:\\{0,3}\"){3}|(?:\\{0,3}'){3}|\\{0,3}[\"'`]))"
     rf"|(?P<box>(?:\[\]\w{{1,16}}+\{{|[\[({{])(?!redacted\]|\{{)[^\])}}]{{0,{_JUDGED}}}+[\])}}]?+)"
-    rf"|(?P<bare>(?>{_BARE}{{1,{_JUDGED}}}))"
+    rf"|(?P<bare>(?>(?:{_BARE}){{1,{_JUDGED}}}))"
 )
-_REST = lazy_pattern(rf"(?>{_BARE}*)")
-_BOX_REST = lazy_pattern(rf"[^\])}}]*+[\])}}]?+(?>{_BARE}*)")
+_REST = lazy_pattern(rf"(?>(?:{_BARE})*)")
+_BOX_REST = lazy_pattern(rf"[^\])}}]*+[\])}}]?+(?>(?:{_BARE})*)")
 # A list of strings, which may contain brackets: `['a', 'b']`, or `[]string{"a", "b"}` in Go.
 _STRINGS = lazy_pattern(
     r"\[(?:\]string\{)?(?>(?:\s{0,64}+(?:\"(?>(?:[^\"\\\n]|\\.){0,4096})\"|'[^'\n]{0,4096}+'),?){1,32})"
@@ -132,7 +144,7 @@ _WHOLE_LINE = lazy_pattern(r"[^\r\n]*+")
 _SCHEME = lazy_pattern(
     r"(?i)(?:basic|bearer|token|negotiate|apikey|ntlm)\s{1,4}(?=\S)|(?:digest|aws4-[\w\-]{1,24}|hawk|oauth)\s{1,4}(?=\S)"
 )
-_ONE_WORD = lazy_pattern(r"\S++")
+_ONE_WORD = lazy_pattern(rf"(?>(?:{_SAME_LINE}\S)+)")
 # The quote around a whole header, and what follows it.
 _CLOSING = lazy_pattern(r"\\{0,3}[\"'`][\\\"'`)\]},;.:]{0,12}\Z")
 _CLOSING_CHARS = 16  # the most that it matches
@@ -251,6 +263,8 @@ def _find_value(text: str, pair: Match) -> Span | None:
         return None  # `KeyError: 'id'`
     if _lists_keys(text, pair):
         return None
+    if name.isupper() and pair["sep"] == "=" and (generated := _GENERATED().match(text, pair.end())):
+        return generated.span()
     pair = _TYPED().match(text, pair.start("name")) or pair
     value = _VALUE().match(text, pair.end())
     if value is None:
@@ -311,7 +325,9 @@ def _find_header_value(text: str, start: int, end: int | None) -> Span | None:
 def _find_header_end(text: str, start: int, scheme: str) -> int:
     """Basic, Bearer, Token and Negotiate have one word. Digest has quotes. A cookie ends at the quote around it."""
     if not scheme:
-        return _find_end(_LINE, text, start)
+        end = _find_end(_LINE, text, start)
+        has_quotes = text.startswith(('="', '{"'), end - 1)  # `theme="dark"; sid=…`
+        return _find_end(_WHOLE_LINE, text, start) if has_quotes else end
     if scheme not in "btn":
         return _find_end(_WHOLE_LINE, text, start)
     end = _find_end(_ONE_WORD, text, start)

@@ -210,7 +210,7 @@ SHAPES: tuple[Shape, ...] = (
         r"(?<![0-9a-fA-F])(?:0x)?[0-9a-fA-F]{64}(?![0-9a-zA-Z])",
         _replace_hex_key,
     ),
-    Shape("://", r"://(?P<user>[^\s/:@\"'<>?#\[\]]{0,256}+)@", _replace_user),
+    Shape("://", r"://(?P<user>[^\s/:@\"'<>?#\[\]]{0,256}+):?@", _replace_user),
     Shape(
         "://",
         r"://(?P<user>(?>(?:\[redacted\]|[^\s/:@\"'<>?#\[\]]){0,256})):(?!\d{1,5}(?:[/?#\s\"']|\Z))"

@@ -11,7 +11,10 @@ from aggregator.redact.shapes import REDACTED, find_shapes, hide_shapes, lazy_pa
 ROUNDS = 5  # two are nearly always enough; the bound keeps hostile text from costing more
 KEY_HEADERS = ("Proc-Type:", "DEK-Info:", "Comment:")
 QUERY = re.compile(r"(?<=[\w/.\-])\?[^\s\"'<>?=]*=[^\s\"'<>]*")
-_COLOUR = lazy_pattern(r"\x1b\[[0-9;?]{0,32}+[A-Za-z]")
+_OPENING = lazy_pattern(r"(?<![\w.\-])(?P<name>[\w.\-]{1,64}+)['\"]? ?(?:=>|[:=]) ?[\[{]\Z")
+_NAME_FIELD = lazy_pattern(r"(?:[nN]ame|[kK]ey)['\"]?: ['\"]?(?P<name>[\w.\-/:]{1,64}+)['\"]?,?\Z")
+_VALUE_FIELD = lazy_pattern(r"\A\s*+['\"]?(?:Parameter)?[vV]alue['\"]?: ")
+_COLOUR = lazy_pattern(r"\x1b\[(?!redacted\])[0-9;?]{0,32}+[A-Za-z]")
 
 
 def redact_text(text: str) -> str:
@@ -38,8 +41,8 @@ def redact_text(text: str) -> str:
 
 
 def redact_lines(lines: Sequence[str]) -> list[str]:
-    """`lines` without their secrets, including keys that run over several lines."""
-    return [redact_text(line) for line in hide_keys(lines)]
+    """`lines` without their secrets, including those that run over several lines."""
+    return [redact_text(line) for line in hide_multiline(lines)]
 
 
 def hide_queries(line: str) -> str:
@@ -47,8 +50,36 @@ def hide_queries(line: str) -> str:
     return QUERY.sub("?…", line) if "?" in line else line
 
 
-def hide_keys(lines: Sequence[str]) -> list[str]:
-    """`lines` without the private keys that run over several of them. All other secrets stay."""
+def hide_multiline(lines: Sequence[str]) -> list[str]:
+    """`lines` without the secrets that run over several of them. All other secrets stay."""
+    return _hide_values(_hide_blocks(_hide_keys(lines)))
+
+
+def _hide_blocks(lines: list[str]) -> list[str]:
+    """Hide the indented lines of a list or map with a secret name, such as those after `'set-cookie': [`."""
+    outer = None  # the indentation of the line that opens such a block
+    for number, line in enumerate(lines):
+        indentation = len(line) - len(line.lstrip())
+        if outer is not None and indentation > outer:
+            lines[number] = REDACTED
+            continue
+        opening = _OPENING().search(line[-OPTION_CHARS:]) if line.endswith(("[", "{")) else None
+        outer = indentation if opening and is_secret_name(opening["name"]) else None
+    return lines
+
+
+def _hide_values(lines: list[str]) -> list[str]:
+    """Hide a `value` field on the line after a secret `name` field, as indented JSON and YAML have it."""
+    for number, line in enumerate(lines[1:], 1):
+        field = _VALUE_FIELD().match(line)
+        label = field and _NAME_FIELD().search(lines[number - 1][-OPTION_CHARS:])
+        if field and label and is_secret_name(label["name"]):
+            lines[number] = field[0] + REDACTED
+    return lines
+
+
+def _hide_keys(lines: Sequence[str]) -> list[str]:
+    """`lines` without private keys."""
     hidden = list(lines)
     inside = False
     last_end = 0  # of a key

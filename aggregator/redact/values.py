@@ -10,7 +10,7 @@ from functools import partial
 from aggregator import limits
 from aggregator.redact.assignments import is_quantity, is_secret_name, is_secret_variable
 from aggregator.redact.shapes import REDACTED, lazy_pattern
-from aggregator.redact.text import hide_options, redact_text
+from aggregator.redact.text import QUOTES, hide_options, redact_text
 from aggregator.steps import Slowly, finish
 
 TYPE_CHECKING = False  # importing `typing` would take longer than everything else here
@@ -20,6 +20,8 @@ if TYPE_CHECKING:
 
 CUT = "[cut]"  # replaces values that exceed a limit
 DEPTH = limits.DEPTH - 1  # of a context, which is a part of a record
+_LABELS = ("name", "key", "parameterkey")
+_LABELLED = ("value", "parametervalue")
 
 # Variables that explain a crash and tell nothing about a person. `*` stands for the rest of a name.
 ALLOWED = tuple(
@@ -111,6 +113,7 @@ class _Redaction:
 
     def redact_map(self, value: Mapping[Any, Any], key: str, depth: int) -> Slowly[dict[str, Any]]:
         redacted: dict[str, Any] = {}
+        label = ""  # in `{"name": "DB_PASSWORD", "value": …}`, the first item names the second one
         for name, item in value.items():
             if len(redacted) >= limits.CONTEXT_ITEMS or self._items <= 0:
                 redacted[CUT] = len(value) - len(redacted)
@@ -118,9 +121,11 @@ class _Redaction:
             self._items -= 1
             yield
             name = self._redact_text(_show(name), "")[: limits.NAME_CHARS]
-            redacted[name] = yield from self.redact(
-                item, key if is_secret_name(key) else name, depth + 1
-            )
+            if name.lower() in _LABELS and isinstance(item, str):
+                label = item[: limits.NAME_CHARS].strip(QUOTES)
+            names = (key, label) if name.lower() in _LABELLED else (key,)
+            secret_name = next(filter(is_secret_name, names), name)
+            redacted[name] = yield from self.redact(item, secret_name, depth + 1)
         return redacted
 
     def _redact_list(self, value: Iterable[Any], key: str, depth: int) -> Slowly[list[Any]]:

@@ -138,7 +138,8 @@ def find_secrets(environment: Mapping[str, str]) -> Iterator[tuple[str, str]]:
     """The secret values, and the passwords in addresses, with the names of their variables."""
     for name, value in environment.items():
         if redact_value(value, name) != value:
-            passwords = re.findall(r"://[^/@]*:([^/@]+)@", value)
+            logins = (login.partition(":") for login in re.findall(r"://([^/\s]*)@", value))
+            passwords = [password or token for token, _, password in logins]
             # The longest comes first. Hiding a password inside another one would leave the rest of that one.
             passwords.sort(key=len, reverse=True)
             yield from ((name, each) for each in (value, *passwords) if len(each) >= SHORTEST)

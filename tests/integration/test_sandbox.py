@@ -255,6 +255,13 @@ def test_every_password_in_a_list_of_addresses_is_a_secret() -> None:
     assert found == [value, "index-4711-b", "index-4711"]
 
 
+@pytest.mark.parametrize("login", ["%s", "%s:", "me@acme.com:%s"])
+def test_token_in_every_form_of_login_is_a_secret(login: str) -> None:
+    token = "Zq8vT3mKp9Lw2xRb" * 2
+    value = f"https://{login % token}@a.example/simple/"
+    assert [secret for _, secret in find_secrets({"PIP_INDEX_URL": value})] == [value, token]
+
+
 async def test_check_that_needs_the_network_does_not_run_without_permission(tmp_path: Path) -> None:
     fix = fix_of(sh("false"), network=True)
     with pytest.raises(SandboxError, match=r"pulls\.network is false"):

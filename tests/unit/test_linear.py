@@ -18,7 +18,7 @@ from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.records.sample import redact_in_steps
 from aggregator.records.sentry import read_event
 from aggregator.records.severity import severity_of
-from aggregator.redact import hide_keys, redact_text
+from aggregator.redact import hide_multiline, redact_text
 from aggregator.signature import explain
 from aggregator.signature.message import find_values, unquote
 from aggregator.signature.values import compile_values
@@ -70,7 +70,7 @@ def unquote_without_end(text: str) -> str:
 
 
 def hide_keys_in(text: str) -> list[str]:
-    return hide_keys(text.splitlines())
+    return hide_multiline(text.splitlines())
 
 
 @pytest.mark.parametrize(

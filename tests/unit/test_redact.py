@@ -546,5 +546,82 @@ def test_a_hidden_header_list_does_not_take_the_next_name_with_it() -> None:
     assert redacted == """{"Cookie":[redacted]} password='[redacted]'"""
 
 
+@pytest.mark.parametrize(
+    "form",
+    [
+        r"b'GET / HTTP/1.1\r\nAuthorization: Bearer %s\r\nX-Api-Key: %s\r\nHost: example.org'",
+        r"b'GET / HTTP/1.1\\r\\nAuthorization: Bearer %s\\r\\nCookie: %s'",
+        r"b'[default]\naws_access_key_id = %s\naws_secret_access_key = %s\nregion = eu'",
+        r"'api_key: %s\ndb_password: %s'",
+        r"""'token=%s\npassword = "%s"'""",
+        '{"Name":"/prod/db/password","Value":"%s"} <add name="Smtp:Password" value="%s"/>',
+    ],
+)
+def test_each_of_two_neighbouring_secrets_is_removed(form: str) -> None:
+    clean = form % (REDACTED, REDACTED)
+    assert redact_text(form % ("Zebra7horse", "Otter9mouse")) == clean
+    assert redact_text(clean) == clean
+
+
+@pytest.mark.parametrize("password", ["xq(Yv7)kd_Lm", "<Zr4w!pe", "{aB3$k=9%q", "a&Bc=7>xK]2q"])
+def test_generated_password_in_a_variable_is_removed_with_its_punctuation(password: str) -> None:
+    assert redact_text(f"env DB_PASSWORD={password} ./run") == f"env DB_PASSWORD={REDACTED} ./run"
+
+
+def test_entry_in_a_variable_of_a_sentry_sdk_loses_its_value() -> None:
+    assert "Zebra" not in redact_text("""[{"name":"'DB_PASSWORD'","value":"'Zebra7horse'"}]""")
+
+
+def test_mark_after_an_escape_character_is_not_taken_for_a_colour() -> None:
+    assert redact_text(f"\x1b{REDACTED}") == f"\x1b{REDACTED}"
+
+
+def test_token_before_an_empty_password_is_removed() -> None:
+    assert "Zq8v" not in redact_text(f"https://{'Zq8vT3mKp9Lw2xRb' * 2}:@pypi.fury.io/acme/")
+
+
+@pytest.mark.parametrize(
+    ("label", "field"), [("name", "value"), ("key", "value"), ("ParameterKey", "ParameterValue")]
+)
+def test_map_loses_the_value_that_another_item_calls_secret(label: str, field: str) -> None:
+    entries = [{label: name, "Type": "String", field: "zebra"} for name in ("/db/password", "DB_HOST")]
+    assert [entry[field] for entry in redact_value(entries)] == [REDACTED, "zebra"]
+
+
+def test_secret_list_is_removed_from_all_of_its_lines() -> None:
+    lines = [
+        "  'set-cookie': [",
+        "    'sid=Zebra7horse; Path=/',",
+        "    'b=c'",
+        "  ],",
+        "  vary: [",
+        "    'Origin'",
+    ]
+    redacted = redact_lines(lines)
+    assert redacted[1:] == [REDACTED, REDACTED, *lines[3:]]
+
+
+def test_value_on_the_line_after_its_secret_name_is_removed() -> None:
+    lines = [
+        '  "ParameterKey": "DBPassword",',
+        '  "ParameterValue": "zebra"',
+        "- name: HOST",
+        "  value: db",
+    ]
+    assert redact_lines(lines)[1:] == [f'  "ParameterValue": {REDACTED}', *lines[2:]]
+
+
+@pytest.mark.parametrize(
+    "form",
+    [
+        'Cookie: theme="dark"; sid=%s',
+        'Cookie: state={"a":0}; sid=%s',
+        "{'Name': '/db/password', 'Type': 'SecureString', 'Value': '%s'}",
+    ],
+)
+def test_secret_after_a_harmless_part_is_removed(form: str) -> None:
+    assert "Zebra" not in redact_text(form % "Zebra7horse")
+
+
 def test_notification_settings_never_leave_the_process() -> None:
     assert not redact_environment({"AGGREGATOR_NOTIFY_WEBHOOK": "https://chat.example.com/hooks/x7"})

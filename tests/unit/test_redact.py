@@ -615,11 +615,12 @@ def test_value_on_the_line_after_its_secret_name_is_removed() -> None:
     "form",
     [
         'Cookie: theme="dark"; sid=%s',
+        "API_KEYS=[Abcdefgh123 %s]",
         'Cookie: state={"a":0}; sid=%s',
         "{'Name': '/db/password', 'Type': 'SecureString', 'Value': '%s'}",
     ],
 )
-def test_secret_after_a_harmless_part_is_removed(form: str) -> None:
+def test_secret_at_the_end_of_a_longer_value_is_removed(form: str) -> None:
     assert "Zebra" not in redact_text(form % "Zebra7horse")
 
 

@@ -109,6 +109,7 @@ _JUDGED = 256  # characters of a value that are read before it is known to be a 
 _SAME_LINE = r"(?!(?:\\{1,4}r)?\\{1,4}n[\w.\-]{1,64}+ ?[:=])"
 # A generated password in a variable may contain any punctuation: `DB_PASSWORD=x(Y<z&…`.
 _GENERATED = lazy_pattern(
+    r"(?![({][^\s)}]{0,128}+\s[^)}\n]{0,256}+[)}])"  # a list is hidden as a whole elsewhere
     r"(?!\$[({]|\{\{|os\.|\[)(?=\S{0,127}[a-z])(?=\S{0,127}[A-Z])"
     r"[^\s\"'`\\]{8,128}+(?<![,;.])(?!\S)"
 )

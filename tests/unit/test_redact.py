@@ -616,6 +616,7 @@ def test_value_on_the_line_after_its_secret_name_is_removed() -> None:
     [
         'Cookie: theme="dark"; sid=%s',
         "API_KEYS=[Abcdefgh123 %s]",
+        "API_KEYS=(Abcdefgh123 %s)",
         'Cookie: state={"a":0}; sid=%s',
         "{'Name': '/db/password', 'Type': 'SecureString', 'Value': '%s'}",
     ],

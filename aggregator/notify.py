@@ -23,7 +23,7 @@ from aggregator.issues.due import Knowledge, known_total
 from aggregator.issues.election import LASTING, ranked
 from aggregator.issues.task import Outcome
 from aggregator.reason import Reason
-from aggregator.redact import redact_text
+from aggregator.redact import redact_strictly, redact_text
 from aggregator.state import canonical
 from aggregator.steps import Slowly
 from aggregator.text import one_line, plain, plural, rfc3339, truncate
@@ -127,7 +127,7 @@ def _describe(event: Event, known: Knowledge) -> Event:
     total = known_total(event.group, known)
     if total is None:
         return replace(event, text=f"{event.text}: {where}" if where else event.text)
-    title = truncate(one_line(redact_text(total.title)), TEXT_BYTES)
+    title = truncate(one_line(redact_strictly(total.title)), TEXT_BYTES)
     severity = limits.SEVERITIES[total.severity]
     frequent = sorted(total.services, key=lambda name: (-total.services[name], name))
     services = [_harmless(name) for name in frequent[:SERVICES]]

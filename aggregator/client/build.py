@@ -17,6 +17,7 @@ from aggregator import limits
 from aggregator.client.capture import is_library
 from aggregator.redact import (
     ALLOWED,
+    find_secret_values,
     hide_multiline,
     hide_queries,
     home_to_tilde,
@@ -49,35 +50,41 @@ class Builder:
 
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
-        self._process = describe_process(settings)
+        self._variables: dict[str, str] = {}
+        self._secrets: list[str] = []  # the values of secret variables
+        self._read_environment()
+        self._process = redact_context(describe_process(settings), self._make_private)
         self._frames: dict[tuple[int, int], tuple[CodeType, Map]] = {}
 
     def record(self, capture: Capture) -> Map:
         """The record without its number. May raise what an object of the program raises."""
+        self._read_environment()
         service = str(capture.service or self.settings.service)
         release = str(capture.release or self.settings.release)  # programs also give numbers
         fields: Map = {
             "id": capture.id,
-            "type": redact(capture.type, limits.NAME_CHARS),
+            "type": self._redact(capture.type, limits.NAME_CHARS),
             "service": service[: limits.NAME_CHARS],
             "release": release[: limits.NAME_CHARS],
             "environment": self.settings.environment[: limits.NAME_CHARS],
             "user": hash_user(capture.user),
             "time": capture.time,
             "severity": capture.severity if capture.severity in limits.SEVERITIES else "",
-            "fingerprint": [redact(part, limits.NAME_CHARS) for part in capture.fingerprint],
+            "fingerprint": [self._redact(part, limits.NAME_CHARS) for part in capture.fingerprint],
             "count": capture.count,
             "handled": capture.handled,
             "ended": capture.ended,
             "want": capture.answer is not None,
             "exceptions": [self._exception(taken) for taken in capture.chain],
-            "messages": [redact(taken.message, limits.MESSAGE_CHARS) for taken in capture.chain[1:]],
-            "stack_trace": "\n".join(redact_log(capture.stack_trace)),
-            "logs": redact_log(capture.logs[-limits.LOG_LINES :]),
+            "messages": [
+                self._redact(taken.message, limits.MESSAGE_CHARS) for taken in capture.chain[1:]
+            ],
+            "stack_trace": "\n".join(self._redact_log(capture.stack_trace)),
+            "logs": self._redact_log(capture.logs[-limits.LOG_LINES :]),
             "context": self._context(capture),
         }
         record = {name: value for name, value in fields.items() if value}
-        record["message"] = redact(capture.message, limits.MESSAGE_CHARS)
+        record["message"] = self._redact(capture.message, limits.MESSAGE_CHARS)
         return record
 
     def _exception(self, taken: ExceptionSnapshot) -> Map:
@@ -94,7 +101,7 @@ class Builder:
         frame = self._describe_frame(code, line, module)
         if not variables:
             return frame
-        shown = redact_context(variables, home())
+        shown = redact_context(variables, self._make_private)
         return {**frame, "variables": {name: text[:VARIABLE_CHARS] for name, text in shown.items()}}
 
     def _describe_frame(self, code: CodeType, line: int, module: object) -> Map:
@@ -107,7 +114,7 @@ class Builder:
             "module": str(module or "")[: limits.NAME_CHARS],
             "file": home_to_tilde(file, home())[: limits.NAME_CHARS],
             "line": line or 0,
-            "source": redact(linecache.getline(file, line or 0).strip(), SOURCE_CHARS),
+            "source": self._redact(linecache.getline(file, line or 0).strip(), SOURCE_CHARS),
         }
         if is_library(file):
             frame["in_app"] = False
@@ -125,7 +132,36 @@ class Builder:
             "notes": [note for taken in capture.chain for note in taken.notes],
         }
         own = {name: value for name, value in own.items() if value}
-        return self._process | redact_context({**own, **capture.context}, home())
+        return self._process | redact_context({**own, **capture.context}, self._make_private)
+
+    def _read_environment(self) -> None:
+        """Programs often load their secrets after `install`, for example from a `.env` file."""
+        # another thread may remove a variable meanwhile
+        variables = {name: os.environ.get(name, "") for name in os.environ}
+        if variables != self._variables:
+            self._variables, self._secrets = variables, find_secret_values(variables)
+
+    def _make_private(self, text: str) -> str:
+        return make_private(text, home(), self._secrets)
+
+    def _redact(self, text: str, chars: int) -> str:
+        """`text` without secrets and home directories. It is cut last, because half a secret is not recognised."""
+        text = self._make_private(text)
+        return text if len(text) <= chars else text[: chars - 1] + "…"
+
+    def _redact_log(self, lines: Sequence[LogLine | str]) -> list[str]:
+        """Log lines as they are sent. Each line of the program's log is redacted only once."""
+        texts = hide_multiline([line if isinstance(line, str) else line.text for line in lines])
+        redacted: list[str] = []
+        for line, text in zip(lines, texts, strict=True):
+            if isinstance(line, str):
+                redacted.append(self._redact(text, limits.LOG_LINE_CHARS))
+            elif text != line.text:  # a part of a key
+                redacted.append(text)
+            else:
+                line.sent = line.sent or self._redact(_format_line(line), limits.LOG_LINE_CHARS)
+                redacted.append(line.sent)
+        return redacted
 
 
 def is_own(code: CodeType) -> bool:
@@ -142,29 +178,8 @@ def hash_user(user: object) -> str:
     return blake2b(str(user).encode(errors="replace"), digest_size=USER_CHARS // 2).hexdigest()
 
 
-def redact(text: str, chars: int) -> str:
-    """`text` without secrets and home directories. It is cut last, because half a secret is not recognised."""
-    text = make_private(text, home())
-    return text if len(text) <= chars else text[: chars - 1] + "…"
-
-
 def home() -> str:
     return os.environ.get("HOME", "")
-
-
-def redact_log(lines: Sequence[LogLine | str]) -> list[str]:
-    """Log lines as they are sent. Each line of the program's log is redacted only once."""
-    texts = hide_multiline([line if isinstance(line, str) else line.text for line in lines])
-    redacted: list[str] = []
-    for line, text in zip(lines, texts, strict=True):
-        if isinstance(line, str):
-            redacted.append(redact(text, limits.LOG_LINE_CHARS))
-        elif text != line.text:  # a part of a key
-            redacted.append(text)
-        else:
-            line.sent = line.sent or redact(_format_line(line), limits.LOG_LINE_CHARS)
-            redacted.append(line.sent)
-    return redacted
 
 
 def _format_line(line: LogLine) -> str:
@@ -174,11 +189,11 @@ def _format_line(line: LogLine) -> str:
 
 
 def describe_process(settings: Settings) -> Map:
-    """The context that all records of this process share."""
+    """The context that all records of this process share. It may still contain secrets."""
     arguments: list[str] = getattr(sys, "argv", [])  # an embedded interpreter may have none
     system, version = os.uname(), sys.version_info
     allowed = ALLOWED if settings.env_allow is None else settings.env_allow
-    context = {
+    return {
         **describe_command(getattr(sys, "orig_argv", arguments)),
         "arguments": redact_command(arguments)[1:],
         "env": redact_environment(os.environ, allowed),
@@ -190,7 +205,6 @@ def describe_process(settings: Settings) -> Map:
         "pid": os.getpid(),
         "library": f"error-aggregator {aggregator.__version__}",
     }
-    return redact_context(context, home())
 
 
 def describe_command(arguments: Sequence[str]) -> Map:

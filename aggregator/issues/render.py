@@ -40,7 +40,7 @@ from aggregator.issues.due import Bundle
 from aggregator.issues.task import OWN_LABEL, FilingSettings
 from aggregator.records.record import ErrorRecord
 from aggregator.records.traceback_text import describe_frame, request_and_task, trace
-from aggregator.redact import redact_text, redact_value
+from aggregator.redact import redact_strictly, redact_text, redact_value
 from aggregator.signature import raised_at, sign
 from aggregator.text import clock_time, fenced, inline, join_with_and, one_line, plural, word
 
@@ -190,7 +190,7 @@ def title(bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings) 
     services = bundle.total.services
     values = {
         "type": kind,
-        "message": short(message, MESSAGE_CHARS),
+        "message": short(redact_strictly(message), MESSAGE_CHARS),
         "function": function,
         "service": max(services, key=lambda name: (services[name], name), default=""),
         "severity": limits.SEVERITIES[bundle.total.severity],
@@ -299,7 +299,7 @@ def _related(bundle: Bundle) -> str:
     text = "Similar errors in the same place:\n" if bundle.related else ""
     for other in bundle.related:
         issue = f" (#{other.number})" if other.number else ""
-        line = f"\n- {inline(redact_text(other.title))}{issue}: {plural(other.occurrences, 'time')}"
+        line = f"\n- {inline(redact_strictly(other.title))}{issue}: {plural(other.occurrences, 'time')}"
         if len((text + line).encode(errors="replace")) <= RELATED_BYTES:
             text += line
     return text
@@ -311,7 +311,7 @@ def _fence(text: str, budget: int, head: float = 1.0) -> str:
     Only what may be shown is read, with some text around it, because a hostile sample takes long to read.
     """
     away = max(0, len(text) - 2 * budget)
-    text = redact_text(_cut(text, 2 * budget, head, "") if away else text)
+    text = redact_strictly(_cut(text, 2 * budget, head, "") if away else text)
     size = min(len(text), budget)
     while True:
         left_out = away + len(text) - size

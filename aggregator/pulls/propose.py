@@ -41,7 +41,7 @@ from aggregator.pulls.calls import (
 from aggregator.pulls.fix import Checked, Command, Fix, show
 from aggregator.pulls.restraint import find_conflict, records, why_ask
 from aggregator.reason import Reason
-from aggregator.redact import redact_text
+from aggregator.redact import redact_strictly, redact_text
 from aggregator.state import PullRecord, SharedState, issue_subject
 from aggregator.text import (
     brief,
@@ -299,7 +299,7 @@ def body(proposal: Proposal) -> str:
     fix, checked = proposal.fix, proposal.checked
     files = [code_span(change.path) for change in checked.changes]
     where = join_with_and(files) if len(files) <= FILES else plural(len(files), "file")
-    explanation = truncate(redact_text(checked.explanation), EXPLANATION_BYTES)
+    explanation = truncate(redact_strictly(checked.explanation), EXPLANATION_BYTES)
     without = "With this branch's tests and the old code" if fix.tests else "Without the change"
     extra = [command for command in proposal.extra if command not in fix.check]
     parts = [
@@ -318,5 +318,5 @@ def body(proposal: Proposal) -> str:
 
 
 def _with_output(sentence: str, output: str) -> str:
-    end = "\n".join(redact_text(output).strip().splitlines()[-OUTPUT_LINES:])
+    end = "\n".join(redact_strictly(output).strip().splitlines()[-OUTPUT_LINES:])
     return f"{sentence}:\n\n{fenced(truncate(end, OUTPUT_BYTES))}" if end else f"{sentence}."

@@ -109,6 +109,55 @@ def _may_be_key(line: str) -> bool:
     return " " not in line.strip() or line.startswith(KEY_HEADERS)
 
 
+# Text for readers outside the fleet. Programs print secrets in more forms than any list has, but most secrets are
+# generated. So such text loses every word that looks random, whatever stands before it.
+
+RANDOM_CHARS = 10  # letters and digits; a shorter word tells too little about how it was made
+LONG_PAIRS = 15  # of neighbouring characters; a word with so many is judged more strictly
+ID_CHARS = 7  # that stay of a hash or UUID, as git shows a commit
+# The 200 most frequent pairs of letters in Python code: each letter, and those that follow it.
+_FOLLOWERS = """
+    a:bcdgilmnprstuy b:aeilou c:aehiklortu d:adeiosu e:acdefglmnprstvx f:aefioru g:ehinr h:aeiot
+    i:abcdefglmnoprstvz k:e l:adeilostuy m:aeiopu n:acdefginostu o:bcdglmnoprstuvw p:aeiloprstuy q:u
+    r:acdegimnorstuy s:acehiopstu t:acehilorstuy u:abceilmnprst v:aei w:aei x:pt y:p z:e
+"""
+_NATURAL = {entry[0] + follower for entry in _FOLLOWERS.split() for follower in entry[2:]}
+_HEX_ID = lazy_pattern(
+    r"(?<![0-9A-Fa-f])(?!(?<=0x)\w{16}\b)"  # a memory address stays
+    r"(?:[0-9A-Fa-f]{8}(?:-[0-9A-Fa-f]{4}){3}-[0-9A-Fa-f]{12}|[0-9A-Fa-f]{16,}+)"
+)
+_ORDINARY = (  # a word, a number, a memory address, or a public name in IPFS
+    r"[A-Z]?[a-z]{3,9}+|[A-Z]{3,9}+|[0-9]{3,}+|0x[0-9a-f]{1,16}+"
+    r"|Qm\w{44}|baf[a-z2-7]{50,}+|12D3KooW\w{44}|k51\w{59}"
+)
+# Parts with the marks of base64 or of a password between them. An ordinary part ends such a chain.
+_PART = rf"(?!(?:{_ORDINARY})(?![A-Za-z0-9]))[A-Za-z0-9]++"
+_CHAIN = lazy_pattern(rf"(?<![A-Za-z0-9]){_PART}(?>(?:[+/_\-!@#$%^&*?~]{{1,3}}+{_PART})*)")
+_CHARS = lazy_pattern(r"[A-Za-z0-9]++")
+
+
+def redact_strictly(text: str) -> str:
+    """`text` without its secrets and random words. Hashes and UUIDs keep enough digits for a search."""
+    text = _HEX_ID().sub(_shorten_id, redact_text(text))
+    return _CHAIN().sub(lambda chain: REDACTED if _is_random(chain[0]) else chain[0], text)
+
+
+def _shorten_id(match: re.Match[str]) -> str:
+    is_number_or_word = match[0].isdigit() or len(set(match[0])) < 4
+    return match[0] if is_number_or_word else f"{match[0][:ID_CHARS]}…"
+
+
+def _is_random(chain: str) -> bool:
+    """In a random word, about a fifth of the pairs of neighbours are natural. In a name, most of them are."""
+    if len(chain) < RANDOM_CHARS:
+        return False
+    pairs = [part[at : at + 2] for part in _CHARS().findall(chain) for at in range(len(part) - 1)]
+    judged = [pair for pair in pairs if not pair.isdigit()]
+    natural = sum(pair.lower() in _NATURAL and not pair.swapcase().istitle() for pair in judged)
+    least = 0.5 if len(judged) >= LONG_PAIRS else 0.4
+    return len(set(judged)) >= RANDOM_CHARS - 1 and natural < least * len(judged)
+
+
 # Secrets in command lines: in lists of arguments, and in texts that show such a list, as `CalledProcessError` does.
 
 

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import math
+import os
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from functools import partial
+from urllib.parse import quote, unquote
 
 from aggregator import limits
 from aggregator.redact.assignments import is_quantity, is_secret_name, is_secret_variable
@@ -32,6 +33,18 @@ ALLOWED = tuple(
     """.split()  # noqa: SIM905
 )
 
+SECRET_CHARS = 8  # a shorter value of a variable occurs in texts by chance
+# These variables say where a secret is or how it is used: `TOKEN_FILE`, `AUTH_METHOD`.
+_ABOUT_SECRET = lazy_pattern(
+    r"(?i)_(?:file|path|dir|(?:user)?name|user|email|id|host|domain|region|type|mode|method|model|backend|header|prefix)\Z"
+    r"|\A(?:old)?pwd\Z"
+)
+# A password such as `postgres` is also a word that errors need. Paths, numbers and addresses are not secrets.
+_ORDINARY = lazy_pattern(
+    r"(?:[A-Z]?[a-z_\-]{0,15}|[A-Z_]{0,15}|[\d.:]++|[.~]*/[\w.\-]*/[\w.\-/]*|/[a-z]+)\Z"
+)
+_URL_PASSWORD = lazy_pattern(r"://[^\s/:@]*+:([^\s/@]++)@")
+
 # Only at the start of a path is such a directory somebody's home.
 _HOME = lazy_pattern(
     r"(?<![\w.~\-])(?:(?:/var|/usr)?/home/[^/\s:\"'<>|,;)]++|/Users/[^/\s:\"'<>|,;)]++|/root(?![\w.\-])"
@@ -47,9 +60,26 @@ def home_to_tilde(text: str, home: str = "") -> str:
     return _HOME().sub("~", text)
 
 
-def make_private(text: str, home: str = "") -> str:
-    """`text` without its secrets, and with `~` for home directories."""
+def make_private(text: str, home: str = "", known: Sequence[str] = ()) -> str:
+    """`text` without its secrets and the `known` ones, and with `~` for home directories."""
+    for secret in known:
+        text = text.replace(secret, REDACTED)
     return home_to_tilde(redact_text(text), home)
+
+
+def find_secret_values(variables: Mapping[str, str]) -> list[str]:
+    """The secrets in environment variables, longest first. Each is also listed as a URL and `repr` would write it."""
+    found: set[str] = set()
+    for name, value in variables.items():
+        if "://" in value:
+            found.update(map(unquote, _URL_PASSWORD().findall(value)))
+        elif is_secret_name(name) and not _ABOUT_SECRET().search(name):
+            found.add(value.strip())
+    secrets = [each for each in found if len(each) >= SECRET_CHARS and not _ORDINARY().match(each)]
+    forms = {
+        form for each in secrets for form in (each, repr(each)[1:-1], quote(os.fsencode(each), safe=""))
+    }
+    return sorted(forms, key=len, reverse=True)
 
 
 def redact_environment(variables: Mapping[str, str], allowed: Sequence[str] = ALLOWED) -> dict[str, str]:
@@ -76,15 +106,17 @@ def redact_value(value: Any, key: str = "") -> Any:
     return finish(_Redaction(redact_text).redact(value, key, 0))
 
 
-def redact_context(context: Mapping[str, Any], home: str = "") -> dict[str, Any]:
+def redact_context(
+    context: Mapping[str, Any], redact: Callable[[str], str] = make_private
+) -> dict[str, Any]:
     """The context of a record without its secrets and home directories, within the limits of a whole context."""
-    return finish(redact_context_in_steps(context, home))
+    return finish(redact_context_in_steps(context, redact))
 
 
-def redact_context_in_steps(context: Mapping[str, Any], home: str = "") -> Slowly[dict[str, Any]]:
-    redaction = _Redaction(
-        partial(make_private, home=home), limits.CONTEXT_ALL_ITEMS, limits.CONTEXT_ALL_CHARS
-    )
+def redact_context_in_steps(
+    context: Mapping[str, Any], redact: Callable[[str], str] = make_private
+) -> Slowly[dict[str, Any]]:
+    redaction = _Redaction(redact, limits.CONTEXT_ALL_ITEMS, limits.CONTEXT_ALL_CHARS)
     return redaction.redact_map(context, "", 0)
 
 

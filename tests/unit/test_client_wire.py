@@ -168,3 +168,16 @@ def test_key_over_several_log_lines_is_removed() -> None:
         "-----END PRIVATE KEY-----",
     ]
     assert "MIIE" not in str(built(raised(), logs=lines)["logs"])
+
+
+def test_secret_of_the_environment_leaves_the_process_in_no_field(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    builder = Builder(SETTINGS)
+    monkeypatch.setenv("DB_PASSWORD", "Summer2026!")  # as `load_dotenv()` does after `install()`
+    capture = Capture("id-1", 0.0, "MainThread", "cannot log in with Summer2026!", "LoginError")
+    capture.logs = ["connect('app', 'Summer2026!')"]
+    capture.context = {"arguments": ["app", "Summer2026!"]}
+    sent = builder.record(capture)
+    assert sent["message"] == "cannot log in with [redacted]"
+    assert "Summer" not in json.dumps(sent)

@@ -33,3 +33,9 @@ def test_task_stays_short_however_long_the_error_is() -> None:
     text = "\x00" * 8_000
     record = ErrorRecord(message=text, type="E", logs=[text] * 50)
     assert len(describe(record, RUN_TESTS).encode()) < 128 * 1024
+
+
+def test_engine_does_not_see_a_generated_password() -> None:
+    secret = "ZqvTxmKp9Lw2xRbj"
+    record = ErrorRecord(message=f"Duplicate entry {secret}", logs=[f"row: {secret}"])
+    assert secret not in describe(record, RUN_TESTS)

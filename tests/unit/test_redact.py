@@ -2,7 +2,10 @@
 
 import itertools
 import json
+import random
+import string
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 import pytest
@@ -13,11 +16,14 @@ from aggregator import limits
 from aggregator.redact import (
     CUT,
     REDACTED,
+    find_secret_values,
     home_to_tilde,
+    make_private,
     redact_command,
     redact_context,
     redact_environment,
     redact_lines,
+    redact_strictly,
     redact_text,
     redact_value,
 )
@@ -437,7 +443,10 @@ def test_size_of_a_context_is_limited():
 
 def test_a_context_names_no_home_directory():
     context = {"cwd": "/home/bob/x", "paths": ["/srv/app/y"]}
-    assert redact_context(context, home="/srv/app") == {"cwd": "~/x", "paths": ["~/y"]}
+    assert redact_context(context, partial(make_private, home="/srv/app")) == {
+        "cwd": "~/x",
+        "paths": ["~/y"],
+    }
 
 
 def test_a_token_at_the_end_of_a_cut_text_is_removed():
@@ -627,3 +636,67 @@ def test_secret_at_the_end_of_a_longer_value_is_removed(form: str) -> None:
 
 def test_notification_settings_never_leave_the_process() -> None:
     assert not redact_environment({"AGGREGATOR_NOTIFY_WEBHOOK": "https://chat.example.com/hooks/x7"})
+
+
+@pytest.mark.parametrize(
+    "alphabet",
+    [
+        string.ascii_letters + string.digits,
+        string.ascii_letters + string.digits + "+/",
+        string.ascii_letters + string.digits + "-_",
+        string.ascii_letters + string.digits + "!@#$%^&*",
+        string.ascii_lowercase + string.digits,
+        string.ascii_uppercase + "234567",
+        "0123456789abcdef",
+    ],
+)
+def test_strict_redaction_removes_random_keys_that_have_no_name(alphabet: str) -> None:
+    chance = random.Random(1)
+    keys = ["".join(chance.choices(alphabet, k=32)) for _ in range(1_000)]
+    left = [redact_strictly(f"Duplicate entry '{key}'").replace(REDACTED, "") for key in keys]
+    assert sum(len(text) > len("Duplicate entry ''") + 16 for text in left) <= 20
+
+
+def test_strict_redaction_keeps_the_beginning_of_hashes_and_uuids() -> None:
+    text = "commit 9c6fa8a7d41b0e2f55c3a1908be7d6420f1c3b5e, job 3f2a9c1e-77b0-4abc-face-0123456789ab"
+    assert redact_strictly(text) == "commit 9c6fa8a…, job 3f2a9c1…"
+
+
+def test_strict_redaction_keeps_names_that_explain_an_error() -> None:
+    text = """
+        meta-llama/Llama-3.1-8B-Instruct cpython-311-x86_64-linux-gnu.so 2026-12-26T01:02:03Z 1766711000123456789
+        CUBLAS_STATUS_NOT_INITIALIZED cudaErrorMemoryAllocation EADDRNOTAVAIL HTTPSConnectionPool 0x00007f3a9c2b1d40
+        TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256 H100-SXM5-80GB %Y-%m-%dT%H:%M:%S%z python3.11/site-packages/urllib3/util
+        /ip4/10.0.0.1/tcp/4001/p2p/12D3KooWEyoppNCUx8Yx66oV9fJnriXwCcXwDDUA2kj6vnc6iDEp
+        /ipfs/QmYwAPJzv5CZsnA625s3Xf2nemtYgPpHdWEz79ojWnPbdG xxxxxxxxxxxxxxxxxxxxxxxx aaaaaaaaaaaaaaaaaaaaaaaa
+    """
+    assert redact_strictly(text) == text
+
+
+def test_secrets_of_the_environment_are_found_in_the_forms_that_programs_print() -> None:
+    variables = {
+        "DB_PASSWORD": "Summer\\2026!",
+        "WALLET_MNEMONIC": "correct horse battery staple",
+        "DATABASE_URL": "postgres://app:winter%402026@db/shop",
+    }
+    assert set(find_secret_values(variables)) == {
+        *("Summer\\2026!", "Summer\\\\2026!", "Summer%5C2026%21"),
+        *("correct horse battery staple", "correct%20horse%20battery%20staple"),
+        *("winter@2026", "winter%402026"),
+    }
+
+
+def test_ordinary_values_of_variables_are_not_taken_for_secrets() -> None:
+    variables = {
+        "POSTGRES_PASSWORD": "postgres",
+        "API_KEY": "a1",
+        "PWD": "/srv/my shop",
+        "OLDPWD": "/srv/shop2",
+        "SSH_AUTH_SOCK": "/tmp/ssh-Xk2/agent.17",
+        "AUTH_USER_MODEL": "accounts.User",
+        "AUTH_URL": "https://login.example.com/v2",
+        "PRIVATE_IP": "10.20.30.40",
+        "TOKEN_FILE": "secrets/token.txt",
+        "RELEASE": "2026.12-rc1",
+    }
+    assert find_secret_values(variables) == []

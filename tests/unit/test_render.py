@@ -394,3 +394,18 @@ def test_issue_has_the_expected_labels(
 ):
     bundle = msgspec.structs.replace(BUNDLE, total=msgspec.structs.replace(TOTAL, severity=severity))
     assert render.labels(bundle, msgspec.structs.replace(SETTINGS, labels=templates)) == expected
+
+
+def test_a_generated_password_without_a_name_does_not_reach_the_issue():
+    secret = "ZqvTxmKp9Lw2xRbj"
+    leaky = msgspec.structs.replace(
+        RECORD,
+        message=f"Duplicate entry {secret}",
+        logs=[f"HTTPBasicAuth('app', '{secret}')"],
+        context={"row": ["api", secret]},
+    )
+    bundle = msgspec.structs.replace(
+        BUNDLE, total=msgspec.structs.replace(TOTAL, title=f"ValueError: Duplicate entry {secret}")
+    )
+    assert secret not in written(bundle, leaky)
+    assert secret not in render.title(bundle, leaky, SETTINGS)

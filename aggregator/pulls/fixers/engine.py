@@ -4,9 +4,11 @@ It has to write a test too. The test must fail without the rest of the change, s
 """
 
 import json
+from typing import Any, cast
 
 from aggregator.pulls.fix import Command, Fix, show
 from aggregator.records.record import ErrorRecord
+from aggregator.redact import redact_strictly
 from aggregator.signature import sign
 from aggregator.text import truncate
 
@@ -49,7 +51,7 @@ def engine_fix(command: Command, test: Command, record: ErrorRecord) -> Fix:
     """
     return Fix(
         fixer="engine",
-        title=f"Fix {sign(record).title}",
+        title=f"Fix {redact_strictly(sign(record).title)}",
         reason="A coding agent or a script wrote this change, and no person has reviewed it.",
         edit=(("sh", "-ec", _RUN_ENGINE, "sh", *command),),
         task=describe(record, test),
@@ -79,5 +81,14 @@ def describe(record: ErrorRecord, test: Command) -> str:
         "exceptions": exceptions,
         "logs": "\n".join(record.logs)[-_LOG_CHARS:].splitlines(),
     }
-    text = json.dumps(error, indent=2)
+    text = json.dumps(_redact(error), indent=2)
     return _TASK.format(test=show(test), error=truncate(text, _BYTES))
+
+
+def _redact(value: Any) -> Any:
+    """An engine may send the error to a model, or copy it into a test. So it sees no more than an issue shows."""
+    if isinstance(value, dict):
+        return {name: _redact(item) for name, item in cast("dict[str, Any]", value).items()}
+    if isinstance(value, list):
+        return [_redact(item) for item in cast("list[Any]", value)]
+    return redact_strictly(value)

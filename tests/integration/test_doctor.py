@@ -431,6 +431,18 @@ async def test_a_spool_that_others_can_list_or_empty_is_a_problem(
         assert found[0].mend.startswith(f"chmod {'3733' if mode & 0o022 else '0700'}")
 
 
+async def test_a_crowded_spool_is_a_problem_that_names_the_user(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("node.ops.doctor.machine.CROWD", 10)
+    case = make_case(tmp_path)
+    (spool,) = case.places.spools
+    spool.mkdir(mode=0o700)
+    for number in range(10):
+        (spool / str(number)).touch()
+    assert f"-uid {os.getuid()} " in (await only_problem(case, "spool")).mend
+
+
 async def test_a_spool_that_is_no_directory_is_a_problem(tmp_path: Path) -> None:
     case = make_case(tmp_path)
     case.places.spools[0].symlink_to(tmp_path)

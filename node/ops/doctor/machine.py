@@ -1,10 +1,13 @@
 """The state directory with its files and database, and the spool directories."""
 
+import contextlib
 import errno
 import os
 import stat
 import tempfile
+from collections import Counter
 from collections.abc import Collection
+from itertools import islice
 from pathlib import Path
 
 from node.api.schemas import Finding
@@ -16,6 +19,7 @@ MIB = 1024**2
 LEAST_FREE = 64 * MIB  # room for several batches, a backup and the write-ahead log
 DISK_FULL = (errno.ENOSPC, errno.EDQUOT)
 NAMED = 20  # files that are named at most
+CROWD = 50_000  # files in a spool directory; a look at them takes a noticeable time
 SHARED_MODE = 0o3733  # nobody lists it or removes files of others, and the node's group reads
 
 
@@ -146,7 +150,23 @@ def check_spool(path: Path, case: Case) -> Finding | None:
         return problem(
             "spool", f"has mode {mode:04o}, not {wanted:04o}", f"chmod {wanted:04o} {path}", about
         )
-    return ok("spool", f"mode {mode:04o}", about)
+    return check_crowd(path) or ok("spool", f"mode {mode:04o}", about)
+
+
+def check_crowd(path: Path) -> Finding | None:
+    """Any user can fill the shared spool with names, and the node reads all of them at each look."""
+    owners = Counter[int]()
+    # only root and the node's user may list it, and the node may remove a file meanwhile
+    with contextlib.suppress(OSError), os.scandir(path) as entries:
+        for entry in islice(entries, CROWD):
+            with contextlib.suppress(OSError):
+                owners[entry.stat(follow_symlinks=False).st_uid] += 1
+    if owners.total() < CROWD:
+        return None
+    ((owner, _),) = owners.most_common(1)
+    found = f"has at least {owners.total():,} files, most of them from {user_name(owner)}, so errors arrive late"
+    remedy = f"if these are not errors, run as root: find {path} -mindepth 1 -uid {owner} -delete"
+    return problem("spool", found, remedy, str(path))
 
 
 def check_programs(case: Case) -> list[Finding]:

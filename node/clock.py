@@ -2,6 +2,8 @@
 
 import time
 from collections import deque
+from collections.abc import Generator
+from contextlib import contextmanager
 from typing import Protocol, TypeVar
 
 import trio
@@ -49,6 +51,31 @@ class Slice:
 
     def is_over(self) -> bool:
         return time.perf_counter() >= self._end and time.thread_time() >= self._cpu
+
+
+class Breaks:
+    """After a long step of one task, all tasks take a break, so that no answer waits for two such steps."""
+
+    def __init__(self) -> None:
+        self._end = 0.0
+
+    @property
+    def seconds_left(self) -> float:
+        return max(0.0, self._end - time.monotonic())
+
+    @contextmanager
+    def measure(self) -> Generator[None]:
+        """If the block computes for long, a break begins. It is half as long, so nobody can cause an endless one."""
+        began = time.thread_time()
+        try:
+            yield
+        finally:
+            if (spent := time.thread_time() - began) > LONG:
+                self._end = time.monotonic() + spent / 2
+
+    async def wait_over(self) -> None:
+        while seconds := self.seconds_left:  # noqa: ASYNC110 - another break may have begun
+            await trio.sleep(seconds)
 
 
 async def run_in_slices(steps: Slowly[T]) -> T:

@@ -51,27 +51,32 @@ def redact_in_steps(record: ErrorRecord, sender: Mapping[str, Any]) -> Slowly[Er
             yield
         exception = _redact_fields(exception, "type", "module")
         exceptions.append(replace(exception, frames=frames))
-    messages = [make_private(message) for message in record.messages]
-    yield
-    logs: list[str] = []
-    for line in hide_multiline(record.logs):
-        logs.append(make_private(line))
-        yield
+    message, *messages = yield from _redact_each([record.message, *record.messages])
+    fingerprint = yield from _redact_each(record.fingerprint)
+    logs = yield from _redact_each(hide_multiline(record.logs))
     context = yield from redact_context_in_steps(record.context)
     yield
     redacted = replace(
         _redact_fields(record, "type", "service", "release", "environment", "id"),
         user="",  # it is counted, not kept
         time=make_private(record.time) if isinstance(record.time, str) else record.time,
-        message=make_private(record.message),
+        message=message,
         messages=messages,
         exceptions=exceptions,
-        fingerprint=[make_private(part) for part in record.fingerprint],
+        fingerprint=fingerprint,
         logs=logs,
         context={**context, "sender": dict(sender)},
     )
     yield
     return redacted.cut()  # `[redacted]` may be longer than the secret
+
+
+def _redact_each(texts: list[str]) -> Slowly[list[str]]:
+    redacted: list[str] = []
+    for text in texts:
+        redacted.append(make_private(text))
+        yield
+    return redacted
 
 
 def _redact_fields(struct: T, *names: str) -> T:

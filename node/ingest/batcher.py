@@ -22,7 +22,7 @@ from aggregator.counts.affected import bit_of
 from aggregator.counts.history import DAY
 from aggregator.counts.tally import OTHER, counted_name
 from aggregator.redact import redact_text
-from node.clock import Clock
+from node.clock import Breaks, Clock
 from node.config.schema import Client as ClientSettings
 from node.ingest.known_errors import KnownError, KnownErrors
 from node.ingest.messages import Sent
@@ -125,6 +125,7 @@ class Batcher:
         self.sampler = Sampler(counts, client)
         self.counters: Counter[str] = Counter()  # since the start, by the names that the metrics use
         self.losses = Losses()
+        self.breaks = Breaks()  # for everybody who computes with what programs send
         self.node = counts.origin.peer
         self.oldest = 0.0  # nothing before this time is believed
         self._now = 0.0
@@ -230,7 +231,8 @@ class Batcher:
         batch, self.batch = self.batch, Batch(self.batch.number + 1)
         self._committing = batch
         self.counters["records"] += batch.records
-        samples = self.sampler.redact()
+        with self.breaks.measure():
+            samples = [] if self.breaks.seconds_left else self.sampler.redact()
         try:
             if batch.errors or batch.sessions or samples:
                 marks = {

@@ -1,8 +1,8 @@
 """The loop that reads from all connections and datagrams, in one task.
 
 A task per connection would cost more than a record does. So one task waits for all sockets. Those that are ready take
-turns, user by user. After a few milliseconds, the other tasks of the node run. If a user needed that long, the users
-who send little first get the answers for which they wait.
+turns, user by user. After a few milliseconds, the other tasks of the node run. A user who needed that long is heavy.
+Before a heavy user has the next turn, the node reads from the other users and answers them.
 
 One user has at most `limits.CONNECTIONS` connections and `HELD_BYTES` of unfinished frames and unread answers. Beyond
 that, connections end with the answer `busy`. A client with a session loses nothing by that.
@@ -13,7 +13,7 @@ import gc
 import select
 import socket
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from time import thread_time_ns
 
 import structlog
@@ -46,6 +46,7 @@ PATIENCE = 30.0  # seconds
 SWEEP = 5.0  # seconds between two looks for clients that do not go on
 ACCEPTED = 64  # connections at once
 LONG_ROUND = 0.01  # seconds; most rounds end before
+BREAK_POLL = 0.001  # seconds between two looks for other users while a heavy user waits
 LAST_WORDS = 0.5  # seconds in which a shell can finish its record when the node stops
 
 IN = select.EPOLLIN | select.EPOLLRDHUP
@@ -196,27 +197,38 @@ class Receiver:
             await trio.lowlevel.checkpoint()
         else:
             await trio.lowlevel.wait_readable(self._epoll.fileno())
-        await self._batcher.wait_room()
         for handle, _ in self._epoll.poll(0):
             connection = self._connections.get(handle)
             self._ready.add(connection.user if connection else -handle, handle)
+        await self._read_slice(without=self._heavy)
+        if not self._ready:
+            return
+        await self._batcher.wait_answered(lambda client: client.user not in self._heavy)
+        if self._batcher.breaks.seconds_left:
+            await trio.sleep(BREAK_POLL)
+        else:
+            await self._read_slice(without=())
+
+    async def _read_slice(self, without: Container[int]) -> None:
+        """Read for one slice of time. The users in `without` keep waiting."""
         self._ready.postpone(self._heavy)
+        if not self._ready.is_next_outside(without):
+            return
+        await self._batcher.wait_room()
         self._batcher.begin_round()
         # The short-lived lists and maps of a large record would trigger full garbage collections.
         gc.disable()
         try:
-            all_read = call_with_alarms(self._take_turns, after=LONG_ROUND)
+            with self._batcher.breaks.measure():
+                call_with_alarms(lambda: self._take_turns(without), after=LONG_ROUND)
         finally:
             gc.enable()
         await self._greet()
-        if not all_read:
-            await self._batcher.wait_answered(lambda client: client.user not in self._heavy)
 
-    def _take_turns(self) -> bool:
-        """Read from sockets for one slice of time. Returns whether that was enough for all of them."""
+    def _take_turns(self, without: Container[int]) -> None:
         time = Slice()
         spent = Counter[int]()  # nanoseconds by user
-        while self._ready and self._batcher.batch.room > 0:
+        while self._ready.is_next_outside(without) and self._batcher.batch.room > 0:
             handle, began = self._ready.take(), thread_time_ns()
             connection = self._connections.get(handle)
             if connection:
@@ -230,8 +242,7 @@ class Receiver:
             self._heavy.discard(user)
             if time.is_over() or self._batcher.batch.room <= 0:
                 self._heavy.add(max(spent, key=spent.__getitem__))
-                return False
-        return True
+                return
 
     def _accept(self) -> None:
         for _ in range(ACCEPTED):

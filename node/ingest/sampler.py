@@ -7,7 +7,7 @@ Each commit takes along what is redacted in one slice of time: a single new erro
 import secrets
 from collections import Counter, OrderedDict, deque
 from collections.abc import Container, Generator
-from time import monotonic, thread_time, thread_time_ns
+from time import thread_time_ns
 from typing import Any, Generic, TypeVar
 
 import structlog
@@ -49,6 +49,10 @@ class FairQueue(Generic[T]):
         for user in [user for user in self._users if user in users]:
             self._users[user] = self._users.pop(user)
 
+    def is_next_outside(self, users: Container[int]) -> bool:
+        """Whether there is a next entry, and it belongs to none of `users`."""
+        return bool(self._users) and next(iter(self._users)) not in users
+
     def take(self) -> T:
         """The next entry. There must be one."""
         user = next(iter(self._users))
@@ -64,7 +68,6 @@ log = structlog.get_logger("ingest")
 DAY_BYTES = 16 * 1024 * 1024  # of one user, so that samples fill neither memory nor disk
 ID_BYTES = 16
 LEAST_BYTES = 1024  # that a record counts for
-LONG_SLICE = 0.01  # seconds; one crafted text takes about twice as long
 DEFAULT = Client()
 
 Redaction = Generator[None, None, Sample | None]
@@ -79,7 +82,6 @@ class Sampler:
         self._random = secrets.SystemRandom()
         self._queues: dict[int, deque[Redaction]] = {}  # by user; none is empty
         self._spent = Counter[int]()  # nanoseconds by user; a new queue starts level with the lowest
-        self._paused_until = 0.0
         self._day = 0
         # bytes of the day, by user, and by user and service
         self._taken: Counter[int | tuple[int, str]] = Counter()
@@ -117,16 +119,12 @@ class Sampler:
     def redact(self) -> list[Sample]:
         """Redact samples for one slice of time. A large one goes on in the next slice."""
         samples: list[Sample] = []
-        if monotonic() < self._paused_until:
-            return samples
-        time, began = Slice(), thread_time()
+        time = Slice()
         while self.waiting:
             if sample := self._take_step():
                 samples.append(sample)
             if time.is_over():
                 break
-        if self.waiting and (spent := thread_time() - began) > LONG_SLICE:
-            self._paused_until = monotonic() + 3 * spent  # so that no answer waits for two such slices
         return samples
 
     def _take_step(self) -> Sample | None:

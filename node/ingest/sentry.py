@@ -156,7 +156,8 @@ class SentryReceiver:
         async with self._next_to_compute[user], self._computing:
             start = time.perf_counter()
             try:
-                yield
+                with self._batcher.breaks.measure():
+                    yield
             finally:  # a bad event takes time, too
                 seconds = time.perf_counter() - start
                 if seconds > SHORT:

@@ -123,8 +123,10 @@ class SpoolReader:
     async def _take_turn(self, stream: RecordStream, path: Path, data: bytes) -> None:
         await self._batcher.wait_answered(lambda client: client.user != stream.user)
         await self._batcher.wait_room()
+        await self._batcher.breaks.wait_over()
         self._batcher.begin_round()
-        stream.feed(bytearray(data), len(data), Slice())
+        with self._batcher.breaks.measure():
+            stream.feed(bytearray(data), len(data), Slice())
         if stream.hello:
             if stream.hello.hex() != path.stem:
                 raise BadSpool("its name does not match its session")

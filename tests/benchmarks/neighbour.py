@@ -115,6 +115,24 @@ def command_lines(number: int) -> bytes:
     return frame({"message": text, "type": f"T{number:x}", "context": dict.fromkeys("abcd", text)})
 
 
+def dense_secrets(number: int) -> bytes:
+    """Every text that goes into the signature is full of short secrets, which is the slowest record to name."""
+
+    def text(size: int) -> str:
+        return (f"{os.urandom(4).hex()} " + "pw:\u0663 " * size)[:size]
+
+    causes = [{"type": "E", "link": "cause", "parent": parent} for parent in range(7)]
+    return frame(
+        {
+            **{name: text(256) for name in ("type", "service", "release", "environment", "id")},
+            "message": text(8_192),
+            "messages": [text(size) for size in (2_048, 2_048, 2_048, 512, 512, 512, 512)],
+            "exceptions": [{"type": f"E{number}"}, *causes],
+            "fingerprint": [text(256) for _ in range(8)],
+        }
+    )
+
+
 def datagrams(directory: Path) -> None:
     """Send new errors, small and large in turn."""
     with connect(directory, socket.SOCK_DGRAM) as sender:
@@ -160,6 +178,7 @@ ATTACKS: dict[str, tuple[int, Callable[[Path], None]]] = {
     "blank": (ATTACKER, flood_with(lambda _: b"{}" + b"\n" * 200_000)),
     "lists": (ATTACKER, flood_with(many_lists)),
     "commands": (ATTACKER, flood_with(command_lines)),
+    "secrets": (ATTACKER, flood_with(dense_secrets)),
     "datagrams": (ATTACKER, datagrams),
     "sessions": (ATTACKER, sessions),
     "spool": (OUTSIDER, spool),

@@ -538,6 +538,47 @@ async def test_user_who_fills_every_batch_does_not_starve_a_postponed_user(
         assert node.counted("records") < 300
 
 
+async def test_quiet_user_is_answered_before_the_next_slow_record_of_another_user(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    waiting: list[int] = []  # users who were waiting for an answer when a slow record began
+
+    def sign_slowly(record: ErrorRecord) -> Signed:
+        if record.type == "Slow":
+            waiting.extend(client.user for client in node.ingest.batcher.batch.replies)
+            end = time.thread_time() + clock.LEAST
+            while time.thread_time() < end:
+                pass
+        return signature.sign(record)
+
+    monkeypatch.setattr(clock, "LEAST", 0.03)  # only a slow record uses up a slice
+    monkeypatch.setattr(known_errors, "sign", sign_slowly)
+    from_users(monkeypatch, [QUIET, NOISY])
+    async with ingesting(tmp_path) as node:
+        quiet, noisy = await node.talk(), await node.talk()
+        for _ in range(2):  # the first one compiles expressions
+            await quiet.send(error(1))
+            await quiet.answer()
+        await noisy.send(*[{"type": "Slow", "message": str(number)} for number in range(20)])
+        await noisy.answer()
+        for _ in range(10):
+            await quiet.send(error(1))
+            await quiet.answer()
+        await node.until(lambda: node.counted("records") == 32)
+    assert QUIET not in waiting
+
+
+def test_only_a_long_step_starts_a_break(monkeypatch: pytest.MonkeyPatch) -> None:
+    computed = [0.0]  # seconds of each step
+    passed = partial(sum, computed)
+    monkeypatch.setattr(clock, "time", SimpleNamespace(monotonic=passed, thread_time=passed))
+    breaks = clock.Breaks()
+    for step, expected in ((0.004, 0.0), (0.5, 0.25), (0.004, 0.246)):
+        with breaks.measure():
+            computed.append(step)
+        assert breaks.seconds_left == pytest.approx(expected)
+
+
 def test_postponed_users_go_last_and_keep_their_order() -> None:
     turns: FairQueue[int] = FairQueue()
     for user in (3, 1, 2):

@@ -1,5 +1,6 @@
 """The clocks of a node, and how long a task may compute before others have their turn."""
 
+import gc
 import time
 from collections import deque
 from collections.abc import Generator
@@ -16,6 +17,8 @@ SECONDS = 0.003  # of one slice: far less than others may have to wait
 # seconds of CPU time that a slice has in any case, because the system may stop the process meanwhile
 LEAST = 0.001
 LONG = 0.01  # seconds of CPU time; only a large step makes a slice longer
+SHARE = 0.05  # of the node's time; enough for hundreds of single records a second
+LONGEST_DEBT = 1.0  # seconds after which an idle user is not heavy any more
 EVERY = 1.0  # seconds between two looks at the delay of the event loop
 KEPT = 60  # looks
 
@@ -53,29 +56,46 @@ class Slice:
         return time.perf_counter() >= self._end and time.thread_time() >= self._cpu
 
 
-class Breaks:
-    """After a long step of one task, all tasks take a break, so that no answer waits for two such steps."""
+class Load:
+    """How much the node computes for each user. A user who takes more than `SHARE` of its time is heavy.
+
+    After a long step, all work for heavy users takes a break, so that no answer waits for two such steps.
+    """
 
     def __init__(self) -> None:
-        self._end = 0.0
+        self._break_end = 0.0
+        self._paid_at: dict[
+            int, float
+        ] = {}  # by user: when their share has paid for the time that they took
+
+    def add(self, user: int, seconds: float) -> None:
+        now = time.monotonic()
+        paid_at = max(self._paid_at.get(user, now), now) + seconds / SHARE
+        self._paid_at[user] = min(paid_at, now + LONGEST_DEBT)
+
+    def is_heavy(self, user: int) -> bool:
+        """One slice is free."""
+        return self._paid_at.get(user, 0.0) - time.monotonic() > SECONDS / SHARE
 
     @property
-    def seconds_left(self) -> float:
-        return max(0.0, self._end - time.monotonic())
+    def break_left(self) -> float:
+        """Seconds."""
+        return max(0.0, self._break_end - time.monotonic())
 
     @contextmanager
-    def measure(self) -> Generator[None]:
-        """If the block computes for long, a break begins. It is half as long, so nobody can cause an endless one."""
+    def step(self, user: int | None = None) -> Generator[None]:
+        """The block must not await. If it is long, a break of half its length follows, which leaves time for others."""
         began = time.thread_time()
+        gc.disable()  # the short-lived lists and maps of a large record would trigger full collections
         try:
             yield
         finally:
-            if (spent := time.thread_time() - began) > LONG:
-                self._end = time.monotonic() + spent / 2
-
-    async def wait_over(self) -> None:
-        while seconds := self.seconds_left:  # noqa: ASYNC110 - another break may have begun
-            await trio.sleep(seconds)
+            gc.enable()
+            spent = time.thread_time() - began
+            if user is not None:
+                self.add(user, spent)
+            if spent > LONG:
+                self._break_end = time.monotonic() + spent / 2
 
 
 async def run_in_slices(steps: Slowly[T]) -> T:

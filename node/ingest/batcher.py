@@ -22,7 +22,7 @@ from aggregator.counts.affected import bit_of
 from aggregator.counts.history import DAY
 from aggregator.counts.tally import OTHER, counted_name
 from aggregator.redact import redact_text
-from node.clock import Breaks, Clock
+from node.clock import Clock, Load
 from node.config.schema import Client as ClientSettings
 from node.ingest.known_errors import KnownError, KnownErrors
 from node.ingest.messages import Sent
@@ -125,7 +125,7 @@ class Batcher:
         self.sampler = Sampler(counts, client)
         self.counters: Counter[str] = Counter()  # since the start, by the names that the metrics use
         self.losses = Losses()
-        self.breaks = Breaks()  # for everybody who computes with what programs send
+        self.load = Load()
         self.node = counts.origin.peer
         self.oldest = 0.0  # nothing before this time is believed
         self._now = 0.0
@@ -211,6 +211,10 @@ class Batcher:
             if batch and any(map(chosen, batch.replies)):
                 await batch.done.wait()
 
+    async def wait_light_answered(self) -> None:
+        """Return when all users who are not heavy have the answers for which they wait now."""
+        await self.wait_answered(lambda client: not self.load.is_heavy(client.user))
+
     async def drain(self) -> None:
         """Return when everything that was taken is committed, with its samples."""
         while self._committing or not self.batch.empty or self.sampler.waiting:
@@ -231,8 +235,8 @@ class Batcher:
         batch, self.batch = self.batch, Batch(self.batch.number + 1)
         self._committing = batch
         self.counters["records"] += batch.records
-        with self.breaks.measure():
-            samples = [] if self.breaks.seconds_left else self.sampler.redact()
+        with self.load.step():
+            samples = [] if self.load.break_left else self.sampler.redact()
         try:
             if batch.errors or batch.sessions or samples:
                 marks = {

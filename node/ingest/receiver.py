@@ -1,20 +1,19 @@
 """The loop that reads from all connections and datagrams, in one task.
 
 A task per connection would cost more than a record does. So one task waits for all sockets. Those that are ready take
-turns, user by user. After a few milliseconds, the other tasks of the node run. A user who needed that long is heavy.
-Before a heavy user has the next turn, the node reads from the other users and answers them.
+turns, user by user. After a few milliseconds, the other tasks of the node run. Before a heavy user (`Load`) has the
+next turn, the node reads from the other users and answers them.
 
 One user has at most `limits.CONNECTIONS` connections and `HELD_BYTES` of unfinished frames and unread answers. Beyond
 that, connections end with the answer `busy`. A client with a session loses nothing by that.
 """
 
 import contextlib
-import gc
 import select
 import socket
 from collections import Counter
-from collections.abc import Callable, Container
-from time import thread_time_ns
+from collections.abc import Callable
+from time import thread_time
 
 import structlog
 import trio
@@ -163,7 +162,7 @@ class Receiver:
         self._view = memoryview(self._buffer)
         self._epoll = select.epoll()
         self._ready: FairQueue[int] = FairQueue()  # descriptors
-        self._heavy: set[int] = set()  # users who took the largest part of their last slice of time
+        self._load = batcher.load
         self._greeting: list[Connection] = []  # said hello in this round
         self._connections: dict[int, Connection] = {}  # by descriptor
         self._places: Counter[int] = Counter()  # connections by user
@@ -200,48 +199,40 @@ class Receiver:
         for handle, _ in self._epoll.poll(0):
             connection = self._connections.get(handle)
             self._ready.add(connection.user if connection else -handle, handle)
-        await self._read_slice(without=self._heavy)
+        self._ready.postpone(self._load.is_heavy)
+        if self._ready and not self._load.is_heavy(self._ready.next_user):
+            await self._read_slice(only_light=True)
         if not self._ready:
             return
-        await self._batcher.wait_answered(lambda client: client.user not in self._heavy)
-        if self._batcher.breaks.seconds_left:
+        await self._batcher.wait_light_answered()
+        if self._load.break_left:
             await trio.sleep(BREAK_POLL)
         else:
-            await self._read_slice(without=())
+            await self._read_slice(only_light=False)
 
-    async def _read_slice(self, without: Container[int]) -> None:
-        """Read for one slice of time. The users in `without` keep waiting."""
-        self._ready.postpone(self._heavy)
-        if not self._ready.is_next_outside(without):
-            return
+    async def _read_slice(self, *, only_light: bool) -> None:
         await self._batcher.wait_room()
         self._batcher.begin_round()
-        # The short-lived lists and maps of a large record would trigger full garbage collections.
-        gc.disable()
-        try:
-            with self._batcher.breaks.measure():
-                call_with_alarms(lambda: self._take_turns(without), after=LONG_ROUND)
-        finally:
-            gc.enable()
+        with self._load.step():
+            call_with_alarms(lambda: self._take_turns(only_light), after=LONG_ROUND)
         await self._greet()
 
-    def _take_turns(self, without: Container[int]) -> None:
+    def _take_turns(self, only_light: bool) -> None:
+        """Read from sockets for one slice of time."""
         time = Slice()
-        spent = Counter[int]()  # nanoseconds by user
-        while self._ready.is_next_outside(without) and self._batcher.batch.room > 0:
-            handle, began = self._ready.take(), thread_time_ns()
-            connection = self._connections.get(handle)
-            if connection:
+        while self._ready and self._batcher.batch.room > 0:
+            user, began = self._ready.next_user, thread_time()
+            if only_light and self._load.is_heavy(user):
+                return
+            handle = self._ready.take()
+            if connection := self._connections.get(handle):
                 self._serve(connection, time)
             elif handle == self._datagrams.socket.fileno():
                 self._receive_datagrams(time)
             elif handle == self._stream.socket.fileno():
                 self._accept()
-            user = connection.user if connection else -handle
-            spent[user] += thread_time_ns() - began
-            self._heavy.discard(user)
-            if time.is_over() or self._batcher.batch.room <= 0:
-                self._heavy.add(max(spent, key=spent.__getitem__))
+            self._load.add(user, thread_time() - began)
+            if time.is_over():
                 return
 
     def _accept(self) -> None:

@@ -6,7 +6,7 @@ Each commit takes along what is redacted in one slice of time: a single new erro
 
 import secrets
 from collections import Counter, OrderedDict, deque
-from collections.abc import Container, Generator
+from collections.abc import Callable, Generator
 from time import thread_time_ns
 from typing import Any, Generic, TypeVar
 
@@ -44,18 +44,19 @@ class FairQueue(Generic[T]):
         if first:
             entries.move_to_end(entry, last=False)
 
-    def postpone(self, users: Container[int]) -> None:
-        """Let all other users go before these."""
-        for user in [user for user in self._users if user in users]:
+    def postpone(self, is_chosen: Callable[[int], bool]) -> None:
+        """Let all other users go before the chosen ones."""
+        for user in list(filter(is_chosen, self._users)):
             self._users[user] = self._users.pop(user)
 
-    def is_next_outside(self, users: Container[int]) -> bool:
-        """Whether there is a next entry, and it belongs to none of `users`."""
-        return bool(self._users) and next(iter(self._users)) not in users
+    @property
+    def next_user(self) -> int:
+        """There must be one."""
+        return next(iter(self._users))
 
     def take(self) -> T:
         """The next entry. There must be one."""
-        user = next(iter(self._users))
+        user = self.next_user
         entries = self._users.pop(user)
         entry, _ = entries.popitem(last=False)
         if entries:

@@ -156,7 +156,7 @@ class SentryReceiver:
         async with self._next_to_compute[user], self._computing:
             start = time.perf_counter()
             try:
-                with self._batcher.breaks.measure():
+                with self._batcher.load.step(user):
                     yield
             finally:  # a bad event takes time, too
                 seconds = time.perf_counter() - start

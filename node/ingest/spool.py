@@ -121,11 +121,13 @@ class SpoolReader:
             stream.leave()
 
     async def _take_turn(self, stream: RecordStream, path: Path, data: bytes) -> None:
-        await self._batcher.wait_answered(lambda client: client.user != stream.user)
+        load = self._batcher.load
+        await self._batcher.wait_light_answered()
+        while load.is_heavy(stream.user) and load.break_left:  # noqa: ASYNC110 - another break may begin
+            await trio.sleep(load.break_left)
         await self._batcher.wait_room()
-        await self._batcher.breaks.wait_over()
         self._batcher.begin_round()
-        with self._batcher.breaks.measure():
+        with load.step(stream.user):
             stream.feed(bytearray(data), len(data), Slice())
         if stream.hello:
             if stream.hello.hex() != path.stem:

@@ -556,15 +556,15 @@ async def test_quiet_user_is_answered_before_the_next_slow_record_of_another_use
     from_users(monkeypatch, [QUIET, NOISY])
     async with ingesting(tmp_path) as node:
         quiet, noisy = await node.talk(), await node.talk()
-        for _ in range(2):  # the first one compiles expressions
-            await quiet.send(error(1))
-            await quiet.answer()
+        await quiet.send(error(1))  # the first one compiles expressions
+        await quiet.answer()
+        await node.until(lambda: not node.ingest.batcher.load.is_heavy(QUIET))
         await noisy.send(*[{"type": "Slow", "message": str(number)} for number in range(20)])
         await noisy.answer()
         for _ in range(10):
             await quiet.send(error(1))
             await quiet.answer()
-        await node.until(lambda: node.counted("records") == 32)
+        await node.until(lambda: node.counted("records") == 31)
     assert QUIET not in waiting
 
 
@@ -572,16 +572,29 @@ def test_only_a_long_step_starts_a_break(monkeypatch: pytest.MonkeyPatch) -> Non
     computed = [0.0]  # seconds of each step
     passed = partial(sum, computed)
     monkeypatch.setattr(clock, "time", SimpleNamespace(monotonic=passed, thread_time=passed))
-    breaks = clock.Breaks()
+    load = clock.Load()
     for step, expected in ((0.004, 0.0), (0.5, 0.25), (0.004, 0.246)):
-        with breaks.measure():
+        with load.step():
             computed.append(step)
-        assert breaks.seconds_left == pytest.approx(expected)
+        assert load.break_left == pytest.approx(expected)
+
+
+def test_user_is_heavy_while_they_take_more_than_their_share(monkeypatch: pytest.MonkeyPatch) -> None:
+    now = 0.0
+    monkeypatch.setattr(clock, "time", SimpleNamespace(monotonic=lambda: now))
+    load = clock.Load()
+    for _ in range(1_000):
+        now += 0.01
+        load.add(QUIET, 0.0004)
+        load.add(NOISY, 0.002)
+    assert (load.is_heavy(QUIET), load.is_heavy(NOISY)) == (False, True)
+    now += clock.LONGEST_DEBT
+    assert not load.is_heavy(NOISY)
 
 
 def test_postponed_users_go_last_and_keep_their_order() -> None:
     turns: FairQueue[int] = FairQueue()
     for user in (3, 1, 2):
         turns.add(user, user)
-    turns.postpone({1, 3})
+    turns.postpone(lambda user: user != 2)
     assert [turns.take() for _ in range(3)] == [2, 3, 1]

@@ -75,7 +75,7 @@ _PAIR = lazy_pattern(
 _TYPED = lazy_pattern(
     r"(?P<dash>)(?P<name>\w[\w.\-]{0,200}+)(?P<close>): (?:&(?:'static )?|[a-z]{1,16}+\.)?"
     r"(?:str|string|bytes|[A-Z][A-Za-z]{1,32}+)(?:[\[<][^=\n]{1,64}[\]>])?\??(?: ?\| ?\w{1,32}+){0,3}"
-    r"(?P<sep> = )(?=(?:Some\(|SecretStr\()?[bBrRfF]{0,2}\\{0,3}[\"'`])"
+    r"(?P<sep> ?= ?)(?=(?:Some\(|SecretStr\()?[bBrRfF]{0,2}\\{0,3}[\"'`])"
 )
 _XML = lazy_pattern(r"<(?P<name>[A-Za-z][\w.\-]{0,64})>(?P<value>[^<>]{1,512})</")
 _PROPERTY = lazy_pattern(

@@ -514,6 +514,7 @@ def test_formatting_does_not_protect_a_secret_from_redaction(form: str) -> None:
         '<add key="DbPassword" value="%s"/>',
         '<property name="password">%s</property>',
         'password: Optional[str] = "%s"',
+        'def connect(host, password: str="%s"):',
         'secret: str | None = "%s"',
         'API_KEY: typing.Final = "%s"',
         'password: SecretStr = SecretStr("%s")',

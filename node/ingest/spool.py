@@ -90,8 +90,13 @@ class SpoolReader:
     async def _read_file(self, user: int, path: Path) -> None:
         try:
             oldest = self._batcher.oldest + DAY
-            with await trio.to_thread.run_sync(open_spool, path, user, oldest) as file:
+            file = await trio.to_thread.run_sync(open_spool, path, user, oldest)
+            try:
                 await self._read(user, path, file)
+            finally:
+                # If its owner has deleted the file, closing it frees its blocks, which can take a minute.
+                with trio.CancelScope(shield=True):
+                    await trio.to_thread.run_sync(file.close)
         except BadSpool as error:
             self._note("spool files removed", path, str(error))
         except (BlockingIOError, FileNotFoundError):  # it is still being written, or has gone

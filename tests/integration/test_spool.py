@@ -1,6 +1,7 @@
 """The spool: every record of a dead client is counted once, and invalid files are removed."""
 
 import fcntl
+import io
 import os
 import stat
 import threading
@@ -308,6 +309,25 @@ async def test_slow_disk_does_not_block_the_node_while_it_notes_a_file(
         return write(path, data)
 
     monkeypatch.setattr(Path, "write_bytes", write_bytes)
+    async with ingesting(tmp_path, ingest__spool_interval=0.01) as node:
+        await drained(node)
+    assert threads
+    assert threading.current_thread() not in threads
+
+
+async def test_slow_disk_does_not_block_the_node_while_it_closes_a_file(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    threads = set[threading.Thread]()
+
+    class File(io.FileIO):
+        def close(self) -> None:
+            if not self.closed:
+                threads.add(threading.current_thread())
+            super().close()
+
+    monkeypatch.setattr(spools, "FileIO", File)
+    spool(tmp_path, numbered([error(1)]))
     async with ingesting(tmp_path, ingest__spool_interval=0.01) as node:
         await drained(node)
     assert threads

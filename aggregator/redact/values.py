@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import json
 import math
 import os
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from urllib.parse import quote, unquote
 
 from aggregator import limits
@@ -43,7 +44,10 @@ _ABOUT_SECRET = lazy_pattern(
 _ORDINARY = lazy_pattern(
     r"(?:[A-Z]?[a-z_\-]{0,15}|[A-Z_]{0,15}|[\d.:]++|[.~]*/[\w.\-]*/[\w.\-/]*|/[a-z]+)\Z"
 )
-_URL_PASSWORD = lazy_pattern(r"://[^\s/:@]*+:([^\s/@]++)@")
+# up to the last `@` of a URL; `host:443/path@1` has no password
+_URL_PASSWORD = lazy_pattern(r"://[^\s/:]{0,256}+:(?!\d{1,5}+[/?#])((?:(?!://)\S){1,256})@")
+_URL_MARK = lazy_pattern(r"[@/#?:]")
+_QUERY_PASSWORD = lazy_pattern(r"(?i)[?&;](?:password|pwd|token|secret|api_?key)=([^\s&;]++)")
 
 # Only at the start of a path is such a directory somebody's home.
 _HOME = lazy_pattern(
@@ -68,18 +72,35 @@ def make_private(text: str, home: str = "", known: Sequence[str] = ()) -> str:
 
 
 def find_secret_values(variables: Mapping[str, str]) -> list[str]:
-    """The secrets in environment variables, longest first. Each is also listed as a URL and `repr` would write it."""
+    """The secrets in environment variables, longest first. Each is listed in all of its spellings."""
     found: set[str] = set()
     for name, value in variables.items():
         if "://" in value:
-            found.update(map(unquote, _URL_PASSWORD().findall(value)))
-        elif is_secret_name(name) and not _ABOUT_SECRET().search(name):
+            found.update(_find_passwords(value))
+        elif (is_secret_name(name) or name == "SSHPASS") and not _ABOUT_SECRET().search(name):
             found.add(value.strip())
     secrets = [each for each in found if len(each) >= SECRET_CHARS and not _ORDINARY().match(each)]
-    forms = {
-        form for each in secrets for form in (each, repr(each)[1:-1], quote(os.fsencode(each), safe=""))
+    return sorted({form for each in secrets for form in _spell(each)}, key=len, reverse=True)
+
+
+def _find_passwords(urls: str) -> Iterator[str]:
+    """If a password contains `@` or `/`, programs take its pieces for a host or a port, and print them."""
+    for password in _URL_PASSWORD().findall(urls):
+        yield from (password, unquote(password), *_URL_MARK().split(password))
+    yield from map(unquote, _QUERY_PASSWORD().findall(urls))
+
+
+def _spell(secret: str) -> set[str]:
+    """The ways in which Python, JSON, a shell and a URL write `secret`."""
+    data = os.fsencode(secret)
+    return {
+        secret,
+        repr(secret)[1:-1],
+        repr(data)[2:-1],
+        json.dumps(secret)[1:-1],
+        secret.replace("'", r"'\''"),
+        quote(data, safe=""),
     }
-    return sorted(forms, key=len, reverse=True)
 
 
 def redact_environment(variables: Mapping[str, str], allowed: Sequence[str] = ALLOWED) -> dict[str, str]:

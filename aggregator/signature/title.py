@@ -8,7 +8,7 @@ become `<n>`, as in `order <n> not found`. A number that says what went wrong st
 import re
 from functools import lru_cache
 
-from aggregator.redact import redact_text
+from aggregator.redact import REDACTED, redact_strictly, redact_text
 from aggregator.signature.message import FROM_MYSQL, SAID, Value, find_values, unquote
 from aggregator.signature.values import N
 from aggregator.text import one_line
@@ -241,7 +241,7 @@ def _is_code(text: str, value: Value) -> bool:
 
 def _replace_word(word: str, template: str) -> str:
     """Keep the part of a word with digits that a person chose: `conv2d`, and `worker` of `worker-17`."""
-    if template == N and len(word) > _WORD_CHARS:
+    if (template == N and len(word) > _WORD_CHARS) or redact_strictly(word) == REDACTED:
         return ID
     if word.isalnum():
         return _replace_part(word)

@@ -683,7 +683,7 @@ def test_secrets_of_the_environment_are_found_in_the_forms_that_programs_print()
     assert set(find_secret_values(variables)) == {
         *("Summer\\2026!", "Summer\\\\2026!", "Summer%5C2026%21"),
         *("correct horse battery staple", "correct%20horse%20battery%20staple"),
-        *("winter@2026", "winter%402026"),
+        *("winter@2026", "winter%402026", "winter%25402026"),
     }
 
 
@@ -701,3 +701,18 @@ def test_ordinary_values_of_variables_are_not_taken_for_secrets() -> None:
         "RELEASE": "2026.12-rc1",
     }
     assert find_secret_values(variables) == []
+
+
+@pytest.mark.parametrize(
+    ("url", "printed"),
+    [
+        ("postgres://app:P@ssw0rd2024!@db.internal/shop", 'host name "ssw0rd2024!@db.internal"'),
+        ("postgres://app:Wint3r-Garden/77@db:5432/shop", 'invalid integer value "Wint3r-Garden"'),
+        ("http://bob:Wint3rGarden#77@proxy:3128", "Failed to parse: Wint3rGarden"),
+        ("postgres://db/shop?user=app&password=Wint3rGarden", "cannot use Wint3rGarden"),
+    ],
+)
+def test_piece_of_a_password_in_a_misread_url_is_removed(url: str, printed: str) -> None:
+    redacted = make_private(printed, known=find_secret_values({"DATABASE_URL": url}))
+    assert "ssw0rd" not in redacted
+    assert "Wint3r" not in redacted

@@ -61,6 +61,13 @@ def test_a_title_contains_no_secret_and_no_data_of_a_person():
     )
 
 
+def test_a_title_keeps_no_part_of_a_generated_password():
+    assert (
+        title("Duplicate entry 'EvP87gKh7ecwZTrh'")
+        == "ValueError: Duplicate entry '<id>' in orders.load"
+    )
+
+
 def test_a_title_is_short_and_ends_with_its_place():
     for message in ("漢字" * 100, "é " * 200, "x" * 500, "🙂" * 60, "a b. " * 99, "", "\n \n", "..."):
         made = title(message)

@@ -236,7 +236,7 @@ class Batcher:
         self._committing = batch
         self.counters["records"] += batch.records
         with self.load.step():
-            samples = [] if self.load.break_left else self.sampler.redact()
+            samples = self.sampler.redact(only_quick=self.load.break_left > 0)
         try:
             if batch.errors or batch.sessions or samples:
                 marks = {

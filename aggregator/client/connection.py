@@ -9,6 +9,7 @@ import os
 import select
 import socket
 import stat
+import time
 
 from aggregator import limits
 
@@ -117,6 +118,7 @@ def _keep_first_exception(record: Map) -> Map:
     }
 
 
+QUEUE_SECONDS = 0.5  # for which a connection is tried while the queue is full
 READ_BYTES = 64 * 1024
 OUT_BYTES = 256 * 1024  # that wait for the kernel; then `send` should not be called
 IN_BYTES = 2 * limits.FRAME_BYTES  # read at once: room for a whole answer after a part of another
@@ -134,11 +136,22 @@ class Connection:
         self._socket = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         try:
             self._socket.setblocking(False)
-            self._socket.connect(path)  # a Unix socket connects at once, or fails
+            self._connect(path)
         except OSError:
             self._socket.close()
             raise
         self._identity = _identify(self._socket)
+
+    def _connect(self, path: str) -> None:
+        """A Unix socket connects at once, or fails. If the node's queue of new connections is full, try again."""
+        deadline = time.monotonic() + QUEUE_SECONDS
+        while True:
+            try:
+                return self._socket.connect(path)
+            except BlockingIOError:
+                if time.monotonic() > deadline:
+                    raise
+                time.sleep(0.001)
 
     def send(self, frame: bytes) -> None:
         self._out += frame

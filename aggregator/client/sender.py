@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from aggregator.client.worker import Flush
 
 SLICE_SECONDS = 0.02  # how long new errors may wait while the node owes an answer
+LAST_SECONDS = 4.0  # that an ending program waits for the node if the disk takes nothing
 RETRY_SECONDS = 1.0  # between two looks at errors that wait for room, or for the end of a pause
 
 
@@ -36,6 +37,7 @@ class Sender:
         self._transport = Transport(settings, counters)
         self._outbox = self._transport.outbox
         self._flushes: list[Flush] = []
+        self._has_waited_longer = False
 
     def is_idle(self) -> bool:
         return not (self._flushes or self._transport.is_connected() or self._outbox.held())
@@ -108,10 +110,19 @@ class Sender:
             self._transport.retry_now()
             self._transport.spill(now)
             flush.safe = flush.target is not None and not self._outbox.count_in_memory()
+            if not flush.safe and flush.closing and self._may_wait_longer():
+                self._has_waited_longer = True
+                flush.deadline = now + LAST_SECONDS
+                return False
         if flush.closing:
             self._transport.close()
         flush.done.set()
         return True
+
+    def _may_wait_longer(self) -> bool:
+        """A program that cannot use the spool would lose its errors, only because the node is slow."""
+        wants_all = self._settings().on_absent != "drop"
+        return wants_all and self._transport.is_connected() and not self._has_waited_longer
 
     def close(self) -> int:
         """Close all descriptors. Returns how many errors were only in memory."""

@@ -30,6 +30,7 @@ from node.ingest.sampler import FairQueue
 from node.ingest.sockets import (
     ANCILLARY_BYTES,
     Bound,
+    Peer,
     call_with_alarms,
     peer_in,
     peer_of,
@@ -43,7 +44,6 @@ READ_BYTES = 512 * 1024  # at once; more than a socket holds
 HELD_BYTES = 16 * 1024 * 1024  # of one user; a third of what memory may grow by under overload
 PATIENCE = 30.0  # seconds
 SWEEP = 5.0  # seconds between two looks for clients that do not go on
-ACCEPTED = 64  # connections at once
 LONG_ROUND = 0.01  # seconds; most rounds end before
 BREAK_POLL = 0.001  # seconds between two looks for other users while a heavy user waits
 LAST_WORDS = 0.5  # seconds in which a shell can finish its record when the node stops
@@ -63,11 +63,12 @@ class Connection(RecordStream):
     def __init__(
         self,
         sock: socket.socket,
+        peer: Peer,
         batcher: Batcher,
         issue_url: IssueUrl,
         on_answer: Callable[["Connection"], None],
     ) -> None:
-        super().__init__(batcher, peer_of(sock)._asdict())
+        super().__init__(batcher, peer._asdict())
         self.socket = sock
         self.handle = sock.fileno()  # still known when the socket is closed
         self.out = bytearray()  # answers that were not sent yet
@@ -230,13 +231,16 @@ class Receiver:
             elif handle == self._datagrams.socket.fileno():
                 self._receive_datagrams(time)
             elif handle == self._stream.socket.fileno():
-                self._accept()
-            self._load.add(user, thread_time() - began)
+                self._accept(time)
+            if (
+                handle != self._stream.socket.fileno()
+            ):  # all users wait in its queue, so it is never heavy
+                self._load.add(user, thread_time() - began)
             if time.is_over():
                 return
 
-    def _accept(self) -> None:
-        for _ in range(ACCEPTED):
+    def _accept(self, time: Slice) -> None:
+        while True:
             try:
                 sock, _ = self._stream.socket.accept()
             except BlockingIOError:
@@ -245,20 +249,24 @@ class Receiver:
                 log.warning("could not accept a connection", reason=error.strerror)
                 self._epoll.modify(self._stream.socket, 0)
                 return
-            sock.setblocking(False)
-            # the client may have connected before the node prepared the socket of systemd
-            refuse_descriptors(sock)
-            self._batcher.counters["connections"] += 1
-            connection = Connection(sock, self._batcher, self._issue_url, self.update)
-            self._connections[connection.handle] = connection
-            self._places[connection.user] += 1
-            if self._places[connection.user] <= limits.CONNECTIONS:
-                self.update(connection)
-                continue
+            self._admit(sock)
+            if time.is_over():
+                return
+
+    def _admit(self, sock: socket.socket) -> None:
+        self._batcher.counters["connections"] += 1
+        sock.setblocking(False)
+        peer = peer_of(sock)
+        if self._places[peer.uid] >= limits.CONNECTIONS:
             self._batcher.counters["busy"] += 1
-            with contextlib.suppress(BlockingIOError):  # then the client has said nothing yet
-                connection.json = sock.recv(1, socket.MSG_PEEK) == b"{"
-            self._send_away(connection, "busy")
+            _refuse_busy(sock)
+            return
+        # the client may have connected before the node prepared the socket of systemd
+        refuse_descriptors(sock)
+        connection = Connection(sock, peer, self._batcher, self._issue_url, self.update)
+        self._connections[connection.handle] = connection
+        self._places[peer.uid] += 1
+        self.update(connection)
 
     def _serve(self, connection: Connection, time: Slice) -> None:
         connection.since = trio.current_time()
@@ -383,3 +391,13 @@ class Receiver:
                 if connection.stuck and trio.current_time() - connection.since > PATIENCE:
                     self._batcher.counters["slow"] += 1
                     self._send_away(connection, f"nothing arrived for {PATIENCE:.0f} s")
+
+
+def _refuse_busy(sock: socket.socket) -> None:
+    """This must be cheap, because the connections of other users wait behind a flood of such ones."""
+    is_json = False
+    with contextlib.suppress(OSError):  # the client may have said nothing yet
+        is_json = sock.recv(1, socket.MSG_PEEK) == b"{"
+    with contextlib.suppress(OSError):  # or it has gone
+        sock.send(encode({"error": "busy", "retry": True}, is_json))
+    call_with_alarms(sock.close)

@@ -6,11 +6,12 @@ import threading
 import time
 from collections.abc import Callable, Generator
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 import aggregator
-from aggregator.client import api, outbox, queue, spool, transport
+from aggregator.client import api, connection, outbox, queue, spool, transport
 from aggregator.client.counters import NO_ROOM
 from aggregator.client.spool import Spool
 from aggregator.client.transport import ERRORS_BEFORE_DROP
@@ -368,6 +369,36 @@ def test_a_program_that_ends_after_many_errors_loses_none(tmp_path: Path) -> Non
     """, patient=False)  # fmt: skip
     assert done.stderr == ""
     assert len(read_spool(spools(tmp_path)[0])[1]) == 200
+
+
+def test_ending_program_without_a_spool_waits_for_a_slow_node(tmp_path: Path, node: FakeNode) -> None:
+    run(tmp_path, """
+        import aggregator
+        from aggregator.client import client, sender
+        client.WAIT_SECONDS, sender.LAST_SECONDS = 0, 100  # so every node is too slow for the first wait
+        aggregator.install(spool="/proc/none")
+        aggregator.report("the end")
+    """, patient=False)  # fmt: skip
+    assert [record["message"] for record in node.records] == ["the end"]
+
+
+def test_client_tries_again_while_the_queue_of_new_connections_is_full(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    path = str(tmp_path / "ingest.sock")
+    with socket.socket(socket.AF_UNIX) as listener, socket.socket(socket.AF_UNIX) as other:
+        listener.bind(path)
+        listener.listen(0)
+        other.connect(path)
+
+        def make_room(_: float) -> None:
+            listener.accept()[0].close()
+
+        clock = SimpleNamespace(monotonic=lambda: 0.0, sleep=make_room)
+        monkeypatch.setattr(connection, "time", clock)
+        connected = connection.connect([path], connection.JsonLines())
+        assert connected
+        connected.close()
 
 
 def test_spool_can_be_disabled(tmp_path: Path) -> None:

@@ -12,6 +12,7 @@ from aggregator.client.counters import Counters
 from aggregator.client.transport import Transport
 from node.clock import Slice
 from node.ingest.receiver import Connection
+from node.ingest.sockets import peer_of
 from tests.simulation.truth import Truth
 from tests.simulation.world import World
 from tests.unit.factories import name
@@ -154,7 +155,7 @@ class FarEnd:
         self._line = line
         self._batcher = line.client.node.batcher
         sock = cast("socket.socket", self)
-        self._connection = Connection(sock, self._batcher, no_url, Connection.flush)
+        self._connection = Connection(sock, peer_of(sock), self._batcher, no_url, Connection.flush)
         self._unread = b""
         self._ended = False  # the program has closed its side
         self._turn = trio.Lock()

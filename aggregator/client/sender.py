@@ -124,6 +124,10 @@ class Sender:
         wants_all = self._settings().on_absent != "drop"
         return wants_all and self._transport.is_connected() and not self._has_waited_longer
 
+    def spill(self) -> None:
+        """Move the records in memory to disk."""
+        self._outbox.spill()
+
     def close(self) -> int:
         """Close all descriptors. Returns how many errors were only in memory."""
         lost = self._outbox.count_in_memory()

@@ -14,10 +14,11 @@ import errno
 import fcntl
 import os
 import stat
+from itertools import islice
 
 FILE_BYTES = 16 * 1024 * 1024
 END_BYTES = 48 * 1024 * 1024  # when the program ends, because its errors cannot wait in memory any more
-DIRECTORY_FILES = 4_096  # of all processes
+DIRECTORY_FILES = 4_096  # of all processes of a user
 DIRECTORY_BYTES = 512 * 1024 * 1024
 NODE_MAY_READ = 0o640
 FLAGS = os.O_RDWR | os.O_APPEND | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
@@ -100,10 +101,12 @@ def _let_node_read(fd: int, directory: str) -> None:
 
 
 def _check_room(directory: str) -> None:
+    """Only the user's own files count, because anybody can fill the shared directory."""
     try:
         with os.scandir(directory) as entries:
-            sizes = [entry.stat(follow_symlinks=False).st_size for entry in entries]
-    except OSError:  # only the node may list the shared directory, and removes what is too much
+            files = [entry.stat(follow_symlinks=False) for entry in islice(entries, 2 * DIRECTORY_FILES)]
+    except OSError:  # only root and the node may list the shared directory
         return
+    sizes = [file.st_size for file in files if file.st_uid == os.geteuid()]
     if len(sizes) >= DIRECTORY_FILES or sum(sizes) >= DIRECTORY_BYTES:
         raise OSError(errno.ENOSPC, "the spool directory is full")

@@ -8,6 +8,7 @@ Most programs never fail, so the modules that only the sender needs are loaded w
 
 from __future__ import annotations
 
+import contextlib
 import threading
 import time
 from _thread import start_new_thread  # if gevent replaces threads later, it must fit the queue
@@ -154,7 +155,12 @@ class Worker:
             return [request for request in requests if request]
 
     def _restart(self) -> None:
-        """Count what is lost, and start again with the next error."""
+        """Save what the disk takes, count the rest as lost, and start again with the next error."""
+        if self._sender:
+            with contextlib.suppress(
+                Exception
+            ):  # the same bug may strike again; the loss is counted below
+                self._sender.spill()
         with self._lock:
             lost = self._sender.close() if self._sender else 0
             self.counters.drop("sender failed", max(1, lost))

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import math
-import os
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from urllib.parse import quote, unquote
@@ -92,7 +91,7 @@ def _find_passwords(urls: str) -> Iterator[str]:
 
 def _spell(secret: str) -> set[str]:
     """The ways in which Python, JSON, a shell and a URL write `secret`."""
-    data = os.fsencode(secret)
+    data = secret.encode(errors="surrogateescape")
     return {
         secret,
         repr(secret)[1:-1],

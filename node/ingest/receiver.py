@@ -226,7 +226,9 @@ class Receiver:
             if only_light and self._load.is_heavy(user):
                 return
             handle = self._ready.take()
-            if connection := self._connections.get(handle):
+            connection = self._connections.get(handle)
+            # a closed connection may have left its descriptor in the queue, and another user may have it now
+            if connection and connection.user == user:
                 self._serve(connection, time)
             elif handle == self._datagrams.socket.fileno():
                 self._receive_datagrams(time)

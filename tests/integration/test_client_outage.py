@@ -401,6 +401,27 @@ def test_client_tries_again_while_the_queue_of_new_connections_is_full(
         connected.close()
 
 
+def test_files_of_other_users_take_no_room_in_the_spool(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with (tmp_path / "huge").open("wb") as file:
+        file.truncate(spool.DIRECTORY_BYTES)
+    with pytest.raises(OSError, match="full"):
+        Spool(str(tmp_path), bytes(16), b"hello", 1)
+    monkeypatch.setattr(os, "geteuid", lambda: os.getuid() + 1)
+    Spool(str(tmp_path), bytes(16), b"hello", 1).close()
+
+
+@pytest.mark.usefixtures("client")
+def test_errors_go_to_disk_if_the_sender_fails(
+    tmp_path: Path, node: FakeNode, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.delattr(transport.Transport, "_on_answer")
+    report(0, 1)
+    until(lambda: "sender failed" in dropped())
+    assert [record["message"] for record in read_spool(spools(tmp_path)[0])[1]] == ["message 0"]
+
+
 def test_spool_can_be_disabled(tmp_path: Path) -> None:
     run(tmp_path, "import aggregator; aggregator.install(on_absent='drop'); 1 / 0", patient=False)
     assert not (tmp_path / "spool").exists()

@@ -568,6 +568,24 @@ async def test_quiet_user_is_answered_before_the_next_slow_record_of_another_use
     assert QUIET not in waiting
 
 
+async def test_descriptor_that_another_user_left_in_the_queue_is_not_served_twice(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    class StaleQueue(FairQueue[int]):
+        def add(self, user: int, entry: int, *, first: bool = False) -> None:
+            super().add(user, entry, first=first)
+            if user == QUIET:
+                super().add(NOISY, entry)
+
+    monkeypatch.setattr(receiver, "FairQueue", StaleQueue)
+    from_users(monkeypatch, [QUIET])
+    async with ingesting(tmp_path) as node:
+        quiet = await node.talk()
+        await quiet.hello()
+        await quiet.send(*numbered([error(1)]))
+        assert await quiet.answer() == {"ack": 1}
+
+
 def test_only_a_long_step_starts_a_break(monkeypatch: pytest.MonkeyPatch) -> None:
     computed = [0.0]  # seconds of each step
     passed = partial(sum, computed)

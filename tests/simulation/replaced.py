@@ -59,7 +59,7 @@ def replaced(world: World) -> Generator[None]:
         (sync, "random", jitter),
         (trio_loop, "_r", random.Random(world.seed)),
         (trio_loop, "_ALLOW_DETERMINISTIC_SCHEDULING", True),
-        (clock, "time", SimpleNamespace(perf_counter=lambda: 0.0, thread_time=lambda: 0.0)),
+        (clock, "time", SimpleNamespace(monotonic=float, perf_counter=float, thread_time=float)),
         (known_errors, "sign", sign),
         (trio, "sleep", world.sleep),
         (trio.to_thread, "run_sync", run_without_thread),

@@ -10,6 +10,9 @@ from typing import cast
 import pytest
 import trio
 from Crypto.Cipher import Salsa20
+from Crypto.PublicKey import RSA
+from libp2p.crypto.pb import crypto_pb2
+from libp2p.crypto.serialization import deserialize_public_key
 from libp2p.io.trio import TrioTCPStream
 from libp2p.protocol_muxer.exceptions import MultiselectCommunicatorError
 from libp2p.protocol_muxer.multiselect_communicator import MultiselectCommunicator
@@ -135,3 +138,10 @@ async def test_member_connects_while_strangers_use_all_connections(tmp_path: Pat
             await until(lambda name=name: id_of(name) in {link.peer_id for link in alice.peers()})
         assert {link.peer_id for link in alice.peers()} == {id_of("two"), id_of("three")}
         await linked(alice, await fleet.start("bob", seeds=tuple(alice.addresses)))
+
+
+def test_rsa_key_of_a_caller_is_refused_without_reading_it() -> None:
+    """A crafted key in a handshake once kept the node busy for 8 seconds."""
+    key = crypto_pb2.PublicKey(key_type=crypto_pb2.RSA, data=RSA.generate(2048).export_key("DER"))
+    with pytest.raises(Exception, match="RSA keys are not accepted"):
+        deserialize_public_key(key.SerializeToString())

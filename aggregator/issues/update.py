@@ -6,7 +6,7 @@
 | closed as completed, and the error occurred after that | reopen it |
 | closed as not planned, by someone with write access | never file again |
 | closed as a duplicate of an issue of ours | continue with that one |
-| closed as a duplicate of another issue | reopen it if the error occurs after that one was closed |
+| closed as a duplicate of another issue | reopen it if the error occurs after that one was closed, or a stranger closed it |
 | closed by us as a duplicate, but an operator has split the two errors since | as if closed as completed |
 | deleted | never file again, unless an operator refiles |
 | moved | follow once, if this fleet may write there |
@@ -191,8 +191,13 @@ def follow_duplicate(work: Work, issue: Issue) -> Steps[Outcome]:
         return work.task.outcome("filed", Reason.DUPLICATE_LOST, issue.number)
     if group_of(work, original):
         return (yield from follow_table(work, original))
-    if original.open or not occurred_after(work, original):
+    if original.open:
         return leave_alone(work, original)
+    if not occurred_after(work, original):
+        # its author can reopen and close it again and again, so that it was always closed a moment ago
+        rights = yield from ask(ReadRights(original.repository, original.closed_by))
+        if rights.triage:
+            return leave_alone(work, original)
     return (yield from reopen(work, issue))
 
 

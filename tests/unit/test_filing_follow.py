@@ -301,6 +301,13 @@ def test_duplicate_of_a_persons_issue_is_reopened_if_the_error_returns_after_tha
     assert [issue.number for issue in desk.github.open_issues()] == [1]
 
 
+def test_stranger_cannot_keep_a_duplicate_closed_by_closing_the_original_again() -> None:
+    desk = filed()
+    last = chain(desk, 1)
+    desk.github.close(last, "completed", by="stranger")
+    assert desk.file().reason is Reason.REOPENED
+
+
 def test_longer_chains_of_duplicates_need_a_person() -> None:
     desk = filed()
     chain(desk, 6)

@@ -39,6 +39,7 @@ CHUNK = 256 * 1024  # bytes that are read at once
 FILES = 1024  # of one user that wait at a time
 PAUSE_EVERY = 500  # names of a directory
 STUCK = 4096  # paths that could not be removed and are left alone; then all are tried again
+SHARED = stat.S_IWGRP | stat.S_IWOTH
 NEVER = (errno.EACCES, errno.EPERM, errno.ELOOP, errno.ENXIO)  # the file cannot be opened now, nor later
 
 
@@ -235,6 +236,8 @@ def open_spool(path: Path, user: int, oldest: float) -> FileIO:
             raise FileNotFoundError("the file of another user has replaced it")
         if not stat.S_ISREG(found.st_mode) or found.st_nlink != 1:
             raise BadSpool("it is not a regular file, or it has a second hard link")
+        if found.st_mode & SHARED and path.parent.stat().st_mode & SHARED:
+            raise BadSpool("other users may write to it, so its author is unknown: use mode 0640")
         if found.st_size > FILE_BYTES:
             raise BadSpool(f"it has {found.st_size} bytes: at most {FILE_BYTES}")
         if found.st_ctime < oldest:  # its owner cannot choose this time

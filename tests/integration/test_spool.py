@@ -334,6 +334,18 @@ async def test_slow_disk_does_not_block_the_node_while_it_closes_a_file(
     assert threading.current_thread() not in threads
 
 
+async def test_file_that_others_can_write_counts_for_nobody_in_a_shared_directory(
+    tmp_path: Path,
+) -> None:
+    spool(tmp_path, numbered([error(1)]))
+    (path,) = (tmp_path / "spool").iterdir()
+    path.chmod(0o664)
+    path.parent.chmod(0o3733)
+    async with ingesting(tmp_path, ingest__spool_interval=0.01) as node:
+        await drained(node)
+        assert node.counts() == {}
+
+
 async def test_other_files_are_left_alone(tmp_path: Path) -> None:
     path = spool(tmp_path, numbered([error(1)])).rename(tmp_path / "spool" / f".{SESSION.hex()}.new")
     async with ingesting(tmp_path, ingest__spool_interval=0.01) as node:

@@ -253,8 +253,16 @@ def _find_secret(text: str, start: int) -> Span | None:
     for pair in _PAIR().finditer(text, start):
         span = _find_value(text, pair) if is_secret_name(pair["name"]) else None
         if span:
-            return span
+            return span[0], max(span[1], _find_variable_end(text, pair))
     return None
+
+
+def _find_variable_end(text: str, pair: Match) -> int:
+    """A traced shell prints `'PASSWORD=a b'` or `+ export PASSWORD=a b`, so the value goes on after a space."""
+    if pair["sep"] != "=" or not pair["name"].isupper():
+        return 0
+    is_traced = text.endswith(("'", "+ export "), 0, pair.start())
+    return _find_end(_LINE, text, pair.end(), pair.end() + _JUDGED) if is_traced else 0
 
 
 def _find_value(text: str, pair: Match) -> Span | None:

@@ -27,7 +27,7 @@ _UUID = lazy_pattern(r"\A[0-9a-fA-F]{8}-(?:[0-9a-fA-F]{4}-){3}[0-9a-fA-F]{12}\Z"
 _KEY_WORD = lazy_pattern(r"key|psk|secret|private|swarm|seed|base16")
 _HASH_WORD = lazy_pattern(r"(?:sha-?256|digest|checksum)\W{0,3}\Z")
 _CURL_PASSWORD = lazy_pattern(
-    r"(?P<name>\s(?:-u|-sS?u|--user|--proxy-user|-a)[ =]?[\"']?[^\s:\"'/]{1,128}+:)(?!//)[^\s\"']++"
+    r"(?P<name>\s[\"']?(?:-[A-Za-z]{0,8}?u|--user|--proxy-user|-a)[ =]?[\"']?[^\s:\"'/]{1,128}+:)(?!//)[^\s\"']++"
 )
 _MYSQL_PASSWORD = lazy_pattern(r"(?P<name>\s-p)(?![\s\[])\S++")
 

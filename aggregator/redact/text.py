@@ -163,7 +163,7 @@ def _is_random(chain: str) -> bool:
 
 _ASSIGNMENT = lazy_pattern(r"\A(-{0,2}([A-Za-z_][\w.\-]{0,100}+)=).")
 OPTION_CHARS = 100  # a longer argument is not an option
-USER_OPTIONS = ("-u", "-su", "-sSu", "--user", "--proxy-user")
+_USER_OPTION = lazy_pattern(r"(?:-[A-Za-z]{0,8}u|--user|--proxy-user)\Z")  # also in a group: `-sSfu`
 USER_PROGRAMS = {"curl", "wget", "http", "https"}  # their user options take `user:password`
 PASSWORD_OPTIONS = {  # with the programs in which they take a password
     "-p": {
@@ -221,7 +221,7 @@ def hide_options(arguments: Sequence[str]) -> list[str]:
         option = arguments[number - 1] if number else ""
         assignment = "=" in argument and _ASSIGNMENT().match(argument)
         if _takes_secret(option, programs) and not (argument.startswith("-") and len(argument) < 3):
-            hidden[number] = _hide_password(argument) if option in USER_OPTIONS else REDACTED
+            hidden[number] = _hide_password(argument) if _USER_OPTION().match(option) else REDACTED
         elif is_joined and argument.startswith("-p") and len(argument) > 2:
             hidden[number] = f"-p{REDACTED}"
         elif programs & USER_PROGRAMS and argument.startswith(("-u", "--user=", "--proxy-user=")):
@@ -234,7 +234,7 @@ def hide_options(arguments: Sequence[str]) -> list[str]:
 def _takes_secret(option: str, programs: set[str]) -> bool:
     if not option.startswith("-") or "=" in option or len(option) > OPTION_CHARS:
         return False
-    if option in USER_OPTIONS:
+    if _USER_OPTION().match(option):
         return bool(programs & USER_PROGRAMS)
     if option in PASSWORD_OPTIONS:
         return bool(programs & PASSWORD_OPTIONS[option])

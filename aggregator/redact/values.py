@@ -6,7 +6,7 @@ import json
 import math
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from urllib.parse import quote, unquote
+from urllib.parse import quote, quote_plus, unquote
 
 from aggregator import limits
 from aggregator.redact.assignments import is_quantity, is_secret_name, is_secret_variable
@@ -46,7 +46,7 @@ _ORDINARY = lazy_pattern(
 # up to the last `@` of a URL; `host:443/path@1` has no password
 _URL_PASSWORD = lazy_pattern(r"://[^\s/:]{0,256}+:(?!\d{1,5}+[/?#])((?:(?!://)\S){1,256})@")
 _URL_MARK = lazy_pattern(r"[@/#?:]")
-_QUERY_PASSWORD = lazy_pattern(r"(?i)[?&;](?:password|pwd|token|secret|api_?key)=([^\s&;]++)")
+_NAMED_PASSWORD = lazy_pattern(r'(?i)(?:password|\bpwd|token|secret|api_?key)(?:=|": ?")([^\s&;"]++)')
 
 # Only at the start of a path is such a directory somebody's home.
 _HOME = lazy_pattern(
@@ -74,19 +74,22 @@ def find_secret_values(variables: Mapping[str, str]) -> list[str]:
     """The secrets in environment variables, longest first. Each is listed in all of its spellings."""
     found: set[str] = set()
     for name, value in variables.items():
-        if "://" in value:
-            found.update(_find_passwords(value))
-        elif (is_secret_name(name) or name == "SSHPASS") and not _ABOUT_SECRET().search(name):
-            found.add(value.strip())
+        found.update(_find_passwords(value))
+        is_secret = (is_secret_name(name) or name == "SSHPASS") and not _ABOUT_SECRET().search(name)
+        if is_secret and "://" not in value:
+            found.update(
+                (value.strip(), value.partition("%")[2])
+            )  # configparser prints what follows `%`
     secrets = [each for each in found if len(each) >= SECRET_CHARS and not _ORDINARY().match(each)]
     return sorted({form for each in secrets for form in _spell(each)}, key=len, reverse=True)
 
 
-def _find_passwords(urls: str) -> Iterator[str]:
-    """If a password contains `@` or `/`, programs take its pieces for a host or a port, and print them."""
-    for password in _URL_PASSWORD().findall(urls):
+def _find_passwords(value: str) -> Iterator[str]:
+    """The passwords in URLs, connection strings and JSON."""
+    for password in _URL_PASSWORD().findall(value):
+        # if it contains `@` or `/`, programs take its pieces for a host or a port, and print them
         yield from (password, unquote(password), *_URL_MARK().split(password))
-    yield from map(unquote, _QUERY_PASSWORD().findall(urls))
+    yield from map(unquote, _NAMED_PASSWORD().findall(value))
 
 
 def _spell(secret: str) -> set[str]:
@@ -98,7 +101,9 @@ def _spell(secret: str) -> set[str]:
         repr(data)[2:-1],
         json.dumps(secret)[1:-1],
         secret.replace("'", r"'\''"),
+        secret.replace("'", "'\"'\"'"),
         quote(data, safe=""),
+        quote_plus(data),
     }
 
 

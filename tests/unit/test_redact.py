@@ -683,6 +683,7 @@ def test_secrets_of_the_environment_are_found_in_the_forms_that_programs_print()
     assert set(find_secret_values(variables)) == {
         *("Summer\\2026!", "Summer\\\\2026!", "Summer%5C2026%21"),
         *("correct horse battery staple", "correct%20horse%20battery%20staple"),
+        "correct+horse+battery+staple",
         *("winter@2026", "winter%402026", "winter%25402026"),
     }
 
@@ -709,10 +710,29 @@ def test_ordinary_values_of_variables_are_not_taken_for_secrets() -> None:
         ("postgres://app:P@ssw0rd2024!@db.internal/shop", 'host name "ssw0rd2024!@db.internal"'),
         ("postgres://app:Wint3r-Garden/77@db:5432/shop", 'invalid integer value "Wint3r-Garden"'),
         ("http://bob:Wint3rGarden#77@proxy:3128", "Failed to parse: Wint3rGarden"),
+        ("host=db user=app password=Wint3rGarden", "cannot use Wint3rGarden"),
+        ('{"username": "app", "password": "Wint3rGarden"}', "cannot use Wint3rGarden"),
         ("postgres://db/shop?user=app&password=Wint3rGarden", "cannot use Wint3rGarden"),
     ],
 )
-def test_piece_of_a_password_in_a_misread_url_is_removed(url: str, printed: str) -> None:
+def test_password_in_a_connection_string_is_removed_even_in_pieces(url: str, printed: str) -> None:
     redacted = make_private(printed, known=find_secret_values({"DATABASE_URL": url}))
     assert "ssw0rd" not in redacted
     assert "Wint3r" not in redacted
+
+
+@pytest.mark.parametrize(
+    "form",
+    [
+        "+ curl -sSfu 'admin:%s' http://db/",
+        "+ curl -fsSL '-uadmin:%s' http://db/",
+        "Command '['curl', '-fsu', 'admin:%s', 'http://db/']' returned non-zero exit status 7.",
+    ],
+)
+def test_password_of_curl_is_removed_after_grouped_options(form: str) -> None:
+    assert redact_text(form % "Summer2024!") == form % REDACTED
+
+
+@pytest.mark.parametrize("form", ["+ export 'SMTP_PASSWORD=%s' A=1", "+ export SMTP_PASSWORD=%s\n+ ls"])
+def test_password_with_spaces_is_removed_from_the_trace_of_a_shell(form: str) -> None:
+    assert redact_text(form % "abcd efgh ijkl") == form % REDACTED

@@ -6,7 +6,8 @@
 | closed as completed, and the error occurred after that | reopen it |
 | closed as not planned, by someone with write access | never file again |
 | closed as a duplicate of an issue of ours | continue with that one |
-| closed as a duplicate of another issue | reopen it if the error occurs after that one was closed, or a stranger closed it |
+| closed as a duplicate of another issue | reopen it if the error occurs after a maintainer closed that one |
+| closed as a duplicate of an issue that a stranger has closed | as if closed as completed |
 | closed by us as a duplicate, but an operator has split the two errors since | as if closed as completed |
 | deleted | never file again, unless an operator refiles |
 | moved | follow once, if this fleet may write there |

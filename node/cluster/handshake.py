@@ -166,7 +166,8 @@ class Handshake:
         self.refused[found.reason.name] += 1
         if found.reason is not Reason.NOT_LET_IN:  # a node that may become a member soon
             self._strangers.add(peer)
-            log.warning("refused a non-member", peer=peer, reason=found.text or found.reason.value)
+            # a stranger can vary the text, and the log drops only repeats of the same reason
+            log.warning("refused a non-member", peer=peer, reason=found.reason.value, detail=found.text)
         return found
 
     async def _join(self, member: Member | None) -> None:

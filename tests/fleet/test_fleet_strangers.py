@@ -8,6 +8,7 @@ import pytest
 import trio
 
 from aggregator.cluster import invitation
+from aggregator.reason import Reason
 from node import identity
 from node.api.schemas import Ban
 from node.cluster import fleet_file
@@ -70,6 +71,10 @@ async def test_node_without_key_membership_or_valid_invitation_has_no_effect(
             await some.agree({name(2): 1})
             for each in (trudy, eve):
                 assert alice.lines("refused a non-member", each.mesh.network.peer_id)
+            # the log drops repeats by their reason, so a stranger's words must not be part of it
+            assert alice.lines(
+                "refused a non-member", f'reason="{Reason.INVITATION_EXPIRED.value}" detail='
+            )
         warnings = alice.lines("level=warning", "handshake failed")
         # a repetition once a minute is fine
         assert len([line for line in warnings if "repeated=" not in line]) == 1

@@ -122,7 +122,7 @@ _BARE = _SAME_LINE + (
 # Only the first `_JUDGED` characters, so that what is not hidden is not read to its end for each name within it.
 _VALUE = lazy_pattern(
     r"(?P<open>(?:Some\(|SecretStr\(|\s{0,64}+string\(\d{1,9}\) )?"  # the last is PHP's `var_dump`
-    r"[bBuUrRfF]{0,2}(?:(?:\\{0,3}\"){3}|(?:\\{0,3}'){3}|\\{0,3}[\"'`]))"
+    r"[bBuUrRfF$]{0,2}(?:(?:\\{0,3}\"){3}|(?:\\{0,3}'){3}|\\{0,3}[\"'`]))"
     rf"|(?P<box>(?:\[\]\w{{1,16}}+\{{|[\[({{])(?!redacted\]|\{{)[^\])}}]{{0,{_JUDGED}}}+[\])}}]?+)"
     rf"|(?P<bare>(?>(?:{_BARE}){{1,{_JUDGED}}}))"
 )

@@ -27,9 +27,9 @@ _UUID = lazy_pattern(r"\A[0-9a-fA-F]{8}-(?:[0-9a-fA-F]{4}-){3}[0-9a-fA-F]{12}\Z"
 _KEY_WORD = lazy_pattern(r"key|psk|secret|private|swarm|seed|base16")
 _HASH_WORD = lazy_pattern(r"(?:sha-?256|digest|checksum)\W{0,3}\Z")
 _CURL_PASSWORD = lazy_pattern(
-    r"(?P<name>\s[\"']?(?:-[A-Za-z]{0,8}?u|--user|--proxy-user|-a)[ =]?[\"']?[^\s:\"'/]{1,128}+:)(?!//)[^\s\"']++"
+    r"(?P<name>\s[\"']?(?:-[A-Za-z]{0,8}?u|-U|--user|--proxy-user|-a)[ =]?[\"']?[^\s:\"'/]{1,128}+:)(?!//)[^\s\"']++"
 )
-_MYSQL_PASSWORD = lazy_pattern(r"(?P<name>\s-p)(?![\s\[])\S++")
+_MYSQL_PASSWORD = lazy_pattern(r"(?P<name>\s(?P<quote>['\"])?-p)(?![\s\[])(?(quote)[^'\"\n]++|\S++)")
 
 # The body of a key, reversed: its last line, whole lines, and what is left of its first line.
 _REVERSED_GAP = r"(?>(?:[nrt]\\{1,3}|[\s\"',+]){1,4})"
@@ -238,10 +238,15 @@ SHAPES: tuple[Shape, ...] = (
         r"(?P<value>[A-Za-z0-9_+/=.\-]{20,}+)",
         _replace_random,
     ),
+    Shape(  # SQL in a quoted command, where a shell or Python has escaped its quotes
+        "password |identified by",
+        r"((?i:password|identified by) (?:'\\''|'\"'\"'|\\{1,3}'))[^'\\\n]{1,256}+",
+        rf"\1{REDACTED}",
+    ),
     Shape(
         "passw|passphrase",
         r"(?P<name>[pP](?<!\w.)(?i:ass(?:word|wd|phrase))(?: is| was)?[ \t]{1,3})"
-        r"(?P<quote>[\"'`])[^\"'`\n]{1,256}(?P=quote)",
+        r"(?P<quote>[\"'`])(?!\\'')[^\"'`\n]{1,256}(?P=quote)",
         rf"\g<name>\g<quote>{REDACTED}\g<quote>",
     ),
     # netrc
@@ -263,7 +268,9 @@ SHAPES: tuple[Shape, ...] = (
         r"(--(?:password|token|secret|api-key)(?:, |\\\", ?\\\"))(?![\-\[])[^\s,\]\\]++(?=[,\]\\])",
         rf"\1{REDACTED}",
     ),
-    Shape("identified by", r"((?i:identified by) ')[^'\n]{1,256}+'", rf"\1{REDACTED}'"),  # SQL
+    Shape(
+        "identified by", r"((?i:identified by) ')(?!\\''|\"')[^'\n]{1,256}+'", rf"\1{REDACTED}'"
+    ),  # SQL
     Shape("sshpass", r"(sshpass(?<!\wsshpass)\s{1,3}-p\s{0,3})\S++", rf"\1{REDACTED}"),
     Shape(
         "sig=|signature=",

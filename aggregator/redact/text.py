@@ -163,7 +163,7 @@ def _is_random(chain: str) -> bool:
 
 _ASSIGNMENT = lazy_pattern(r"\A(-{0,2}([A-Za-z_][\w.\-]{0,100}+)=).")
 OPTION_CHARS = 100  # a longer argument is not an option
-_USER_OPTION = lazy_pattern(r"(?:-[A-Za-z]{0,8}u|--user|--proxy-user)\Z")  # also in a group: `-sSfu`
+_USER_OPTION = lazy_pattern(r"(?:-[A-Za-z]{0,8}u|-U|--user|--proxy-user)\Z")  # also in a group: `-sSfu`
 USER_PROGRAMS = {"curl", "wget", "http", "https"}  # their user options take `user:password`
 PASSWORD_OPTIONS = {  # with the programs in which they take a password
     "-p": {
@@ -217,7 +217,8 @@ def hide_options(arguments: Sequence[str]) -> list[str]:
             continue
         name = argument[-OPTION_CHARS:].lower().replace("\\", "/").rpartition("/")[2]
         programs.add(name)
-        is_joined = is_joined or name.startswith(JOINED_PROGRAMS)
+        # Node.js shows the arguments without the program, but the user often comes before the password.
+        is_joined = is_joined or name.startswith(JOINED_PROGRAMS) or argument == "-u" == arguments[0]
         option = arguments[number - 1] if number else ""
         assignment = "=" in argument and _ASSIGNMENT().match(argument)
         if _takes_secret(option, programs) and not (argument.startswith("-") and len(argument) < 3):

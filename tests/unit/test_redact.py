@@ -736,3 +736,20 @@ def test_password_of_curl_is_removed_after_grouped_options(form: str) -> None:
 @pytest.mark.parametrize("form", ["+ export 'SMTP_PASSWORD=%s' A=1", "+ export SMTP_PASSWORD=%s\n+ ls"])
 def test_password_with_spaces_is_removed_from_the_trace_of_a_shell(form: str) -> None:
     assert redact_text(form % "abcd efgh ijkl") == form % REDACTED
+
+
+@pytest.mark.parametrize(
+    "form",
+    [
+        "+ mysqldump -u root '-p%s' shop",
+        "spawnargs: [ '-u', 'root', '-p%s', 'shop' ],",
+        "+ curl -U bob:%s http://db/",
+        "+ PGPASSWORD=$'%s' psql",
+        r"+ psql -c 'ALTER USER app WITH PASSWORD '\''%s'\'''",
+        r"+ mysql -e 'CREATE USER app IDENTIFIED BY '\''%s'\'''",
+        r"""psql -c 'ALTER USER app PASSWORD '"'"'%s'"'"''""",
+        r"""Command '['psql', '-c', 'ALTER USER "app" PASSWORD \'%s\'']' failed""",
+    ],
+)
+def test_quotes_of_a_shell_do_not_protect_a_password(form: str) -> None:
+    assert redact_text(form % "Summer2024!") == form % REDACTED

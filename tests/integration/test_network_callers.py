@@ -11,9 +11,12 @@ import pytest
 import trio
 from Crypto.Cipher import Salsa20
 from Crypto.PublicKey import RSA
+from libp2p.abc import IMuxedConn
 from libp2p.crypto.pb import crypto_pb2
 from libp2p.crypto.serialization import deserialize_public_key
 from libp2p.io.trio import TrioTCPStream
+from libp2p.network.connection.swarm_connection import SwarmConn
+from libp2p.network.swarm import Swarm
 from libp2p.protocol_muxer.exceptions import MultiselectCommunicatorError
 from libp2p.protocol_muxer.multiselect_communicator import MultiselectCommunicator
 from libp2p.utils.varint import encode_uvarint
@@ -145,3 +148,31 @@ def test_rsa_key_of_a_caller_is_refused_without_reading_it() -> None:
     key = crypto_pb2.PublicKey(key_type=crypto_pb2.RSA, data=RSA.generate(2048).export_key("DER"))
     with pytest.raises(Exception, match="RSA keys are not accepted"):
         deserialize_public_key(key.SerializeToString())
+
+
+async def test_strangers_that_arrive_together_enter_one_at_a_time(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Otherwise all of them pass the limits, and the library then has no room for members."""
+    add_conn, steps = Swarm.add_conn, list[str]()
+
+    async def add_slowly(swarm: Swarm, connection: IMuxedConn, direction: str = "unknown") -> SwarmConn:
+        if direction != "inbound":
+            return await add_conn(swarm, connection, direction)
+        steps.append("begin")
+        await trio.sleep(0.1)
+        added = await add_conn(swarm, connection, direction)
+        steps.append("end")
+        return added
+
+    monkeypatch.setattr(Swarm, "add_conn", add_slowly)
+    async with fleet_in(tmp_path) as fleet, AsyncExitStack() as stack:
+        alice = fleet.make("alice", dials=0, guest=1000.0)
+        alice.accept(lambda _: True, lambda _: False)
+        await fleet.run(alice)
+        callers = [await stack.enter_async_context(stranger(name)) for name in ("one", "two", "three")]
+        async with trio.open_nursery() as nursery:
+            for caller in callers:
+                nursery.start_soon(caller.connect, alice)
+        await until(lambda: len(steps) >= 6)
+    assert steps[:6] == ["begin", "end"] * 3

@@ -10,7 +10,7 @@
 import importlib.metadata
 import time
 from collections import deque
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from ipaddress import ip_address
 from types import SimpleNamespace
 from typing import Any, cast
@@ -342,6 +342,7 @@ class GuardedSwarm(Swarm):
     _waiting: WaitingRoom
     _greeting: WaitingRoom
     _nonces: deque[bytes]
+    _stranger_entering: trio.Lock
 
     @classmethod
     def guard(cls, swarm: Swarm, links: Links, statistics: NetworkStatistics) -> None:
@@ -352,6 +353,7 @@ class GuardedSwarm(Swarm):
         guarded._waiting = WaitingRoom()
         guarded._greeting = WaitingRoom()
         guarded._nonces = deque(maxlen=NONCES)
+        guarded._stranger_entering = trio.Lock()
         guarded._guard_streams()
         # It counts every connection that is refused for ever: after a thousand nobody comes in.
         guarded.set_resource_manager(None)
@@ -410,13 +412,15 @@ class GuardedSwarm(Swarm):
         self._limit_goodbye(muxed_conn)
         self._limit_unread(muxed_conn)
         peer_id = str(muxed_conn.peer_id)
-        reason = self._links.why_refuse(peer_id)
-        if reason:
-            self._statistics.reject("connection refused", f"{peer_id}: {reason}")
-            await muxed_conn.close()
-            raise SwarmException(f"connection refused: {reason}")
-        await close_all(self._links.displaced_by(peer_id))
-        return await super().add_conn(muxed_conn, direction)
+        # The library lists a connection only later. So strangers enter one at a time, or all would pass the limits.
+        async with nullcontext() if self._links.is_member(peer_id) else self._stranger_entering:
+            reason = self._links.why_refuse(peer_id)
+            if not reason:
+                await close_all(self._links.displaced_by(peer_id))
+                return await super().add_conn(muxed_conn, direction)
+        self._statistics.reject("connection refused", f"{peer_id}: {reason}")
+        await muxed_conn.close()
+        raise SwarmException(f"connection refused: {reason}")
 
     def _limit_unread(self, muxed_conn: IMuxedConn) -> None:
         """The library notices if a peer sends more than it may, but keeps it. So one stream could fill the memory."""

@@ -26,7 +26,7 @@ _SPAN = (
 )
 _SIZE = r"(?:[kKMGTPE]i?B(?:/s)?|[kKMG](?:bit|bps|b)(?:/s)?|bytes?|bits?|B|[KMGT]|%|\u00b0C|[kMG]?Hz)"
 _RELEASE = r"(?:[\-.]?(?:alpha|beta|rc|dev|post|pre|a|b)[.\-]?\d{0,9})?(?:\+[\w.]{1,40})?(?!\w)"
-_NUMBER = r"(?:\d{1,3}(?:,\d{3}){1,6}|\d{1,40}+)(?:\.\d{1,40}){0,5}(?:[eE][+\-]?\d{1,4})?"
+_NUMBER = r"(?:\d{1,3}(?:,\d{3}){1,6}|\d{1,40}+)(?:\.\d{1,40}){0,5}(?:[eE][+\-]?\d{1,4}(?!\d))?"
 _SUFFIX = (
     r"(?:csv|tsv|jsonl?|ya?ml|toml|ini|cfg|conf|env|txt|log|md|rst|py[cdiow]?|ipynb|[cm]?js|[jt]sx|ts|css|html?|xml|svg|pdf"
     r"|png|jpe?g|gif|webp|tiff?|bmp|mp[34]|wav|avi|mkv|zip|t?gz|tar|bz2|xz|zst|7z|rar|whl|egg|jar|db|sqlite3?|parquet|npy|npz"

@@ -68,6 +68,12 @@ def test_a_title_keeps_no_part_of_a_generated_password():
     )
 
 
+def test_hex_id_that_begins_like_an_exponent_does_not_change_the_signature():
+    threads = ("40A75EB5257F0000", "40E75EB5257F0000", "40E75123AB7F0000", "40E7BEB5257F0000")
+    signed = [sign(ErrorRecord(message=f"{thread}:error:system library")) for thread in threads]
+    assert len({each.name for each in signed}) == 1
+
+
 def test_a_title_is_short_and_ends_with_its_place():
     for message in ("漢字" * 100, "é " * 200, "x" * 500, "🙂" * 60, "a b. " * 99, "", "\n \n", "..."):
         made = title(message)

@@ -126,7 +126,7 @@ class Sampler:
         samples: list[Sample] = []
         time = Slice()
         while users := [user for user in self._queues if not (only_quick and user in self._slow)]:
-            # the user who has had the least time, because one crafted sample can take a second
+            # One crafted sample can take a second, so the user with the least time goes first.
             if sample := self._take_step(min(users, key=self._spent.__getitem__)):
                 samples.append(sample)
             if time.is_over():

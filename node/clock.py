@@ -64,9 +64,8 @@ class Load:
 
     def __init__(self) -> None:
         self._break_end = 0.0
-        self._paid_at: dict[
-            int, float
-        ] = {}  # by user: when their share has paid for the time that they took
+        # by user: when their share has paid for the time that they took
+        self._paid_at: dict[int, float] = {}
 
     def add(self, user: int, seconds: float) -> None:
         now = time.monotonic()

@@ -157,9 +157,8 @@ class Worker:
     def _restart(self) -> None:
         """Save what the disk takes, count the rest as lost, and start again with the next error."""
         if self._sender:
-            with contextlib.suppress(
-                Exception
-            ):  # the same bug may strike again; the loss is counted below
+            # the same bug may strike again; the loss is counted below
+            with contextlib.suppress(Exception):
                 self._sender.spill()
         with self._lock:
             lost = self._sender.close() if self._sender else 0

@@ -268,9 +268,8 @@ SHAPES: tuple[Shape, ...] = (
         r"(--(?:password|token|secret|api-key)(?:, |\\\", ?\\\"))(?![\-\[])[^\s,\]\\]++(?=[,\]\\])",
         rf"\1{REDACTED}",
     ),
-    Shape(
-        "identified by", r"((?i:identified by) ')(?!\\''|\"')[^'\n]{1,256}+'", rf"\1{REDACTED}'"
-    ),  # SQL
+    # SQL
+    Shape("identified by", r"((?i:identified by) ')(?!\\''|\"')[^'\n]{1,256}+'", rf"\1{REDACTED}'"),
     Shape("sshpass", r"(sshpass(?<!\wsshpass)\s{1,3}-p\s{0,3})\S++", rf"\1{REDACTED}"),
     Shape(
         "sig=|signature=",

@@ -77,9 +77,8 @@ def find_secret_values(variables: Mapping[str, str]) -> list[str]:
         found.update(_find_passwords(value))
         is_secret = (is_secret_name(name) or name == "SSHPASS") and not _ABOUT_SECRET().search(name)
         if is_secret and "://" not in value:
-            found.update(
-                (value.strip(), value.partition("%")[2])
-            )  # configparser prints what follows `%`
+            # configparser prints what follows `%`
+            found.update((value.strip(), value.partition("%")[2]))
     secrets = [each for each in found if len(each) >= SECRET_CHARS and not _ORDINARY().match(each)]
     return sorted({form for each in secrets for form in _spell(each)}, key=len, reverse=True)
 

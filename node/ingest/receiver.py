@@ -234,9 +234,8 @@ class Receiver:
                 self._receive_datagrams(time)
             elif handle == self._stream.socket.fileno():
                 self._accept(time)
-            if (
-                handle != self._stream.socket.fileno()
-            ):  # all users wait in its queue, so it is never heavy
+            # All users wait in the queue of the listener, so it is never heavy.
+            if handle != self._stream.socket.fileno():
                 self._load.add(user, thread_time() - began)
             if time.is_over():
                 return

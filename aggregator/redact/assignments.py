@@ -135,7 +135,9 @@ _STRINGS = lazy_pattern(
 )
 _QUOTED = {  # up to the closing quote, or to the end where that was cut off
     '"': lazy_pattern(r'(?>(?:[^"\\]++|\\[\s\S])*)'),
-    "'": lazy_pattern(r"(?>(?:[^'\\]++|\\[\s\S])*)"),
+    "'": lazy_pattern(
+        r"(?>(?:[^'\\]++|\\[\s\S]|'(?:\\''|\"'\"')(?=[^\s'\"]))*)"
+    ),  # also with a shell's escapes
     "`": lazy_pattern(r"(?>(?:[^`\\]++|\\[\s\S])*)"),
 }
 _ESCAPED = {quote: lazy_pattern(rf"[^{quote}\\]*+") for quote in _QUOTED}
@@ -259,7 +261,7 @@ def _find_secret(text: str, start: int) -> Span | None:
 
 def _find_variable_end(text: str, pair: Match) -> int:
     """A traced shell prints `'PASSWORD=a b'` or `+ export PASSWORD=a b`, so the value goes on after a space."""
-    if pair["sep"] != "=" or not pair["name"].isupper():
+    if pair["sep"] != "=" or not (pair["name"].isupper() or pair["dash"]):
         return 0
     is_traced = text.endswith(("'", "+ export "), 0, pair.start())
     return _find_end(_LINE, text, pair.end(), pair.end() + _JUDGED) if is_traced else 0

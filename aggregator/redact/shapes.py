@@ -26,8 +26,15 @@ def lazy_pattern(pattern: str) -> Callable[[], re.Pattern[str]]:
 _UUID = lazy_pattern(r"\A[0-9a-fA-F]{8}-(?:[0-9a-fA-F]{4}-){3}[0-9a-fA-F]{12}\Z")
 _KEY_WORD = lazy_pattern(r"key|psk|secret|private|swarm|seed|base16")
 _HASH_WORD = lazy_pattern(r"(?:sha-?256|digest|checksum)\W{0,3}\Z")
+# One quote, as shells and Python write it within other quotes: `'`, `\'`, `'\''`, `'"'"'`.
+_QUOTE = r"(?>\$?(?:\\{0,3}[\"']){1,5})"
+# The opening quote of a password, if it has one. Then `_ARGUMENT` may contain spaces.
+_OPENING = rf"(?P<quote>{_QUOTE}(?![\s,\]}})]))?"
+_ARGUMENT = r"(?(quote)(?>(?:[^\"'\\\n]|\\(?!\\{0,2}[\"']))+)|(?>(?:[^\s\"'\\]|\\(?!\\{0,2}[\"'\n]))+))"
+_USER_OPTIONS = "-[A-Za-z]{0,8}?u|-U|--user|--proxy-user|-a"
+_COMMAND_REST = r"[^\n]*+(?>(?:(?<=\\)\n[^\n]*+)*)"  # a backslash continues a line
 _CURL_PASSWORD = lazy_pattern(
-    r"(?P<name>\s[\"']?(?:-[A-Za-z]{0,8}?u|-U|--user|--proxy-user|-a)[ =]?[\"']?[^\s:\"'/]{1,128}+:)(?!//)[^\s\"']++"
+    rf"(?P<name>\s{_QUOTE}?(?:{_USER_OPTIONS})[ =]?{_QUOTE}?[^\s:\"'/]{{1,128}}+:(?!//){_OPENING}){_ARGUMENT}"
 )
 _MYSQL_PASSWORD = lazy_pattern(r"(?P<name>\s(?P<quote>['\"])?-p)(?![\s\[])(?(quote)[^'\"\n]++|\S++)")
 
@@ -107,9 +114,9 @@ def _replace_mysql_password(match: Match) -> str:
 
 def _password_option(programs: str, option: str) -> Shape:
     """The value of `option` in a line that names one of `programs`, which `|` separates."""
-    value = lazy_pattern(rf"(\s{option}[ =](?:\\?[\"'])?)(?![\s\[\\])[^\s\"']++")
+    value = lazy_pattern(rf"(\s{option}[ =]{_OPENING})(?![\s\[\\]){_ARGUMENT}")
     return Shape(
-        programs, rf"(?:{programs})[^\n]*+", lambda line: value().sub(rf"\1{REDACTED}", line[0])
+        programs, rf"(?:{programs}){_COMMAND_REST}", lambda line: value().sub(rf"\1{REDACTED}", line[0])
     )
 
 
@@ -213,7 +220,7 @@ SHAPES: tuple[Shape, ...] = (
     Shape("://", r"://(?P<user>[^\s/:@\"'<>?#\[\]]{0,256}+):?@", _replace_user),
     Shape(
         "://",
-        r"://(?P<user>(?>(?:\[redacted\]|[^\s/:@\"'<>?#\[\]]){0,256})):(?!\d{1,5}(?:[/?#\s\"']|\Z))"
+        r"://(?P<user>(?>(?:\[redacted\]|[^\s/:@\"'<>?#\[\]]){0,256})):(?!\d{1,5}(?:[/?\s\"']|\Z))"
         r"(?=[^ \t-\r\"'<>@]{0,256}+@)(?:[^\s\"'<>/?#]{1,256}|[^\s\"'<>]{1,256}?)@",
         _replace_password,
     ),
@@ -222,6 +229,17 @@ SHAPES: tuple[Shape, ...] = (
         r"://(?P<user>[^\s/:@\"'<>?#\[\]]{1,128}+@[\w.\-]{1,253}+):(?!\d{1,5}(?:[/?#\s\"']|\Z))[^\s\"'<>/?#@]{1,256}+@",
         _replace_password,
     ),
+    Shape(  # a shell has the password in quotes
+        "://",
+        rf"://(?P<user>[^\s/:\"'<>?#\[\]]{{0,256}}+):{_QUOTE}[^\"'\n]{{1,256}}+{_QUOTE}@",
+        _replace_password,
+    ),
+    Shape(  # a program takes a part of the password in a URL for a host or a port
+        "nonnumeric port|host name |resolve host",
+        r"(nonnumeric port: '|host name \\{0,3}\"|resolve host: )[^\s\"']{1,256}@",
+        rf"\1{REDACTED}@",
+    ),
+    Shape("> pass ", r"(?m)(^> PASS )[^\r\n]++", rf"\1{REDACTED}"),  # curl logs in to FTP
     # the address of a MySQL database in Go
     Shape("@tcp(|@unix(", r":[^\s:\"']{1,256}@(?=tcp\(|unix\()", f":{REDACTED}@"),
     # ODBC and JDBC put a password in braces, so it looks like the placeholder of a template.
@@ -251,8 +269,8 @@ SHAPES: tuple[Shape, ...] = (
     ),
     # netrc
     Shape("login ", r"(login(?<!\wlogin)\s{1,4}\S{1,128}\s{1,4}password\s{1,4})\S++", rf"\1{REDACTED}"),
-    Shape("curl|wget|http", r"\b(?:curl|wget|https?)\b[^\n]*+", _replace_curl_password),
-    Shape("mysql|mariadb", r"(?:mysql|mariadb)[^\n]*+", _replace_mysql_password),
+    Shape("curl|wget|http", rf"\b(?:curl|wget|https?)\b{_COMMAND_REST}", _replace_curl_password),
+    Shape("mysql|mariadb", rf"(?:mysql|mariadb){_COMMAND_REST}", _replace_mysql_password),
     _password_option(" login |twine |mongo", "-p"),
     _password_option("redis-cli", "-a"),
     _password_option("sqlcmd|ipmitool|zip ", "-P"),

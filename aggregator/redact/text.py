@@ -14,6 +14,12 @@ QUERY = re.compile(r"(?<=[\w/.\-])\?[^\s\"'<>?=]*=[^\s\"'<>]*")
 _OPENING = lazy_pattern(r"(?<![\w.\-])(?P<name>[\w.\-]{1,64}+)['\"]? ?(?:=>|[:=]) ?[\[{]\Z")
 _NAME_FIELD = lazy_pattern(r"(?:[nN]ame|[kK]ey)['\"]?: ['\"]?(?P<name>[\w.\-/:]{1,64}+)['\"]?,?\Z")
 _VALUE_FIELD = lazy_pattern(r"\A\s*+['\"]?(?:Parameter)?[vV]alue['\"]?: ")
+_PROGRAM = lazy_pattern(
+    r"curl |wget |mysql|mariadb| login |twine |mongo|redis-cli|sqlcmd|ipmitool|zip |ldapsearch"
+)
+_PASSWORD_OPTION = lazy_pattern(
+    r"(?<![^\s'\"])(?:-[A-Za-z]{0,8}u(?=[ '\"])|--(?:proxy-)?user\b|-[uUpPaw]) ?"
+)
 _COLOUR = lazy_pattern(r"\x1b\[(?!redacted\])[0-9;?]{0,32}+[A-Za-z]")
 
 
@@ -52,7 +58,17 @@ def hide_queries(line: str) -> str:
 
 def hide_multiline(lines: Sequence[str]) -> list[str]:
     """`lines` without the secrets that run over several of them. All other secrets stay."""
-    return _hide_values(_hide_blocks(_hide_keys(lines)))
+    return _hide_continued(_hide_values(_hide_blocks(_hide_keys(lines))))
+
+
+def _hide_continued(lines: list[str]) -> list[str]:
+    """In a command that backslashes continue, hide what follows an option that may take a password."""
+    takes_password = False
+    for number, line in enumerate(lines):
+        if takes_password and (option := _PASSWORD_OPTION().search(line)):
+            lines[number] = line[: option.end()] + REDACTED + (" \\" if line.endswith("\\") else "")
+        takes_password = line.endswith("\\") and (takes_password or bool(_PROGRAM().search(line)))
+    return lines
 
 
 def _hide_blocks(lines: list[str]) -> list[str]:

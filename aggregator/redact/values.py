@@ -45,6 +45,8 @@ _ORDINARY = lazy_pattern(
 )
 # up to the last `@` of a URL; `host:443/path@1` has no password
 _URL_PASSWORD = lazy_pattern(r"://[^\s/:]{0,256}+:(?!\d{1,5}+[/?#])((?:(?!://)\S){1,256})@")
+# the marks that stay in a URL: none, and those of `urllib`, JavaScript and `requests`
+_URL_SAFE = ("", "/", "!'()*", "!#$%&'()*+,/:;=?@[]")
 _URL_MARK = lazy_pattern(r"[@/#?:]")
 _NAMED_PASSWORD = lazy_pattern(r'(?i)(?:password|\bpwd|token|secret|api_?key)(?:=|": ?")([^\s&;"]++)')
 
@@ -101,7 +103,8 @@ def _spell(secret: str) -> set[str]:
         json.dumps(secret)[1:-1],
         secret.replace("'", r"'\''"),
         secret.replace("'", "'\"'\"'"),
-        quote(data, safe=""),
+        "".join(chr(byte) if byte < 128 else f"\\{byte:o}" for byte in data),  # bash in the C locale
+        *(quote(data, safe=safe) for safe in _URL_SAFE),
         quote_plus(data),
     }
 

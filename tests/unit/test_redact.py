@@ -681,7 +681,7 @@ def test_secrets_of_the_environment_are_found_in_the_forms_that_programs_print()
         "DATABASE_URL": "postgres://app:winter%402026@db/shop",
     }
     assert set(find_secret_values(variables)) == {
-        *("Summer\\2026!", "Summer\\\\2026!", "Summer%5C2026%21"),
+        *("Summer\\2026!", "Summer\\\\2026!", "Summer%5C2026%21", "Summer%5C2026!"),
         *("correct horse battery staple", "correct%20horse%20battery%20staple"),
         "correct+horse+battery+staple",
         *("winter@2026", "winter%402026", "winter%25402026"),
@@ -744,6 +744,11 @@ def test_password_with_spaces_is_removed_from_the_trace_of_a_shell(form: str) ->
         "+ mysqldump -u root '-p%s' shop",
         "spawnargs: [ '-u', 'root', '-p%s', 'shop' ],",
         "+ curl -U bob:%s http://db/",
+        "curl -sS -u admin:'%s' http://db/",
+        r"+ ssh db 'curl -u '\''admin:%s'\'' http://db/'",
+        r"+ ssh db 'redis-cli -a '\''%s'\'' ping'",
+        r"""Command '['sh', '-c', 'curl -H "A: b" -u \'admin:%s\' http://db/']' failed""",
+        "+ DB_PASSWORD='%s' ls",
         "+ PGPASSWORD=$'%s' psql",
         r"+ psql -c 'ALTER USER app WITH PASSWORD '\''%s'\'''",
         r"+ mysql -e 'CREATE USER app IDENTIFIED BY '\''%s'\'''",
@@ -753,3 +758,37 @@ def test_password_with_spaces_is_removed_from_the_trace_of_a_shell(form: str) ->
 )
 def test_quotes_of_a_shell_do_not_protect_a_password(form: str) -> None:
     assert redact_text(form % "Summer2024!") == form % REDACTED
+
+
+@pytest.mark.parametrize(
+    ("text", "kept"),
+    [
+        ("psql postgres://app:'Summer 2024!'@db/shop", "postgres://app:[redacted]@db/shop"),
+        ("psql postgres://app:2024#Summer@db/shop", "postgres://app:[redacted]@db/shop"),
+        ("InvalidURL: nonnumeric port: 'Summer2024@localhost'", "@localhost'"),
+        ('could not translate host name "Summer2024@db" to address', '@db" to address'),
+        ("Could not resolve host: Summer2024@db", "@db"),
+        ("> USER bob\n> PASS Summer2024\n< 530", "> USER bob\n> PASS [redacted]\n< 530"),
+        (r"+ DB_PASSWORD='I'\''mSummer' ls", "' ls"),
+        ("+ gpg '--passphrase=a warm Summer' -d", "' -d"),
+        ("curl -u 'admin:Summer' -u admin:'a Summer' http://db/", "' http://db/"),
+        ("curl -sS \\\n  -u admin:Summer2024 \\\n  http://db/", " \\\n  http://db/"),
+        ("mysqldump \\\n  -u root \\\n  -pSummer2024 shop\nls -a dir", "\nls -a dir"),
+    ],
+)
+def test_password_is_removed_from_a_message_and_from_its_lines(text: str, kept: str) -> None:
+    for redacted in (redact_text(text), "\n".join(redact_lines(text.splitlines()))):
+        assert "Summer" not in redacted
+        assert kept in redacted
+
+
+@pytest.mark.parametrize(
+    ("secret", "printed"),
+    [
+        ("Summer2024!^", "Summer2024!%5E"),
+        ("Summer2024!#", "Summer2024!%23"),
+        ("Grüße2024", r"Gr\303\274\303\237e2024"),
+    ],
+)
+def test_secret_of_the_environment_is_removed_in_each_encoding(secret: str, printed: str) -> None:
+    assert make_private(printed, known=find_secret_values({"DB_PASSWORD": secret})) == REDACTED

@@ -55,6 +55,12 @@ class Slice:
     def is_over(self) -> bool:
         return time.perf_counter() >= self._end and time.thread_time() >= self._cpu
 
+    def take(self, steps: Slowly[object]) -> None:
+        """Take steps until the slice is over, but at least one. Raises `StopIteration` after the last step."""
+        next(steps)
+        while not self.is_over():
+            next(steps)
+
 
 class Load:
     """How much the node computes for each user. A user who takes more than `SHARE` of its time is heavy.
@@ -103,11 +109,9 @@ async def run_in_slices(steps: Slowly[T]) -> T:
     After a long slice, the pause lasts as long as the slice, because an answer needs several rounds of the event loop.
     """
     while True:
-        began, this = time.thread_time(), Slice()
+        began = time.thread_time()
         try:
-            next(steps)
-            while not this.is_over():
-                next(steps)
+            Slice().take(steps)
         except StopIteration as end:
             return end.value
         finally:

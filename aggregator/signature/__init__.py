@@ -4,6 +4,6 @@ The names must not change after a release, because every known error would be fi
 """
 
 from aggregator.signature.explain import explain
-from aggregator.signature.s1 import Signed, raised_at, sign
+from aggregator.signature.s1 import Signed, raised_at, sign, sign_in_steps
 
-__all__ = ["Signed", "explain", "raised_at", "sign"]
+__all__ = ["Signed", "explain", "raised_at", "sign", "sign_in_steps"]

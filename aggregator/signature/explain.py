@@ -7,6 +7,7 @@ from aggregator.redact import redact_text
 from aggregator.signature.frames import Place, place_of
 from aggregator.signature.message import READ, replaced_values
 from aggregator.signature.s1 import Signed, describe, find_chain, locate, sign, template_of, type_of
+from aggregator.steps import finish
 
 RANKS = ("interpreter", "framework", "library", "program")
 
@@ -23,7 +24,7 @@ class Explanation(NamedTuple):
 
 def explain(record: ErrorRecord) -> Explanation:
     """How the names of `record` are made. The text is redacted, but as hostile as the record."""
-    described = describe(record)
+    described = finish(describe(record))
     signed = sign(record)
     if record.exceptions:
         steps = _explain_types(record) + _explain_frames(record)

@@ -10,7 +10,8 @@ highest rank that occurs counts. So a new library or middleware changes nothing.
 import re
 from collections import Counter
 from functools import lru_cache
-from typing import NamedTuple
+
+import msgspec
 
 from aggregator.records.record import Frame
 
@@ -113,7 +114,7 @@ _INLINED = ("<listcomp>", "<dictcomp>", "<setcomp>")  # they have no frame from 
 _READ = 512  # characters of a long name; of a file the last ones
 
 
-class Place(NamedTuple):
+class Place(msgspec.Struct, frozen=True, order=True, gc=False):
     """A frame as it is hashed. `function` is empty for a comprehension, which is part of the function around it."""
 
     rank: int

@@ -28,6 +28,7 @@ from aggregator.redact import redact_text
 from aggregator.signature.frames import APP, NOWHERE, Place, choose_path, place_of
 from aggregator.signature.message import READ, make_template
 from aggregator.signature.title import make_title, name_place
+from aggregator.steps import Slowly, finish
 
 VERSION = "s1"
 WHOLE_MESSAGES = 4  # of a chain; less is read of the others, so that a record costs little
@@ -78,9 +79,9 @@ class Description(NamedTuple):
     missing: Missing | None
 
 
-def describe(record: ErrorRecord) -> Description:
+def describe(record: ErrorRecord) -> Slowly[Description]:
     if record.exceptions:
-        described = _describe_chain(record, find_chain(record.exceptions))
+        described = yield from _describe_chain(record, find_chain(record.exceptions))
         if record.type and bare_name(record.type) != bare_name(record.exceptions[0].type):
             described.lines.append(("called", record.type))
     else:
@@ -95,7 +96,12 @@ def describe(record: ErrorRecord) -> Description:
 
 
 def sign(record: ErrorRecord) -> Signed:
-    described = describe(record)
+    return finish(sign_in_steps(record))
+
+
+def sign_in_steps(record: ErrorRecord) -> Slowly[Signed]:
+    """A step reads one message at most."""
+    described = yield from describe(record)
     module, function = described.place.module, described.place.function
     default = _hash_lines(described.lines)
     fingerprint = [part for part in record.fingerprint if part.strip()]
@@ -147,11 +153,12 @@ def find_chain(exceptions: list[ExceptionInfo], start: int = 0) -> Chain:
     return chain
 
 
-def _describe_chain(record: ErrorRecord, chain: Chain) -> Description:
+def _describe_chain(record: ErrorRecord, chain: Chain) -> Slowly[Description]:
     types = [type_of(exception) for exception in record.exceptions]
     root, path = locate(record, chain)
     lines: Lines = []
     for index in chain.causes:
+        yield
         lines.append(("type", types[index]))
         lines.append(("message", template_of(record, index)))
         if index != root:
@@ -159,7 +166,9 @@ def _describe_chain(record: ErrorRecord, chain: Chain) -> Description:
             lines.append(("raised in", f"{raised.module} {raised.function}"))
     lines += [("context", types[index]) for index in chain.contexts]
     lines += [("frame", f"{place.module} {place.function}") for place in path]
-    members = [_describe_chain(record, member) for member in chain.members]
+    members: list[Description] = []
+    for member in chain.members:
+        members.append((yield from _describe_chain(record, member)))
     lines += sorted({("member", _hash_lines(member.lines)) for member in members})
     place = _last_place(path)
     places = {member.place for member in members}

@@ -22,7 +22,7 @@ from aggregator.counts.affected import bit_of
 from aggregator.counts.history import DAY
 from aggregator.counts.tally import OTHER, counted_name
 from aggregator.redact import redact_text
-from node.clock import Clock, Load
+from node.clock import Clock, Load, Slice
 from node.config.schema import Client as ClientSettings
 from node.ingest.known_errors import KnownError, KnownErrors
 from node.ingest.messages import Sent
@@ -146,6 +146,10 @@ class Batcher:
             self._day = day
             self._known = KnownErrors()
 
+    def prepare(self, sent: Sent, frame: memoryview, json: bool, user: int, time: Slice) -> bool:
+        """Whether `take` is quick for this record. If it is not, ask again in a later slice."""
+        return self._known.prepare(sent, frame, json, user, time)
+
     def take(self, sent: Sent, frame: memoryview, json: bool, sender: dict[str, Any]) -> KnownError:
         """Count one record in the growing batch. Raises `BadRecord`: then it is not counted."""
         error = self._known.find(sent, frame, json, sender["uid"])
@@ -236,7 +240,8 @@ class Batcher:
         self._committing = batch
         self.counters["records"] += batch.records
         with self.load.step():
-            samples = self.sampler.redact(only_quick=self.load.break_left > 0)
+            is_awaited = any(not self.load.is_heavy(client.user) for client in batch.replies)
+            samples = self.sampler.redact(only_quick=is_awaited or self.load.break_left > 0)
         try:
             if batch.errors or batch.sessions or samples:
                 marks = {

@@ -10,7 +10,6 @@ nobody can make two errors collide.
 """
 
 from collections.abc import Hashable
-from dataclasses import dataclass
 from typing import Annotated
 
 import msgspec
@@ -28,12 +27,16 @@ from aggregator.records.record import (
     decode,
 )
 from aggregator.records.severity import severity_of
-from aggregator.signature import sign
+from aggregator.signature import sign_in_steps
+from aggregator.steps import Slowly, finish
 from aggregator.text import UNREADABLE
+from node.clock import Slice
 from node.ingest.messages import Sent
 
 GENERATION = 8192  # errors; as many as a node has room for in a window
 RESERVOIRS = 8192  # of one user
+SHORT_BYTES = 1024  # of further messages or a stack trace; such a record is signed in one step
+UNFINISHED = 64  # errors that are partly signed
 
 
 class _Exception(ExceptionInfo, frozen=True):
@@ -71,8 +74,14 @@ def _key(sent: Sent, stack: bytes, user: int) -> Hashable:
     return user, len(sent.message), len(stack), hash(fields)
 
 
-@dataclass(slots=True, eq=False)
-class Reservoir:
+def _lasting_key(sent: Sent, json: bool, user: int) -> Hashable | None:
+    """The key without local variables; None if the record has none."""
+    stack = bytes(sent.exceptions)
+    return _key(sent, _without_variables(stack, json), user) if b"variables" in stack else None
+
+
+# The garbage collector need not look at the next two: they have no cycles, and there are very many.
+class Reservoir(msgspec.Struct, eq=False, gc=False):
     """Decides which records of one error, service and user are kept as samples. See `aggregator.records.sample`."""
 
     passed: int = 0  # records of the day
@@ -80,8 +89,7 @@ class Reservoir:
     ids: tuple[str, ...] = ()  # of the samples
 
 
-@dataclass(slots=True, eq=False)
-class KnownError:
+class KnownError(msgspec.Struct, eq=False, gc=False):
     """One way in which an error is reported, and its occurrences in the growing batch."""
 
     template: Seen
@@ -110,29 +118,58 @@ class KnownErrors:
     def __init__(self) -> None:
         self._young: dict[Hashable, KnownError] = {}
         self._old: dict[Hashable, KnownError] = {}
+        self._unfinished: dict[Hashable, Slowly[KnownError]] = {}
         self._reservoirs: dict[int, dict[Key, Reservoir]] = {}  # by user
 
     def find(self, sent: Sent, frame: memoryview, json: bool, user: int) -> KnownError:
         """The error that `sent` reports; made from `frame` if it is new. Raises `BadRecord`."""
         if not 1 <= sent.count <= limits.COUNT or len(sent.user) > limits.USER_CHARS:
             sent.check()  # all other fields with a limit are in the key
-        stack = bytes(sent.exceptions)
-        key = _key(sent, stack, user)
+        key = _key(sent, bytes(sent.exceptions), user)
         known = self._young.get(key)
-        if known is None and b"variables" in stack:
-            key = _key(sent, _without_variables(stack, json), user)
+        if known is None:
+            key = _lasting_key(sent, json, user) or key
             known = self._young.get(key)
         if known is None:
-            known = self._old.get(key) or self._learn(sent, frame, json, user)
-            if len(self._young) >= GENERATION:
-                self._old, self._young = self._young, {}
-            self._young[key] = known
+            known = self._old.get(key) or finish(self._learn(sent, frame, json, user))
+            self._remember(key, known)
         return known
 
-    def _learn(self, sent: Sent, frame: memoryview, json: bool, user: int) -> KnownError:
+    def prepare(self, sent: Sent, frame: memoryview, json: bool, user: int, time: Slice) -> bool:
+        """Sign a new error with long texts until `time` is over. Returns whether `find` is quick now.
+
+        If it is not, call this method with the same record in a later slice.
+        """
+        if len(sent.messages) + len(sent.stack_trace) <= SHORT_BYTES:
+            return True
+        key = _lasting_key(sent, json, user) or _key(sent, bytes(sent.exceptions), user)
+        if key in self._young or key in self._old:
+            return True
+        steps = self._unfinished.pop(key, None) or self._learn(sent, frame, json, user)
+        try:
+            time.take(steps)
+        except StopIteration as end:
+            self._remember(key, end.value)
+            return True
+        except BadRecord:
+            return True  # `find` raises it again
+        if len(self._unfinished) >= UNFINISHED:
+            del self._unfinished[next(iter(self._unfinished))]
+        self._unfinished[key] = steps
+        return False
+
+    def _remember(self, key: Hashable, error: KnownError) -> None:
+        if len(self._young) >= GENERATION:
+            self._old, self._young = self._young, {}
+        self._young[key] = error
+
+    def _learn(self, sent: Sent, frame: memoryview, json: bool, user: int) -> Slowly[KnownError]:
+        """Only the first step reads `frame`."""
         try:
             record = decode(frame, json=json)
-            signed, severity = sign(record), sent.severity or severity_of(record)
+            severity = sent.severity or severity_of(record)
+            record = replace(record, context={}, logs=[])  # they may be large, and the record may wait
+            signed = yield from sign_in_steps(record)
         except BadRecord:
             raise
         except Exception as error:  # one record must not end the counting of all others

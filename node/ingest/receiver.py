@@ -14,6 +14,7 @@ import socket
 from collections import Counter
 from collections.abc import Callable
 from time import thread_time
+from typing import NamedTuple
 
 import structlog
 import trio
@@ -52,6 +53,13 @@ IN = select.EPOLLIN | select.EPOLLRDHUP
 OUT = select.EPOLLOUT
 
 IssueUrl = Callable[[str, str], str | None]  # of the issue about a group, for a service
+
+
+class Datagram(NamedTuple):
+    frame: memoryview
+    json: bool
+    peer: Peer
+    is_cut: bool  # it was larger than a frame may be
 
 
 class Connection(RecordStream):
@@ -164,6 +172,7 @@ class Receiver:
         self._epoll = select.epoll()
         self._ready: FairQueue[int] = FairQueue()  # descriptors
         self._load = batcher.load
+        self._slow_datagram: Datagram | None = None  # needs another slice
         self._greeting: list[Connection] = []  # said hello in this round
         self._connections: dict[int, Connection] = {}  # by descriptor
         self._places: Counter[int] = Counter()  # connections by user
@@ -282,17 +291,18 @@ class Receiver:
         while True:
             kept = len(connection.rest)
             self._buffer[:kept] = connection.rest
-            size = 0
+            size, is_broken = 0, False
             if not connection.paused:
                 try:
                     size = connection.socket.recv_into(self._view[kept:])
                 except BlockingIOError:
                     return
                 except OSError:
-                    connection.broken = True
+                    is_broken = True
                 if not size:
-                    connection.ended = True
                     connection.finish()
+                    if not connection.paused:  # else the socket reports its end again
+                        connection.ended, connection.broken = True, is_broken
                     return
             connection.feed(self._buffer, kept + size, time)
             much = size >= READ_BYTES // 4  # then there is probably more
@@ -300,25 +310,42 @@ class Receiver:
                 return
 
     def _receive_datagrams(self, time: Slice) -> None:
-        while True:
-            room = self._view[: limits.FRAME_BYTES]
-            try:
-                size, ancillary, flags, _ = self._datagrams.socket.recvmsg_into([room], ANCILLARY_BYTES)
-            except BlockingIOError:
+        while datagram := self._slow_datagram or self._receive_datagram():
+            self._slow_datagram = None
+            if not self._take_datagram(datagram, time):
+                self._slow_datagram = datagram._replace(frame=memoryview(bytes(datagram.frame)))
+                handle = self._datagrams.socket.fileno()
+                self._ready.add(-handle, handle)
                 return
-            frame, json = room[:size], room[0] == BRACE
-            try:
-                if flags & socket.MSG_TRUNC:
-                    raise BadRecord("datagram too large")
-                sent = decode_json(frame) if json else decode(frame)
-                self._batcher.count_dropped(sent.service, sent.dropped)
-                self._batcher.take(sent, frame, json, peer_in(ancillary)._asdict())
-            except UNREADABLE as error:
-                self._batcher.count_refused(not_a_record(error), service_in(frame, json))
-            except BadRecord as error:
-                self._batcher.count_refused(str(error), service_in(frame, json))
             if time.is_over() or self._batcher.batch.room <= 0:
                 return
+
+    def _receive_datagram(self) -> Datagram | None:
+        room = self._view[: limits.FRAME_BYTES]
+        try:
+            size, ancillary, flags, _ = self._datagrams.socket.recvmsg_into([room], ANCILLARY_BYTES)
+        except BlockingIOError:
+            return None
+        return Datagram(
+            room[:size], room[0] == BRACE, peer_in(ancillary), bool(flags & socket.MSG_TRUNC)
+        )
+
+    def _take_datagram(self, datagram: Datagram, time: Slice) -> bool:
+        """Count or refuse it. Returns False if it needs more time."""
+        frame, json, peer, is_cut = datagram
+        try:
+            if is_cut:
+                raise BadRecord("datagram too large")
+            sent = decode_json(frame) if json else decode(frame)
+            if not self._batcher.prepare(sent, frame, json, peer.uid, time):
+                return False
+            self._batcher.count_dropped(sent.service, sent.dropped)
+            self._batcher.take(sent, frame, json, peer._asdict())
+        except UNREADABLE as error:
+            self._batcher.count_refused(not_a_record(error), service_in(frame, json))
+        except BadRecord as error:
+            self._batcher.count_refused(str(error), service_in(frame, json))
+        return True
 
     async def _greet(self) -> None:
         """Open the sessions of all clients that said hello in this round."""

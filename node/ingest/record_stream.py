@@ -72,7 +72,9 @@ class RecordStream:
                 if self.paused:
                     break
                 look, room = start + LOOK_BYTES, batch.room
-            self._take(view[begin:stop])
+            self._take(view[begin:stop], time)
+            if self.paused:
+                break
             start = stop
         self.rest = bytes(view[start:end]) if self.over is None else b""
         if self.session and self._last != last:
@@ -81,7 +83,10 @@ class RecordStream:
             batch.sessions[self.session] = self.session.next
 
     def finish(self) -> None:
-        """The client sends nothing more. A last line may lack its end; any other unfinished record is refused."""
+        """The client sends nothing more. A last line may lack its end; any other unfinished record is refused.
+
+        If the stream is paused afterwards, the last line needs more time.
+        """
         rest, self.rest = self.rest, b""
         if not rest or not self.reading:
             return
@@ -118,13 +123,19 @@ class RecordStream:
         self._batcher.counters[reason] += 1
         self.over = {"error": reason, "retry": True}
 
-    def _take(self, frame: memoryview) -> None:
+    def _take(self, frame: memoryview, time: Slice) -> None:
+        """Take one frame, or pause before it if it needs more time."""
         try:
             sent = decode_json(frame) if self.json else decode(frame)
         except UNREADABLE as error:
             self._take_unreadable(frame, not_a_record(error))
             return
-        session = self.session
+        json, session = self.json is True, self.session
+        if (sent.messages or sent.stack_trace) and not self._batcher.prepare(
+            sent, frame, json, self.user, time
+        ):
+            self.paused = True
+            return
         if session is None:
             if self._only_writer:
                 # without a session, a second reading would count again
@@ -137,7 +148,7 @@ class RecordStream:
         if sent.dropped:
             self._batcher.count_dropped(sent.service, sent.dropped)
         try:
-            error = self._batcher.take(sent, frame, self.json is True, self._sender)
+            error = self._batcher.take(sent, frame, json, self._sender)
         except BadRecord as reason:
             self._refuse(str(reason), sent.service)
             return

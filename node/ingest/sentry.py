@@ -26,6 +26,7 @@ from aggregator import limits
 from aggregator.records.record import BadRecord
 from aggregator.records.sentry import count_dropped, read_event, shorten
 from aggregator.text import UNREADABLE, brief
+from node.clock import Slice
 from node.http_server import BadRequest, Request, Response
 from node.identity import KEY_BYTES, read_key, write_key
 from node.ingest.batcher import Batcher, Reply
@@ -198,17 +199,24 @@ class SentryReceiver:
         if len(self._events) > REMEMBERED:
             self._events.popitem(last=False)
         try:
-            await self._batcher.wait_room()
-            async with self._compute(user):
-                self._batcher.begin_round()
-                # A repeat is known by its stack, and the variables in it differ. So they are not in the head.
-                self._batcher.take(decode_json(head), memoryview(frame), True, {"uid": user})
-                self._batcher.reply_to(delivery)
+            await self._count(head, memoryview(frame), delivery)
         except BaseException:
             self._events.pop(key, None)
             delivery.on_failure("not counted")
             raise
         return name
+
+    async def _count(self, head: bytes, frame: memoryview, delivery: Delivery) -> None:
+        """A repeat is known by its stack, and the variables in it differ. So they are not in the `head`."""
+        while True:
+            await self._batcher.wait_room()
+            async with self._compute(delivery.user):
+                self._batcher.begin_round()
+                sent = decode_json(head)
+                if self._batcher.prepare(sent, frame, True, delivery.user, Slice()):
+                    self._batcher.take(sent, frame, True, {"uid": delivery.user})
+                    self._batcher.reply_to(delivery)
+                    return
 
     def _read(self, payload: bytes, service: str) -> tuple[str, bytes, bytes]:
         """Id, head and record of an event. The decoded event needs 30 times as much memory, and is forgotten here."""

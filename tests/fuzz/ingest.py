@@ -92,6 +92,7 @@ def _converse(data: bytes, pieces: int, *, only_writer: bool) -> None:
     for start in range(0, len(data), pieces):
         _feed(stream, data[start : start + pieces])
     stream.finish()
+    _feed(stream, b"")
     _check_answers(stream, batcher.batch)
     _check_counts(batcher.batch)
     while batcher.sampler.waiting:

@@ -19,7 +19,7 @@ import trio
 
 from aggregator import limits, signature
 from aggregator.records.record import BadRecord, ErrorRecord
-from aggregator.signature import Signed
+from aggregator.signature import Signed, s1
 from aggregator.steps import Slowly
 from node import clock
 from node.ingest import batcher, known_errors, messages, receiver, sockets
@@ -311,9 +311,9 @@ async def test_busy_user_gets_its_turn_beside_one_that_never_stops(
     async with ingesting(tmp_path) as node:
         signed: list[ErrorRecord] = []
 
-        def sign(record: ErrorRecord) -> Signed:
+        def sign(record: ErrorRecord) -> Slowly[Signed]:
             signed.append(record)
-            return signature.sign(record)
+            return signature.sign_in_steps(record)
 
         class ThreeErrors:
             """A slice of time that ends after three new errors."""
@@ -324,7 +324,7 @@ async def test_busy_user_gets_its_turn_beside_one_that_never_stops(
             def is_over(self) -> bool:
                 return len(signed) >= self._end
 
-        monkeypatch.setattr(known_errors, "sign", sign)
+        monkeypatch.setattr(known_errors, "sign_in_steps", sign)
         monkeypatch.setattr(receiver, "Slice", ThreeErrors)
         await all_answered_beside_a_flood(node, 200, at_once=1)
 
@@ -346,6 +346,50 @@ async def test_a_large_sample_is_redacted_in_slices(
         await node.ingest.batcher.drain()
         ((_, data),) = await node.store.read(lambda db: newest_samples(db, signature))
         assert b"hunter2" not in data
+
+
+@pytest.mark.parametrize("way", ["session", "last line", "closed early", "datagram", "spool"])
+async def test_a_record_with_long_messages_is_signed_in_slices_and_counts_once(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, way: str
+) -> None:
+    record = {
+        "message": way,
+        "messages": [f"{way} {cause} " * 100 for cause in "abcd"],
+        "exceptions": [{"type": "E"}, *[{"type": "E", "link": "cause", "parent": n} for n in range(4)]],
+        "dropped": 3,
+    }
+    session = frame({"hello": 1, "session": SESSION}) + frame({"seq": 1, **record})
+    rounds: list[int] = []  # of the event loop, in which a message was read
+
+    def read_message(record: ErrorRecord, index: int) -> str:
+        rounds.append(trio.lowlevel.current_task()._schedule_points)  # pyright: ignore[reportPrivateUsage]
+        return record.message_of(index)
+
+    monkeypatch.setattr(clock, "SECONDS", 0.0)
+    monkeypatch.setattr(clock, "LEAST", 0.0)
+    monkeypatch.setattr(s1, "template_of", read_message)
+    (tmp_path / "spool").mkdir()
+    async with ingesting(tmp_path, ingest__spool_interval=0.01) as node:
+        talker = await node.talk()
+        if way == "session":
+            await talker.stream.send_all(session)
+        elif way == "last line":
+            await talker.stream.send_all(line(record).strip())
+            await talker.stream.send_eof()
+            assert (await talker.line())["ack"] == 1
+        elif way == "closed early":  # with an unread answer, so the end of the connection is an error
+            await talker.stream.send_all(b"{}\n" + line(record).strip())
+            await trio.lowlevel.wait_readable(talker.stream.socket)
+            await talker.stream.aclose()
+        elif way == "datagram":
+            with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sender:
+                sender.sendto(line(record), str(node.places.datagram))
+        else:
+            (tmp_path / "new").write_bytes(session)
+            (tmp_path / "new").rename(tmp_path / "spool" / f"{SESSION.hex()}.spool")
+        await node.until(lambda: node.counts() == {f"E: {way}": 1})
+        assert node.ingest.batcher.losses.found["", "dropped"].count == 3
+    assert len(rounds) == len(set(rounds)) == 5
 
 
 async def test_other_tasks_get_as_much_time_after_a_long_step(
@@ -543,16 +587,16 @@ async def test_quiet_user_is_answered_before_the_next_slow_record_of_another_use
 ) -> None:
     waiting: list[int] = []  # users who were waiting for an answer when a slow record began
 
-    def sign_slowly(record: ErrorRecord) -> Signed:
+    def sign_slowly(record: ErrorRecord) -> Slowly[Signed]:
         if record.type == "Slow":
             waiting.extend(client.user for client in node.ingest.batcher.batch.replies)
             end = time.thread_time() + clock.LEAST
             while time.thread_time() < end:
                 pass
-        return signature.sign(record)
+        return signature.sign_in_steps(record)
 
     monkeypatch.setattr(clock, "LEAST", 0.03)  # only a slow record uses up a slice
-    monkeypatch.setattr(known_errors, "sign", sign_slowly)
+    monkeypatch.setattr(known_errors, "sign_in_steps", sign_slowly)
     from_users(monkeypatch, [QUIET, NOISY])
     async with ingesting(tmp_path) as node:
         quiet, noisy = await node.talk(), await node.talk()

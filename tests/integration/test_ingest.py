@@ -419,7 +419,7 @@ async def test_a_record_whose_signature_fails_is_refused_and_others_count(
 
     async with ingesting(tmp_path) as node:
         with monkeypatch.context() as broken:
-            broken.setattr(known_errors, "sign", fails)
+            broken.setattr(known_errors, "sign_in_steps", fails)
             talker = await node.talk()
             await talker.send(error(1))
             assert "ZeroDivisionError" in (await talker.answer())["refused"][0]["reason"]

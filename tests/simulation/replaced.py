@@ -20,6 +20,7 @@ from aggregator.cluster import presence
 from aggregator.cluster import sync as sync_rules
 from aggregator.records.record import ErrorRecord
 from aggregator.signature import Signed
+from aggregator.steps import Slowly
 from node import clock
 from node.cluster import gossip, handshake, key_rotation, service, sync
 from node.ingest import known_errors
@@ -28,8 +29,9 @@ from tests.simulation.world import PROCESS, World, trio_loop
 from tests.unit.factories import name
 
 
-def sign(record: ErrorRecord) -> Signed:
+def sign(record: ErrorRecord) -> Slowly[Signed]:
     """Errors have numbers instead of signatures, so that a timeline can be read."""
+    yield
     number = int(record.message)
     return Signed(name(number), name(number), f"ValueError: number {number}", "0" * 16, "")
 
@@ -60,7 +62,7 @@ def replaced(world: World) -> Generator[None]:
         (trio_loop, "_r", random.Random(world.seed)),
         (trio_loop, "_ALLOW_DETERMINISTIC_SCHEDULING", True),
         (clock, "time", SimpleNamespace(monotonic=float, perf_counter=float, thread_time=float)),
-        (known_errors, "sign", sign),
+        (known_errors, "sign_in_steps", sign),
         (trio, "sleep", world.sleep),
         (trio.to_thread, "run_sync", run_without_thread),
         (presence, "PULSE", 15.0),

@@ -4,7 +4,8 @@ Examples are `key=value`, `"key": "value"`, `--key value`, `%3D`, `=>`, and JSON
 finds names with a separator. Functions decide whether the name is secret and the value worth hiding. `KeyError: 'id'`,
 `Unexpected token: }`, `password: YES` and `token = get_token()` contain no secret, and hiding them would hide the bug.
 
-In doubt the value is hidden. The only exception is an everyday word, such as `key` or `auth`, before a plain word.
+In doubt the value is hidden. But a plain word stays after an everyday word such as `key`, and after a failure such as
+`NoSuchKey`.
 """
 
 import re
@@ -156,6 +157,12 @@ _TYPE = lazy_pattern(r"(?:Error|Exception|Warning|Fault|Exit|Interrupt|Expired|I
 _EVERYDAY = lazy_pattern(
     r"\A(?i:(?:[a-z]+\.)*(?:keys?|tokens?|(?:o|un)?auth|oauth2|auth(?:entication|orization)|cookies?|private|dsn|credentials?|secrets?))\Z"
 )
+# Other names of failures, such as `NoSuchKey`. A secret may follow them, but a sentence is more likely.
+_FAILURE = lazy_pattern(
+    r"(?:\A|\.)(?!\w{0,200}Passw)(?:(?:No|Not|Invalid|Expired|Missing|Duplicate|Unknown|Bad)[A-Z]\w{0,200}+"
+    r"|Unauth[a-z]{1,16}+|[A-Z]\w{0,200}(?:Failure|Failed|Denied|Required|Missing|Mismatch|Violation))\Z"
+)
+_STATUS = lazy_pattern(r"\A[45]\d\d\Z")
 _PLAIN = lazy_pattern(r"\A(?:[A-Za-z_][A-Za-z_.\-/]{0,15}[.:!?]?|[^\w\s]{1,3})\Z")
 _EMPTY = lazy_pattern(
     r"\A(?i:(?:none|null|nil|undefined|true|false|yes|no|on|off|n/a|required|missing|invalid|expired|empty|unset|not|wrong|incorrect"
@@ -366,6 +373,12 @@ def _is_secret(pair: Match, value: str, quoted: bool) -> bool:
 def _is_everyday(pair: Match, value: str) -> bool:
     """Whether an everyday word stands before a plain one: `key=name`, `unexpected token: identifier`."""
     name = pair["name"]
+    if (
+        pair["sep"] == ": "
+        and (_PLAIN().match(value) or _STATUS().match(value))
+        and _FAILURE().search(name)
+    ):
+        return True
     has_everyday_name = name in ("key", "keys") or (":" in pair["sep"] and _EVERYDAY().match(name))
     return bool(has_everyday_name and _PLAIN().match(value))
 

@@ -792,3 +792,23 @@ def test_password_is_removed_from_a_message_and_from_its_lines(text: str, kept: 
 )
 def test_secret_of_the_environment_is_removed_in_each_encoding(secret: str, printed: str) -> None:
     assert make_private(printed, known=find_secret_values({"DB_PASSWORD": secret})) == REDACTED
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "botocore.errorfactory.NoSuchKey: An error occurred",
+        "InvalidToken: Signature did not match",
+        "AuthenticationFailed: User not found",
+        "Unauthorized: 401 Unauthorized: The server could not verify",
+    ],
+)
+def test_sentence_after_the_name_of_a_failure_keeps_its_first_word(text: str) -> None:
+    assert redact_text(text) == text
+
+
+@pytest.mark.parametrize(
+    "text", ["InvalidToken: Summer2024", "InvalidPassword: Summer", "NotionToken: Summer"]
+)
+def test_secret_after_a_name_like_that_of_a_failure_is_removed(text: str) -> None:
+    assert "Summer" not in redact_text(text)

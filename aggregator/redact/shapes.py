@@ -114,7 +114,9 @@ def _replace_mysql_password(match: Match) -> str:
 
 def _password_option(programs: str, option: str) -> Shape:
     """The value of `option` in a line that names one of `programs`, which `|` separates."""
-    value = lazy_pattern(rf"(\s{option}[ =]{_OPENING})(?![\s\[\\]){_ARGUMENT}")
+    value = lazy_pattern(
+        rf"(\s{option}(?:[ =]|(?=\S{{0,64}}[A-Z0-9])){_OPENING})(?![\s\[\\]){_ARGUMENT}"
+    )
     return Shape(
         programs, rf"(?:{programs}){_COMMAND_REST}", lambda line: value().sub(rf"\1{REDACTED}", line[0])
     )

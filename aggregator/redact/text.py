@@ -191,7 +191,7 @@ PASSWORD_OPTIONS = {  # with the programs in which they take a password
     "-w": {"ldapsearch"},
 }
 # and all that begin so: the password follows `-p` without a space
-JOINED_PROGRAMS = ("mysql", "mariadb", "sshpass")
+JOINED_PROGRAMS = ("mysql", "mariadb", "sshpass", "mongo", "login")
 
 QUOTES = "'\""
 _ITEM = r"(?:'(?>(?:[^'\\]|\\.)*)'?|\"(?>(?:[^\"\\]|\\.)*)\"?)"

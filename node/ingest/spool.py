@@ -39,6 +39,7 @@ CHUNK = 256 * 1024  # bytes that are read at once
 FILES = 1024  # of one user that wait at a time
 PAUSE_EVERY = 500  # names of a directory
 STUCK = 4096  # paths that could not be removed and are left alone; then all are tried again
+UNKNOWN = -1  # the user who made a hard link, because its owner is that of the original file
 SHARED = stat.S_IWGRP | stat.S_IWOTH
 NEVER = (errno.EACCES, errno.EPERM, errno.ELOOP, errno.ENXIO)  # the file cannot be opened now, nor later
 
@@ -205,9 +206,10 @@ def find_spools(directories: Sequence[Path]) -> dict[int, list[Path]]:
 
 def _add_spool(entry: os.DirEntry[str], found: dict[int, list[Path]]) -> None:
     try:
-        user = user_behind(entry.stat(follow_symlinks=False).st_uid)
+        status = entry.stat(follow_symlinks=False)
     except OSError:  # it has gone, or a user has mounted a FUSE file system on it
         return
+    user = user_behind(status.st_uid) if status.st_nlink == 1 else UNKNOWN
     if len(found[user]) < FILES:
         found[user].append(Path(entry.path))
 
@@ -232,10 +234,10 @@ def open_spool(path: Path, user: int, oldest: float) -> FileIO:
         raise
     try:
         found = os.fstat(handle)
-        if user_behind(found.st_uid) != user:
-            raise FileNotFoundError("the file of another user has replaced it")
         if not stat.S_ISREG(found.st_mode) or found.st_nlink != 1:
             raise BadSpool("it is not a regular file, or it has a second hard link")
+        if user_behind(found.st_uid) != user:
+            raise FileNotFoundError("the file of another user has replaced it")
         if found.st_mode & SHARED and path.parent.stat().st_mode & SHARED:
             raise BadSpool("other users may write to it, so its author is unknown: use mode 0640")
         if found.st_size > FILE_BYTES:

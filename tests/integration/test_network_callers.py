@@ -21,7 +21,14 @@ from libp2p.protocol_muxer.exceptions import MultiselectCommunicatorError
 from libp2p.protocol_muxer.multiselect_communicator import MultiselectCommunicator
 from libp2p.utils.varint import encode_uvarint
 
-from node.cluster.network.links import HELLO, NONCE_BYTES, KnownCaller, machine_of, most_crowded
+from node.cluster.network.links import (
+    HELLO,
+    NONCE_BYTES,
+    KnownCaller,
+    StrangerQueue,
+    machine_of,
+    most_crowded,
+)
 from node.cluster.network.settings import host_and_port
 from node.cluster.network.workarounds import PROTOCOL_BYTES, set_remote_address
 from tests.integration.network_fleet import (
@@ -176,3 +183,21 @@ async def test_strangers_that_arrive_together_enter_one_at_a_time(
                 nursery.start_soon(caller.connect, alice)
         await until(lambda: len(steps) >= 6)
     assert steps[:6] == ["begin", "end"] * 3
+
+
+async def test_strangers_of_one_machine_cannot_fill_the_queue_for_links(autojump_clock: object) -> None:
+    queue, entered = StrangerQueue(), list[str]()
+
+    async def enter(host: str) -> None:
+        async with queue.turn((host, 4718)) as has_turn:
+            if has_turn:
+                entered.append(host)
+                await trio.sleep(1)
+
+    async with trio.open_nursery() as nursery:
+        for _ in range(300):
+            nursery.start_soon(enter, "192.0.2.1")
+        await trio.sleep(0.5)
+        await enter("192.0.2.2")
+    await enter("192.0.2.1")
+    assert entered == [*["192.0.2.1"] * 4, "192.0.2.2", "192.0.2.1"]

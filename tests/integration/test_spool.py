@@ -151,6 +151,15 @@ async def test_symbolic_links_are_removed_and_not_followed(tmp_path: Path) -> No
         assert not hard.exists()
 
 
+def test_hard_links_take_no_places_from_the_files_of_their_owner(tmp_path: Path) -> None:
+    """Anybody can link to a file that everybody may write to."""
+    real = spool(tmp_path, numbered([error(1)]))
+    (tmp_path / "lock").touch()
+    for number in range(spools.FILES):
+        os.link(tmp_path / "lock", real.with_stem(f"{number:032x}"))
+    assert spools.find_spools([real.parent])[user_behind(os.getuid())] == [real]
+
+
 @pytest.mark.parametrize(
     "data",
     [

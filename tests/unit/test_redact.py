@@ -744,6 +744,8 @@ def test_password_with_spaces_is_removed_from_the_trace_of_a_shell(form: str) ->
         "+ mysqldump -u root '-p%s' shop",
         "spawnargs: [ '-u', 'root', '-p%s', 'shop' ],",
         "+ curl -U bob:%s http://db/",
+        "+ docker login -uadmin -p%s registry",
+        "Command '['mongodump', '-p%s']' failed",
         "curl -sS -u admin:'%s' http://db/",
         r"+ ssh db 'curl -u '\''admin:%s'\'' http://db/'",
         r"+ ssh db 'redis-cli -a '\''%s'\'' ping'",

@@ -152,6 +152,7 @@ NONCE_BYTES = 8
 SHOWN_BYTES = NONCE_BYTES + len(HELLO)
 WAIT_SECONDS = 3.0  # in which a caller must show the key
 PLACES = 256  # callers in one step
+QUEUED = 4  # strangers of one machine that wait for a link after their handshake
 NONCES = 10_000  # of callers that have shown the key
 
 
@@ -178,6 +179,28 @@ class WaitingRoom:
             yield
         finally:
             self._machines.pop(caller, None)
+
+
+class StrangerQueue:
+    """Strangers get their links one at a time, which takes 0.2 s if another one must go. So few may wait."""
+
+    def __init__(self) -> None:
+        self._turn = trio.Lock()
+        self._machines: list[str] = []
+
+    @asynccontextmanager
+    async def turn(self, remote: tuple[str, int] | None) -> AsyncGenerator[bool]:
+        """Yields False at once if the queue has no room for a stranger with this address."""
+        machine = machine_of(remote[0]) if remote else ""
+        if self._machines.count(machine) >= QUEUED or len(self._machines) >= PLACES:
+            yield False
+            return
+        self._machines.append(machine)
+        try:
+            async with self._turn:
+                yield True
+        finally:
+            self._machines.remove(machine)
 
 
 class KnownCaller(ReadWriteCloser):

@@ -52,7 +52,15 @@ from libp2p.utils.varint import read_varint_prefixed_bytes_limited
 from multiaddr import Multiaddr
 
 from node.cluster import NetworkError
-from node.cluster.network.links import NONCES, Links, SaidNothing, WaitingRoom, check_key, close_all
+from node.cluster.network.links import (
+    NONCES,
+    Links,
+    SaidNothing,
+    StrangerQueue,
+    WaitingRoom,
+    check_key,
+    close_all,
+)
 from node.cluster.network.settings import KEY_NOT_SHOWN, NetworkStatistics, describe
 
 PINNED = "0.8.1"  # version of the library
@@ -342,7 +350,7 @@ class GuardedSwarm(Swarm):
     _waiting: WaitingRoom
     _greeting: WaitingRoom
     _nonces: deque[bytes]
-    _stranger_entering: trio.Lock
+    _strangers: StrangerQueue
 
     @classmethod
     def guard(cls, swarm: Swarm, links: Links, statistics: NetworkStatistics) -> None:
@@ -353,7 +361,7 @@ class GuardedSwarm(Swarm):
         guarded._waiting = WaitingRoom()
         guarded._greeting = WaitingRoom()
         guarded._nonces = deque(maxlen=NONCES)
-        guarded._stranger_entering = trio.Lock()
+        guarded._strangers = StrangerQueue()
         guarded._guard_streams()
         # It counts every connection that is refused for ever: after a thousand nobody comes in.
         guarded.set_resource_manager(None)
@@ -413,8 +421,10 @@ class GuardedSwarm(Swarm):
         self._limit_unread(muxed_conn)
         peer_id = str(muxed_conn.peer_id)
         # The library lists a connection only later. So strangers enter one at a time, or all would pass the limits.
-        async with nullcontext() if self._links.is_member(peer_id) else self._stranger_entering:
-            reason = self._links.why_refuse(peer_id)
+        is_wanted = direction == "outbound" or self._links.is_member(peer_id)
+        remote = cast("Any", muxed_conn).get_remote_address()
+        async with nullcontext(True) if is_wanted else self._strangers.turn(remote) as has_turn:
+            reason = self._links.why_refuse(peer_id) if has_turn else "too many strangers are waiting"
             if not reason:
                 await close_all(self._links.displaced_by(peer_id))
                 return await super().add_conn(muxed_conn, direction)

@@ -136,12 +136,12 @@ _STRINGS = lazy_pattern(
 )
 _QUOTED = {  # up to the closing quote, or to the end where that was cut off
     '"': lazy_pattern(r'(?>(?:[^"\\]++|\\[\s\S])*)'),
-    "'": lazy_pattern(
-        r"(?>(?:[^'\\]++|\\[\s\S]|'(?:\\''|\"'\"')(?=[^\s'\"]))*)"
-    ),  # also with a shell's escapes
+    # it goes on after a quote that a shell has escaped, and in the next line of `pprint`
+    "'": lazy_pattern(r"(?>(?:[^'\\]++|\\[\s\S]|'(?:\\''|\"'\"')(?=[^\s'\"])|(?<= )'\n {1,200}+')*)"),
     "`": lazy_pattern(r"(?>(?:[^`\\]++|\\[\s\S])*)"),
 }
 _ESCAPED = {quote: lazy_pattern(rf"[^{quote}\\]*+") for quote in _QUOTED}
+_JSON_IN_JSON = lazy_pattern(r'(?>(?:[^"\\]++|\\\\(?:\\[\\"]|[^"\\]))*)')
 _HEADERS = "authorization proxy-authorization http_authorization cookie set-cookie http_cookie".split()  # noqa: SIM905
 _LINE = lazy_pattern(r"[^\r\n\"']*+")
 _WHOLE_LINE = lazy_pattern(r"[^\r\n]*+")
@@ -316,6 +316,8 @@ def _find_quoted(text: str, pair: Match, value: Match) -> Span | None:
 
 def _choose_body(opening: str) -> Callable[[], re.Pattern[str]]:
     """The pattern that reads from the quote `opening` to its closing quote."""
+    if opening == '\\"':
+        return _JSON_IN_JSON
     return (_ESCAPED if "\\" in opening else _QUOTED)[opening[-1]]
 
 

@@ -100,8 +100,10 @@ def _replace_password(match: Match) -> str:
 
 
 def _replace_user(match: Match) -> str:
-    """A Sentry DSN begins with a key. `ssh://git@host` does not."""
-    return f"://{REDACTED}@" if _is_key(match["user"]) else match[0]
+    """A Sentry DSN begins with a key, and git prints a piece of a password there. `ssh://git@host` stays."""
+    is_web = match.string.endswith(("http", "https"), 0, match.start())
+    is_secret = _is_key(match["user"]) or (is_web and not match["user"].isalpha())
+    return f"://{REDACTED}@" if is_secret else match[0]
 
 
 def _replace_curl_password(match: Match) -> str:
@@ -237,8 +239,8 @@ SHAPES: tuple[Shape, ...] = (
         _replace_password,
     ),
     Shape(  # a program takes a part of the password in a URL for a host or a port
-        "nonnumeric port|host name |resolve host",
-        r"(nonnumeric port: '|host name \\{0,3}\"|resolve host: )[^\s\"']{1,256}@",
+        "nonnumeric port|base 10: |host name |resolve host",
+        r"((?:nonnumeric port|base 10): '|host name \\{0,3}\"|resolve host: )[^\s\"']{1,256}@",
         rf"\1{REDACTED}@",
     ),
     Shape("> pass ", r"(?m)(^> PASS )[^\r\n]++", rf"\1{REDACTED}"),  # curl logs in to FTP
@@ -273,7 +275,7 @@ SHAPES: tuple[Shape, ...] = (
     Shape("login ", r"(login(?<!\wlogin)\s{1,4}\S{1,128}\s{1,4}password\s{1,4})\S++", rf"\1{REDACTED}"),
     Shape("curl|wget|http", rf"\b(?:curl|wget|https?)\b{_COMMAND_REST}", _replace_curl_password),
     Shape("mysql|mariadb", rf"(?:mysql|mariadb){_COMMAND_REST}", _replace_mysql_password),
-    _password_option(" login |twine |mongo", "-p"),
+    _password_option(" login |twine |mongo|7z ", "-p"),
     _password_option("redis-cli", "-a"),
     _password_option("sqlcmd|ipmitool|zip ", "-P"),
     _password_option("ldapsearch", "-w"),

@@ -15,7 +15,7 @@ _OPENING = lazy_pattern(r"(?<![\w.\-])(?P<name>[\w.\-]{1,64}+)['\"]? ?(?:=>|[:=]
 _NAME_FIELD = lazy_pattern(r"(?:[nN]ame|[kK]ey)['\"]?: ['\"]?(?P<name>[\w.\-/:]{1,64}+)['\"]?,?\Z")
 _VALUE_FIELD = lazy_pattern(r"\A\s*+['\"]?(?:Parameter)?[vV]alue['\"]?: ")
 _PROGRAM = lazy_pattern(
-    r"curl |wget |mysql|mariadb| login |twine |mongo|redis-cli|sqlcmd|ipmitool|zip |ldapsearch"
+    r"curl |wget |mysql|mariadb| login |twine |mongo|7z |redis-cli|sqlcmd|ipmitool|zip |ldapsearch"
 )
 _PASSWORD_OPTION = lazy_pattern(
     r"(?<![^\s'\"])(?:-[A-Za-z]{0,8}u(?=[ '\"])|--(?:proxy-)?user\b|-[uUpPaw]) ?"
@@ -191,7 +191,7 @@ PASSWORD_OPTIONS = {  # with the programs in which they take a password
     "-w": {"ldapsearch"},
 }
 # and all that begin so: the password follows `-p` without a space
-JOINED_PROGRAMS = ("mysql", "mariadb", "sshpass", "mongo", "login")
+JOINED_PROGRAMS = ("mysql", "mariadb", "sshpass", "mongo", "login", "7z")
 
 QUOTES = "'\""
 _ITEM = r"(?:'(?>(?:[^'\\]|\\.)*)'?|\"(?>(?:[^\"\\]|\\.)*)\"?)"

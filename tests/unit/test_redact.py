@@ -2,6 +2,7 @@
 
 import itertools
 import json
+import pprint
 import random
 import string
 from collections.abc import Callable
@@ -769,6 +770,10 @@ def test_quotes_of_a_shell_do_not_protect_a_password(form: str) -> None:
         ("psql postgres://app:2024#Summer@db/shop", "postgres://app:[redacted]@db/shop"),
         ("InvalidURL: nonnumeric port: 'Summer2024@localhost'", "@localhost'"),
         ('could not translate host name "Summer2024@db" to address', '@db" to address'),
+        ("invalid literal for int() with base 10: 'Summer2024@db'", "@db'"),
+        ("fatal: unable to access 'http://2024Summer@db/x/'", "@db/x/'"),
+        (r'{"body": "{\"password\": \"a\\\"\\u00fcSummer\", \"id\": 7}"}', r'\", \"id\": 7}"}'),
+        ("+ 7z a -pSummer2024 backup", " backup"),
         ("Could not resolve host: Summer2024@db", "@db"),
         ("> USER bob\n> PASS Summer2024\n< 530", "> USER bob\n> PASS [redacted]\n< 530"),
         (r"+ DB_PASSWORD='I'\''mSummer' ls", "' ls"),
@@ -814,3 +819,8 @@ def test_sentence_after_the_name_of_a_failure_keeps_its_first_word(text: str) ->
 )
 def test_secret_after_a_name_like_that_of_a_failure_is_removed(text: str) -> None:
     assert "Summer" not in redact_text(text)
+
+
+def test_passphrase_that_pprint_wraps_is_removed_from_a_message() -> None:
+    text = pprint.pformat({"password": "a warm and sunny Summer", "user": "bob"}, width=30)
+    assert redact_text(text) == "{'password': '[redacted]',\n 'user': 'bob'}"

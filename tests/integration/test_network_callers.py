@@ -1,6 +1,7 @@
 """Strangers cannot keep new members out, however many connections they open."""
 
 import os
+import select
 from collections.abc import Callable
 from contextlib import AsyncExitStack
 from pathlib import Path
@@ -22,6 +23,7 @@ from libp2p.protocol_muxer.multiselect_communicator import MultiselectCommunicat
 from libp2p.utils.varint import encode_uvarint
 
 from node.cluster.network.links import (
+    HANDSHAKES,
     HELLO,
     NONCE_BYTES,
     KnownCaller,
@@ -177,12 +179,12 @@ async def test_strangers_that_arrive_together_enter_one_at_a_time(
         alice = fleet.make("alice", dials=0, guest=1000.0)
         alice.accept(lambda _: True, lambda _: False)
         await fleet.run(alice)
-        callers = [await stack.enter_async_context(stranger(name)) for name in ("one", "two", "three")]
+        callers = [await stack.enter_async_context(stranger(name)) for name in ("one", "two")]
         async with trio.open_nursery() as nursery:
             for caller in callers:
                 nursery.start_soon(caller.connect, alice)
-        await until(lambda: len(steps) >= 6)
-    assert steps[:6] == ["begin", "end"] * 3
+        await until(lambda: len(steps) >= 4)
+    assert steps[:4] == ["begin", "end"] * 2
 
 
 async def test_strangers_of_one_machine_cannot_fill_the_queue_for_links(autojump_clock: object) -> None:
@@ -200,4 +202,24 @@ async def test_strangers_of_one_machine_cannot_fill_the_queue_for_links(autojump
         await trio.sleep(0.5)
         await enter("192.0.2.2")
     await enter("192.0.2.1")
-    assert entered == [*["192.0.2.1"] * 4, "192.0.2.2", "192.0.2.1"]
+    assert entered == [*["192.0.2.1"] * 2, "192.0.2.2", "192.0.2.1"]
+
+
+async def test_one_machine_has_only_a_few_handshakes_at_once(tmp_path: Path) -> None:
+    """Hundreds of them would hold the event loop for half a second."""
+    async with fleet_in(tmp_path) as fleet, AsyncExitStack() as stack:
+        place = host_and_port(address_of(await fleet.start("alice")))
+        streams: list[trio.SocketStream] = []
+        for host in ("127.0.1.1", *["127.0.1.2"] * (HANDSHAKES + 1)):
+            streams.append(
+                await stack.enter_async_context(await trio.open_tcp_stream(*place, local_address=host))
+            )
+            await streams[-1].send_all(key_shown())
+            assert await streams[-1].receive_some()
+        assert [has_ended(stream) for stream in streams[:3]] == [False, True, False]
+
+
+def has_ended(stream: trio.SocketStream) -> bool:
+    poll = select.poll()
+    poll.register(stream.socket, select.POLLRDHUP)
+    return bool(poll.poll(0))

@@ -152,7 +152,8 @@ NONCE_BYTES = 8
 SHOWN_BYTES = NONCE_BYTES + len(HELLO)
 WAIT_SECONDS = 3.0  # in which a caller must show the key
 PLACES = 256  # callers in one step
-QUEUED = 4  # strangers of one machine that wait for a link after their handshake
+HANDSHAKES = 8  # of one machine at once; each costs the event loop a few milliseconds
+QUEUED = 2  # strangers of one machine that wait for a link after their handshake
 NONCES = 10_000  # of callers that have shown the key
 
 
@@ -163,17 +164,18 @@ class SaidNothing(NetworkError):
 class WaitingRoom:
     """The callers in one step, the oldest first. If there are too many, one of the machine with the most must go."""
 
-    def __init__(self) -> None:
+    def __init__(self, per_machine: int = PLACES) -> None:
+        self._per_machine = per_machine
         self._machines: dict[ReadWriteCloser, str] = {}
 
     @asynccontextmanager
     async def enter(self, caller: ReadWriteCloser) -> AsyncGenerator[None]:
         remote = caller.get_remote_address()
-        self._machines[caller] = machine_of(remote[0]) if remote else ""
+        machine = self._machines[caller] = machine_of(remote[0]) if remote else ""
+        machines = list(self._machines.values())
         try:
-            if len(self._machines) > PLACES:
-                oldest = most_crowded(list(self._machines.values()))
-                displaced = list(self._machines)[oldest]
+            if len(machines) > PLACES or machines.count(machine) > self._per_machine:
+                displaced = list(self._machines)[most_crowded(machines)]
                 del self._machines[displaced]
                 await displaced.close()
             yield

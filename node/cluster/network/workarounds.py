@@ -53,6 +53,7 @@ from multiaddr import Multiaddr
 
 from node.cluster import NetworkError
 from node.cluster.network.links import (
+    HANDSHAKES,
     NONCES,
     Links,
     SaidNothing,
@@ -359,7 +360,7 @@ class GuardedSwarm(Swarm):
         guarded._links = links
         guarded._statistics = statistics
         guarded._waiting = WaitingRoom()
-        guarded._greeting = WaitingRoom()
+        guarded._greeting = WaitingRoom(HANDSHAKES)
         guarded._nonces = deque(maxlen=NONCES)
         guarded._strangers = StrangerQueue()
         guarded._guard_streams()

@@ -53,7 +53,7 @@ class Builder:
         self._variables: dict[str, str] = {}
         self._secrets: list[str] = []  # the values of secret variables
         self._read_environment()
-        self._process = redact_context(describe_process(settings), self._make_private)
+        self._process = redact_context(describe_process(settings), home(), self._secrets)
         self._frames: dict[tuple[int, int], tuple[CodeType, Map]] = {}
 
     def record(self, capture: Capture) -> Map:
@@ -101,7 +101,7 @@ class Builder:
         frame = self._describe_frame(code, line, module)
         if not variables:
             return frame
-        shown = redact_context(variables, self._make_private)
+        shown = redact_context(variables, home(), self._secrets)
         return {**frame, "variables": {name: text[:VARIABLE_CHARS] for name, text in shown.items()}}
 
     def _describe_frame(self, code: CodeType, line: int, module: object) -> Map:
@@ -132,7 +132,7 @@ class Builder:
             "notes": [note for taken in capture.chain for note in taken.notes],
         }
         own = {name: value for name, value in own.items() if value}
-        return self._process | redact_context({**own, **capture.context}, self._make_private)
+        return self._process | redact_context({**own, **capture.context}, home(), self._secrets)
 
     def _read_environment(self) -> None:
         """Programs often load their secrets after `install`, for example from a `.env` file."""
@@ -141,12 +141,9 @@ class Builder:
         if variables != self._variables:
             self._variables, self._secrets = variables, find_secret_values(variables)
 
-    def _make_private(self, text: str) -> str:
-        return make_private(text, home(), self._secrets)
-
     def _redact(self, text: str, chars: int) -> str:
         """`text` without secrets and home directories. It is cut last, because half a secret is not recognised."""
-        text = self._make_private(text)
+        text = make_private(text, home(), self._secrets)
         return text if len(text) <= chars else text[: chars - 1] + "…"
 
     def _redact_log(self, lines: Sequence[LogLine | str]) -> list[str]:

@@ -14,7 +14,12 @@ import msgspec
 from msgspec.structs import replace
 
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
-from aggregator.redact import hide_multiline, make_private, redact_context_in_steps
+from aggregator.redact import (
+    hide_multiline,
+    make_private,
+    make_private_in_steps,
+    redact_context_in_steps,
+)
 from aggregator.steps import Slowly
 
 T = TypeVar("T", bound=msgspec.Struct)
@@ -39,7 +44,7 @@ def next_due(passed: int, chance: float) -> int:
 
 
 def redact_in_steps(record: ErrorRecord, sender: Mapping[str, Any]) -> Slowly[ErrorRecord]:
-    """The record without its secrets. Its context describes the `sender`. A step handles one long text at most."""
+    """The record without its secrets. Its context describes the `sender`."""
     exceptions: list[ExceptionInfo] = []
     for exception in record.exceptions:
         frames: list[Frame] = []
@@ -74,7 +79,7 @@ def redact_in_steps(record: ErrorRecord, sender: Mapping[str, Any]) -> Slowly[Er
 def _redact_each(texts: list[str]) -> Slowly[list[str]]:
     redacted: list[str] = []
     for text in texts:
-        redacted.append(make_private(text))
+        redacted.append((yield from make_private_in_steps(text)))
         yield
     return redacted
 

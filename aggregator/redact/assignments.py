@@ -8,11 +8,15 @@ In doubt the value is hidden. But a plain word stays after an everyday word such
 `NoSuchKey`.
 """
 
+from __future__ import annotations
+
 import re
 from collections.abc import Callable, Iterator
 from functools import lru_cache
+from itertools import chain
 
 from aggregator.redact.shapes import REDACTED, lazy_pattern
+from aggregator.steps import Slowly
 
 Match = re.Match[str]
 Span = tuple[int, int]  # start and end in a text
@@ -183,12 +187,16 @@ _AFTER_FLAG = lazy_pattern(
 )
 
 
-def hide_assigned(text: str) -> str:
+def hide_assigned(text: str) -> Slowly[str]:
     """`text` without the values of secret names."""
+    spans: list[Span] = []
+    # Both read the original text, because one may hide a name that the other needs.
+    for span in chain(_find_assigned(text), _find_entries(text)):
+        spans.append(span)
+        yield
     parts: list[str] = []
     end = 0
-    # Both read the original text, because one may hide a name that the other needs.
-    for start, stop in sorted((*_find_assigned(text), *_find_entries(text))):
+    for start, stop in sorted(spans):
         if start >= end:
             parts += (text[end:start], REDACTED)
         end = max(end, stop)

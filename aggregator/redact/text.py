@@ -7,6 +7,7 @@ from collections.abc import Sequence
 
 from aggregator.redact.assignments import hide_assigned, is_secret_name, may_name_secret
 from aggregator.redact.shapes import REDACTED, find_shapes, hide_shapes, lazy_pattern
+from aggregator.steps import Slowly, finish
 
 ROUNDS = 5  # two are nearly always enough; the bound keeps hostile text from costing more
 KEY_HEADERS = ("Proc-Type:", "DEK-Info:", "Comment:")
@@ -25,6 +26,10 @@ _COLOUR = lazy_pattern(r"\x1b\[(?!redacted\])[0-9;?]{0,32}+[A-Za-z]")
 
 def redact_text(text: str) -> str:
     """`text` without its secrets and terminal colours."""
+    return finish(redact_text_in_steps(text))
+
+
+def redact_text_in_steps(text: str) -> Slowly[str]:
     if "\x1b" in text:  # loggers put colours between a name and its value
         text = _COLOUR().sub("", text)
     lowered = text.lower()
@@ -37,10 +42,12 @@ def redact_text(text: str) -> str:
     for _ in range(ROUNDS):
         before = text
         text = hide_shapes(text, shapes)
+        yield
         if named:
-            text = hide_assigned(text)
+            text = yield from hide_assigned(text)
         if shows_command:
             text = hide_in_lists(text)
+            yield
         if text == before:
             break
     return text

@@ -6,12 +6,13 @@ import json
 import math
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from urllib.parse import quote, quote_plus, unquote
 
 from aggregator import limits
 from aggregator.redact.assignments import is_quantity, is_secret_name, is_secret_variable
 from aggregator.redact.shapes import REDACTED, lazy_pattern
-from aggregator.redact.text import QUOTES, hide_options, redact_text
+from aggregator.redact.text import QUOTES, hide_options, redact_text, redact_text_in_steps
 from aggregator.steps import Slowly, finish
 
 TYPE_CHECKING = False  # importing `typing` would take longer than everything else here
@@ -67,9 +68,13 @@ def home_to_tilde(text: str, home: str = "") -> str:
 
 def make_private(text: str, home: str = "", known: Sequence[str] = ()) -> str:
     """`text` without its secrets and the `known` ones, and with `~` for home directories."""
+    return finish(make_private_in_steps(text, home, known))
+
+
+def make_private_in_steps(text: str, home: str = "", known: Sequence[str] = ()) -> Slowly[str]:
     for secret in known:
         text = text.replace(secret, REDACTED)
-    return home_to_tilde(redact_text(text), home)
+    return home_to_tilde((yield from redact_text_in_steps(text)), home)
 
 
 def find_secret_values(variables: Mapping[str, str]) -> list[str]:
@@ -130,19 +135,20 @@ def redact_value(value: Any, key: str = "") -> Any:
 
     A part that is too deep, too long or has too many items is replaced by `CUT`. Other objects become their `repr`.
     """
-    return finish(_Redaction(redact_text).redact(value, key, 0))
+    return finish(_Redaction(redact_text_in_steps).redact(value, key, 0))
 
 
 def redact_context(
-    context: Mapping[str, Any], redact: Callable[[str], str] = make_private
+    context: Mapping[str, Any], home: str = "", known: Sequence[str] = ()
 ) -> dict[str, Any]:
     """The context of a record without its secrets and home directories, within the limits of a whole context."""
-    return finish(redact_context_in_steps(context, redact))
+    return finish(redact_context_in_steps(context, home, known))
 
 
 def redact_context_in_steps(
-    context: Mapping[str, Any], redact: Callable[[str], str] = make_private
+    context: Mapping[str, Any], home: str = "", known: Sequence[str] = ()
 ) -> Slowly[dict[str, Any]]:
+    redact = partial(make_private_in_steps, home=home, known=known)
     redaction = _Redaction(redact, limits.CONTEXT_ALL_ITEMS, limits.CONTEXT_ALL_CHARS)
     return redaction.redact_map(context, "", 0)
 
@@ -151,7 +157,7 @@ class _Redaction:
     """Redacts one value. `items` and `chars` are what is left for all of its parts together."""
 
     def __init__(
-        self, redact: Callable[[str], str], items: float = math.inf, chars: float = math.inf
+        self, redact: Callable[[str], Slowly[str]], items: float = math.inf, chars: float = math.inf
     ) -> None:
         self._redact = redact
         self._items = items
@@ -168,7 +174,7 @@ class _Redaction:
             return value
         if isinstance(value, (int, float)) and -limits.INTEGER <= value < limits.INTEGER:
             return REDACTED if is_secret_name(key) and not is_quantity(key) else value
-        return self._redact_text(_show(value), key)
+        return (yield from self._redact_text(_show(value), key))
 
     def redact_map(self, value: Mapping[Any, Any], key: str, depth: int) -> Slowly[dict[str, Any]]:
         redacted: dict[str, Any] = {}
@@ -179,7 +185,7 @@ class _Redaction:
                 break
             self._items -= 1
             yield
-            name = self._redact_text(_show(name), "")[: limits.NAME_CHARS]
+            name = (yield from self._redact_text(_show(name), ""))[: limits.NAME_CHARS]
             if name.lower() in _LABELS and isinstance(item, str):
                 label = item[: limits.NAME_CHARS].strip(QUOTES)
             names = (key, label) if name.lower() in _LABELLED else (key,)
@@ -199,14 +205,14 @@ class _Redaction:
             redacted.append((yield from self.redact(item, key, depth + 1)))
         return redacted
 
-    def _redact_text(self, text: str, key: str) -> str:
+    def _redact_text(self, text: str, key: str) -> Slowly[str]:
         if text and is_secret_name(key):
             return REDACTED
         text = text[: 2 * limits.CONTEXT_CHARS]
         if len(text) > self._chars:
             return CUT  # half a text may contain half a secret, which is not recognised
         self._chars -= len(text)
-        text = self._redact(text)
+        text = yield from self._redact(text)
         return (
             text if len(text) <= limits.CONTEXT_CHARS else text[: limits.CONTEXT_CHARS - len(CUT)] + CUT
         )

@@ -240,8 +240,7 @@ class Batcher:
         self._committing = batch
         self.counters["records"] += batch.records
         with self.load.step():
-            is_awaited = any(not self.load.is_heavy(client.user) for client in batch.replies)
-            samples = self.sampler.redact(only_quick=is_awaited or self.load.break_left > 0)
+            samples = self.sampler.redact()
         try:
             if batch.errors or batch.sessions or samples:
                 marks = {

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from aggregator.counts.tally import Seen
 from aggregator.records.record import BadRecord, ErrorRecord, decode, encode
 from aggregator.records.sample import SLOTS, next_due, redact_in_steps
-from node.clock import LONG, Slice
+from node.clock import Slice
 from node.config.schema import Client
 from node.ingest.known_errors import Reservoir
 from node.store.counts import CountStore
@@ -83,7 +83,6 @@ class Sampler:
         self._random = secrets.SystemRandom()
         self._queues: dict[int, deque[Redaction]] = {}  # by user; none is empty
         self._spent = Counter[int]()  # nanoseconds by user; a new queue starts level with the lowest
-        self._slow: set[int] = set()  # users whose queue has had a long step
         self._day = 0
         # bytes of the day, by user, and by user and service
         self._taken: Counter[int | tuple[int, str]] = Counter()
@@ -118,16 +117,13 @@ class Sampler:
             self._queues[error.user] = deque()
         self._queues[error.user].append(self._redact(sample, json, sender))
 
-    def redact(self, *, only_quick: bool = False) -> list[Sample]:
-        """Redact samples for one slice of time. A large one goes on in the next slice.
-
-        `only_quick`: leave out the users whose samples have needed a long step.
-        """
+    def redact(self) -> list[Sample]:
+        """Redact samples for one slice of time. A large one goes on in the next slice."""
         samples: list[Sample] = []
         time = Slice()
-        while users := [user for user in self._queues if not (only_quick and user in self._slow)]:
+        while self._queues:
             # One crafted sample can take a second, so the user with the least time goes first.
-            if sample := self._take_step(min(users, key=self._spent.__getitem__)):
+            if sample := self._take_step(min(self._queues, key=self._spent.__getitem__)):
                 samples.append(sample)
             if time.is_over():
                 break
@@ -143,12 +139,7 @@ class Sampler:
                 del self._queues[user]
             return end.value
         finally:
-            spent = thread_time_ns() - began
-            self._spent[user] += spent
-            if not queue:
-                self._slow.discard(user)
-            elif spent > LONG * 1e9:
-                self._slow.add(user)
+            self._spent[user] += thread_time_ns() - began
 
     def _take_room(self, error: Seen, day: int, size: int, *, first: bool) -> bool:
         """A service gets at most half of what the other services of its user have left, and less for second samples."""

@@ -4,7 +4,6 @@ from types import SimpleNamespace
 from typing import Any, cast
 
 import msgspec
-import pytest
 
 from aggregator.counts.page import Origin
 from node.ingest import messages
@@ -57,20 +56,6 @@ def test_expensive_sample_does_not_delay_the_samples_of_another_user() -> None:
     sampler.choose(error.template, error.reservoir, 0, body, json=False, sender={})
     report(sampler, QUIET, "Quiet", records=2)
     assert redact_all(sampler) == [QUIET, QUIET, NOISY]
-
-
-def test_break_holds_back_only_the_samples_of_a_slow_user(monkeypatch: pytest.MonkeyPatch) -> None:
-    sampler = new_sampler()
-    report(sampler, NOISY, "Noisy")
-    with monkeypatch.context() as patch:  # one step, and it counts as long
-        patch.setattr("node.ingest.sampler.LONG", -1)
-        patch.setattr("node.clock.SECONDS", 0)
-        patch.setattr("node.clock.LEAST", 0)
-        sampler.redact()
-    monkeypatch.setattr("node.ingest.sampler.LONG", 60)
-    report(sampler, QUIET, "Quiet")
-    assert [sample.user for _ in range(100) for sample in sampler.redact(only_quick=True)] == [QUIET]
-    assert redact_all(sampler) == [NOISY]
 
 
 def test_each_service_gets_half_of_the_remaining_space_every_day() -> None:

@@ -6,7 +6,6 @@ import pprint
 import random
 import string
 from collections.abc import Callable
-from functools import partial
 from typing import Any
 
 import pytest
@@ -20,8 +19,10 @@ from aggregator.redact import (
     find_secret_values,
     home_to_tilde,
     make_private,
+    make_private_in_steps,
     redact_command,
     redact_context,
+    redact_context_in_steps,
     redact_environment,
     redact_lines,
     redact_strictly,
@@ -444,7 +445,7 @@ def test_size_of_a_context_is_limited():
 
 def test_a_context_names_no_home_directory():
     context = {"cwd": "/home/bob/x", "paths": ["/srv/app/y"]}
-    assert redact_context(context, partial(make_private, home="/srv/app")) == {
+    assert redact_context(context, home="/srv/app") == {
         "cwd": "~/x",
         "paths": ["~/y"],
     }
@@ -824,3 +825,9 @@ def test_secret_after_a_name_like_that_of_a_failure_is_removed(text: str) -> Non
 def test_passphrase_that_pprint_wraps_is_removed_from_a_message() -> None:
     text = pprint.pformat({"password": "a warm and sunny Summer", "user": "bob"}, width=30)
     assert redact_text(text) == "{'password': '[redacted]',\n 'user': 'bob'}"
+
+
+def test_text_with_many_secrets_is_redacted_in_many_steps() -> None:
+    text = "pw=Summer " * 400
+    assert len(list(make_private_in_steps(text))) >= 400
+    assert len(list(redact_context_in_steps({"note": text}))) >= 400

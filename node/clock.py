@@ -16,6 +16,7 @@ T = TypeVar("T")
 SECONDS = 0.003  # of one slice: far less than others may have to wait
 # seconds of CPU time that a slice has in any case, because the system may stop the process meanwhile
 LEAST = 0.001
+PAUSE = 0.001  # seconds between two slices; without it, a commit waits for Python's lock after each statement
 LONG = 0.01  # seconds of CPU time; only a large step makes a slice longer
 SHARE = 0.05  # of the node's time; enough for hundreds of single records a second
 LONGEST_DEBT = 1.0  # seconds after which an idle user is not heavy any more
@@ -109,14 +110,15 @@ async def run_in_slices(steps: Slowly[T]) -> T:
     After a long slice, the pause lasts as long as the slice, because an answer needs several rounds of the event loop.
     """
     while True:
-        began = time.thread_time()
+        began, pause = time.thread_time(), PAUSE
         try:
             Slice().take(steps)
         except StopIteration as end:
+            pause = 0
             return end.value
         finally:
             spent = time.thread_time() - began
-            await trio.sleep(spent if spent > LONG else 0)
+            await trio.sleep(spent if spent > LONG else pause)
 
 
 class LoopDelay:

@@ -134,7 +134,7 @@ def place_of(frame: Frame) -> Place:
     return _make_place(module, file, function, frame.in_app)
 
 
-@lru_cache(maxsize=16_384)  # the same few frames come again and again
+@lru_cache(maxsize=4_096)  # the same few frames come again and again
 def _make_place(module: str, file: str, function: str, in_app: bool | None) -> Place:
     file = file.replace("\\", "/")
     rank = _rank(module, file, function, in_app)

@@ -206,6 +206,7 @@ class Receiver:
             await trio.lowlevel.checkpoint()
         else:
             await trio.lowlevel.wait_readable(self._epoll.fileno())
+        await self._batcher.wait_room()  # first, so that a user who arrives meanwhile is in this round
         for handle, _ in self._epoll.poll(0):
             connection = self._connections.get(handle)
             self._ready.add(connection.user if connection else -handle, handle)
@@ -235,17 +236,18 @@ class Receiver:
             if only_light and self._load.is_heavy(user):
                 return
             handle = self._ready.take()
+            if handle == self._stream.socket.fileno():
+                # All users wait in the queue of the listener. So it is never heavy, and takes no time from light users.
+                self._accept(Slice())
+                time = Slice()
+                continue
             connection = self._connections.get(handle)
             # a closed connection may have left its descriptor in the queue, and another user may have it now
             if connection and connection.user == user:
                 self._serve(connection, time)
             elif handle == self._datagrams.socket.fileno():
                 self._receive_datagrams(time)
-            elif handle == self._stream.socket.fileno():
-                self._accept(time)
-            # All users wait in the queue of the listener, so it is never heavy.
-            if handle != self._stream.socket.fileno():
-                self._load.add(user, thread_time() - began)
+            self._load.add(user, thread_time() - began)
             if time.is_over():
                 return
 

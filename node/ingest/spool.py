@@ -129,10 +129,10 @@ class SpoolReader:
 
     async def _take_turn(self, stream: RecordStream, path: Path, data: bytes) -> None:
         load = self._batcher.load
-        await self._batcher.wait_light_answered()
         while load.is_heavy(stream.user) and load.break_left:  # noqa: ASYNC110 - another break may begin
             await trio.sleep(load.break_left)
         await self._batcher.wait_room()
+        await self._batcher.wait_light_answered()
         self._batcher.begin_round()
         with load.step(stream.user):
             stream.feed(bytearray(data), len(data), Slice())

@@ -407,7 +407,7 @@ async def test_other_tasks_get_as_much_time_after_a_long_step(
 
     began = trio.current_time()
     await clock.run_in_slices(steps())
-    assert trio.current_time() - began == pytest.approx(0.75)
+    assert trio.current_time() - began == pytest.approx(0.75 + clock.PAUSE)
 
 
 def test_memory_for_a_known_error_does_not_grow_with_its_texts() -> None:

@@ -116,7 +116,7 @@ _SAME_LINE = r"(?!(?:\\{1,4}r)?\\{1,4}n[\w.\-]{1,64}+ ?[:=])"
 _GENERATED = lazy_pattern(
     r"(?![({][^\s)}]{0,128}+\s[^)}\n]{0,256}+[)}])"  # a list is hidden as a whole elsewhere
     r"(?!\$[({]|\{\{|os\.|\[)(?=\S{0,127}[a-z])(?=\S{0,127}[A-Z])"
-    r"[^\s\"'`\\]{8,128}+(?<![,;.])(?!\S)"
+    r"[^\s\"'`\\]{8,128}+(?<![,;.])(?='?(?!\S))"
 )
 
 # A closing mark ends an unquoted value, unless more of it follows that does not look like the next pair.
@@ -276,9 +276,13 @@ def _find_secret(text: str, start: int) -> Span | None:
 
 def _find_variable_end(text: str, pair: Match) -> int:
     """A traced shell prints `'PASSWORD=a b'` or `+ export PASSWORD=a b`, so the value goes on after a space."""
-    if pair["sep"] != "=" or not (pair["name"].isupper() or pair["dash"]):
+    if pair["sep"] != "=":
         return 0
-    is_traced = text.endswith(("'", "+ export "), 0, pair.start())
+    is_variable = pair["name"].isupper() or pair["dash"]
+    before = (
+        ("'", "+ export ") if is_variable else ("+ local '", "+ export '", "+ declare '", "+ readonly '")
+    )
+    is_traced = text.endswith(before, 0, pair.start())
     return _find_end(_LINE, text, pair.end(), pair.end() + _JUDGED) if is_traced else 0
 
 

@@ -29,14 +29,17 @@ _HASH_WORD = lazy_pattern(r"(?:sha-?256|digest|checksum)\W{0,3}\Z")
 # One quote, as shells and Python write it within other quotes: `'`, `\'`, `'\''`, `'"'"'`.
 _QUOTE = r"(?>\$?(?:\\{0,3}[\"']){1,5})"
 # The opening quote of a password, if it has one. Then `_ARGUMENT` may contain spaces.
-_OPENING = rf"(?P<quote>{_QUOTE}(?![\s,\]}})]))?"
+_OPENING = rf"(?P<quote>{_QUOTE}(?![,\]}})]{{0,8}}+(?![^\s\"'])))?"
 _ARGUMENT = r"(?(quote)(?>(?:[^\"'\\\n]|\\(?!\\{0,2}[\"']))+)|(?>(?:[^\s\"'\\]|\\(?!\\{0,2}[\"'\n]))+))"
 _USER_OPTIONS = "-[A-Za-z]{0,8}?u|-U|--user|--proxy-user|-a"
 _COMMAND_REST = r"[^\n]*+(?>(?:(?<=\\)\n[^\n]*+)*)"  # a backslash continues a line
+_QUOTED_USER = lazy_pattern(  # bash puts both in quotes if the password has a space
+    rf"(?P<name>\s(?:{_USER_OPTIONS}) '[^\s:\"'/]{{1,128}}+:)(?!//|\s)(?>(?:[^'\n]|'\\[!']'(?=[^\s']))+)(?=')"
+)
 _CURL_PASSWORD = lazy_pattern(
     rf"(?P<name>\s{_QUOTE}?(?:{_USER_OPTIONS})[ =]?{_QUOTE}?[^\s:\"'/]{{1,128}}+:(?!//){_OPENING}){_ARGUMENT}"
 )
-_MYSQL_PASSWORD = lazy_pattern(r"(?P<name>\s(?P<quote>['\"])?-p)(?![\s\[])(?(quote)[^'\"\n]++|\S++)")
+_MYSQL_PASSWORD = lazy_pattern(r"(?P<name>\s(?P<quote>\$?['\"])?-p)(?![\s\[])(?(quote)[^'\"\n]++|\S++)")
 
 # The body of a key, reversed: its last line, whole lines, and what is left of its first line.
 _REVERSED_GAP = r"(?>(?:[nrt]\\{1,3}|[\s\"',+]){1,4})"
@@ -107,7 +110,8 @@ def _replace_user(match: Match) -> str:
 
 
 def _replace_curl_password(match: Match) -> str:
-    return _CURL_PASSWORD().sub(rf"\g<name>{REDACTED}", match[0])
+    command = _QUOTED_USER().sub(rf"\g<name>{REDACTED}", match[0])
+    return _CURL_PASSWORD().sub(rf"\g<name>{REDACTED}", command)
 
 
 def _replace_mysql_password(match: Match) -> str:
@@ -238,6 +242,29 @@ SHAPES: tuple[Shape, ...] = (
         rf"://(?P<user>[^\s/:\"'<>?#\[\]]{{0,256}}+):{_QUOTE}[^\"'\n]{{1,256}}+{_QUOTE}@",
         _replace_password,
     ),
+    Shape(  # git and bash interrupt their quotes for `!` and `'`
+        "://",
+        r"://(?P<user>[^\s/:\"'<>?#\[\]]{0,256}+):(?>(?:[^\s\"'@]{0,256}+'\\[!']'){1,8})[^\s\"'@]{0,256}+@",
+        _replace_password,
+    ),
+    Shape(  # a proxy without a scheme
+        "-x |--proxy ",
+        r"(\s(?:-x|--proxy) '?[\w.\-]{1,128}+:)(?!//)[^\s\"'@]{1,256}+@",
+        rf"\1{REDACTED}@",
+    ),
+    Shape(  # a program takes the beginning of the password in a URL for a port
+        "integer value",
+        r"(Port could not be cast to integer value as '"
+        r"|invalid integer value \"(?=[^\s\"]{1,256}+\" for connection option \"port))"
+        r"[^\s\"']++",
+        rf"\1{REDACTED}",
+    ),
+    Shape(  # pydantic leaves out the middle of its input, and with it the name of a secret
+        "input_value=",
+        r"(input_value=[{\[(A-Z][^\n]{0,32}?\.\.\.)[^\n]{1,32}?(?=, input_type=)",
+        rf"\1{REDACTED}",
+    ),
+    Shape("_auth", r"(:_auth(?:Token)?'? '?)[^\s'\"]++", rf"\1{REDACTED}"),  # npm config set
     Shape(  # a program takes a part of the password in a URL for a host or a port
         "nonnumeric port|base 10: |host name |resolve host",
         r"((?:nonnumeric port|base 10): '|host name \\{0,3}\"|resolve host: )[^\s\"']{1,256}@",
@@ -292,7 +319,11 @@ SHAPES: tuple[Shape, ...] = (
     ),
     # SQL
     Shape("identified by", r"((?i:identified by) ')(?!\\''|\"')[^'\n]{1,256}+'", rf"\1{REDACTED}'"),
-    Shape("sshpass", r"(sshpass(?<!\wsshpass)\s{1,3}-p\s{0,3})\S++", rf"\1{REDACTED}"),
+    Shape(
+        "sshpass",
+        r"(sshpass(?<!\wsshpass)\s{1,3}-p\s{0,3})(?:'[^'\n]{1,256}+'\S*+|\S++)",
+        rf"\1{REDACTED}",
+    ),
     Shape(
         "sig=|signature=",
         r"(?P<name>[?&;](?:sig|Signature|X-Amz-Signature)=)[^&;\s\"'<>]{8,}+",

@@ -108,10 +108,17 @@ def _spell(secret: str) -> set[str]:
         json.dumps(secret)[1:-1],
         secret.replace("'", r"'\''"),
         secret.replace("'", "'\"'\"'"),
+        secret.replace("'", r"'\''").replace("!", r"'\!'"),  # git
+        _escape(secret, '$`"\\'),  # `export -p`
+        _escape(secret, " !\"$&'()*,;<>?[\\]^`{|}"),  # `printf %q`
         "".join(chr(byte) if byte < 128 else f"\\{byte:o}" for byte in data),  # bash in the C locale
         *(quote(data, safe=safe) for safe in _URL_SAFE),
         quote_plus(data),
     }
+
+
+def _escape(text: str, marks: str) -> str:
+    return "".join(f"\\{char}" if char in marks else char for char in text)
 
 
 def redact_environment(variables: Mapping[str, str], allowed: Sequence[str] = ALLOWED) -> dict[str, str]:

@@ -684,8 +684,9 @@ def test_secrets_of_the_environment_are_found_in_the_forms_that_programs_print()
     }
     assert set(find_secret_values(variables)) == {
         *("Summer\\2026!", "Summer\\\\2026!", "Summer%5C2026%21", "Summer%5C2026!"),
+        *(r"Summer\2026'\!'", r"Summer\\2026\!"),
         *("correct horse battery staple", "correct%20horse%20battery%20staple"),
-        "correct+horse+battery+staple",
+        *("correct+horse+battery+staple", r"correct\ horse\ battery\ staple"),
         *("winter@2026", "winter%402026", "winter%25402026"),
     }
 
@@ -774,6 +775,22 @@ def test_quotes_of_a_shell_do_not_protect_a_password(form: str) -> None:
         ("invalid literal for int() with base 10: 'Summer2024@db'", "@db'"),
         ("fatal: unable to access 'http://2024Summer@db/x/'", "@db/x/'"),
         (r'{"body": "{\"password\": \"a\\\"\\u00fcSummer\", \"id\": 7}"}', r'\", \"id\": 7}"}'),
+        (
+            "input_value={'host': 'db.example.com'...word': 'Summer2024shop'}, input_type=dict]",
+            "db.example",
+        ),
+        (r"trace: run_command: git remote-http 'http://bob:Summer'\!'@db/x'", "bob:[redacted]@db/x"),
+        ("+ curl -u 'admin:a warm Summer' http://db/", "' http://db/"),
+        (r"+ curl -u 'admin:I'\''mSummer' http://db/", "' http://db/"),
+        ("+ sshpass -p 'a warm Summer' ssh db", " ssh db"),
+        ("+ local 'db_password=a warm Summer'", "db_password="),
+        ("./.env: line 1: `DB_PASSWORD=Summer(2024shop'", "DB_PASSWORD="),
+        ("+ docker login -p ')Summer2024' registry", "' registry"),
+        ("Port could not be cast to integer value as 'Summer2024'", "Port could"),
+        ('invalid integer value "Summer2024" for connection option "port"', 'option "port"'),
+        ("+ curl -x bob:Summer2024@proxy:3128 http://db/", "@proxy:3128"),
+        ("+ npm config set //registry/:_authToken Summer2024", "_authToken"),
+        (r"+ mysql $'-p\303\274Summer' shop", "' shop"),
         ("+ 7z a -pSummer2024 backup", " backup"),
         ("Could not resolve host: Summer2024@db", "@db"),
         ("> USER bob\n> PASS Summer2024\n< 530", "> USER bob\n> PASS [redacted]\n< 530"),

@@ -216,7 +216,8 @@ async def test_one_machine_has_only_a_few_handshakes_at_once(tmp_path: Path) -> 
             )
             await streams[-1].send_all(key_shown())
             assert await streams[-1].receive_some()
-        assert [has_ended(stream) for stream in streams[:3]] == [False, True, False]
+        other, *same, newest = map(has_ended, streams)
+        assert (other, sum(same), newest) == (False, 1, False)
 
 
 def has_ended(stream: trio.SocketStream) -> bool:

@@ -7,6 +7,7 @@ once, with its first 28 bytes. Recorded bytes open nothing when somebody sends t
 Somebody with an old invitation has the key, too. So callers in their handshake take no place of a link, either.
 """
 
+import secrets
 from collections import Counter, deque
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import asynccontextmanager
@@ -152,7 +153,7 @@ NONCE_BYTES = 8
 SHOWN_BYTES = NONCE_BYTES + len(HELLO)
 WAIT_SECONDS = 3.0  # in which a caller must show the key
 PLACES = 256  # callers in one step
-HANDSHAKES = 8  # of one machine at once; each costs the event loop a few milliseconds
+HANDSHAKES = 16  # of one machine at once; each costs the event loop a few milliseconds
 QUEUED = 2  # strangers of one machine that wait for a link after their handshake
 NONCES = 10_000  # of callers that have shown the key
 
@@ -171,16 +172,23 @@ class WaitingRoom:
     @asynccontextmanager
     async def enter(self, caller: ReadWriteCloser) -> AsyncGenerator[None]:
         remote = caller.get_remote_address()
-        machine = self._machines[caller] = machine_of(remote[0]) if remote else ""
-        machines = list(self._machines.values())
+        machine = machine_of(remote[0]) if remote else ""
+        displaced = self._choose_displaced(machine)
+        self._machines[caller] = machine
         try:
-            if len(machines) > PLACES or machines.count(machine) > self._per_machine:
-                displaced = list(self._machines)[most_crowded(machines)]
+            if displaced:
                 del self._machines[displaced]
                 await displaced.close()
             yield
         finally:
             self._machines.pop(caller, None)
+
+    def _choose_displaced(self, machine: str) -> ReadWriteCloser | None:
+        if len(self._machines) >= PLACES:
+            return list(self._machines)[most_crowded([*self._machines.values(), machine])]
+        same = [caller for caller, each in self._machines.items() if each == machine]
+        # by chance, because a member behind the address of a flood would always be the oldest
+        return secrets.choice(same) if len(same) >= self._per_machine else None
 
 
 class StrangerQueue:

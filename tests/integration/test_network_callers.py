@@ -1,9 +1,9 @@
 """Strangers cannot keep new members out, however many connections they open."""
 
 import os
-import select
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextlib import AsyncExitStack
+from itertools import pairwise
 from pathlib import Path
 from types import SimpleNamespace
 from typing import cast
@@ -26,6 +26,7 @@ from node.cluster.network.links import (
     HANDSHAKES,
     HELLO,
     NONCE_BYTES,
+    HandshakeTurns,
     KnownCaller,
     StrangerQueue,
     machine_of,
@@ -205,22 +206,29 @@ async def test_strangers_of_one_machine_cannot_fill_the_queue_for_links(autojump
     assert entered == [*["192.0.2.1"] * 2, "192.0.2.2", "192.0.2.1"]
 
 
-async def test_one_machine_has_only_a_few_handshakes_at_once(tmp_path: Path) -> None:
+async def test_few_handshakes_of_one_machine_go_on_in_one_round() -> None:
     """Hundreds of them would hold the event loop for half a second."""
-    async with fleet_in(tmp_path) as fleet, AsyncExitStack() as stack:
-        place = host_and_port(address_of(await fleet.start("alice")))
-        streams: list[trio.SocketStream] = []
-        for host in ("127.0.1.1", *["127.0.1.2"] * (HANDSHAKES + 1)):
-            streams.append(
-                await stack.enter_async_context(await trio.open_tcp_stream(*place, local_address=host))
-            )
-            await streams[-1].send_all(key_shown())
-            assert await streams[-1].receive_some()
-        other, *same, newest = map(has_ended, streams)
-        assert (other, sum(same), newest) == (False, 1, False)
+    turns, done, rounds = HandshakeTurns(), list[str](), list[int]()
 
+    async def say_nothing(_: int) -> None:
+        await trio.sleep_forever()
 
-def has_ended(stream: trio.SocketStream) -> bool:
-    poll = select.poll()
-    poll.register(stream.socket, select.POLLRDHUP)
-    return bool(poll.poll(0))
+    async def shake_hands(host: str, read: Callable[[int], Awaitable[object]]) -> None:
+        stream = SimpleNamespace(read=read, get_remote_address=lambda: (host, 4718))
+        caller = KnownCaller(cast("KnownCaller", stream), b"")
+        with turns.limit(caller):
+            await caller.read(0)
+            done.append(host)
+
+    async with trio.open_nursery() as nursery:
+        for _ in range(100):
+            nursery.start_soon(shake_hands, "192.0.2.1", say_nothing)
+            nursery.start_soon(shake_hands, "192.0.2.1", trio.sleep)
+        nursery.start_soon(shake_hands, "192.0.2.2", trio.sleep)
+        for _ in range(200):
+            rounds.append(done.count("192.0.2.1"))
+            await trio.lowlevel.checkpoint()
+        nursery.cancel_scope.cancel()
+    assert len(done) == 101
+    assert done.index("192.0.2.2") <= 2 * HANDSHAKES
+    assert max(after - before for before, after in pairwise(rounds)) <= 2 * HANDSHAKES

@@ -7,13 +7,13 @@ once, with its first 28 bytes. Recorded bytes open nothing when somebody sends t
 Somebody with an old invitation has the key, too. So callers in their handshake take no place of a link, either.
 """
 
-import secrets
 from collections import Counter, deque
-from collections.abc import AsyncGenerator, Callable, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import AsyncGenerator, Callable, Generator, Sequence
+from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass
 from ipaddress import ip_address, ip_network
 from typing import Literal
+from weakref import WeakValueDictionary
 
 import trio
 from Crypto.Cipher import Salsa20
@@ -140,6 +140,10 @@ def machine_of(host: str) -> str:
     return host
 
 
+def machine_at(remote: tuple[str, int] | None) -> str:
+    return machine_of(remote[0]) if remote else ""
+
+
 def most_crowded(machines: Sequence[str]) -> int:
     """Find who must go: the index of the first entry of the machine that has the most."""
     ((machine, _),) = Counter(machines).most_common(1)
@@ -153,7 +157,7 @@ NONCE_BYTES = 8
 SHOWN_BYTES = NONCE_BYTES + len(HELLO)
 WAIT_SECONDS = 3.0  # in which a caller must show the key
 PLACES = 256  # callers in one step
-HANDSHAKES = 16  # of one machine at once; each costs the event loop a few milliseconds
+HANDSHAKES = 4  # of one machine that go on in one round of the event loop; a step takes milliseconds
 QUEUED = 2  # strangers of one machine that wait for a link after their handshake
 NONCES = 10_000  # of callers that have shown the key
 
@@ -165,30 +169,21 @@ class SaidNothing(NetworkError):
 class WaitingRoom:
     """The callers in one step, the oldest first. If there are too many, one of the machine with the most must go."""
 
-    def __init__(self, per_machine: int = PLACES) -> None:
-        self._per_machine = per_machine
+    def __init__(self) -> None:
         self._machines: dict[ReadWriteCloser, str] = {}
 
     @asynccontextmanager
     async def enter(self, caller: ReadWriteCloser) -> AsyncGenerator[None]:
-        remote = caller.get_remote_address()
-        machine = machine_of(remote[0]) if remote else ""
-        displaced = self._choose_displaced(machine)
-        self._machines[caller] = machine
+        self._machines[caller] = machine_at(caller.get_remote_address())
         try:
-            if displaced:
+            if len(self._machines) > PLACES:
+                oldest = most_crowded(list(self._machines.values()))
+                displaced = list(self._machines)[oldest]
                 del self._machines[displaced]
                 await displaced.close()
             yield
         finally:
             self._machines.pop(caller, None)
-
-    def _choose_displaced(self, machine: str) -> ReadWriteCloser | None:
-        if len(self._machines) >= PLACES:
-            return list(self._machines)[most_crowded([*self._machines.values(), machine])]
-        same = [caller for caller, each in self._machines.items() if each == machine]
-        # by chance, because a member behind the address of a flood would always be the oldest
-        return secrets.choice(same) if len(same) >= self._per_machine else None
 
 
 class StrangerQueue:
@@ -201,7 +196,7 @@ class StrangerQueue:
     @asynccontextmanager
     async def turn(self, remote: tuple[str, int] | None) -> AsyncGenerator[bool]:
         """Yields False at once if the queue has no room for a stranger with this address."""
-        machine = machine_of(remote[0]) if remote else ""
+        machine = machine_at(remote)
         if self._machines.count(machine) >= QUEUED or len(self._machines) >= PLACES:
             yield False
             return
@@ -218,10 +213,15 @@ class KnownCaller(ReadWriteCloser):
 
     def __init__(self, stream: ReadWriteCloser, shown: bytes) -> None:
         self._stream, self._shown = stream, shown
+        self.turns: trio.Semaphore | None = None  # of its machine, during the handshake
 
     async def read(self, n: int | None = None) -> bytes:
         if not self._shown:
-            return await self._stream.read(n)
+            data = await self._stream.read(n)
+            if self.turns is not None:
+                async with self.turns:
+                    await trio.lowlevel.checkpoint()
+            return data
         end = len(self._shown) if n is None else n
         taken, self._shown = self._shown[:end], self._shown[end:]
         return taken
@@ -234,6 +234,25 @@ class KnownCaller(ReadWriteCloser):
 
     def get_remote_address(self) -> tuple[str, int] | None:
         return self._stream.get_remote_address()
+
+
+class HandshakeTurns:
+    """Lets few handshakes of one machine compute at once. A caller that sends nothing takes no turn."""
+
+    def __init__(self) -> None:
+        self._turns = WeakValueDictionary[str, trio.Semaphore]()  # by machine
+
+    @contextmanager
+    def limit(self, caller: ReadWriteCloser) -> Generator[None]:
+        if not isinstance(caller, KnownCaller):  # the network has no key
+            yield
+            return
+        machine = machine_at(caller.get_remote_address())
+        caller.turns = self._turns.setdefault(machine, trio.Semaphore(HANDSHAKES))
+        try:
+            yield
+        finally:
+            caller.turns = None
 
 
 async def check_key(caller: ReadWriteCloser, psk: str, nonces: deque[bytes]) -> KnownCaller:

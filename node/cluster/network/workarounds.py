@@ -53,8 +53,8 @@ from multiaddr import Multiaddr
 
 from node.cluster import NetworkError
 from node.cluster.network.links import (
-    HANDSHAKES,
     NONCES,
+    HandshakeTurns,
     Links,
     SaidNothing,
     StrangerQueue,
@@ -350,6 +350,7 @@ class GuardedSwarm(Swarm):
     _statistics: NetworkStatistics
     _waiting: WaitingRoom
     _greeting: WaitingRoom
+    _handshakes: HandshakeTurns
     _nonces: deque[bytes]
     _strangers: StrangerQueue
 
@@ -360,7 +361,8 @@ class GuardedSwarm(Swarm):
         guarded._links = links
         guarded._statistics = statistics
         guarded._waiting = WaitingRoom()
-        guarded._greeting = WaitingRoom(HANDSHAKES)
+        guarded._greeting = WaitingRoom()
+        guarded._handshakes = HandshakeTurns()
         guarded._nonces = deque(maxlen=NONCES)
         guarded._strangers = StrangerQueue()
         guarded._guard_streams()
@@ -405,7 +407,8 @@ class GuardedSwarm(Swarm):
                 async with self._waiting.enter(caller):
                     caller = await check_key(caller, self.psk, self._nonces)
             async with self._greeting.enter(caller):
-                connection = await self.upgrade_inbound_raw_conn(RawConnection(caller, False), maddr)
+                with self._handshakes.limit(caller):
+                    connection = await self.upgrade_inbound_raw_conn(RawConnection(caller, False), maddr)
         except SaidNothing:
             self._statistics.rejected[KEY_NOT_SHOWN] += 1  # without a warning
             await caller.close()

@@ -6,7 +6,7 @@ from contextlib import AsyncExitStack
 from itertools import pairwise
 from pathlib import Path
 from types import SimpleNamespace
-from typing import cast
+from typing import Any, cast
 
 import pytest
 import trio
@@ -232,3 +232,17 @@ async def test_few_handshakes_of_one_machine_go_on_in_one_round() -> None:
     assert len(done) == 101
     assert done.index("192.0.2.2") <= 2 * HANDSHAKES
     assert max(after - before for before, after in pairwise(rounds)) <= 2 * HANDSHAKES
+
+
+async def test_connection_survives_a_write_that_is_cancelled(tmp_path: Path) -> None:
+    """A node cancels its requests when it stops, and says goodbye afterwards."""
+    async with fleet_in(tmp_path) as fleet:
+        alice, bob = await fleet.pair()
+        assert bob.stack
+        connection = cast("Any", bob.stack.swarm.get_connections()[0])
+        async with connection.muxed_conn._write_lock:
+            with trio.CancelScope() as scope:
+                scope.cancel()
+                await connection.muxed_conn.secured_conn.write(bytes([0, 2, 0, 1, *[0] * 8]))  # a ping
+        await reaches(bob, alice)
+        assert not connection.is_closed

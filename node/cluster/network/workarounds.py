@@ -72,11 +72,13 @@ QUEUE_MESSAGES = 1024  # for a neighbour
 REMEMBER_SECONDS = 120  # how long the id of a message is known
 CLOSE_SECONDS = 1.0  # for saying goodbye to one peer
 LOOK_SECONDS = 0.1  # between two looks at whether a peer has become a member
+WRITE_SECONDS = 0.1  # that a cancelled write waits for room in its socket
 STRANGER_BYTES = 512 * 1024  # that a connection with a peer that is not a member may hold unread
 STRANGER_STREAMS = 32  # that such a peer may open on a connection; the library starts a task for each
 
 _read = SecureSession.read
 _read_raw = RawConnection.read
+_write = TrioTCPStream.write
 _answer_pings = PingService.handle_ping
 _give_credit: Any = vars(YamuxStream)["_auto_tune_and_send_window_update"]
 
@@ -124,6 +126,15 @@ async def _read_or_end(connection: RawConnection, n: int | None = None) -> bytes
     if not data and n != 0:
         raise RawConnError("the peer has closed the connection")
     return data
+
+
+async def _write_despite_cancel(tcp: TrioTCPStream, data: bytes) -> None:
+    """The library drops a cancelled write after it has encrypted it. Then the peer can decrypt nothing that follows."""
+    # the library's write meets the same error again, and reports it
+    with trio.move_on_after(WRITE_SECONDS, shield=True), suppress(OSError, trio.ClosedResourceError):
+        data = data[await tcp.stream.socket.send(data) :]
+    if data:
+        await _write(tcp, data)
 
 
 async def _read_and_note(session: SecureSession, n: int | None = None) -> bytes:
@@ -178,6 +189,7 @@ _REPLACED: list[tuple[Any, str, Any]] = [
     # A frame that arrives in more than 101 pieces is taken for a broken connection.
     (read_utils.read_exactly, "__defaults__", (READS_PER_FRAME,)),
     (RawConnection, "read", _read_or_end),
+    (TrioTCPStream, "write", _write_despite_cancel),
     (multiselect, "read_delim", _read_protocol),
     # A connection in a private network lacks these two, so nobody learns its address.
     (PskConn, "_actual_addresses", None),

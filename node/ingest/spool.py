@@ -39,7 +39,7 @@ CHUNK = 256 * 1024  # bytes that are read at once
 FILES = 1024  # of one user that wait at a time
 PAUSE_EVERY = 500  # names of a directory
 STUCK = 4096  # paths that could not be removed and are left alone; then all are tried again
-UNKNOWN = -1  # the user who made a hard link, because its owner is that of the original file
+UNKNOWN = -1  # stands for the user who made a hard link; the kernel names only the file's owner
 SHARED = stat.S_IWGRP | stat.S_IWOTH
 NEVER = (errno.EACCES, errno.EPERM, errno.ELOOP, errno.ENXIO)  # the file cannot be opened now, nor later
 

@@ -187,7 +187,7 @@ class WaitingRoom:
 
 
 class StrangerQueue:
-    """Strangers get their links one at a time, which takes 0.2 s if another one must go. So few may wait."""
+    """Strangers get their links one at a time, which takes 0.2 s if another must go. So only a few may wait."""
 
     def __init__(self) -> None:
         self._turn = trio.Lock()
@@ -237,7 +237,7 @@ class KnownCaller(ReadWriteCloser):
 
 
 class HandshakeTurns:
-    """Lets few handshakes of one machine compute at once. A caller that sends nothing takes no turn."""
+    """Lets only a few handshakes of one machine compute at once. A caller that sends nothing takes no turn."""
 
     def __init__(self) -> None:
         self._turns = WeakValueDictionary[str, trio.Semaphore]()  # by machine

@@ -13,7 +13,6 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator
 from functools import lru_cache
-from itertools import chain
 
 from aggregator.redact.shapes import REDACTED, lazy_pattern
 from aggregator.steps import Slowly
@@ -189,9 +188,9 @@ _AFTER_FLAG = lazy_pattern(
 
 def hide_assigned(text: str) -> Slowly[str]:
     """`text` without the values of secret names."""
-    spans: list[Span] = []
     # Both read the original text, because one may hide a name that the other needs.
-    for span in chain(_find_assigned(text), _find_entries(text)):
+    spans = yield from _find_assigned(text)
+    for span in _find_entries(text):
         spans.append(span)
         yield
     parts: list[str] = []
@@ -212,14 +211,16 @@ def hide_assigned(text: str) -> Slowly[str]:
     return _XML().sub(_replace_element, text) if "</" in text else text
 
 
-def _find_assigned(text: str) -> Iterator[Span]:
-    span = _find_secret(text, 0)
-    while span:
-        yield span
+def _find_assigned(text: str) -> Slowly[list[Span]]:
+    spans: list[Span] = []
+    position = 0
+    while span := (yield from _find_secret(text, position)):
+        spans.append(span)
         start, end = span
         # After a name without a value, such as a section in YAML, the hidden word may be the next name.
         inner = _PAIR().match(text, start)
-        span = _find_secret(text, start if inner and inner.end() >= end else end)
+        position = start if inner and inner.end() >= end else end
+    return spans
 
 
 def _find_entries(text: str) -> Iterator[Span]:
@@ -265,11 +266,13 @@ def _replace_element(match: Match) -> str:
     return f"<{match['name']}>{REDACTED}</"
 
 
-def _find_secret(text: str, start: int) -> Span | None:
+def _find_secret(text: str, start: int) -> Slowly[Span | None]:
     """Start and end of the first secret after `start`."""
     for pair in _PAIR().finditer(text, start):
-        span = _find_value(text, pair) if is_secret_name(pair["name"]) else None
-        if span:
+        if not is_secret_name(pair["name"]):
+            continue
+        yield
+        if span := _find_value(text, pair):
             return span[0], max(span[1], _find_variable_end(text, pair))
     return None
 

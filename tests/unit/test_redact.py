@@ -848,3 +848,7 @@ def test_text_with_many_secrets_is_redacted_in_many_steps() -> None:
     text = "pw=Summer " * 400
     assert len(list(make_private_in_steps(text))) >= 400
     assert len(list(redact_context_in_steps({"note": text}))) >= 400
+
+
+def test_text_with_many_secret_names_but_no_secrets_is_read_in_many_steps() -> None:
+    assert len(list(make_private_in_steps("key: none " * 400))) >= 400

@@ -41,6 +41,7 @@ from tests.integration.network_fleet import (
     id_of,
     linked,
     reaches,
+    stack_of,
     stranger,
     until,
 )
@@ -153,6 +154,24 @@ async def test_member_connects_while_strangers_use_all_connections(tmp_path: Pat
         await linked(alice, await fleet.start("bob", seeds=tuple(alice.addresses)))
 
 
+async def test_only_the_links_of_members_appear_in_the_log(tmp_path: Path) -> None:
+    async with fleet_in(tmp_path) as fleet, stranger("one") as one, stranger("two") as member:
+        alice = fleet.make("alice", dials=0, repair_after=1000.0)
+        alice.accept(lambda _: True, lambda peer: peer == id_of("two"))
+        await fleet.run(alice)
+        await one.connect(alice)
+        await until(alice.peers)
+        await member.connect(alice)
+        await until(lambda: fleet.events("link up"))
+        for name in ("one", "two"):
+            await alice.disconnect(id_of(name))
+        await until(lambda: fleet.events("link down"))
+        lines = [line for line in fleet.log if line["log_level"] == "info" and "peer" in line]
+        assert [(line["event"], line["peer"]) for line in lines] == [
+            (event, id_of("two")) for event in ("link up", "link closed", "link down")
+        ]
+
+
 def test_rsa_key_of_a_caller_is_refused_without_reading_it() -> None:
     """A crafted key in a handshake once kept the node busy for 8 seconds."""
     key = crypto_pb2.PublicKey(key_type=crypto_pb2.RSA, data=RSA.generate(2048).export_key("DER"))
@@ -232,6 +251,17 @@ async def test_few_handshakes_of_one_machine_go_on_in_one_round() -> None:
     assert len(done) == 101
     assert done.index("192.0.2.2") <= 2 * HANDSHAKES
     assert max(after - before for before, after in pairwise(rounds)) <= 2 * HANDSHAKES
+
+
+async def test_node_computes_a_handshake_only_in_its_turn(tmp_path: Path) -> None:
+    async with fleet_in(tmp_path) as fleet:
+        alice = await fleet.start("alice", dials=0)
+        turns = cast("Any", stack_of(alice).swarm)._handshakes._turns["127.0.0.1"] = trio.Semaphore(0)
+        bob = await fleet.start("bob", seeds=tuple(alice.addresses))
+        await until(lambda: turns.statistics().tasks_waiting)
+        assert not alice.peers()
+        turns.release()
+        await linked(alice, bob)
 
 
 async def test_connection_survives_a_write_that_is_cancelled(tmp_path: Path) -> None:

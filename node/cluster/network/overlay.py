@@ -129,7 +129,7 @@ class Overlay:
         self._stack = stack
         self._dialler = dialler
         self._links = links
-        self._last: dict[str, PeerLink] = {}  # the links at the last tick
+        self._last: dict[str, PeerLink] = {}  # the links with members at the last tick
         self._doubled: dict[str, float] = {}  # peers with several connections, and since when
         self._repairing: set[str] = set()
 
@@ -156,8 +156,12 @@ class Overlay:
 
     async def disconnect(self, peer_id: str, reason: str) -> None:
         """Cut a link and leave the peer alone for a while."""
-        log.info("link closed", peer=peer_id, reason=reason)
         self._dialler.leave_alone(peer_id, CUT_SECONDS)
+        await self._close(peer_id, reason)
+
+    async def _close(self, peer_id: str, reason: str) -> None:
+        tell = log.info if peer_id in self._last else log.debug
+        tell("link closed", peer=peer_id, reason=reason)
         await close_all(self._links.connections_of(peer_id))
 
     def _next_shuffle(self) -> float:
@@ -172,8 +176,8 @@ class Overlay:
             await pubsub.message_all_peers(hello.SerializeToString())
 
     def _compare_links(self) -> None:
-        """Tell the log and the dialler what has changed since the last tick."""
-        links = {link.peer_id: link for link in self._links.all()}
+        """Tell the log and the dialler what has changed since the last tick. Strangers would fill the log."""
+        links = {link.peer_id: link for link in self._links.members()}
         for peer_id, link in self._last.items():
             if peer_id not in links:
                 log.info("link down", peer=peer_id)
@@ -237,7 +241,6 @@ class Overlay:
         try:
             repaired = await pubsub.ensure_peer_stream(library_id(peer_id), timeout=REPAIR_SECONDS)
             if not repaired:
-                log.info("link closed", peer=peer_id, reason="could not open a gossip stream")
-                await close_all(self._links.connections_of(peer_id))
+                await self._close(peer_id, "could not open a gossip stream")
         finally:
             self._repairing.discard(peer_id)

@@ -144,6 +144,12 @@ class ErrorRecord(_Common, frozen=True, omit_defaults=True, kw_only=True):
         share = frames_per_exception([exception.frames for exception in self.exceptions])
         return replace(
             self,
+            message=self.message[: limits.MESSAGE_CHARS],
+            type=self.type[: limits.NAME_CHARS],
+            service=self.service[: limits.NAME_CHARS],
+            release=self.release[: limits.NAME_CHARS],
+            environment=self.environment[: limits.NAME_CHARS],
+            fingerprint=[part[: limits.NAME_CHARS] for part in self.fingerprint],
             messages=_cut_messages(self.messages),
             exceptions=[_cut_exception(exception, share) for exception in self.exceptions],
             logs=[line[: limits.LOG_LINE_CHARS] for line in self.logs],

@@ -7,6 +7,7 @@ from collections import Counter
 from hypothesis import given
 from hypothesis import strategies as st
 
+from aggregator import limits
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, decode, encode
 from aggregator.records.sample import SLOTS, next_due, redact_in_steps
 from aggregator.steps import finish
@@ -103,3 +104,12 @@ def test_node_can_pause_between_the_texts_of_a_context_and_of_variables() -> Non
         ErrorRecord(message="a", exceptions=[raised]),
     ):
         assert len(list(redact_in_steps(record, {}))) >= len(texts)
+
+
+def test_sample_can_be_read_again_if_redaction_makes_its_texts_longer() -> None:
+    name, message = ("pw=a1 " * 50)[: limits.NAME_CHARS], ("pw=a1 " * 1_400)[: limits.MESSAGE_CHARS]
+    record = ErrorRecord(
+        message=message, type=name, service=name, release=name, environment=name, fingerprint=[name]
+    )
+    kept = finish(redact_in_steps(record, {}))
+    assert decode(encode(kept)) == kept

@@ -102,7 +102,8 @@ class Builder:
         if not variables:
             return frame
         shown = redact_context(variables, home(), self._secrets)
-        return {**frame, "variables": {name: text[:VARIABLE_CHARS] for name, text in shown.items()}}
+        short = {name: hide_queries(text)[:VARIABLE_CHARS] for name, text in shown.items()}
+        return {**frame, "variables": short}
 
     def _describe_frame(self, code: CodeType, line: int, module: object) -> Map:
         known = self._frames.get((id(code), line))

@@ -35,7 +35,10 @@ _HARMLESS_NAME = lazy_pattern(
     r"|(?:primary|foreign|sort|partition|unique)[_ -]?key|author(?!i[sz])|authentici|tokeni[sz]|secretar|cookiecutter"
     r"|privateer|passwordless"
 )
-_PASS = lazy_pattern(r"(?:^|[_.\- ])(?:pass|pw)$|^(?:db|user)pass$|[a-z]Pass$|db_pass_")
+_PASS = lazy_pattern(
+    r"(?:^|[_.\- ]|db|user|root|admin|smtp|mail|ftp|sql|redis|pg|key|store)(?:pass|pw)$|[a-z]Pass$|db_pass_"
+    r"|(?<!BY|OW|GH)(?<!ASK|COM)PASS$"  # not `BYPASS`, `LOWPASS`, `HIGHPASS`, `ASKPASS` or `COMPASS`
+)
 
 
 def may_name_secret(lowered: str) -> bool:
@@ -66,7 +69,8 @@ def is_secret_variable(name: str) -> bool:
 
 def is_quantity(name: str) -> bool:
     """Whether a number under this secret name is not a secret, as in `max_tokens`."""
-    return bool(_COUNT().search(name))
+    parts = {part.lower() for part in _NAME_PART().findall(name)}
+    return bool(_COUNT().search(name) or (parts & _QUANTITIES and not _PASSWORD().search(name)))
 
 
 _PAIR = lazy_pattern(
@@ -81,13 +85,17 @@ _TYPED = lazy_pattern(
     r"(?:str|string|bytes|[A-Z][A-Za-z]{1,32}+)(?:[\[<][^=\n]{1,64}[\]>])?\??(?: ?\| ?\w{1,32}+){0,3}"
     r"(?P<sep> ?= ?)(?=(?:Some\(|SecretStr\()?[bBrRfF]{0,2}\\{0,3}[\"'`])"
 )
-_XML = lazy_pattern(r"<(?P<name>[A-Za-z][\w.\-]{0,64})>(?P<value>[^<>]{1,512})</")
+_XML = lazy_pattern(
+    r"(?P<head><(?:\w{1,32}+:)?(?P<name>[A-Za-z][\w.\-]{0,64}+)(?: \w[^<>]{0,256}+(?<=[\"']))?>)"
+    r"(?P<value>[^<>]{1,512}+)</"
+)
 _PROPERTY = lazy_pattern(
     r"(?P<head> (?:name|key)=\"(?P<name>[\w.\-]{1,64}+)\">)(?P<value>[^<>\s][^<>]{0,512}+)(?=</)"
 )
 # A header in a list: `(b'x-api-key', b'…')`.
 _TUPLE = lazy_pattern(
-    r"(?P<head>\(b?(?P<quote>['\"])(?P<name>[\w.\-]{1,64}+)(?P=quote), b?['\"])(?P<value>[^'\"\n]{1,4096}+)(?=['\"]\))"
+    r"(?P<head>\( ?b?(?P<quote>['\"])(?P<name>[\w.\-]{1,64}+)(?P=quote), ?b?['\"])"
+    r"(?P<value>[^'\"\n]{1,4096}+)(?=['\"] ?\))"
 )
 # A name and its value in two fields, as Kubernetes, AWS and XML settings write them. It ends where the value begins.
 _QUOTE = r"(?:\\{0,3}['\"])?"
@@ -121,21 +129,20 @@ _GENERATED = lazy_pattern(
 # A closing mark ends an unquoted value, unless more of it follows that does not look like the next pair.
 _BARE = _SAME_LINE + (
     r"(?:\[redacted\]|[^\s\"'<>,;&)}\]\[]|[\[<]"
-    r"|[,;&)}\]]{1,64}+(?=[^\s\"'<>,;&)}\]])(?![\w.\-]{1,40}[\"']?[=:]))"
+    r"|[,;&)}\]>]{1,64}+(?=[^\s\"'<>,;&)}\]])(?![\w.\-]{1,40}[\"']?[=:]))"
 )
 # Only the first `_JUDGED` characters, so that what is not hidden is not read to its end for each name within it.
 _VALUE = lazy_pattern(
     r"(?P<open>(?:Some\(|SecretStr\(|\s{0,64}+string\(\d{1,9}\) )?"  # the last is PHP's `var_dump`
-    r"[bBuUrRfF$]{0,2}(?:(?:\\{0,3}\"){3}|(?:\\{0,3}'){3}|\\{0,3}[\"'`]))"
+    r"[bBuUrRfFNE$]{0,2}(?:(?:\\{0,3}\"){3}|(?:\\{0,3}'){3}|\\{0,3}[\"'`]))"
     rf"|(?P<box>(?:\[\]\w{{1,16}}+\{{|[\[({{])(?!redacted\]|\{{)[^\])}}]{{0,{_JUDGED}}}+[\])}}]?+)"
     rf"|(?P<bare>(?>(?:{_BARE}){{1,{_JUDGED}}}))"
 )
 _REST = lazy_pattern(rf"(?>(?:{_BARE})*)")
-_BOX_REST = lazy_pattern(rf"[^\])}}]*+[\])}}]?+(?>(?:{_BARE})*)")
-# A list of strings, which may contain brackets: `['a', 'b']`, or `[]string{"a", "b"}` in Go.
-_STRINGS = lazy_pattern(
-    r"\[(?:\]string\{)?(?>(?:\s{0,64}+(?:\"(?>(?:[^\"\\\n]|\\.){0,4096})\"|'[^'\n]{0,4096}+'),?){1,32})"
-    r"\s{0,64}+[\]}]"
+# The brackets of a list or map, and what only looks like them: its strings, and the `[]` of a type in Go.
+_BRACKET = lazy_pattern(
+    r"(?P<open>(?:\[\]\w{1,16}+)?[\[({])|(?P<close>[\])}])"
+    r"|(?<![\w\\])b?(?:\"(?>(?:[^\"\\\n]|\\.){0,4096})\"|'[^'\n]{0,4096}+')"
 )
 _QUOTED = {  # up to the closing quote, or to the end where that was cut off
     '"': lazy_pattern(r'(?>(?:[^"\\]++|\\[\s\S])*)'),
@@ -178,8 +185,14 @@ _CALL = lazy_pattern(
     r"\A(?:(?:await )?[A-Za-z_][A-Za-z_.]*(?:\([^()]*\)?|\[[^\[\]]*\]?)[\w.()\[\]\"']*|self\.[\w.]+|os\.[\w.]+)\Z"
 )
 _NUMBER = lazy_pattern(r"\A(?:-?\d+(?:\.\d+)?)\Z")
-_COUNT = lazy_pattern(
-    r"(?i)(?:tokens|keys|cookies|secrets)$|count|limit|max|min|num|len|size|ttl|expir|timeout|version|index|rate|usage|(?:^|_)n_"
+_COUNT = lazy_pattern(r"(?i)(?:tokens|keys|cookies|secrets|len|length|size|(?<!ac)count)\Z")
+_PASSWORD = lazy_pattern(r"(?i)(?:pass(?:word|wd|code|phrase)?|pwd?|secret)\Z")
+_NAME_PART = lazy_pattern(r"[A-Z]?[a-z]++|[A-Z]{1,64}(?![a-z])")
+_QUANTITIES = set(
+    """
+    count limit max maximum min minimum minutes n num len length size ttl expire expires expired expiry expiration
+    timeout version index rate usage
+    """.split()  # noqa: SIM905
 )
 _AFTER_FLAG = lazy_pattern(
     r"\A(?i:(?:to|or|and|is|for|with|in|on|option|flag|argument|if|was|when|must|has|requires?|instead|not|from|as|a|an|the)[.,]?)\Z"
@@ -206,7 +219,7 @@ def hide_assigned(text: str) -> Slowly[str]:
         text = _FIELD().sub(_replace_after_name, text)
     if '">' in text:
         text = _PROPERTY().sub(_replace_after_name, text)
-    if "', " in text or '", ' in text:
+    if "'," in text or '",' in text:
         text = _TUPLE().sub(_replace_after_name, text)
     return _XML().sub(_replace_element, text) if "</" in text else text
 
@@ -263,7 +276,7 @@ def _is_secret_after_name(name: str, value: str) -> bool:
 def _replace_element(match: Match) -> str:
     if not is_secret_name(match["name"]) or not match["value"].strip():
         return match[0]
-    return f"<{match['name']}>{REDACTED}</"
+    return f"{match['head']}{REDACTED}</"
 
 
 def _find_secret(text: str, start: int) -> Slowly[Span | None]:
@@ -307,15 +320,23 @@ def _find_value(text: str, pair: Match) -> Span | None:
     if pair["close"] and text.startswith((f"{REDACTED},", f"{REDACTED}}}"), value.start()):
         return None  # a list that is hidden already; the next header follows
     is_list = value["box"] and value[0].startswith("[")  # Go and Node.js show a header as a list
-    if name.lower() in _HEADERS and not is_list:
+    has_scheme = value[0] in ("Basic", "Bearer") and not _PAIR().match(text, value.end() + 1)
+    if has_scheme or (name.lower() in _HEADERS and not is_list):
         return _find_header_value(text, value.start(), None)
     if not _is_secret(pair, value[0], quoted=False):
         return None
-    is_open_box = value["box"] and value[0][-1] not in "])}"
-    rest = _BOX_REST if is_open_box else _REST
-    return value.start(), max(
-        _find_end(rest, text, value.end()), _find_end(_STRINGS, text, value.start())
-    )
+    end = _find_box_end(text, value.start()) if value["box"] else value.end()
+    return value.start(), _find_end(_REST, text, end)
+
+
+def _find_box_end(text: str, start: int) -> int:
+    """The end of the list or map that begins at `start`, or of the text if that was cut off."""
+    depth = 0
+    for bracket in _BRACKET().finditer(text, start):
+        depth += bool(bracket["open"]) - bool(bracket["close"])
+        if not depth:
+            return bracket.end()
+    return len(text)
 
 
 def _find_quoted(text: str, pair: Match, value: Match) -> Span | None:

@@ -155,6 +155,7 @@ _GAP = r"(?:\\{1,3}[nrt]|[\s\"',+])"
 _PEM_LINE = rf"(?:(?>{_GAP}*)(?:(?:Proc-Type|DEK-Info|Comment|Version): [^\n\\]{{1,200}}|[A-Za-z0-9+/=]{{16,}}+))"
 _PEM_REST = rf"(?:(?>{_GAP}*)[A-Za-z0-9+/=]{{1,76}}+(?=\s*+(?>(?:\\{{1,3}}[nr])*)(?:\Z|-)))"
 _END = r"-----END [A-Z0-9 ]{0,40}PRIVATE KEY(?: BLOCK)?-----"
+_IDENTIFIED = r"identified (?:with '?\w{1,32}+'? )?by"  # before a password in SQL
 
 SHAPES: tuple[Shape, ...] = (
     # A whole key, or one whose end was cut off: then everything that still looks like its body.
@@ -226,15 +227,11 @@ SHAPES: tuple[Shape, ...] = (
         _replace_hex_key,
     ),
     Shape("://", r"://(?P<user>[^\s/:@\"'<>?#\[\]]{0,256}+):?@", _replace_user),
-    Shape(
+    Shape(  # The user may be an e-mail address. The password ends at the last `@`, unless a path has `/@`.
         "://",
-        r"://(?P<user>(?>(?:\[redacted\]|[^\s/:@\"'<>?#\[\]]){0,256})):(?!\d{1,5}(?:[/?\s\"']|\Z))"
-        r"(?=[^ \t-\r\"'<>@]{0,256}+@)(?:[^\s\"'<>/?#]{1,256}|[^\s\"'<>]{1,256}?)@",
-        _replace_password,
-    ),
-    Shape(  # the user is an e-mail address
-        "://",
-        r"://(?P<user>[^\s/:@\"'<>?#\[\]]{1,128}+@[\w.\-]{1,253}+):(?!\d{1,5}(?:[/?#\s\"']|\Z))[^\s\"'<>/?#@]{1,256}+@",
+        r"://(?!git@)(?P<user>(?>(?:\[redacted\]|[^\s/:\"'<>?#\[\]]){0,256})):(?!\d{1,5}(?:[/?\s\"']|\Z))"
+        r"(?=[^ \t-\r\"<>@]{0,256}+@)"
+        r"(?:(?:(?!://)[^\s\"'<>]|(?<=\w)'(?=\w)){1,256}(?<!/)|[^\s\"'<>]{1,256}?)@",
         _replace_password,
     ),
     Shape(  # a shell has the password in quotes
@@ -288,8 +285,8 @@ SHAPES: tuple[Shape, ...] = (
         _replace_random,
     ),
     Shape(  # SQL in a quoted command, where a shell or Python has escaped its quotes
-        "password |identified by",
-        r"((?i:password|identified by) (?:'\\''|'\"'\"'|\\{1,3}'))[^'\\\n]{1,256}+",
+        "password |identified ",
+        rf"((?i:password|{_IDENTIFIED}) (?:'\\''|'\"'\"'|\\{{1,3}}'))[^'\\\n]{{1,256}}+",
         rf"\1{REDACTED}",
     ),
     Shape(
@@ -318,7 +315,8 @@ SHAPES: tuple[Shape, ...] = (
         rf"\1{REDACTED}",
     ),
     # SQL
-    Shape("identified by", r"((?i:identified by) ')(?!\\''|\"')[^'\n]{1,256}+'", rf"\1{REDACTED}'"),
+    Shape("identified ", rf"((?i:{_IDENTIFIED}) ')(?!\\''|\"')[^'\n]{{1,256}}+'", rf"\1{REDACTED}'"),
+    Shape("identified ", rf'((?i:{_IDENTIFIED}) \\{{0,3}}")[^"\\\n]{{1,256}}+', rf"\1{REDACTED}"),
     Shape(
         "sshpass",
         r"(sshpass(?<!\wsshpass)\s{1,3}-p\s{0,3})(?:'[^'\n]{1,256}+'\S*+|\S++)",

@@ -40,9 +40,9 @@ _ABOUT_SECRET = lazy_pattern(
     r"(?i)_(?:file|path|dir|(?:user)?name|user|email|id|host|domain|region|type|mode|method|model|backend|header|prefix)\Z"
     r"|\A(?:old)?pwd\Z"
 )
-# A password such as `postgres` is also a word that errors need. Paths, numbers and addresses are not secrets.
+# A password such as `postgres` is also a word that errors need. Paths and addresses are not secrets.
 _ORDINARY = lazy_pattern(
-    r"(?:[A-Z]?[a-z_\-]{0,15}|[A-Z_]{0,15}|[\d.:]++|[.~]*/[\w.\-]*/[\w.\-/]*|/[a-z]+)\Z"
+    r"(?:[A-Z]?[a-z_\-]{0,15}|[A-Z_]{0,15}|\d*+[.:][\d.:]++|[.~]*/[\w.\-]*/[\w.\-/]*|/[a-z]+)\Z"
 )
 # up to the last `@` of a URL; `host:443/path@1` has no password
 _URL_PASSWORD = lazy_pattern(r"://[^\s/:]{0,256}+:(?!\d{1,5}+[/?#])((?:(?!://)\S){1,256})@")
@@ -82,8 +82,8 @@ def find_secret_values(variables: Mapping[str, str]) -> list[str]:
     found: set[str] = set()
     for name, value in variables.items():
         found.update(_find_passwords(value))
-        is_secret = (is_secret_name(name) or name == "SSHPASS") and not _ABOUT_SECRET().search(name)
-        if is_secret and "://" not in value:
+        is_secret = is_secret_name(name) and not _ABOUT_SECRET().search(name)
+        if is_secret and "://" not in value and not (value.isdigit() and is_quantity(name)):
             # configparser prints what follows `%`
             found.update((value.strip(), value.partition("%")[2]))
     secrets = [each for each in found if len(each) >= SECRET_CHARS and not _ORDINARY().match(each)]

@@ -152,7 +152,7 @@ def test_an_exception_whose_text_logs_errors_makes_no_loop(
 
 def test_environment_user_and_variables_are_sent_without_secrets(node: FakeNode) -> None:
     def sign_in(name: str, password: str) -> None:
-        data = {"token": password, "tries": 3}
+        data = {"token": password, "tries": 3, "page": "/reset?code=1"}
         raise LookupError(f"no user, {len(data)} {len(password)}")
 
     aggregator.install("shop", environment="staging", with_variables=True)
@@ -164,6 +164,7 @@ def test_environment_user_and_variables_are_sent_without_secrets(node: FakeNode)
     assert len(record["user"]) == 16
     assert (variables["name"], variables["password"]) == ("'ann'", "[redacted]")
     assert "'tries': 3" in variables["data"]
+    assert "'/reset?…'" in variables["data"]
     assert secret.encode() not in node.bytes
 
 

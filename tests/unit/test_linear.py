@@ -79,11 +79,12 @@ def hide_keys_in(text: str) -> list[str]:
         (redact_text, "cookie: optional ", SIZE),
         (redact_text, "name=a value=name=token value=", SIZE),
         (redact_text, "token=['a]', ", SIZE),
+        (redact_text, "token={[('a\" ", SIZE),
         (hide_keys_in, "Comment:PRIVATE KEY-----END\n", SIZE),
         (find_values.__wrapped__, "b'", SIZE // 16),
         (unquote_without_end, "no ", SIZE // 4),
     ],
-    ids=["headers", "entries", "lists", "ends of keys", "apostrophes", "open quote"],
+    ids=["headers", "entries", "lists", "brackets", "ends of keys", "apostrophes", "open quote"],
 )
 def test_repeated_pieces_take_linear_time(work: Callable[[str], object], piece: str, size: int):
     """Each of these texts once delayed the node by a tenth of a second, though all expressions are linear."""

@@ -68,6 +68,7 @@ BENIGN = [
     "foreign_key: 17",
     "connect to https://example.org:8443/path?x=1",
     "ssh://git@github.com/o/r.git",
+    "git+ssh://git@github.com:o/r.git@v1",
     "https://bob@example.org/x",
     "http://localhost:8080/a@b",
     "mail to bob@example.org failed",
@@ -852,3 +853,55 @@ def test_text_with_many_secrets_is_redacted_in_many_steps() -> None:
 
 def test_text_with_many_secret_names_but_no_secrets_is_read_in_many_steps() -> None:
     assert len(list(make_private_in_steps("key: none " * 400))) >= 400
+
+
+@pytest.mark.parametrize(
+    "name",
+    ["ADMIN_PASSWORD", "MINIO_SECRET_KEY", "accountPassword", "index_password", "SSHPASS", "rootpw"],
+)
+def test_password_of_digits_is_not_taken_for_a_quantity(name: str) -> None:
+    assert redact_text(f"+ {name}=48151623") == f"+ {name}={REDACTED}"
+    assert redact_value({name: 48151623}) == {name: REDACTED}
+    assert find_secret_values({name: "48151623"}) == ["48151623"]
+
+
+def test_quantities_and_other_names_that_end_in_pass_keep_their_values() -> None:
+    for name in (
+        "maxTokenAge",
+        "PASSWORD_MIN_LENGTH",
+        "keylen",
+        "token_expires_in",
+        "BYPASS",
+        "GIT_ASKPASS",
+    ):
+        assert redact_text(f"{name}=86400000") == f"{name}=86400000"
+        assert not find_secret_values({name: "86400000"})
+
+
+@pytest.mark.parametrize(
+    ("form", "secret"),
+    [
+        ("smtp://me@example.com:SECRET@smtp.example.com:587", "My#Summer/24"),
+        ("smtp://me@example.com:SECRET@smtp.example.com:587", "a@Summer24"),
+        ("postgres://app:SECRET@db/shop", "P@ss#Summer24"),
+        ("postgres://app:SECRET@db/shop", "it'sSummer24"),
+        ("redis://:SECRET@one,redis://:SECRET@two", "Summer24"),
+        ("https://bob:SECRET@registry/@shop/cart", "Summer24"),
+        ("{'secrets': SECRET, 'port': 25}", "{'db': {'user': 'a}'}, 'smtp': 'Summer24'}"),
+        ("tokens: SECRET in use", '[]string{"a]", "Summer24"}'),
+        ("ALTER USER app IDENTIFIED WITH mysql_native_password BY 'SECRET';", "Summer24"),
+        ('CREATE USER app IDENTIFIED BY "SECRET";', "Summer24"),
+        ("CREATE LOGIN app WITH PASSWORD = N'SECRET';", "Summer24"),
+        ('<wsse:Password Type="PasswordText">SECRET</wsse:Password>', "Summer24"),
+        ("<Login password=SECRET> failed", "a>Summer24"),
+        ("X-Auth-Token: Bearer SECRET was refused", "Summer"),
+        ("define( 'DB_PASSWORD', 'SECRET' );", "Summer24"),
+        ('settings.put("password","SECRET");', "Summer24"),
+    ],
+)
+def test_marks_around_and_in_a_secret_do_not_protect_it(form: str, secret: str) -> None:
+    assert redact_text(form.replace("SECRET", secret)) == form.replace("SECRET", REDACTED)
+
+
+def test_name_after_a_scheme_is_not_taken_for_its_token() -> None:
+    assert "Summer" not in redact_text('auth=Basic password="warm Summer"')

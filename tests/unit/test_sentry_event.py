@@ -349,6 +349,12 @@ def test_password_in_a_variable_with_a_command_line_can_be_redacted() -> None:
     assert redact_text(shown) == "['mysql', '--password', '[redacted]']"
 
 
+def test_variable_with_a_request_loses_its_query() -> None:
+    frame = {"in_app": True, "vars": {"request": "<Request 'http://shop/reset?email=ann@example.org'>"}}
+    record = read_event({"exception": [{"type": "Error", "stacktrace": {"frames": [frame]}}]})
+    assert record.exceptions[0].frames[0].variables == {"request": "<Request 'http://shop/reset?…'>"}
+
+
 def test_password_of_an_address_in_the_release_can_be_redacted() -> None:
     record = read_event({"message": "failed", "release": "https://ci:Zebra7Horse@git.example/shop"})
     assert "Zebra7Horse" not in redact_text(record.service) + redact_text(record.release)

@@ -276,3 +276,16 @@ async def test_connection_survives_a_write_that_is_cancelled(tmp_path: Path) -> 
                 await connection.muxed_conn.secured_conn.write(bytes([0, 2, 0, 1, *[0] * 8]))  # a ping
         await reaches(bob, alice)
         assert not connection.is_closed
+
+
+async def test_connection_is_forgotten_even_if_closing_it_is_cancelled(tmp_path: Path) -> None:
+    """A stranger can delay the goodbye until a deadline cancels it. After 192 of these, nobody could connect."""
+    async with fleet_in(tmp_path) as fleet, stranger("one") as one:
+        alice = await fleet.start("alice", dials=0, repair_after=1000.0)
+        await one.connect(alice)
+        await until(alice.peers)
+        swarm = stack_of(alice).swarm
+        with trio.CancelScope() as scope:
+            scope.cancel()
+            await swarm.get_connections()[0].close()
+        assert not swarm.get_connections()

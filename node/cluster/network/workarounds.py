@@ -79,6 +79,7 @@ STRANGER_STREAMS = 32  # that such a peer may open on a connection; the library 
 _read = SecureSession.read
 _read_raw = RawConnection.read
 _write = TrioTCPStream.write
+_close = SwarmConn.close
 _answer_pings = PingService.handle_ping
 _give_credit: Any = vars(YamuxStream)["_auto_tune_and_send_window_update"]
 
@@ -137,6 +138,12 @@ async def _write_despite_cancel(tcp: TrioTCPStream, data: bytes) -> None:
         await _write(tcp, data)
 
 
+async def _close_despite_cancel(connection: SwarmConn) -> None:
+    """If closing is cancelled, the library lists the dead connection for good. In the end it refuses all new ones."""
+    with trio.move_on_after(3 * CLOSE_SECONDS, shield=True):
+        await _close(connection)
+
+
 async def _read_and_note(session: SecureSession, n: int | None = None) -> bytes:
     """One encrypted message may hold 5,000 frames. The library would read all of them while other tasks wait."""
     await trio.lowlevel.checkpoint()
@@ -190,6 +197,7 @@ _REPLACED: list[tuple[Any, str, Any]] = [
     (read_utils.read_exactly, "__defaults__", (READS_PER_FRAME,)),
     (RawConnection, "read", _read_or_end),
     (TrioTCPStream, "write", _write_despite_cancel),
+    (SwarmConn, "close", _close_despite_cancel),
     (multiselect, "read_delim", _read_protocol),
     # A connection in a private network lacks these two, so nobody learns its address.
     (PskConn, "_actual_addresses", None),

@@ -12,6 +12,7 @@ import re
 from collections.abc import Mapping
 from datetime import UTC, datetime
 from hashlib import blake2b
+from itertools import islice
 from typing import Any, cast
 
 import msgspec
@@ -75,7 +76,7 @@ def read_event(event: Map, service: str = "", salt: bytes = b"") -> ErrorRecord:
         handled=mechanism.get("handled") is True,
         ended=mechanism.get("handled") is False and bool(_CRASH.search(_text(mechanism.get("type")))),
         time=_read_time(event.get("timestamp")),
-        logs=[_format_breadcrumb(each) for each in _maps(event.get("breadcrumbs"))[-limits.LOG_LINES :]],
+        logs=_read_breadcrumbs(event),
         context=_read_context(event),
         id=_text(event.get("event_id")),
     )
@@ -239,7 +240,7 @@ def _show(value: object) -> str:
 
 
 def _read_context(event: Map) -> dict[str, Any]:
-    contexts = _map(event.get("contexts"))
+    contexts = dict(islice(_map(event.get("contexts")).items(), limits.CONTEXT_ITEMS))
     context: dict[str, Any] = {
         "host": _text(event.get("server_name")),
         "request": _read_request(event),
@@ -297,6 +298,18 @@ def _program(event: Map) -> str:
     path = _text(arguments[0] if arguments else "").replace("\\", "/").removesuffix("/__main__.py")
     name = path.rpartition("/")[2].removesuffix(".py")
     return "" if name in ("-c", "-m") else name
+
+
+def _read_breadcrumbs(event: Map) -> list[str]:
+    """The newest ones as log lines. They leave room in the record for its context and variables."""
+    lines: list[str] = []
+    room = limits.FRAME_BYTES // 2
+    for crumb in reversed(_maps(event.get("breadcrumbs"))[-limits.LOG_LINES :]):
+        lines.append(_format_breadcrumb(crumb))
+        room -= len(lines[-1])
+        if room <= 0:
+            break
+    return lines[::-1]
 
 
 def _format_breadcrumb(crumb: Map) -> str:

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from aggregator import limits
-from aggregator.records.record import BadRecord, ErrorRecord
+from aggregator.records.record import BadRecord, ErrorRecord, encode
 from aggregator.records.sentry import count_dropped, read_event, shorten
 from aggregator.redact import redact_text
 from aggregator.signature import sign
@@ -358,3 +358,12 @@ def test_variable_with_a_request_loses_its_query() -> None:
 def test_password_of_an_address_in_the_release_can_be_redacted() -> None:
     record = read_event({"message": "failed", "release": "https://ci:Zebra7Horse@git.example/shop"})
     assert "Zebra7Horse" not in redact_text(record.service) + redact_text(record.release)
+
+
+def test_event_with_very_many_breadcrumbs_and_contexts_still_fits_into_a_record() -> None:
+    crumbs = [{"message": f"{number} {'word ' * 300}"} for number in range(600)]
+    contexts = {f"context{number}": number for number in range(50_000)}
+    record = read_event({"message": "failed", "breadcrumbs": crumbs, "contexts": contexts})
+    assert len(encode(record)) <= limits.FRAME_BYTES
+    assert ": 599 word" in record.logs[-1]
+    assert record.context["context1"] == 1

@@ -17,6 +17,7 @@ from libp2p.crypto.pb import crypto_pb2
 from libp2p.crypto.serialization import deserialize_public_key
 from libp2p.io.trio import TrioTCPStream
 from libp2p.network.connection.swarm_connection import SwarmConn
+from libp2p.network.health.ping_probe import ConnectionPingResult
 from libp2p.network.swarm import Swarm
 from libp2p.protocol_muxer.exceptions import MultiselectCommunicatorError
 from libp2p.protocol_muxer.multiselect_communicator import MultiselectCommunicator
@@ -289,3 +290,36 @@ async def test_connection_is_forgotten_even_if_closing_it_is_cancelled(tmp_path:
             scope.cancel()
             await swarm.get_connections()[0].close()
         assert not swarm.get_connections()
+
+
+async def test_late_events_of_a_closed_connection_do_not_keep_it_in_memory(tmp_path: Path) -> None:
+    """The health monitor waits for each silent stranger, and checks the others after they have gone."""
+    async with fleet_in(tmp_path) as fleet, stranger("one") as one:
+        alice = await fleet.start("alice", dials=0, repair_after=1000.0)
+        await one.connect(alice)
+        await until(alice.peers)
+        swarm = cast("Any", stack_of(alice).swarm)
+        (connection,) = swarm.get_connections()
+        await connection.close()
+        await swarm._health_monitor._check_connection_health(connection.muxed_conn.peer_id, connection)
+        await swarm.notify_connected(connection)
+        assert not swarm.health_data
+        assert not swarm.tag_store._tags
+
+
+async def test_node_keeps_no_record_of_a_stranger_that_answers_pings(tmp_path: Path) -> None:
+    async with fleet_in(tmp_path) as fleet, stranger("one") as one:
+        alice = await fleet.start("alice", dials=0, repair_after=1000.0, announce_every=1000.0)
+        await one.connect(alice)
+        await until(alice.peers)
+        swarm = cast("Any", stack_of(alice).swarm)
+        (connection,) = swarm.get_connections()
+        peer_id, monitor = connection.muxed_conn.peer_id, swarm._health_monitor
+        swarm.health_data[peer_id][connection].established_at = 1.0  # new connections get no ping
+
+        async def ping(_: object) -> ConnectionPingResult:
+            return ConnectionPingResult(success=True, protocol_supported=True, rtt_ms=1)
+
+        monitor._ping_connection = ping
+        await monitor._check_connection_health(peer_id, connection)
+        assert peer_id not in swarm.peerstore.peer_ids()

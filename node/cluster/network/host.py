@@ -177,6 +177,7 @@ def _connection_config(settings: NetworkSettings) -> ConnectionConfig:
         health_check_interval=settings.ping_every,
         ping_timeout=settings.ping_deadline,
         abort_connection_on_ping_failure=True,
+        record_ping_latency_in_peerstore=False,  # the library never forgets a peer there
         # It would also replace slow connections by new ones, at addresses that are not ours to choose: never.
         min_health_threshold=0.0,
         min_ping_success_rate=0.0,

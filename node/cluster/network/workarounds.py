@@ -38,6 +38,7 @@ from libp2p.network.connection.swarm_connection import SwarmConn
 from libp2p.network.exceptions import SwarmException
 from libp2p.network.health.ping_probe import ConnectionPingResult, ping_connection
 from libp2p.network.swarm import Swarm
+from libp2p.network.tag_store import TagStore
 from libp2p.peer.id import ID
 from libp2p.pubsub.gossipsub import GossipSub
 from libp2p.pubsub.pb import rpc_pb2
@@ -169,8 +170,8 @@ def _identify_nobody(*_: object, **__: object) -> None:
     """
 
 
-def _record_no_disconnect(*_: object) -> None:
-    """The library keeps the id of each peer that has gone, and a stranger can use a new id for each connection."""
+def _record_no_peer(*_: object) -> None:
+    """The library keeps the ids of peers that have gone, and a stranger can use a new id for each connection."""
 
 
 async def _answer_pings_and_forget(service: PingService, stream: INetStream) -> None:
@@ -207,7 +208,8 @@ _REPLACED: list[tuple[Any, str, Any]] = [
     (SecureSession, "read", _read_and_note),
     (monitor, "ping_connection", _ping_if_silent),
     (BasicHost, "_schedule_identify", _identify_nobody),
-    (AutoConnector, "record_disconnect", _record_no_disconnect),
+    (AutoConnector, "record_disconnect", _record_no_peer),
+    (TagStore, "record_connection", _record_no_peer),
     (PingService, "handle_ping", _answer_pings_and_forget),
     (rsa, "RSA", SimpleNamespace(import_key=_refuse_rsa)),
 ]
@@ -455,6 +457,11 @@ class GuardedSwarm(Swarm):
         self._statistics.reject("connection refused", f"{peer_id}: {reason}")
         await muxed_conn.close()
         raise SwarmException(f"connection refused: {reason}")
+
+    def initialize_connection_health(self, peer_id: ID, connection: INetConn) -> None:
+        """The health monitor also asks for this after a connection has ended, and would then keep it for good."""
+        if not connection.is_closed:
+            super().initialize_connection_health(peer_id, connection)
 
     def _limit_unread(self, muxed_conn: IMuxedConn) -> None:
         """The library notices if a peer sends more than it may, but keeps it. So one stream could fill the memory."""

@@ -323,8 +323,11 @@ class ReadRights(Call[Rights], frozen=True):
     login: str
 
 
-class DuplicateOf(Call[int], frozen=True):
-    """The number of the issue that this one was closed as a duplicate of; 0 if GitHub does not tell."""
+class DuplicateOf(Call[int | None], frozen=True):
+    """The number of the issue that this one was closed as a duplicate of; 0 if there is none.
+
+    None if that issue is in another repository, or GitHub does not tell.
+    """
 
     repository: str
     number: int

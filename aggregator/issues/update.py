@@ -7,7 +7,7 @@
 | closed as not planned, by someone with write access | never file again |
 | closed as a duplicate of an issue of ours | continue with that one |
 | closed as a duplicate of another issue | reopen it if the error occurs after a maintainer closed that one |
-| closed as a duplicate of an issue that a stranger has closed | as if closed as completed |
+| closed as a duplicate of an issue that a stranger has closed, or that is gone | as if closed as completed |
 | closed by us as a duplicate, but an operator has split the two errors since | as if closed as completed |
 | deleted | never file again, unless an operator refiles |
 | moved | follow once, if this fleet may write there |
@@ -41,7 +41,7 @@ from aggregator.issues.task import Outcome
 from aggregator.reason import Reason
 from aggregator.state import issue_subject
 
-STEPS = 4  # duplicates of duplicates that are followed
+STEPS = 5  # from a duplicate to its original that are followed
 SOON = 1.0  # seconds until an error that is filed anew is looked at again
 
 
@@ -177,19 +177,26 @@ def occurred_after(work: Work, issue: Issue) -> bool:
 
 def follow_duplicate(work: Work, issue: Issue) -> Steps[Outcome]:
     """Continue with the issue at the end of the chain of duplicates that begins with this one."""
-    original = yield from read_original(issue)
-    if original is not None and (yield from was_split(work, issue, original)):
-        return (yield from reopen(work, issue))
-    for _ in range(STEPS):
-        if original is None or not is_duplicate(original):
+    original = issue
+    for step in range(STEPS):
+        number = yield from ask(DuplicateOf(original.repository, original.number))
+        if number is None:
             break
-        if not group_of(work, original):  # its author can close it as a duplicate of any issue
-            rights = yield from ask(ReadRights(original.repository, original.closed_by))
+        found = (yield from try_ask(ReadIssue(original.repository, number))) if number else None
+        if found is None or (step == 0 and (yield from was_split(work, issue, found))):
+            return (yield from reopen(work, issue))
+        original = found
+        if not is_duplicate(original):
+            return (yield from follow_original(work, issue, original))
+        # Its author can make it a duplicate of any issue, even after a maintainer has closed it.
+        if not group_of(work, original):
+            rights = yield from ask(ReadRights(original.repository, original.author))
             if not rights.triage:
                 return (yield from reopen(work, issue))
-        original = yield from read_original(original)
-    if original is None or is_duplicate(original):
-        return work.task.outcome("filed", Reason.DUPLICATE_LOST, issue.number)
+    return work.task.outcome("filed", Reason.DUPLICATE_LOST, issue.number)
+
+
+def follow_original(work: Work, issue: Issue, original: Issue) -> Steps[Outcome]:
     if group_of(work, original):
         return (yield from follow_table(work, original))
     if original.open:
@@ -204,14 +211,6 @@ def follow_duplicate(work: Work, issue: Issue) -> Steps[Outcome]:
 
 def is_duplicate(issue: Issue) -> bool:
     return not issue.open and issue.state_reason == "duplicate"
-
-
-def read_original(issue: Issue) -> Steps[Issue | None]:
-    """The issue that `issue` was closed as a duplicate of; None if it cannot be found."""
-    number = yield from ask(DuplicateOf(issue.repository, issue.number))
-    if not number:
-        return None
-    return (yield from try_ask(ReadIssue(issue.repository, number)))
 
 
 def was_split(work: Work, issue: Issue, original: Issue) -> Steps[bool]:

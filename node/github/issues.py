@@ -297,23 +297,22 @@ async def list_comments(session: Session, call: ListComments) -> tuple[Comment, 
     return tuple((await read_list(session.client, url, {}, read_comments)).items)
 
 
-async def read_duplicate_of(session: Session, call: DuplicateOf) -> int:
+async def read_duplicate_of(session: Session, call: DuplicateOf) -> int | None:
     repository = await session.readable(call.repository)
     owner, name = repository.full_name.split("/")
 
-    def read(g: Github) -> int:
+    def read(g: Github) -> int | None:
         _, answer = g.requester.graphql_query(
             DUPLICATE_QUERY, {"owner": owner, "name": name, "number": call.number}
         )
         issue: dict[str, Any] = answer["data"]["repository"]["issue"] or {}
         original: dict[str, Any] = issue.get("duplicateOf") or {}
-        same = (
-            original.get("repository", {}).get("nameWithOwner", "").lower()
-            == repository.full_name.lower()
-        )
-        return int(original["number"]) if same else 0
+        if not original:
+            return 0
+        is_here = original["repository"]["nameWithOwner"].lower() == repository.full_name.lower()
+        return int(original["number"]) if is_here else None
 
     try:
         return await session.client.read(read, resource="graphql")
     except Rejected:
-        return 0  # an older server does not know it
+        return None  # an older server does not know it

@@ -325,14 +325,25 @@ def test_circular_duplicates_need_a_person() -> None:
 
 
 @pytest.mark.parametrize("how", ["deleted", "hidden", "unknown"])
-def test_duplicate_of_a_missing_issue_needs_a_person(how: str) -> None:
+def test_duplicate_of_a_missing_issue_is_reopened(how: str) -> None:
     desk = filed()
     last = chain(desk, 1)
     if how == "unknown":
         desk.github.issues[1].duplicate_of = 0
     else:
         setattr(desk.github.issues[last], how, True)
-    assert desk.file().reason is Reason.DUPLICATE_LOST
+    assert desk.file().reason is Reason.REOPENED
+
+
+def test_stranger_cannot_redirect_an_own_issue_that_a_maintainer_has_closed() -> None:
+    """GitHub may still name the maintainer as the one who closed it."""
+    desk = filed()
+    first, second = (desk.github.report_by_hand("something", "words", "stranger") for _ in range(2))
+    desk.github.close(1, "duplicate", duplicate_of=first)
+    desk.github.close(first, "duplicate", duplicate_of=second)
+    later(desk)
+    desk.see(count=1)
+    assert desk.file().reason is Reason.REOPENED
 
 
 def test_duplicate_of_another_errors_issue_does_not_change_its_counts() -> None:

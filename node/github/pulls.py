@@ -17,10 +17,12 @@ import msgspec
 import requests
 import trio
 from github import Github, GithubException, UnknownObjectException
+from msgspec.structs import replace
 
-from aggregator.github import NotSent, Rejected, Unsure
+from aggregator.github import NotSent, ReadRights, Rejected, Unsure
 from aggregator.issues.listing import INSIDERS
 from aggregator.pulls.calls import (
+    BRANCHES,
     AddLabels,
     AssignCopilot,
     CreatePull,
@@ -45,7 +47,7 @@ from node.github.claims import AUTHOR, create_object
 from node.github.client import PER_PAGE, TIMEOUT, get, send
 from node.github.errors import about_issue, says
 from node.github.issues import NEWEST_FIRST, WireUser, change_part, read_page
-from node.github.repository import Session
+from node.github.repository import Session, read_rights
 
 T = TypeVar("T")
 
@@ -87,7 +89,7 @@ def pull_of(wire: WirePull) -> Pull:
     here = wire.head.repo is not None and wire.head.repo == wire.base.repo
     author = wire.user.login if wire.user else "ghost"  # GitHub's name for a deleted account
     by_copilot = here and author in COPILOT_LOGINS
-    by_insider = wire.author_association in INSIDERS or author.endswith("[bot]")
+    by_member = wire.author_association in INSIDERS
     return Pull(
         number=wire.number,
         node_id=wire.node_id,
@@ -99,8 +101,17 @@ def pull_of(wire: WirePull) -> Pull:
         created_at=wire.created_at.timestamp(),
         closed_at=wire.closed_at.timestamp() if wire.closed_at else 0.0,
         copilot_fixes=tuple(map(int, CLOSES.findall(wire.body or ""))) if by_copilot else (),
-        outsider="" if by_insider or by_copilot else author,
+        outsider="" if by_member or by_copilot or author.endswith("[bot]") else author,
+        member=author if by_member else "",
     )
+
+
+async def check_member(session: Session, repository: str, pull: Pull) -> Pull:
+    """A member who may only read counts as an outsider. Only a pull request from our branches is worth the request."""
+    if not pull.member or not pull.branch.startswith(BRANCHES):
+        return pull
+    rights = await read_rights(session, ReadRights(repository, pull.member))
+    return pull if rights.triage else replace(pull, outsider=pull.member)
 
 
 async def read_head(session: Session, call: ReadHead) -> Head:
@@ -121,11 +132,13 @@ async def list_pulls(session: Session, call: ListPulls) -> Pulls:
         return [pull_of(wire) for wire in msgspec.json.decode(text, type=list[WirePull])]
 
     page = await read_page(session.client, f"{repository.url}/pulls", query, convert)
-    return Pulls(tuple(page.items), page.at)
+    pulls = [await check_member(session, call.repository, pull) for pull in page.items]
+    return Pulls(tuple(pulls), page.at)
 
 
 async def read_pull(session: Session, call: ReadPull) -> Pull:
-    return await _read_part(session, call, "", lambda data: pull_of(msgspec.convert(data, WirePull)))
+    pull = await _read_part(session, call, "", lambda data: pull_of(msgspec.convert(data, WirePull)))
+    return await check_member(session, call.repository, pull)
 
 
 async def list_own_commits(session: Session, call: ListOwnCommits) -> tuple[OwnCommit, ...]:
@@ -259,7 +272,8 @@ async def create_pull(session: Session, call: CreatePull) -> Pull:
             data, *_ = get(g, url, query)
         return pull_of(msgspec.convert(data, WirePull))
 
-    return await session.client.write("create pull request", create)
+    pull = await session.client.write("create pull request", create)
+    return await check_member(session, call.repository, pull)
 
 
 async def add_labels(session: Session, call: AddLabels) -> None:

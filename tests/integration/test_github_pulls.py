@@ -61,7 +61,7 @@ async def world() -> AsyncGenerator[World]:
 
 
 async def propose_once(
-    world: World, process: Process, retry: RetryState, number: int, races: int = 0
+    world: World, process: Process, retry: RetryState, number: int, races: int = 0, **stranger: str
 ) -> PullRecord | None:
     """One run. The record that it saved, also if it failed afterwards. `races`: how often a stranger is faster."""
     github, saved = world.github(), list[PullRecord | None]()
@@ -70,7 +70,7 @@ async def propose_once(
         nonlocal races
         if isinstance(call, CreatePull) and races:
             races -= 1
-            await world.person("open_pull", login="mallory", head=call.branch)
+            await world.person("open_pull", login="mallory", head=call.branch, **stranger)
         if isinstance(call, Elapsed):
             return world.clock.elapsed()
         if isinstance(call, SaveDecision):
@@ -218,8 +218,11 @@ async def test_label_can_be_removed_twice(world: World) -> None:
     assert [each["name"] for each in (await world.issues())[0]["labels"]] == ["stays"]
 
 
-async def test_pull_request_that_a_stranger_opens_from_our_branch_is_replaced(world: World) -> None:
-    record = await propose_once(world, started(world), RetryState(), 1, races=2)
+@pytest.mark.parametrize("stranger", [{}, {"permission": "read"}], ids=["anybody", "member who reads"])
+async def test_pull_request_that_a_stranger_opens_from_our_branch_is_replaced(
+    world: World, stranger: dict[str, str]
+) -> None:
+    record = await propose_once(world, started(world), RetryState(), 1, races=2, **stranger)
     assert record
     listed = await world.github().perform(ListPulls(SHOP))
     assert [(pull.outsider, pull.open) for pull in listed.pulls] == [

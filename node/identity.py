@@ -31,7 +31,7 @@ MACHINE = "machine"  # file beside the key: a hash of the id of the machine that
 COPIED = "This state directory came from another machine"
 
 SUBORDINATE = Path("/etc/subuid")
-NOBODY = 65_534  # user id
+UNKNOWN_USER = 2**32 - 1  # the kernel gives this id to no user; real programs run as `nobody`
 _NETLINK_SOCK_DIAG, _SOCK_DIAG_BY_FAMILY, _NLM_F_REQUEST, _TCP_LISTEN = 4, 20, 1, 10
 # length, type and flags of the message; family and protocol; two ports, two addresses and the cookie
 _DIAG_REQUEST = struct.Struct("=IHH8x BB6x 2s2s16s16s4xq")
@@ -191,7 +191,7 @@ def _machine() -> str:
 def user_of_tcp(client: tuple[str, int], server: tuple[str, int]) -> int:
     """The user who owns the client's end of a connection on this machine. The kernel tells it: see sock_diag(7).
 
-    Returns `NOBODY` if the client has closed its end, or if the kernel does not answer such requests.
+    Returns `UNKNOWN_USER` if the client has closed its end, or if the kernel does not answer such requests.
     """
     family = socket.AF_INET6 if ":" in client[0] else socket.AF_INET
     head = (_DIAG_REQUEST.size, _SOCK_DIAG_BY_FAMILY, _NLM_F_REQUEST, family, socket.IPPROTO_TCP)
@@ -203,10 +203,10 @@ def user_of_tcp(client: tuple[str, int], server: tuple[str, int]) -> int:
             answer = kernel.recv(_DIAG_ANSWER.size, socket.MSG_DONTWAIT)
         kind, state, uid, inode = _DIAG_ANSWER.unpack(answer)
     except (OSError, struct.error):
-        return NOBODY
+        return UNKNOWN_USER
     # a closed socket has no inode, and seems to belong to root
     found = kind == _SOCK_DIAG_BY_FAMILY and state != _TCP_LISTEN and inode
-    return user_behind(uid) if found else NOBODY
+    return user_behind(uid) if found else UNKNOWN_USER
 
 
 def user_behind(uid: int) -> int:

@@ -26,7 +26,7 @@ import trio
 
 from aggregator.counts.history import DAY
 from node.clock import Slice
-from node.identity import user_behind
+from node.identity import UNKNOWN_USER, user_behind
 from node.ingest.batcher import Batcher
 from node.ingest.record_stream import RecordStream
 from node.store import StoreError
@@ -39,7 +39,6 @@ CHUNK = 256 * 1024  # bytes that are read at once
 FILES = 1024  # of one user that wait at a time
 PAUSE_EVERY = 500  # names of a directory
 STUCK = 4096  # paths that could not be removed and are left alone; then all are tried again
-UNKNOWN = -1  # stands for the user who made a hard link; the kernel names only the file's owner
 SHARED = stat.S_IWGRP | stat.S_IWOTH
 NEVER = (errno.EACCES, errno.EPERM, errno.ELOOP, errno.ENXIO)  # the file cannot be opened now, nor later
 
@@ -209,7 +208,8 @@ def _add_spool(entry: os.DirEntry[str], found: dict[int, list[Path]]) -> None:
         status = entry.stat(follow_symlinks=False)
     except OSError:  # it has gone, or a user has mounted a FUSE file system on it
         return
-    user = user_behind(status.st_uid) if status.st_nlink == 1 else UNKNOWN
+    # the kernel names the owner of a file, but not the user who made a hard link to it
+    user = user_behind(status.st_uid) if status.st_nlink == 1 else UNKNOWN_USER
     if len(found[user]) < FILES:
         found[user].append(Path(entry.path))
 

@@ -1,6 +1,7 @@
 """All ids of a user count as one user, including those for containers."""
 
 import os
+import pwd
 import socket
 import struct
 from collections.abc import Iterator
@@ -53,12 +54,20 @@ def test_kernel_names_the_user_of_a_tcp_connection_until_the_client_closes_it() 
             client = connection.getsockname()
             connection.shutdown(socket.SHUT_WR)
             assert identity.user_of_tcp(client, server) == identity.user_behind(os.geteuid())
-        assert identity.user_of_tcp(client, server) == identity.NOBODY
+        assert identity.user_of_tcp(client, server) == identity.UNKNOWN_USER
+
+
+def test_client_that_hides_its_socket_cannot_pose_as_a_real_user() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as listener, socket.socket() as connection:
+        connection.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, b"lo")
+        connection.connect(listener.getsockname())
+        user = identity.user_of_tcp(connection.getsockname(), listener.getsockname())
+    assert user not in {each.pw_uid for each in pwd.getpwall()} - {os.geteuid()}
 
 
 def test_unknown_connection_does_not_belong_to_the_user_who_listens_on_its_port() -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
-        assert identity.user_of_tcp(listener.getsockname(), ("127.0.0.1", 1)) == identity.NOBODY
+        assert identity.user_of_tcp(listener.getsockname(), ("127.0.0.1", 1)) == identity.UNKNOWN_USER
 
 
 def test_ids_of_a_user_who_is_added_while_the_node_runs_belong_to_that_user() -> None:

@@ -134,7 +134,8 @@ def _flatten(raised: Raised) -> StackTrace:
         raised, link, parent = todo.pop()
         todo.extend((child, how, len(trace.exceptions)) for how, child in reversed(raised.children))
         del raised.frames[HALF:-HALF]  # a record with more frames is refused
-        trace.exceptions.append(ExceptionInfo(raised.type, raised.module, link, parent, raised.frames))
+        kind = raised.type or "Error"  # the text of a cause or a member may be cut off
+        trace.exceptions.append(ExceptionInfo(kind, raised.module, link, parent, raised.frames))
         trace.messages.append(raised.message)
     return trace
 

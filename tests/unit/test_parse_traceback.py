@@ -4,7 +4,7 @@ import re
 from itertools import pairwise
 from pathlib import Path
 
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from aggregator import limits
@@ -105,6 +105,7 @@ PIECES = st.sampled_from([*TEXT.splitlines(), "", "x", "\u2028", "\r"])
 
 
 @given(st.lists(PIECES, max_size=60))
+@example(["Traceback (most recent call last):", "    +---- 2 ----", "  | ExceptionGroup: cut off"])
 def test_any_text_can_be_read(lines: list[str]):
     trace = parse_traceback("\n".join(lines))
     if trace:

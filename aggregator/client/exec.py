@@ -197,6 +197,7 @@ def _report(
 ) -> None:
     from aggregator.client.ending import describe, find_stack_trace, name_program
     from aggregator.client.python_names import complete_names
+    from aggregator.redact import hide_multiline
 
     service = service or os.environ.get("AGGREGATOR_SERVICE")
     name = name_program(arguments) or service or os.path.basename(arguments[0])
@@ -207,7 +208,9 @@ def _report(
         return
     lines = tail.decode(errors="replace").splitlines()
     is_other = service and service not in (name, name.partition(".")[0])
-    kind, message = describe(f"{name} ({service})" if is_other else name, status, lines, out_of_memory)
+    speaker = f"{name} ({service})" if is_other else name
+    # one line becomes the message, and alone it may not look like a secret
+    kind, message = describe(speaker, status, hide_multiline(lines), out_of_memory)
     was_killed = signal.SIGKILL in (-status, status - BY_SIGNAL)
     has_trace = client.settings.stack_trace and not was_killed
     trace = complete_names(find_stack_trace(arguments, lines)) if has_trace else ()

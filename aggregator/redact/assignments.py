@@ -74,7 +74,7 @@ def is_quantity(name: str) -> bool:
 
 
 _PAIR = lazy_pattern(
-    r"(?:\\r\\{1,4}n|(?<![\w.\-]))(?P<dash>-{1,3})?(?P<name>\w[\w.\-]{0,200}+)(?P<close>\\{0,3}[\"'`]?\]?)"
+    r"(?:\\n|(?<![\w.\-]))(?P<dash>-{1,3})?(?P<name>\w[\w.\-]{0,200}+)(?P<close>\\{0,3}[\"'`]?\]?)"
     r"(?P<sep>(?: string(?= = [\"`]))?"
     r"(?: {5,32}+|\s{0,4})(?:=>|:=|=(?!=)|:(?!:|//)|%3[Dd])(?: {5,32}+|\s{0,4})"
     r"|(?(dash)[ \t]{1,4}(?=[^\s\-])|(?!)))"
@@ -134,7 +134,7 @@ _BARE = _SAME_LINE + (
 # Only the first `_JUDGED` characters, so that what is not hidden is not read to its end for each name within it.
 _VALUE = lazy_pattern(
     r"(?P<open>(?:Some\(|SecretStr\(|\s{0,64}+string\(\d{1,9}\) )?"  # the last is PHP's `var_dump`
-    r"[bBuUrRfFNE$]{0,2}(?:(?:\\{0,3}\"){3}|(?:\\{0,3}'){3}|\\{0,3}[\"'`]))"
+    r"[bBuUrRfFNE$]{0,2}(?:'\"'\"'|(?:\\{0,3}\"){3}|(?:\\{0,3}'){3}|\\{0,3}[\"'`]))"
     rf"|(?P<box>(?:\[\]\w{{1,16}}+\{{|[\[({{])(?!redacted\]|\{{)[^\])}}]{{0,{_JUDGED}}}+[\])}}]?+)"
     rf"|(?P<bare>(?>(?:{_BARE}){{1,{_JUDGED}}}))"
 )
@@ -158,6 +158,7 @@ _WHOLE_LINE = lazy_pattern(r"[^\r\n]*+")
 _SCHEME = lazy_pattern(
     r"(?i)(?:basic|bearer|token|negotiate|apikey|ntlm)\s{1,4}(?=\S)|(?:digest|aws4-[\w\-]{1,24}|hawk|oauth)\s{1,4}(?=\S)"
 )
+_PLAIN_SCHEME = lazy_pattern(r"(?:Basic|Bearer) \S|Token [\w\[]")  # `Token` is also a type
 _ONE_WORD = lazy_pattern(rf"(?>(?:{_SAME_LINE}\S)+)")
 # The quote around a whole header, and what follows it.
 _CLOSING = lazy_pattern(r"\\{0,3}[\"'`][\\\"'`)\]},;.:]{0,12}\Z")
@@ -179,7 +180,8 @@ _EMPTY = lazy_pattern(
     r"|failed|failure|denied|unknown|must|is|was|has|field|this|the|too|cannot|can't|bad|str|string|int|bytes|bool|optional\[?.{0,256})?[.,:!?]?)\Z"
 )
 _MASK = lazy_pattern(
-    r"\A(?:[*•.xX#]{3,}|\[redacted\]|<[^<>]*>?|\$\{?[A-Z_]+\}?|\$?\{(?![\s\\]*+[\"'])\{?[^{}]*\}?\}?|%s|%\(\w+\)s|\\+[nrt]?)\Z"
+    r"\A(?:[*•.xX#]{3,}|\[redacted\]|<[^<>]*>?|\$\{?[A-Z_]+\}?|%s|%\(\w+\)s|\\+[nrt]?"
+    r"|\$?\{(?![\s\\]*+[\"'])(?:\{[^{}]*|[^{}\s=,]*)\}?\}?)\Z"  # a template, but not a map
 )
 _CALL = lazy_pattern(
     r"\A(?:(?:await )?[A-Za-z_][A-Za-z_.]*(?:\([^()]*\)?|\[[^\[\]]*\]?)[\w.()\[\]\"']*|self\.[\w.]+|os\.[\w.]+)\Z"
@@ -320,7 +322,7 @@ def _find_value(text: str, pair: Match) -> Span | None:
     if pair["close"] and text.startswith((f"{REDACTED},", f"{REDACTED}}}"), value.start()):
         return None  # a list that is hidden already; the next header follows
     is_list = value["box"] and value[0].startswith("[")  # Go and Node.js show a header as a list
-    has_scheme = value[0] in ("Basic", "Bearer") and not _PAIR().match(text, value.end() + 1)
+    has_scheme = _PLAIN_SCHEME().match(text, value.start()) and not _PAIR().match(text, value.end() + 1)
     if has_scheme or (name.lower() in _HEADERS and not is_list):
         return _find_header_value(text, value.start(), None)
     if not _is_secret(pair, value[0], quoted=False):

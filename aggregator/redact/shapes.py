@@ -99,7 +99,7 @@ def _replace_password(match: Match) -> str:
     user = match["user"]
     if REDACTED in user or _is_key(user):
         user = REDACTED
-    return f"://{user}:{REDACTED}@"
+    return f"{match.string[match.start() : match.start('user')]}{user}:{REDACTED}@"
 
 
 def _replace_user(match: Match) -> str:
@@ -228,10 +228,11 @@ SHAPES: tuple[Shape, ...] = (
     ),
     Shape("://", r"://(?P<user>[^\s/:@\"'<>?#\[\]]{0,256}+):?@", _replace_user),
     Shape(  # The user may be an e-mail address. The password ends at the last `@`, unless a path has `/@`.
-        "://",
-        r"://(?!git@)(?P<user>(?>(?:\[redacted\]|[^\s/:\"'<>?#\[\]]){0,256})):(?!\d{1,5}(?:[/?\s\"']|\Z))"
-        r"(?=[^ \t-\r\"<>@]{0,256}+@)"
-        r"(?:(?:(?!://)[^\s\"'<>]|(?<=\w)'(?=\w)){1,256}(?<!/)|[^\s\"'<>]{1,256}?)@",
+        "://|\\/",  # PHP escapes the slashes in JSON
+        r":(?:\\{0,4}/){2}(?!git@[\w.\-]{1,253}+:[\w.\-]{1,100}+/)"
+        r"(?P<user>(?>(?:\[redacted\]|[^\s/:\"'<>?#\[\]]){0,256})):(?!\d{1,5}\\{0,4}(?:[/?\s\"']|\Z))"
+        r"(?=[^ \t-\r\"@]{0,256}+@)"
+        r"(?:(?:(?!:\\{0,4}/\\{0,4}/)[^\s\"']|(?<=\w)'(?=\w)){1,256}(?<!/)|[^\s\"']{1,256}?)@",
         _replace_password,
     ),
     Shape(  # a shell has the password in quotes
@@ -297,7 +298,7 @@ SHAPES: tuple[Shape, ...] = (
     ),
     # netrc
     Shape("login ", r"(login(?<!\wlogin)\s{1,4}\S{1,128}\s{1,4}password\s{1,4})\S++", rf"\1{REDACTED}"),
-    Shape("curl|wget|http", rf"\b(?:curl|wget|https?)\b{_COMMAND_REST}", _replace_curl_password),
+    Shape("curl|wget|http", rf"(?:\b|\\n)(?:curl|wget|https?)\b{_COMMAND_REST}", _replace_curl_password),
     Shape("mysql|mariadb", rf"(?:mysql|mariadb){_COMMAND_REST}", _replace_mysql_password),
     _password_option(" login |twine |mongo|7z ", "-p"),
     _password_option("redis-cli", "-a"),
@@ -319,7 +320,7 @@ SHAPES: tuple[Shape, ...] = (
     Shape("identified ", rf'((?i:{_IDENTIFIED}) \\{{0,3}}")[^"\\\n]{{1,256}}+', rf"\1{REDACTED}"),
     Shape(
         "sshpass",
-        r"(sshpass(?<!\wsshpass)\s{1,3}-p\s{0,3})(?:'[^'\n]{1,256}+'\S*+|\S++)",
+        r"(sshpass\s{1,3}-p\s{0,3})(?:'[^'\n]{1,256}+'\S*+|\S++)",
         rf"\1{REDACTED}",
     ),
     Shape(

@@ -11,7 +11,10 @@ from aggregator.steps import Slowly, finish
 
 ROUNDS = 5  # two are nearly always enough; the bound keeps hostile text from costing more
 KEY_HEADERS = ("Proc-Type:", "DEK-Info:", "Comment:")
-QUERY = re.compile(r"(?<=[\w/.\-])\?[^\s\"'<>?=]*=[^\s\"'<>]*")
+_QUERY = lazy_pattern(
+    r"(?P<login>://[^\s/:]{0,256}+:(?!\d{1,5}+[/?])[^\s@]{0,256}+@)"  # a password may contain `?`
+    r"|(?<=[\w/.\-])\?[^\s\"'<>?=]*=[^\s\"'<>]*"
+)
 _OPENING = lazy_pattern(r"(?<![\w.\-])(?P<name>[\w.\-]{1,64}+)['\"]? ?(?:=>|[:=]) ?[\[{]\Z")
 _NAME_FIELD = lazy_pattern(r"(?:[nN]ame|[kK]ey)['\"]?: ['\"]?(?P<name>[\w.\-/:]{1,64}+)['\"]?,?\Z")
 _VALUE_FIELD = lazy_pattern(r"\A\s*+['\"]?(?:Parameter)?[vV]alue['\"]?: ")
@@ -21,7 +24,10 @@ _PROGRAM = lazy_pattern(
 _PASSWORD_OPTION = lazy_pattern(
     r"(?<![^\s'\"])(?:-[A-Za-z]{0,8}u(?=[ '\"])|--(?:proxy-)?user\b|-[uUpPaw]) ?"
 )
-_COLOUR = lazy_pattern(r"\x1b\[(?!redacted\])[0-9;?]{0,32}+[A-Za-z]")
+_COLOUR = lazy_pattern(
+    r"\x1b(?:\[(?!redacted\])[0-9;?]{0,32}+[A-Za-z]|\(B)"
+    r"|\\{1,4}(?:x1b|u001b)(?:\[[0-9;]{0,32}+m|\(B)"  # in a `repr` or in JSON
+)
 
 
 def redact_text(text: str) -> str:
@@ -30,7 +36,7 @@ def redact_text(text: str) -> str:
 
 
 def redact_text_in_steps(text: str) -> Slowly[str]:
-    if "\x1b" in text:  # loggers put colours between a name and its value
+    if "\x1b" in text or "1b[" in text:  # loggers put colours between a name and its value
         text = _COLOUR().sub("", text)
     lowered = text.lower()
     shapes = find_shapes(lowered)
@@ -60,7 +66,7 @@ def redact_lines(lines: Sequence[str]) -> list[str]:
 
 def hide_queries(line: str) -> str:
     """`line` without the query values of addresses, which web servers log."""
-    return QUERY.sub("?…", line) if "?" in line else line
+    return _QUERY().sub(lambda found: found["login"] or "?…", line) if "?" in line else line
 
 
 def hide_multiline(lines: Sequence[str]) -> list[str]:

@@ -17,6 +17,7 @@ from aggregator.redact import (
     CUT,
     REDACTED,
     find_secret_values,
+    hide_queries,
     home_to_tilde,
     make_private,
     make_private_in_steps,
@@ -57,6 +58,7 @@ BENIGN = [
     "password: required",
     "password=None",
     "token=${GITHUB_TOKEN}",
+    "password: {{ vault.password }}",
     "token = get_token()",
     "api_key=os.environ['API_KEY']",
     "sorted(items, key=operator.itemgetter(1))",
@@ -894,6 +896,15 @@ def test_quantities_and_other_names_that_end_in_pass_keep_their_values() -> None
         ("CREATE LOGIN app WITH PASSWORD = N'SECRET';", "Summer24"),
         ('<wsse:Password Type="PasswordText">SECRET</wsse:Password>', "Summer24"),
         ("<Login password=SECRET> failed", "a>Summer24"),
+        ("postgresql://app:SECRET@db/shop", "k<Summer>24"),
+        ("smtp://git@example.com:SECRET@smtp.example.com", "Summer24"),
+        (r'{"url":"postgres:\/\/app:SECRET@db\/shop"}', "Summer24"),
+        ("{ secrets: SECRET }", "{ db: 'Summer24' }"),
+        ("Config(secrets=SECRET)", "{db=Summer24, smtp=x}"),
+        ("psql 'password='\"'\"'SECRET'\"'\"''", "Summer24"),
+        (r"send: b'Host: shop\nAuthorization: token SECRET\nAccept: */*'", "Summer24"),
+        (r"host: db\npass: SECRET", "Summer24"),
+        (r"cd /tmp\ncurl -u app:SECRET shop", "Summer24"),
         ("X-Auth-Token: Bearer SECRET was refused", "Summer"),
         ("define( 'DB_PASSWORD', 'SECRET' );", "Summer24"),
         ('settings.put("password","SECRET");', "Summer24"),
@@ -905,3 +916,18 @@ def test_marks_around_and_in_a_secret_do_not_protect_it(form: str, secret: str) 
 
 def test_name_after_a_scheme_is_not_taken_for_its_token() -> None:
     assert "Summer" not in redact_text('auth=Basic password="warm Summer"')
+
+
+def test_colours_of_tput_and_escaped_colours_do_not_separate_a_name_from_its_value() -> None:
+    for text in ("\x1b[1mpassword\x1b(B\x1b[m=Summer24", r"\x1b[36mpassword\x1b[0m=\x1b[35mSummer24"):
+        assert redact_text(text) == f"password={REDACTED}"
+
+
+def test_question_mark_in_a_password_does_not_begin_a_query() -> None:
+    line = hide_queries("postgres://app:Summer?a=b@db/shop?user=ann")
+    assert redact_text(line) == f"postgres://app:{REDACTED}@db/shop?…"
+
+
+def test_each_line_of_a_secret_in_the_environment_is_removed() -> None:
+    known = find_secret_values({"SIGNING_KEY": "Summer2024\nWinter2025\n"})
+    assert make_private("Winter2025", known=known) == REDACTED

@@ -2,8 +2,9 @@
 
 A node tells about 4,000 errors apart in a window. Nobody can take all of this room. A user gets at most three times
 the free room, and a service at most three times the room that its user may still take. So a storm always leaves
-room for other services and users. Errors that are critical or were seen before may take almost all of it. Errors
-without room are counted in one tally, which is shown and never filed.
+room for other services and users. Errors that are critical or were seen before may take almost all of it. If other
+users have taken the room, each user still gets 500 places, and the pages become larger. Errors without room are
+counted in one tally, which is shown and never filed.
 """
 
 from collections import Counter
@@ -12,11 +13,23 @@ from collections.abc import Callable, Iterable
 from msgspec.structs import replace
 
 from aggregator import limits
-from aggregator.counts.page import FUTURE, PAGES, Content, Origin, Page, PageKey, window_at, write_body
+from aggregator.counts.page import (
+    FUTURE,
+    PAGES,
+    TALLIES,
+    Content,
+    Origin,
+    Page,
+    PageKey,
+    window_at,
+    write_body,
+)
 from aggregator.counts.tally import OTHER, OTHERS, Key, Seen, Tally, add
 
 PER_PAGE = 32  # tallies: then a page usually fits one gossip message
 ROOM = PAGES * PER_PAGE - 1  # errors of one window; one place is for the overflow
+GUARANTEED = 500  # errors of each user in a window, until the pages are full
+MOST = PAGES * TALLIES - 1  # errors that fit into the pages
 SHARE = 3  # times what is free
 URGENT_SHARE = 11  # the same for errors that are critical or were seen before: a sender can choose both
 RESERVED = ROOM // 32  # errors that are critical or were seen before may take all but this
@@ -41,6 +54,7 @@ class PageWriter:
         self._places: dict[Key, int] = {}  # the number of the page of each tally
         self._services = Counter[tuple[str, int]]()  # of each signature and user
         self._members = Counter[tuple[str, int]]()  # of each group and user
+        self._users = Counter[int]()  # places of each user in this window alone
         # places of all: (), a user: (uid,), a service: (uid, name)
         self._taken = Counter[tuple[int | str, ...]]()
 
@@ -66,6 +80,7 @@ class PageWriter:
         self._sequences.clear()
         self._services.clear()
         self._members.clear()
+        self._users.clear()
 
     def _count(self, seen: Seen, known: Callable[[str], bool]) -> int:
         """Add occurrences to their tally. Returns the number of its page."""
@@ -88,7 +103,7 @@ class PageWriter:
         return number
 
     def _has_room(self, seen: Seen, known: Callable[[str], bool]) -> bool:
-        if seen.signature == OVERFLOW_NAME:
+        if seen.signature == OVERFLOW_NAME or self._is_guaranteed(seen.user):
             return True
         free = ROOM - self._taken[()]
         has_share = free > RESERVED and self._taken[seen.user,] < URGENT_SHARE * free
@@ -97,13 +112,19 @@ class PageWriter:
         left = SHARE * free - self._taken[seen.user,]
         return self._taken[seen.user, seen.service] < SHARE * left
 
+    def _is_guaranteed(self, user: int) -> bool:
+        """The guarantee protects a user from others. It gives no more room to the storm of a single user."""
+        others = self._taken[()] - self._taken[user,]
+        return self._users[user] < GUARANTEED <= others and len(self._places) < MOST
+
     def _take_place(self, key: Key) -> None:
         signature, service, user = key
-        number = len(self._places) // PER_PAGE
+        number = len(self._places) // PER_PAGE % PAGES
         if number == len(self._pages):
             self._pages.append({})
         self._places[key] = number
         self._services[signature, user] += 1
+        self._users[user] += 1
         self._taken.update([(), (user,), (user, service)])
 
     def _page(self, number: int) -> Content:

@@ -5,10 +5,12 @@ from collections.abc import Iterable
 
 from hypothesis import given
 from hypothesis import strategies as st
+from msgspec.structs import replace
 
-from aggregator.counts.page import PAGES, Page, read_body
+from aggregator.counts import affected
+from aggregator.counts.page import BODY_BYTES, PAGES, TALLIES, Page, read_body, write_body
 from aggregator.counts.tally import NAMES, OTHER, Seen, Tally, group_of
-from aggregator.counts.writer import CRITICAL, MEMBERS, OVERFLOW, ROOM, SERVICES, PageWriter
+from aggregator.counts.writer import CRITICAL, MEMBERS, MOST, OVERFLOW, ROOM, SERVICES, PageWriter
 from tests.unit.factories import ALICE, name, seen
 
 LENGTH = 900
@@ -148,3 +150,31 @@ def test_long_storm_of_critical_errors_leaves_space_for_the_known_errors_of_anot
         pages.write(storm(ROOM, 10_000, user=7, severity=CRITICAL), now)
         pages.write(usual, now, frozenset(each.signature for each in usual))
         assert pages.places(now)[8, ""] == 100
+
+
+def test_storms_of_two_users_leave_the_guaranteed_space_to_a_third() -> None:
+    pages, usual = Pages(), storm(300, user=8)
+    for window in range(8):
+        now = NOW + window * LENGTH
+        for user in (6, 7):
+            pages.write(storm(ROOM, 10_000, user=user, severity=CRITICAL), now)
+        pages.write([*usual, *storm(200, 1_000 * (window + 1), user=8)], now)
+        assert pages.places(now)[8, ""] == 500
+
+
+def test_storms_of_very_many_users_fit_into_the_pages() -> None:
+    """`Pages` reads each page as another node would."""
+    pages = Pages()
+    for user in range(30):
+        pages.write(storm(600, user=user))
+    assert len(pages.tallies()) >= MOST
+    assert pages.counts().total() == 30 * 600
+
+
+def test_full_page_of_the_largest_tallies_can_be_read() -> None:
+    pages = Pages()
+    largest = {"title": "t" * 120, "group": "g" * 64, "samples": ("s" * 64,) * 2, "service": "s" * 48}
+    names = [f"{number:048}" for number in range(NAMES + 1)]
+    pages.write([seen(1, 2**40, release=each, environment=each, **largest) for each in names])
+    (tally,) = pages.tallies()
+    assert len(write_body([replace(tally, affected=bytes(affected.BYTES))] * TALLIES)) <= BODY_BYTES

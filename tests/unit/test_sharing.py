@@ -178,7 +178,7 @@ def test_user_with_a_full_backlog_does_not_block_others(monkeypatch: pytest.Monk
 
 
 def test_user_with_two_ids_does_not_use_up_the_reserve() -> None:
-    """Everybody who has the key for Sentry SDKs can also report as `nobody`."""
+    """Everybody who has the key for Sentry SDKs can also report as the unknown user."""
     desk = Desk(github(), caps=Caps(6, 6))
     for number in range(100, 160):
         desk.see(number, user=NEIGHBOUR if number % 3 else 65_534)
@@ -186,3 +186,18 @@ def test_user_with_two_ids_does_not_use_up_the_reserve() -> None:
         desk.tick()
     desk.see(1, user=VICTIM)
     assert desk.file(1).reason is Reason.CREATED
+
+
+def test_errors_that_two_users_share_do_not_make_the_backlog_endless(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr("aggregator.issues.schedule.WAITING", 5)
+    desk = Desk(github())
+    for number in range(100, 105):
+        desk.see(number, user=NEIGHBOUR)
+    work(desk)
+    for number in range(50):
+        desk.see(number, user=NEIGHBOUR)
+        desk.see(number, user=VICTIM)
+    work(desk)
+    assert len(desk.known.shared.waiting()) == 10

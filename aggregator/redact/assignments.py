@@ -180,11 +180,11 @@ _EMPTY = lazy_pattern(
     r"|failed|failure|denied|unknown|must|is|was|has|field|this|the|too|cannot|can't|bad|str|string|int|bytes|bool|optional\[?.{0,256})?[.,:!?]?)\Z"
 )
 _MASK = lazy_pattern(
-    r"\A(?:[*•.xX#]{3,}|\[redacted\]|<[^<>]*>?|\$\{?[A-Z_]+\}?|%s|%\(\w+\)s|\\+[nrt]?"
-    r"|\$?\{(?![\s\\]*+[\"'])(?:\{[^{}]*|[^{}\s=,]*)\}?\}?)\Z"  # a template, but not a map
+    r"\A(?:[*•.xX#]{3,}|\[redacted\]|<[^<>]*>|<[^<>\d]*|\$\{?[A-Z_]+\}?|%s|%\(\w+\)s|\\+[nrt]?"
+    r"|\$?\{(?![\s\\]*+[\"'])(?:\{[^{}]*\}?\}?|[^{}\s=,]*\}|[^{}\s=,\d]*))\Z"  # a template, but not a map
 )
 _CALL = lazy_pattern(
-    r"\A(?:(?:await )?[A-Za-z_][A-Za-z_.]*(?:\([^()]*\)?|\[[^\[\]]*\]?)[\w.()\[\]\"']*|self\.[\w.]+|os\.[\w.]+)\Z"
+    r"\A(?:(?:await )?[A-Za-z_][A-Za-z_.]*(?:\([^()!#$%&?@^]*\)?|\[[^\[\]!#$%&?@^]*\]?)[\w.()\[\]\"']*|self\.[\w.]+|os\.[\w.]+)\Z"
 )
 _NUMBER = lazy_pattern(r"\A(?:-?\d+(?:\.\d+)?)\Z")
 _COUNT = lazy_pattern(r"(?i)(?:tokens|keys|cookies|secrets|len|length|size|(?<!ac)count)\Z")
@@ -399,7 +399,7 @@ def _is_secret(pair: Match, value: str, quoted: bool) -> bool:
         return False
     if _NUMBER().match(value) and is_quantity(pair["name"]):
         return False
-    if quoted and pair["close"]:
+    if quoted and (pair["close"] or pair["name"] == "secret"):
         return True
     if not pair["close"] and not pair["dash"] and _is_everyday(pair, value):
         return False

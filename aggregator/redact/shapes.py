@@ -270,7 +270,11 @@ SHAPES: tuple[Shape, ...] = (
     ),
     Shape("> pass ", r"(?m)(^> PASS )[^\r\n]++", rf"\1{REDACTED}"),  # curl logs in to FTP
     # the address of a MySQL database in Go
-    Shape("@tcp(|@unix(", r":[^\s:\"']{1,256}@(?=tcp\(|unix\()", f":{REDACTED}@"),
+    Shape(
+        "@tcp(|@unix(",
+        r":(?!//)(?:[^\s:\"']{0,64}+:){0,2}[^\s:\"']{1,256}@(?=tcp\(|unix\()",
+        f":{REDACTED}@",
+    ),
     # ODBC and JDBC put a password in braces, so it looks like the placeholder of a template.
     Shape("pwd={|password={", r"(; ?(?i:pwd|password)=)\{(?>(?:[^}\n]|\}\})*)\}?", rf"\1{REDACTED}"),
     Shape("jdbc:oracle", r"(jdbc:oracle:\w{1,10}:[^/\s]{1,64})/[^@\s]{1,128}@", rf"\1/{REDACTED}@"),

@@ -15,6 +15,8 @@ _QUERY = lazy_pattern(
     r"(?P<login>://[^\s/:]{0,256}+:(?!\d{1,5}+[/?])[^\s@]{0,256}+@)"  # a password may contain `?`
     r"|(?<=[\w/.\-])\?[^\s\"'<>?=]*=[^\s\"'<>]*"
 )
+_KEY_LINE = lazy_pattern(r"[A-Za-z0-9+/]{16,76}+={0,2}|[A-Za-z0-9+/]{1,16}+={1,2}")
+_SECTIONS = ("secrets:", "passwords:", "credentials:")  # of YAML
 _OPENING = lazy_pattern(r"(?<![\w.\-])(?P<name>[\w.\-]{1,64}+)['\"]? ?(?:=>|[:=]) ?[\[{]\Z")
 _NAME_FIELD = lazy_pattern(r"(?:[nN]ame|[kK]ey)['\"]?: ['\"]?(?P<name>[\w.\-/:]{1,64}+)['\"]?,?\Z")
 _VALUE_FIELD = lazy_pattern(r"\A\s*+['\"]?(?:Parameter)?[vV]alue['\"]?: ")
@@ -24,10 +26,10 @@ _PROGRAM = lazy_pattern(
 _PASSWORD_OPTION = lazy_pattern(
     r"(?<![^\s'\"])(?:-[A-Za-z]{0,8}u(?=[ '\"])|--(?:proxy-)?user\b|-[uUpPaw]) ?"
 )
-_COLOUR = lazy_pattern(
-    r"\x1b(?:\[(?!redacted\])[0-9;?]{0,32}+[A-Za-z]|\(B)"
-    r"|\\{1,4}(?:x1b|u001b)(?:\[[0-9;]{0,32}+m|\(B)"  # in a `repr` or in JSON
-)
+_COLOUR = lazy_pattern(r"\x1b(?:\[(?!redacted\])[0-9;?]{0,32}+[A-Za-z]|\(B)")
+_ESCAPED_COLOUR = lazy_pattern(
+    r"\\{1,4}(?:x1|u001)[bB](?:\[[0-9;]{0,32}+[mK]|\(B)"
+)  # in a `repr` or in JSON
 
 
 def redact_text(text: str) -> str:
@@ -36,8 +38,10 @@ def redact_text(text: str) -> str:
 
 
 def redact_text_in_steps(text: str) -> Slowly[str]:
-    if "\x1b" in text or "1b[" in text:  # loggers put colours between a name and its value
+    if "\x1b" in text:  # loggers put colours between a name and its value
         text = _COLOUR().sub("", text)
+    if ("1b[" in text or "1B[" in text) and may_name_secret(text.lower()):
+        text = _ESCAPED_COLOUR().sub("", text)
     lowered = text.lower()
     shapes = find_shapes(lowered)
     named = may_name_secret(lowered)
@@ -93,7 +97,8 @@ def _hide_blocks(lines: list[str]) -> list[str]:
             lines[number] = REDACTED
             continue
         opening = _OPENING().search(line[-OPTION_CHARS:]) if line.endswith(("[", "{")) else None
-        outer = indentation if opening and is_secret_name(opening["name"]) else None
+        is_secret = line.endswith(_SECTIONS) or (opening and is_secret_name(opening["name"]))
+        outer = indentation if is_secret else None
     return lines
 
 
@@ -135,7 +140,9 @@ def _hide_key_before(lines: list[str], last_end: int, end: int) -> None:
 
 
 def _may_be_key(line: str) -> bool:
-    return " " not in line.strip() or line.startswith(KEY_HEADERS)
+    """A logger may print a prefix before each line."""
+    prefix, _, word = line.strip().rpartition(" ")
+    return not prefix or line.startswith(KEY_HEADERS) or bool(_KEY_LINE().fullmatch(word))
 
 
 # Text for readers outside the fleet. Programs print secrets in more forms than any list has, but most secrets are

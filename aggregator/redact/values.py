@@ -84,10 +84,18 @@ def find_secret_values(variables: Mapping[str, str]) -> list[str]:
         found.update(_find_passwords(value))
         is_secret = is_secret_name(name) and not _ABOUT_SECRET().search(name)
         if is_secret and "://" not in value and not (value.isdigit() and is_quantity(name)):
-            # configparser prints what follows `%`, and `aggregator exec` sends each line apart
-            found.update((value.strip(), value.partition("%")[2], *map(str.strip, value.splitlines())))
+            # configparser prints what follows `%`
+            found.update((value.strip(), value.partition("%")[2], *_find_lines(value)))
     secrets = [each for each in found if len(each) >= SECRET_CHARS and not _ORDINARY().match(each)]
     return sorted({form for each in secrets for form in _spell(each)}, key=len, reverse=True)
+
+
+def _find_lines(value: str) -> list[str]:
+    """`aggregator exec` sends each line apart. Names and the lines of a key stay, because patterns need them."""
+    if "-----BEGIN" in value:
+        return []
+    lines = map(str.strip, value.splitlines())
+    return [line for line in lines if " " not in line and not line.endswith((":", "{", "["))]
 
 
 def _find_passwords(value: str) -> Iterator[str]:

@@ -905,6 +905,11 @@ def test_quantities_and_other_names_that_end_in_pass_keep_their_values() -> None
         (r"send: b'Host: shop\nAuthorization: token SECRET\nAccept: */*'", "Summer24"),
         (r"host: db\npass: SECRET", "Summer24"),
         (r"cd /tmp\ncurl -u app:SECRET shop", "Summer24"),
+        ('{"password": "SECRET"}', "<Summer24"),
+        ('{"password": "SECRET"}', "{Summer24"),
+        ("{ secret: 'SECRET', resave: false }", "Summer"),
+        ("app:SECRET@tcp(db:3306)/shop", "Summer:24"),
+        ("host=db password=SECRET dbname=shop", "k(Summer#24"),
         ("X-Auth-Token: Bearer SECRET was refused", "Summer"),
         ("define( 'DB_PASSWORD', 'SECRET' );", "Summer24"),
         ('settings.put("password","SECRET");', "Summer24"),
@@ -931,3 +936,19 @@ def test_question_mark_in_a_password_does_not_begin_a_query() -> None:
 def test_each_line_of_a_secret_in_the_environment_is_removed() -> None:
     known = find_secret_values({"SIGNING_KEY": "Summer2024\nWinter2025\n"})
     assert make_private("Winter2025", known=known) == REDACTED
+
+
+def test_key_in_the_environment_does_not_protect_another_key() -> None:
+    own, other = (
+        f"-----BEGIN PRIVATE KEY-----\n{each * 32}\n-----END PRIVATE KEY-----" for each in ("a1", "b2")
+    )
+    assert "b2" not in make_private(other, known=find_secret_values({"TLS_KEY": own}))
+
+
+def test_key_is_removed_from_lines_with_a_prefix() -> None:
+    key = ["-----BEGIN PRIVATE KEY-----", "b2" * 32, "b2b2b2==", "-----END PRIVATE KEY-----"]
+    assert "b2" not in str(redact_lines([f"web-1  | {line}" for line in key]))
+
+
+def test_section_of_yaml_with_secrets_is_removed_from_its_lines() -> None:
+    assert redact_lines(["secrets:", "  db: Summer24", "port: 25"]) == ["secrets:", REDACTED, "port: 25"]

@@ -168,7 +168,8 @@ async def post(address: Secret, body: bytes) -> str:
 
 LOOK = 2.0  # seconds between two searches for new errors
 ROOM = 50  # events in one notification
-ROOM_OF_USER = ROOM // 2  # new errors that one user reported, so that nobody hides those of others
+# new errors that one user reported; less than half, because a user can also report as the unknown user
+ROOM_OF_USER = 20
 STORED = "notified"  # key in the store
 
 log = structlog.get_logger("notify")

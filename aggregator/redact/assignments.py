@@ -184,7 +184,8 @@ _MASK = lazy_pattern(
     r"|\$?\{(?![\s\\]*+[\"'])(?:\{[^{}]*\}?\}?|[^{}\s=,]*\}|[^{}\s=,\d]*))\Z"  # a template, but not a map
 )
 _CALL = lazy_pattern(
-    r"\A(?:(?:await )?[A-Za-z_][A-Za-z_.]*(?:\([^()!#$%&?@^]*\)?|\[[^\[\]!#$%&?@^]*\]?)[\w.()\[\]\"']*|self\.[\w.]+|os\.[\w.]+)\Z"
+    r"\A(?:(?:await )?[A-Za-z_][A-Za-z_.]*(?:\([^()!#$%&?@^]*\)?|\[[^\[\]!#$%&?@^]*\]?)[\w.()\[\]\"']*"
+    r"|self\.[\w.]+|os\.[\w.]+)\Z"
 )
 _NUMBER = lazy_pattern(r"\A(?:-?\d+(?:\.\d+)?)\Z")
 _COUNT = lazy_pattern(r"(?i)(?:tokens|keys|cookies|secrets|len|length|size|(?<!ac)count)\Z")

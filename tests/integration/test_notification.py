@@ -331,6 +331,17 @@ async def test_new_errors_of_one_user_leave_room_for_those_of_others(
     assert (len(note["events"]), note["omitted"]) == (ROOM_OF_USER + 1, 99 - ROOM_OF_USER)
 
 
+async def test_user_with_two_ids_leaves_room_for_the_new_errors_of_others(
+    there: Hook, tmp_path: Path
+) -> None:
+    async with machine(tmp_path, there.url) as made:
+        made.see(*range(1, 50), user=1)
+        made.see(*range(50, 100), user=2)
+        made.see(100, user=3)
+        await until(lambda: there.got)
+    assert name(100) in [event["group"] for event in there.got[0][1]["events"]]
+
+
 async def test_a_restart_reports_nothing_twice(there: Hook, tmp_path: Path) -> None:
     for _ in range(2):
         async with machine(tmp_path, there.url) as made:

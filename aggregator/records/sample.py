@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.redact import (
     hide_multiline,
+    hide_queries,
     make_private,
     make_private_in_steps,
     redact_context_in_steps,
@@ -51,7 +52,9 @@ def redact_in_steps(record: ErrorRecord, sender: Mapping[str, Any]) -> Slowly[Er
         for frame in exception.frames:
             frame = _redact_fields(frame, "function", "module", "file", "source")
             if frame.variables:
-                frame = replace(frame, variables=(yield from redact_context_in_steps(frame.variables)))
+                variables = yield from redact_context_in_steps(frame.variables)
+                shown = {name: hide_queries(str(text)) for name, text in variables.items()}
+                frame = replace(frame, variables=shown)
             frames.append(frame)
             yield
         exception = _redact_fields(exception, "type", "module")

@@ -233,7 +233,7 @@ def _show(value: object) -> str:
         # Python's SDK sends the `repr` of each item.
         value = f"[{', '.join(items)}]"
     text = value if isinstance(value, str) else msgspec.json.encode(value).decode()
-    return hide_queries(_long_text(text, VARIABLE_CHARS))[:VARIABLE_CHARS]
+    return _long_text(text, VARIABLE_CHARS)
 
 
 # Everything else

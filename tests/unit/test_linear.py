@@ -18,7 +18,7 @@ from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.records.sample import redact_in_steps
 from aggregator.records.sentry import read_event
 from aggregator.records.severity import severity_of
-from aggregator.redact import hide_multiline, redact_text
+from aggregator.redact import hide_multiline, hide_queries, redact_text
 from aggregator.signature import explain
 from aggregator.signature.message import find_values, unquote
 from aggregator.signature.values import compile_values
@@ -102,6 +102,12 @@ def test_unfinished_pydantic_errors_take_little_time():
 
     short = seconds(work(", input_other="), 5)
     assert any(seconds(work(", input_value="), 1) < 8 * short for _ in range(5))
+
+
+def test_unfinished_addresses_take_little_time():
+    """The search for queries once read 256 characters after each `://`."""
+    short = seconds(lambda: hide_queries("://: " * SIZE + "?"), 5)
+    assert any(seconds(lambda: hide_queries("://:a" * SIZE + "?"), 1) < 3 * short for _ in range(20))
 
 
 def patterns_of(module: str) -> dict[str, re.Pattern[str]]:

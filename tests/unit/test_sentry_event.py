@@ -10,9 +10,11 @@ from hypothesis import strategies as st
 
 from aggregator import limits
 from aggregator.records.record import BadRecord, ErrorRecord, encode
+from aggregator.records.sample import redact_in_steps
 from aggregator.records.sentry import count_dropped, read_event, shorten
 from aggregator.redact import redact_text
 from aggregator.signature import sign
+from aggregator.steps import finish
 from tests.unit.strategies import hostile
 
 ENVELOPES = Path(__file__).parent / "data" / "sentry"
@@ -352,7 +354,8 @@ def test_password_in_a_variable_with_a_command_line_can_be_redacted() -> None:
 def test_variable_with_a_request_loses_its_query() -> None:
     frame = {"in_app": True, "vars": {"request": "<Request 'http://shop/reset?email=ann@example.org'>"}}
     record = read_event({"exception": [{"type": "Error", "stacktrace": {"frames": [frame]}}]})
-    assert record.exceptions[0].frames[0].variables == {"request": "<Request 'http://shop/reset?…'>"}
+    sample = finish(redact_in_steps(record, {}))
+    assert sample.exceptions[0].frames[0].variables == {"request": "<Request 'http://shop/reset?…'>"}
 
 
 def test_password_of_an_address_in_the_release_can_be_redacted() -> None:

@@ -28,8 +28,8 @@ from aggregator.counts.tally import OTHER, OTHERS, Key, Seen, Tally, add
 
 PER_PAGE = 32  # tallies: then a page usually fits one gossip message
 ROOM = PAGES * PER_PAGE - 1  # errors of one window; one place is for the overflow
-GUARANTEED = 500  # errors of each user in a window, until the pages are full
-MOST = PAGES * TALLIES - 1  # errors that fit into the pages
+GUARANTEED = 500  # errors of each user in a window
+EXTRA = PAGES * (TALLIES - PER_PAGE)  # places beyond `ROOM`, which only the guarantee gives
 SHARE = 3  # times what is free
 URGENT_SHARE = 11  # the same for errors that are critical or were seen before: a sender can choose both
 RESERVED = ROOM // 32  # errors that are critical or were seen before may take all but this
@@ -55,6 +55,7 @@ class PageWriter:
         self._services = Counter[tuple[str, int]]()  # of each signature and user
         self._members = Counter[tuple[str, int]]()  # of each group and user
         self._users = Counter[int]()  # places of each user in this window alone
+        self._extra = 0  # places that the guarantee has given in this window
         # places of all: (), a user: (uid,), a service: (uid, name)
         self._taken = Counter[tuple[int | str, ...]]()
 
@@ -81,6 +82,7 @@ class PageWriter:
         self._services.clear()
         self._members.clear()
         self._users.clear()
+        self._extra = 0
 
     def _count(self, seen: Seen, known: Callable[[str], bool]) -> int:
         """Add occurrences to their tally. Returns the number of its page."""
@@ -93,7 +95,11 @@ class PageWriter:
             if seen.signature != seen.group and self._members[member] >= MEMBERS:
                 together = replace(seen, signature=seen.group, samples=())
                 return self._count(together, known)
-            if not self._has_room(seen, known):
+            if self._has_room(seen, known):
+                self._taken.update([(), (seen.user,), (seen.user, seen.service)])
+            elif self._is_guaranteed(seen.user):
+                self._extra += 1
+            else:
                 return self._count(_overflow(seen), known)
             self._take_place(key)
             self._members[member] += 1
@@ -103,7 +109,7 @@ class PageWriter:
         return number
 
     def _has_room(self, seen: Seen, known: Callable[[str], bool]) -> bool:
-        if seen.signature == OVERFLOW_NAME or self._is_guaranteed(seen.user):
+        if seen.signature == OVERFLOW_NAME:
             return True
         free = ROOM - self._taken[()]
         has_share = free > RESERVED and self._taken[seen.user,] < URGENT_SHARE * free
@@ -115,17 +121,16 @@ class PageWriter:
     def _is_guaranteed(self, user: int) -> bool:
         """The guarantee protects a user from others. It gives no more room to the storm of a single user."""
         others = self._taken[()] - self._taken[user,]
-        return self._users[user] < GUARANTEED <= others and len(self._places) < MOST
+        return self._users[user] < GUARANTEED <= others and self._extra < EXTRA
 
     def _take_place(self, key: Key) -> None:
-        signature, service, user = key
+        signature, _, user = key
         number = len(self._places) // PER_PAGE % PAGES
         if number == len(self._pages):
             self._pages.append({})
         self._places[key] = number
         self._services[signature, user] += 1
         self._users[user] += 1
-        self._taken.update([(), (user,), (user, service)])
 
     def _page(self, number: int) -> Content:
         self._sequences[number] += 1

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from aggregator.counts import affected
 from aggregator.counts.page import BODY_BYTES, PAGES, TALLIES, Page, read_body, write_body
 from aggregator.counts.tally import NAMES, OTHER, Seen, Tally, group_of
-from aggregator.counts.writer import CRITICAL, MEMBERS, MOST, OVERFLOW, ROOM, SERVICES, PageWriter
+from aggregator.counts.writer import CRITICAL, EXTRA, MEMBERS, OVERFLOW, ROOM, SERVICES, PageWriter
 from tests.unit.factories import ALICE, name, seen
 
 LENGTH = 900
@@ -162,12 +162,22 @@ def test_storms_of_two_users_leave_the_guaranteed_space_to_a_third() -> None:
         assert pages.places(now)[8, ""] == 500
 
 
+def test_guarantee_for_two_storms_takes_no_space_from_critical_errors() -> None:
+    pages = Pages()
+    for window in range(15):
+        now = NOW + window * LENGTH
+        for user in (6, 7):
+            pages.write(storm(2_000, window * 2_000, user=user, service="crawler"), now)
+        pages.write(storm(5, 900_000, user=7, service="web", severity=CRITICAL), now)
+        assert pages.places(now)[7, "web"] == 5
+
+
 def test_storms_of_very_many_users_fit_into_the_pages() -> None:
     """`Pages` reads each page as another node would."""
     pages = Pages()
     for user in range(30):
         pages.write(storm(600, user=user))
-    assert len(pages.tallies()) >= MOST
+    assert ROOM // 2 + EXTRA < len(pages.tallies()) <= PAGES * TALLIES
     assert pages.counts().total() == 30 * 600
 
 

@@ -41,7 +41,7 @@ from aggregator.issues.task import Outcome
 from aggregator.reason import Reason
 from aggregator.state import issue_subject
 
-STEPS = 5  # from a duplicate to its original that are followed
+STEPS = 5  # the node follows this many links from a duplicate to its original
 SOON = 1.0  # seconds until an error that is filed anew is looked at again
 
 

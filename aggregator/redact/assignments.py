@@ -158,7 +158,9 @@ _WHOLE_LINE = lazy_pattern(r"[^\r\n]*+")
 _SCHEME = lazy_pattern(
     r"(?i)(?:basic|bearer|token|negotiate|apikey|ntlm)\s{1,4}(?=\S)|(?:digest|aws4-[\w\-]{1,24}|hawk|oauth)\s{1,4}(?=\S)"
 )
-_PLAIN_SCHEME = lazy_pattern(r"(?:Basic|Bearer) \S|Token [\w\[]")  # `Token` is also a type
+_PLAIN_SCHEME = lazy_pattern(
+    r"(?:Basic |Bearer |Token (?=[\w\[]))(?![a-z]++(?![^\s,.]))\S"  # not a sentence, and not the type `Token`
+)
 _ONE_WORD = lazy_pattern(rf"(?>(?:{_SAME_LINE}\S)+)")
 # The quote around a whole header, and what follows it.
 _CLOSING = lazy_pattern(r"\\{0,3}[\"'`][\\\"'`)\]},;.:]{0,12}\Z")
@@ -181,14 +183,16 @@ _EMPTY = lazy_pattern(
 )
 _MASK = lazy_pattern(
     r"\A(?:[*•.xX#]{3,}|\[redacted\]|<[^<>]*>|<[^<>\d]*|\$\{?[A-Z_]+\}?|%s|%\(\w+\)s|\\+[nrt]?"
-    r"|\$?\{(?![\s\\]*+[\"'])(?:\{[^{}]*\}?\}?|[^{}\s=,]*\}|[^{}\s=,\d]*))\Z"  # a template, but not a map
+    r"|\$?\{(?![\s\\]*+[\"'])(?:\{[^{}]*\}?\}?|[^{}\s=,]*\}|[^{}\s=,\d]*| [^{}:=]*))\Z"  # a template, but not a map
 )
 _CALL = lazy_pattern(
     r"\A(?:(?:await )?[A-Za-z_][A-Za-z_.]*(?:\([^()!#$%&?@^]*\)?|\[[^\[\]!#$%&?@^]*\]?)[\w.()\[\]\"']*"
     r"|self\.[\w.]+|os\.[\w.]+)\Z"
 )
 _NUMBER = lazy_pattern(r"\A(?:-?\d+(?:\.\d+)?)\Z")
-_COUNT = lazy_pattern(r"(?i)(?:tokens|keys|cookies|secrets|len|length|size|(?<!ac)count)\Z")
+_COUNT = lazy_pattern(
+    r"(?i)\Atokens_|(?:tokens|keys|cookies|secrets|len|length|size|(?<!ac)count|limits?|maxage|lifetime|timeout|ttl)\Z"
+)
 _PASSWORD = lazy_pattern(r"(?i)(?:pass(?:word|wd|code|phrase)?|pwd?|secret)\Z")
 _NAME_PART = lazy_pattern(r"[A-Z]?[a-z]++|[A-Z]{1,64}(?![a-z])")
 _QUANTITIES = set(

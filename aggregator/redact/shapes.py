@@ -227,12 +227,13 @@ SHAPES: tuple[Shape, ...] = (
         _replace_hex_key,
     ),
     Shape("://", r"://(?P<user>[^\s/:@\"'<>?#\[\]]{0,256}+):?@", _replace_user),
-    Shape(  # The user may be an e-mail address. The password ends at the last `@`, unless a path has `/@`.
+    Shape(  # The user may be an e-mail address. The password ends at the last `@` before a host with a path.
         "://|\\/",  # PHP escapes the slashes in JSON
-        r":(?:\\{0,4}/){2}(?!git@[\w.\-]{1,253}+:[\w.\-]{1,100}+/)"
+        r":(?:\\{0,4}/){2}(?!(?:git|(?<=ssh://)[\w.\-]{1,64}+)@[\w.\-]{1,253}+:[\w.\-]{1,100}+/)"
         r"(?P<user>(?>(?:\[redacted\]|[^\s/:\"'<>?#\[\]]){0,256})):(?!\d{1,5}\\{0,4}(?:[/?\s\"']|\Z))"
         r"(?=[^ \t-\r\"@]{0,256}+@)"
-        r"(?:(?:(?!:\\{0,4}/\\{0,4}/)[^\s\"']|(?<=\w)'(?=\w)){1,256}(?<!/)|[^\s\"']{1,256}?)@",
+        r"(?:(?:(?!:\\{0,4}/\\{0,4}/|@[\w\-]{1,63}+\.[\w.\-:]{2,190}+/)[^\s\"']|(?<=\w)'(?=\w)){1,256}(?<!/)"
+        r"|[^\s\"']{1,256}?)@",
         _replace_password,
     ),
     Shape(  # a shell has the password in quotes
@@ -321,7 +322,7 @@ SHAPES: tuple[Shape, ...] = (
     ),
     # SQL
     Shape("identified ", rf"((?i:{_IDENTIFIED}) ')(?!\\''|\"')[^'\n]{{1,256}}+'", rf"\1{REDACTED}'"),
-    Shape("identified ", rf'((?i:{_IDENTIFIED}) \\{{0,3}}")[^"\\\n]{{1,256}}+', rf"\1{REDACTED}"),
+    Shape("identified ", r'(IDENTIFIED BY \\{0,3}")[^"\\\n]{1,256}+', rf"\1{REDACTED}"),
     Shape(
         "sshpass",
         r"(sshpass\s{1,3}-p\s{0,3})(?:'[^'\n]{1,256}+'\S*+|\S++)",

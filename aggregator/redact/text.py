@@ -12,7 +12,7 @@ from aggregator.steps import Slowly, finish
 ROUNDS = 5  # two are nearly always enough; the bound keeps hostile text from costing more
 KEY_HEADERS = ("Proc-Type:", "DEK-Info:", "Comment:")
 _QUERY = lazy_pattern(
-    r"(?P<login>://[^\s/:]{0,256}+:(?!\d{1,5}+[/?])(?>(?:(?!://)[^\s@]){0,256})@)"  # a password may have `?`
+    r"(?P<login>://[\w.\-]{0,256}+:(?!\d{1,5}+[/?\"'])(?>(?:(?!://)[^\s@\"']){0,256})@)"  # a password may have `?`
     r"|(?<=[\w/.\-])\?[^\s\"'<>?=]*=[^\s\"'<>]*"
 )
 _KEY_LINE = lazy_pattern(r"[A-Za-z0-9+/]{16,76}+={0,2}|[A-Za-z0-9+/]{1,16}+={1,2}")
@@ -97,7 +97,7 @@ def _hide_blocks(lines: list[str]) -> list[str]:
             lines[number] = REDACTED
             continue
         opening = _OPENING().search(line[-OPTION_CHARS:]) if line.endswith(("[", "{")) else None
-        is_secret = line.endswith(_SECTIONS) or (opening and is_secret_name(opening["name"]))
+        is_secret = line.strip() in _SECTIONS or (opening and is_secret_name(opening["name"]))
         outer = indentation if is_secret else None
     return lines
 

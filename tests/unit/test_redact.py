@@ -71,6 +71,12 @@ BENIGN = [
     "connect to https://example.org:8443/path?x=1",
     "ssh://git@github.com/o/r.git",
     "git+ssh://git@github.com:o/r.git@v1",
+    "git+ssh://deploy@gitlab.com:team/repo.git@v1",
+    "Invalid token: Token is expired",
+    "auth: Basic authentication is not supported",
+    "Unexpected token: { expected one of (a, b) at line 3",
+    'Object identified by "orders/12"',
+    "tokens_generated=12, AUTH_RATELIMIT=100, token_maxage=3600",
     "https://bob@example.org/x",
     "http://localhost:8080/a@b",
     "mail to bob@example.org failed",
@@ -910,6 +916,7 @@ def test_quantities_and_other_names_that_end_in_pass_keep_their_values() -> None
         ("{ secret: 'SECRET', resave: false }", "Summer"),
         ("app:SECRET@tcp(db:3306)/shop", "Summer:24"),
         ("host=db password=SECRET dbname=shop", "k(Summer#24"),
+        ("git+https://ci:SECRET@github.com/acme/shop.git@v1", "Summer24"),
         ("X-Auth-Token: Bearer SECRET was refused", "Summer"),
         ("define( 'DB_PASSWORD', 'SECRET' );", "Summer24"),
         ('settings.put("password","SECRET");', "Summer24"),
@@ -952,3 +959,13 @@ def test_key_is_removed_from_lines_with_a_prefix() -> None:
 
 def test_section_of_yaml_with_secrets_is_removed_from_its_lines() -> None:
     assert redact_lines(["secrets:", "  db: Summer24", "port: 25"]) == ["secrets:", REDACTED, "port: 25"]
+
+
+def test_sentence_about_secrets_is_not_taken_for_a_section() -> None:
+    lines = ["Could not load credentials:", "  permission denied"]
+    assert redact_lines(lines) == lines
+
+
+def test_query_with_an_email_address_is_not_taken_for_a_password() -> None:
+    for start in ('{"url":"https://shop","path":"/reset', "http://[::1]:8000/reset", "https://shop"):
+        assert hide_queries(f"{start}?t=12:30&email=ann@example.org") == f"{start}?…"

@@ -35,7 +35,8 @@ class Pull(msgspec.Struct, frozen=True, kw_only=True):
     created_at: float  # Unix seconds
     closed_at: float  # 0 while open
     copilot_fixes: tuple[int, ...] = ()  # the issues that it closes, if Copilot opened it
-    outsider: str = ""  # login of its author, unless that is an app or has triage access
+    # login of its author; empty for an app, and for a member that `check_member` accepts
+    outsider: str = ""
     member: str = ""  # login of its author, if that is a member or a collaborator
 
     def is_by_stranger(self, own_login: str) -> bool:

@@ -27,9 +27,8 @@ _PASSWORD_OPTION = lazy_pattern(
     r"(?<![^\s'\"])(?:-[A-Za-z]{0,8}u(?=[ '\"])|--(?:proxy-)?user\b|-[uUpPaw]) ?"
 )
 _COLOUR = lazy_pattern(r"\x1b(?:\[(?!redacted\])[0-9;?]{0,32}+[A-Za-z]|\(B)")
-_ESCAPED_COLOUR = lazy_pattern(
-    r"\\{1,4}(?:x1|u001)[bB](?:\[[0-9;]{0,32}+[mK]|\(B)"
-)  # in a `repr` or in JSON
+# A `repr` and JSON write colours with escapes.
+_ESCAPED_COLOUR = lazy_pattern(r"\\{1,4}(?:x1|u001)[bB](?:\[[0-9;]{0,32}+[mK]|\(B)")
 
 
 def redact_text(text: str) -> str:

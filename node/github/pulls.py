@@ -107,7 +107,7 @@ def pull_of(wire: WirePull) -> Pull:
 
 
 async def check_member(session: Session, repository: str, pull: Pull) -> Pull:
-    """A member who may only read counts as an outsider. Only a pull request from our branches is worth the request."""
+    """A member without triage access counts as an outsider. This asks GitHub only about our own branches."""
     if not pull.member or not pull.branch.startswith(BRANCHES):
         return pull
     rights = await read_rights(session, ReadRights(repository, pull.member))

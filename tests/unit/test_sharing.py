@@ -178,7 +178,7 @@ def test_user_with_a_full_backlog_does_not_block_others(monkeypatch: pytest.Monk
 
 
 def test_user_with_two_ids_does_not_use_up_the_reserve() -> None:
-    """Everybody who has the key for Sentry SDKs can also report as the unknown user."""
+    """The key for Sentry SDKs lets any user report as the unknown user, too."""
     desk = Desk(github(), caps=Caps(6, 6))
     for number in range(100, 160):
         desk.see(number, user=NEIGHBOUR if number % 3 else 65_534)

@@ -57,12 +57,15 @@ class Ledger:
         self._larger: set[str] = set()  # groups that may have several signatures
         self._related: dict[str, set[str]] = {}  # signatures by related key
         self._changed: set[str] = set()
+        self._bytes = 0  # of the bodies of all pages
 
     def put(self, page: Page, tallies: list[Tally]) -> bool:
         """Merge a page that was checked. Returns whether anything changed."""
         key = page.key
-        if key.window < self.horizon or not newer(page, self.page(key)):
+        replaced = self.page(key)
+        if key.window < self.horizon or not newer(page, replaced):
             return False
+        self._bytes += len(page.body) - (len(replaced.body) if replaced else 0)
         gone = {tally.key: tally for tally in self.tallies_of(key)}
         self._pages[key] = page, tallies
         for tally in tallies:
@@ -95,7 +98,12 @@ class Ledger:
         for key in keys:
             for tally in self.tallies_of(key):
                 self._remove(key, tally)
-            self._pages.pop(key, None)
+            if content := self._pages.pop(key, None):
+                self._bytes -= len(content[0].body)
+
+    def estimate_memory(self) -> int:
+        """Bytes that the pages and their tallies need. The factors are measured."""
+        return 8 * self._bytes + 1_000 * len(self._errors)
 
     def take_changed(self) -> set[str]:
         """The signatures that changed since the last call."""

@@ -1,10 +1,12 @@
-"""Writes the pages of this node.
+"""Writes the pages of this node, and shares their places among users and services.
 
-A node tells about 4,000 errors apart in a window. Nobody can take all of this room. A user gets at most three times
-the free room, and a service at most three times the room that its user may still take. So a storm always leaves
-room for other services and users. Errors that are critical or were seen before may take almost all of it. If other
-users have taken the room, each user still gets 500 places, and the pages become larger. Errors without room are
-counted in one tally, which is shown and never filed.
+Each user has room for about 4,000 errors. A quarter of the used room becomes free again in each window, and less
+if the counts of the fleet need much memory. A storm in one service leaves some of this room to the other services, and
+the last quarter is only for errors that are critical or were seen before.
+
+The pages of a window hold twice that room. A user gets no further place if it has as many as are free. So a storm takes
+about half of the places that others have left. Errors without a place are counted in one tally, which is shown and
+never filed.
 """
 
 from collections import Counter
@@ -27,14 +29,14 @@ from aggregator.counts.page import (
 from aggregator.counts.tally import OTHER, OTHERS, Key, Seen, Tally, add
 
 PER_PAGE = 32  # tallies: then a page usually fits one gossip message
-ROOM = PAGES * PER_PAGE - 1  # errors of one window; one place is for the overflow
-GUARANTEED = 500  # errors of each user in a window
-EXTRA = PAGES * (TALLIES - PER_PAGE)  # places beyond `ROOM`, which only the guarantee gives
-SHARE = 3  # times what is free
-URGENT_SHARE = 11  # the same for errors that are critical or were seen before: a sender can choose both
-RESERVED = ROOM // 32  # errors that are critical or were seen before may take all but this
-# of what a user had in a window counts in the next one, so that a storm of hours needs less memory
-KEPT = 0.75
+PLACES = PAGES * TALLIES - 1  # of all users in a window; one more is for the overflow
+ROOM = PLACES // 2  # of one user
+RESERVED = ROOM // 4  # of that room, for errors that are critical or were seen before
+URGENT_SHARE = 1.25  # for these errors, a user takes at most so many times the free places
+SERVICE_SHARE = 12  # a service takes at most so many times the room that it leaves to the others
+REFILL = 0.25  # of the used room, in each window
+MEMORY = 512 * 2**20  # bytes that the counts of the fleet may need before the refill slows down
+HALVING = 128 * 2**20  # further bytes that halve the refill
 SERVICES = 32  # of one signature and user in a window; further ones are counted together
 MEMBERS = 8  # signatures of one group and user in a window; further ones are counted under the name of the group
 CRITICAL = limits.SEVERITIES.index("critical")
@@ -54,35 +56,40 @@ class PageWriter:
         self._places: dict[Key, int] = {}  # the number of the page of each tally
         self._services = Counter[tuple[str, int]]()  # of each signature and user
         self._members = Counter[tuple[str, int]]()  # of each group and user
-        self._users = Counter[int]()  # places of each user in this window alone
-        self._extra = 0  # places that the guarantee has given in this window
-        # places of all: (), a user: (uid,), a service: (uid, name)
-        self._taken = Counter[tuple[int | str, ...]]()
+        self._users = Counter[int]()  # places of each user in this window
+        self._used = Counter[tuple[int | str, ...]]()  # room, by (user,) and by (user, service)
 
     def is_ahead_of(self, now: float) -> bool:
         """Whether the clock was far ahead when this wrote last. Other nodes refuse such pages for now."""
         return window_at(now, self._length) + FUTURE < self._window
 
-    def write(self, batch: Iterable[Seen], now: float, known: Callable[[str], bool]) -> list[Content]:
-        """Count `batch`. Returns the pages that changed. `known`: whether a signature was seen before."""
+    def write(
+        self, batch: Iterable[Seen], now: float, known: Callable[[str], bool], memory: int = 0
+    ) -> list[Content]:
+        """Count `batch`. Returns the pages that changed.
+
+        `known`: whether a signature was seen before. `memory`: bytes that the counts of the fleet need.
+        """
         window = window_at(now, self._length)
         if window > self._window:  # if the clock was set back a little, the last window goes on
+            self._refill((window - self._window) // self._length, memory)
             self._begin(window)
         changed = {self._count(seen, known) for seen in batch}
         return [self._page(number) for number in sorted(changed)]
 
+    def _refill(self, windows: int, memory: int) -> None:
+        refill = REFILL * 0.5 ** (max(memory - MEMORY, 0) / HALVING)
+        for who, count in list(self._used.items()):
+            self._used[who] = int(count * (1 - refill) ** windows)
+        self._used = +self._used  # without zeros
+
     def _begin(self, window: int) -> None:
-        windows = (window - self._window) // self._length
-        for who, count in list(self._taken.items()):
-            self._taken[who] = int(count * KEPT**windows)
-        self._taken = +self._taken  # without zeros
         self._window = window
         self._pages, self._places = [], {}
         self._sequences.clear()
         self._services.clear()
         self._members.clear()
         self._users.clear()
-        self._extra = 0
 
     def _count(self, seen: Seen, known: Callable[[str], bool]) -> int:
         """Add occurrences to their tally. Returns the number of its page."""
@@ -95,11 +102,7 @@ class PageWriter:
             if seen.signature != seen.group and self._members[member] >= MEMBERS:
                 together = replace(seen, signature=seen.group, samples=())
                 return self._count(together, known)
-            if self._has_room(seen, known):
-                self._taken.update([(), (seen.user,), (seen.user, seen.service)])
-            elif self._is_guaranteed(seen.user):
-                self._extra += 1
-            else:
+            if not self._has_room(seen, known):
                 return self._count(_overflow(seen), known)
             self._take_place(key)
             self._members[member] += 1
@@ -111,26 +114,21 @@ class PageWriter:
     def _has_room(self, seen: Seen, known: Callable[[str], bool]) -> bool:
         if seen.signature == OVERFLOW_NAME:
             return True
-        free = ROOM - self._taken[()]
-        has_share = free > RESERVED and self._taken[seen.user,] < URGENT_SHARE * free
-        if has_share and (seen.severity == CRITICAL or known(seen.signature)):
-            return True
-        left = SHARE * free - self._taken[seen.user,]
-        return self._taken[seen.user, seen.service] < SHARE * left
-
-    def _is_guaranteed(self, user: int) -> bool:
-        """The guarantee protects a user from others. It gives no more room to the storm of a single user."""
-        others = self._taken[()] - self._taken[user,]
-        return self._users[user] < GUARANTEED <= others and self._extra < EXTRA
+        free, left = PLACES - len(self._places), ROOM - self._used[seen.user,]
+        if seen.severity == CRITICAL or known(seen.signature):
+            return left > 0 and self._users[seen.user] < URGENT_SHARE * free
+        has_share = self._used[seen.user, seen.service] < SERVICE_SHARE * (left - RESERVED)
+        return has_share and self._users[seen.user] < free
 
     def _take_place(self, key: Key) -> None:
-        signature, _, user = key
+        signature, service, user = key
         number = len(self._places) // PER_PAGE % PAGES
         if number == len(self._pages):
             self._pages.append({})
         self._places[key] = number
         self._services[signature, user] += 1
         self._users[user] += 1
+        self._used.update([(user,), (user, service)])
 
     def _page(self, number: int) -> Content:
         self._sequences[number] += 1

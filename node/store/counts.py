@@ -87,7 +87,9 @@ class CountStore:
             now = self._clock.now()
             if self._writer.is_ahead_of(now):
                 self._begin_incarnation()
-            written = self._writer.write(seen, max(now, self.ledger.horizon), self.known)
+            written = self._writer.write(
+                seen, max(now, self.ledger.horizon), self.known, self.ledger.estimate_memory()
+            )
             pages = [page for page, _ in written]
             change = [
                 put_pages(pages),

@@ -8,9 +8,10 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from aggregator.counts import affected
+from aggregator.counts.ledger import Ledger
 from aggregator.counts.page import BODY_BYTES, PAGES, TALLIES, Page, read_body, write_body
 from aggregator.counts.tally import NAMES, OTHER, Seen, Tally, group_of
-from aggregator.counts.writer import CRITICAL, EXTRA, MEMBERS, OVERFLOW, ROOM, SERVICES, PageWriter
+from aggregator.counts.writer import CRITICAL, MEMBERS, OVERFLOW, PLACES, ROOM, SERVICES, PageWriter
 from tests.unit.factories import ALICE, name, seen
 
 LENGTH = 900
@@ -25,9 +26,13 @@ class Pages:
         self.pages: dict[tuple[int, int], list[Tally]] = {}
 
     def write(
-        self, batch: Iterable[Seen], now: float = NOW, known: frozenset[str] = frozenset()
+        self,
+        batch: Iterable[Seen],
+        now: float = NOW,
+        known: frozenset[str] = frozenset(),
+        memory: int = 0,
     ) -> list[Page]:
-        written = self.writer.write(batch, now, known.__contains__)
+        written = self.writer.write(batch, now, known.__contains__, memory)
         for page, tallies in written:
             assert read_body(page.body) == tallies
             assert page.key.number < PAGES
@@ -152,7 +157,7 @@ def test_long_storm_of_critical_errors_leaves_space_for_the_known_errors_of_anot
         assert pages.places(now)[8, ""] == 100
 
 
-def test_storms_of_two_users_leave_the_guaranteed_space_to_a_third() -> None:
+def test_storms_of_two_users_leave_space_to_a_third() -> None:
     pages, usual = Pages(), storm(300, user=8)
     for window in range(8):
         now = NOW + window * LENGTH
@@ -162,7 +167,7 @@ def test_storms_of_two_users_leave_the_guaranteed_space_to_a_third() -> None:
         assert pages.places(now)[8, ""] == 500
 
 
-def test_guarantee_for_two_storms_takes_no_space_from_critical_errors() -> None:
+def test_storms_of_two_users_take_no_space_from_critical_errors() -> None:
     pages = Pages()
     for window in range(15):
         now = NOW + window * LENGTH
@@ -172,12 +177,38 @@ def test_guarantee_for_two_storms_takes_no_space_from_critical_errors() -> None:
         assert pages.places(now)[7, "web"] == 5
 
 
+def test_storms_of_two_users_leave_space_to_a_user_who_has_many_errors_already() -> None:
+    pages = Pages()
+    pages.write(storm(900, user=8))
+    for user in (6, 7):
+        pages.write(storm(start=10_000, user=user, severity=CRITICAL))
+    pages.write(storm(250, 1_000, user=8))
+    assert pages.places()[8, ""] == 1_150
+
+
+def test_storm_of_a_day_on_fifty_machines_fits_into_memory_and_leaves_space_for_others() -> None:
+    """One writer stands for each of the machines."""
+    pages, ledger = Pages(), Ledger()
+    usual = storm(10, 900_000, user=8)
+    for window in range(104):
+        now, memory = NOW + window * LENGTH, 50 * ledger.estimate_memory()
+        batch = [*storm(1_000, window * 1_000, user=7, service="crawler", title="x" * 80), *usual]
+        for page in pages.write(batch, now, memory=memory):
+            ledger.put(page, read_body(page.body))
+        assert pages.places(now)[8, ""] == 10
+    assert 50 * ledger.estimate_memory() < 1.5 * 2**30
+    pages.write(storm(100, 500_000, user=7, service="web"), NOW + 104 * LENGTH, memory=2**30)
+    assert pages.places(NOW + 104 * LENGTH)[7, "web"] == 100
+    ledger.drop([page.key for page in ledger.pages()])
+    assert ledger.estimate_memory() == 0
+
+
 def test_storms_of_very_many_users_fit_into_the_pages() -> None:
     """`Pages` reads each page as another node would."""
     pages = Pages()
     for user in range(30):
         pages.write(storm(600, user=user))
-    assert ROOM // 2 + EXTRA < len(pages.tallies()) <= PAGES * TALLIES
+    assert PLACES <= len(pages.tallies()) <= PAGES * TALLIES
     assert pages.counts().total() == 30 * 600
 
 

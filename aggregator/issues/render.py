@@ -189,14 +189,17 @@ def title(bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings) 
     kind, message, function = _words(bundle.total.title, record)
     services = bundle.total.services
     values = {
-        "type": kind,
+        "type": redact_strictly(kind),
         "message": short(redact_strictly(message), MESSAGE_CHARS),
         "function": function,
         "service": max(services, key=lambda name: (services[name], name), default=""),
         "severity": limits.SEVERITIES[bundle.total.severity],
     }
     text = fill(settings.title if message else _MESSAGE.sub("", settings.title), values)
-    return short(one_line(redact_text(_DANGLING.sub("", text) or kind)), TITLE_CHARS) or bundle.group
+    return (
+        short(one_line(redact_text(_DANGLING.sub("", text) or values["type"])), TITLE_CHARS)
+        or bundle.group
+    )
 
 
 def _words(known: str, record: ErrorRecord | None) -> tuple[str, str, str]:

@@ -13,6 +13,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator
 from functools import lru_cache
+from itertools import chain
 
 from aggregator.redact.shapes import REDACTED, lazy_pattern
 from aggregator.steps import Slowly
@@ -125,6 +126,11 @@ _GENERATED = lazy_pattern(
     r"(?!\$[({]|\{\{|os\.|\[)(?=\S{0,127}[a-z])(?=\S{0,127}[A-Z])"
     r"[^\s\"'`\\]{8,128}+(?<![,;.])(?='?(?!\S))"
 )
+# After a password's name, a word without five small letters in a row may be generated, even if it looks like code.
+_PASSWORD_WORD = lazy_pattern(
+    r"(?i:--password |(?:passw(?:or)?d|pwd)[\"']?(?:=|: ))[\"']?"
+    r"(?P<value>(?>(?:(?![a-z]{5}|&[a-z_]{2,32}+=|</)[^\s\"'`\\;,]){8,128}))(?![a-z])"
+)
 
 # A closing mark ends an unquoted value, unless more of it follows that does not look like the next pair.
 _BARE = _SAME_LINE + (
@@ -208,9 +214,9 @@ _AFTER_FLAG = lazy_pattern(
 
 def hide_assigned(text: str) -> Slowly[str]:
     """`text` without the values of secret names."""
-    # Both read the original text, because one may hide a name that the other needs.
+    # All read the original text, because one may hide a name that another needs.
     spans = yield from _find_assigned(text)
-    for span in _find_entries(text):
+    for span in chain(_find_entries(text), _find_generated(text)):
         spans.append(span)
         yield
     parts: list[str] = []
@@ -258,6 +264,14 @@ def _find_entries(text: str) -> Iterator[Span]:
         is_harmless = _EMPTY().match(value) or (_NUMBER().match(value) and is_quantity(name))
         if not is_harmless and _is_secret_after_name(name, value):
             yield start, end
+
+
+def _find_generated(text: str) -> Iterator[Span]:
+    """Generated passwords, whose punctuation would end the value early: `password=a(9X&b:c`."""
+    for word in _PASSWORD_WORD().finditer(text):
+        value, start = word["value"], word.start("value")
+        if value.lower() != value != value.upper():
+            yield start, start + len(value.rstrip(")]}>."))
 
 
 def _hide_parameters(text: str) -> str:

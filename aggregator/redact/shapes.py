@@ -273,7 +273,7 @@ SHAPES: tuple[Shape, ...] = (
     # the address of a MySQL database in Go
     Shape(
         "@tcp(|@unix(",
-        r":(?!//)(?:[^\s:\"']{0,64}+:){0,2}[^\s:\"']{1,256}@(?=tcp\(|unix\()",
+        r":(?!//|@tcp|@unix)(?:[^\s:\"']{0,64}+:){0,2}[^\s:\"']{0,256}@(?=tcp\(|unix\()",
         f":{REDACTED}@",
     ),
     # ODBC and JDBC put a password in braces, so it looks like the placeholder of a template.

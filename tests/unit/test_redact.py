@@ -589,6 +589,16 @@ def test_generated_password_in_a_variable_is_removed_with_its_punctuation(passwo
     assert redact_text(f"env DB_PASSWORD={password} ./run") == f"env DB_PASSWORD={REDACTED} ./run"
 
 
+@pytest.mark.parametrize(
+    "password", ["k(Zebra7q", "=cRh%hcF8zk$", "&K60Re3=o1OC6b", "Wq)6x=X-+J4T:", "<Ecf!gDYKH"]
+)
+@pytest.mark.parametrize(
+    "form", ["user=app password=%s dbname=x", "tool --password %s -v", "a:%s@tcp(db)/x"]
+)
+def test_generated_password_is_removed_even_if_it_looks_like_code(form: str, password: str) -> None:
+    assert redact_text(form % password) == form % REDACTED
+
+
 def test_entry_in_a_variable_of_a_sentry_sdk_loses_its_value() -> None:
     assert "Zebra" not in redact_text("""[{"name":"'DB_PASSWORD'","value":"'Zebra7horse'"}]""")
 

@@ -364,6 +364,10 @@ def test_the_default_title_is_the_one_that_the_nodes_agree_on(known: str):
     assert {title_of(known, record) for record in (RECORD, other, None)} == {known}
 
 
+def test_random_word_in_the_type_does_not_reach_the_title():
+    assert title_of("Xq7Zk2Vb9Wm4Jt8Lp3Rd: failed", None).startswith("[redacted")
+
+
 def test_title_follows_its_template():
     known = "ValueError: order <n> has no owner in db.get"
     assert (

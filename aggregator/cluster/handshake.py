@@ -48,9 +48,12 @@ def read_refusal(answer: bytes) -> str:
         return ""
 
 
-def admit(replica: Replica, peer: str, hello: Hello | None, now: float) -> Member | Refusal:
+def admit(
+    replica: Replica, peer: str, hello: Hello | None, now: float, is_synced: bool = True
+) -> Member | Refusal:
     """The membership of `peer`, whose connection proves its id. A good invitation makes it a member now.
 
+    A node that has not synced admits nobody, because it may not know yet that the invitation is used up or banned.
     Save a new membership before you answer.
     """
     length, roster = replica.node.length, replica.roster
@@ -68,6 +71,8 @@ def admit(replica: Replica, peer: str, hello: Hello | None, now: float) -> Membe
     reason = _learn(roster, shown, hello.path)
     if reason is Reason.NOT_LET_IN and roster.admitted(shown) is None:
         reason = _check_invitation(roster, replica.peer, shown, now)
+        if reason is None and not is_synced:
+            reason = Reason.NOT_LET_IN
         if reason is None:
             roster.add(vouch(shown, replica.peer, now, replica.node.sign))
     banned = roster.why_not(peer)

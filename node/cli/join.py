@@ -22,6 +22,7 @@ from node.cluster.join import ask_to_join, check_joinable, membership_for, save_
 from node.identity import Identity, load_or_make, verify_key
 
 TEST_SECONDS = 10.0  # for one address; all are tested at once
+RETRIES = 5  # a second apart: a node that has just started admits nobody until it has synced
 PASTE_SECONDS = 1.0  # without a further character, until the last line is believed to be complete
 CTRL_D = b"\x04"
 EXPOSED = (
@@ -152,7 +153,13 @@ async def ask_members(request: Member, token: Token, node: Identity, tested: Seq
         return await ask_address(address, psk_of(token), key, TEST_SECONDS, protocol, question)
 
     answered = [each.address for each in tested if each.answered]
-    return await ask_to_join(request, token.length, answered, ask)
+    member = await ask_to_join(request, token.length, answered, ask)
+    for _ in range(RETRIES):
+        if member.signature or not answered:
+            break
+        await trio.sleep(1)
+        member = await ask_to_join(request, token.length, answered, ask)
+    return member
 
 
 def psk_of(token: Token) -> str:

@@ -31,6 +31,10 @@ BARRED = 30.0  # seconds for which a refused peer may not come back
 # strangers in this time: far more than a machine with a wrong invitation causes
 CROWD, CROWD_SECONDS = 50, 600.0
 REMEDY = "ask for a new invitation (aggregator invite), run aggregator join, and restart this node"
+REMEDIES = {
+    Reason.OTHER_PROTOCOL.name: "update the older node",
+    Reason.NOT_LET_IN.name: "this node asks again; a member admits it after it has caught up with the fleet",
+}
 
 log = structlog.get_logger("handshake")
 
@@ -153,13 +157,14 @@ class Handshake:
                 "a fleet member refused this node",
                 peer=peer,
                 reason=f"this node {reason}",
-                remedy="update the older node" if refused == Reason.OTHER_PROTOCOL.name else REMEDY,
+                remedy=REMEDIES.get(refused, REMEDY),
             )
             await self._network.disconnect(peer)
 
     async def _admit(self, peer: str, hello: Hello | None) -> Member | Refusal:
         """The membership of a neighbour, which is saved and made known to all nodes. Raises `StoreError`."""
-        found = admit(self._replica, peer, hello, self._clock.now())
+        is_synced = self._first_sync.is_done(self._clock.elapsed())
+        found = admit(self._replica, peer, hello, self._clock.now(), is_synced)
         if isinstance(found, Member):
             await self._publish([found, *self._replica.roster.path(peer)])
             return found

@@ -70,6 +70,19 @@ async def test_only_a_node_that_knows_no_other_one_skips_the_first_sync(tmp_path
         assert not carol.mesh.election.is_synced()
 
 
+async def test_a_node_admits_nobody_before_it_has_synced(tmp_path: Path) -> None:
+    """It may not know yet that the invitation is used up."""
+    founders = Founders()
+    async with node(founders, tmp_path / "alice") as alice:
+        gone = alice.address
+    async with (
+        node(founders, tmp_path / "bob", gone) as bob,
+        node(founders, tmp_path / "mallory", bob.address, asking=True),
+    ):
+        await until(lambda: bob.mesh.handshake.refused["NOT_LET_IN"] > 0)
+        assert len(bob.mesh.replica.roster.members()) == 1
+
+
 async def test_a_new_member_survives_a_full_disk_at_its_first_start(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

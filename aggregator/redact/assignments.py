@@ -144,6 +144,11 @@ _VALUE = lazy_pattern(
     rf"|(?P<box>(?:\[\]\w{{1,16}}+\{{|[\[({{])(?!redacted\]|\{{)[^\])}}]{{0,{_JUDGED}}}+[\])}}]?+)"
     rf"|(?P<bare>(?>(?:{_BARE}){{1,{_JUDGED}}}))"
 )
+# The type before an object that contains a string: `Secret(value='…')`, `Map(1) { 'db' => '…' }`.
+_OBJECT = lazy_pattern(
+    r"(?:<?[A-Z][\w.:]{0,64}+(?:\(\d{1,9}\)(?= \{))?|bytearray|defaultdict|bless|\[Object: null prototype\])"
+    r"(?=(?:[(\[]| ?\{)[^)\]}\n]{0,64}[\"'])|Optional(?=\[[^\]]{0,64}\d)"
+)
 _REST = lazy_pattern(rf"(?>(?:{_BARE})*)")
 # The brackets of a list or map, and what only looks like them: its strings, and the `[]` of a type in Go.
 _BRACKET = lazy_pattern(
@@ -338,6 +343,8 @@ def _find_value(text: str, pair: Match) -> Span | None:
         return None
     if value["open"]:
         return _find_quoted(text, pair, value)
+    if (kind := _OBJECT().match(text, value.start())) and not _is_ordinary_object(pair):
+        return value.start(), _find_box_end(text, kind.end())
     if pair["close"] and text.startswith((f"{REDACTED},", f"{REDACTED}}}"), value.start()):
         return None  # a list that is hidden already; the next header follows
     is_list = value["box"] and value[0].startswith("[")  # Go and Node.js show a header as a list
@@ -348,6 +355,13 @@ def _find_value(text: str, pair: Match) -> Span | None:
         return None
     end = _find_box_end(text, value.start()) if value["box"] else value.end()
     return value.start(), _find_end(_REST, text, end)
+
+
+def _is_ordinary_object(pair: Match) -> bool:
+    """Whether the name belongs to source code, a map or a parser: `key = RSA.load('a.pem')`, `token: Name('x')`."""
+    if pair["sep"] == " = ":
+        return not _PASSWORD().search(pair["name"])
+    return not pair["close"] and pair["name"] in ("key", "keys", "token", "tokens")
 
 
 def _find_box_end(text: str, start: int) -> int:

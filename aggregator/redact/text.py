@@ -17,7 +17,9 @@ _QUERY = lazy_pattern(
 )
 _KEY_LINE = lazy_pattern(r"[A-Za-z0-9+/]{16,76}+={0,2}|[A-Za-z0-9+/]{1,16}+={1,2}")
 _SECTIONS = ("secrets:", "passwords:", "credentials:")  # of YAML
-_OPENING = lazy_pattern(r"(?<![\w.\-])(?P<name>[\w.\-]{1,64}+)['\"]? ?(?:=>|[:=]) ?[\[{]\Z")
+_OPENING = lazy_pattern(
+    r"(?<![\w.\-])(?P<name>[\w.\-]{1,64}+)['\"]? ?(?:=>|[:=]) ?(?:[\[{]|[A-Z]\w{0,64}+(?:\(| \{))\Z"
+)
 _NAME_FIELD = lazy_pattern(r"(?:[nN]ame|[kK]ey)['\"]?: ['\"]?(?P<name>[\w.\-/:]{1,64}+)['\"]?,?\Z")
 _VALUE_FIELD = lazy_pattern(r"\A\s*+['\"]?(?:Parameter)?[vV]alue['\"]?: ")
 _PROGRAM = lazy_pattern(
@@ -95,7 +97,7 @@ def _hide_blocks(lines: list[str]) -> list[str]:
         if outer is not None and indentation > outer:
             lines[number] = REDACTED
             continue
-        opening = _OPENING().search(line[-OPTION_CHARS:]) if line.endswith(("[", "{")) else None
+        opening = _OPENING().search(line[-OPTION_CHARS:]) if line.endswith(("[", "{", "(")) else None
         is_secret = line.strip() in _SECTIONS or (opening and is_secret_name(opening["name"]))
         outer = indentation if is_secret else None
     return lines

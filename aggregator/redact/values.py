@@ -44,6 +44,7 @@ _ABOUT_SECRET = lazy_pattern(
 _ORDINARY = lazy_pattern(
     r"(?:[A-Z]?[a-z_\-]{0,15}|[A-Z_]{0,15}|\d*+[.:][\d.:]++|[.~]*/[\w.\-]*/[\w.\-/]*|/[a-z]+)\Z"
 )
+_NAME = lazy_pattern(r"(?i)(?:x-[a-z\-]{1,32}|(?:api|access|auth)[_\-]?(?:key|token))\Z")
 # up to the last `@` of a URL; `host:443/path@1` has no password
 _URL_PASSWORD = lazy_pattern(r"://[^\s/:]{0,256}+:(?!\d{1,5}+[/?#])((?:(?!://)\S){1,256})@")
 # the marks that stay in a URL: none, and those of `urllib`, JavaScript and `requests`
@@ -86,8 +87,13 @@ def find_secret_values(variables: Mapping[str, str]) -> list[str]:
         if is_secret and "://" not in value and not (value.isdigit() and is_quantity(name)):
             # configparser prints what follows `%`
             found.update((value.strip(), value.partition("%")[2], *_find_lines(value)))
-    secrets = [each for each in found if len(each) >= SECRET_CHARS and not _ORDINARY().match(each)]
+    secrets = [each for each in found if len(each) >= SECRET_CHARS and not _is_ordinary(each)]
     return sorted({form for each in secrets for form in _spell(each)}, key=len, reverse=True)
+
+
+def _is_ordinary(value: str) -> bool:
+    """A name such as `X-Api-Key` stays, too, because the patterns need it to find its value."""
+    return bool(_ORDINARY().match(value) or (_NAME().match(value) and is_secret_name(value)))
 
 
 def _find_lines(value: str) -> list[str]:

@@ -599,6 +599,31 @@ def test_generated_password_is_removed_even_if_it_looks_like_code(form: str, pas
     assert redact_text(form % password) == form % REDACTED
 
 
+@pytest.mark.parametrize(
+    "form",
+    [
+        '{"password": String("%s"), "user": "kept"}',
+        "Config(password=Secret(value='%s'), user='kept')",
+        "{'password': bytearray(b'%s'), 'user': 'kept'}",
+        "{'cookies': ImmutableMultiDict([('sid', '%s')]), 'user': 'kept'}",
+        "{ secrets: Map(1) { 'db' => '%s' }, user: 'kept' }",
+        "{ cookies: [Object: null prototype] { sid: '%s' }, user: 'kept' }",
+        "{ credentials: Login { value: '%s' }, user: 'kept' }",
+        "Config[password=Optional[%s], user=kept]",
+        'Config {\n    password: Some(\n        "%s",\n    ),\n    user: "kept",\n}',
+    ],
+)
+def test_object_under_a_secret_name_is_removed(form: str) -> None:
+    clean = "\n".join(redact_lines((form % "Zebra7horse").splitlines()))
+    assert "Zebra" not in clean
+    assert "kept" in clean
+
+
+def test_variable_that_names_a_header_does_not_count_as_a_secret() -> None:
+    known = find_secret_values({"API_KEY_FIELD": "X-Api-Key"})
+    assert make_private("X-Api-Key: Zebra7horse", known=known) == f"X-Api-Key: {REDACTED}"
+
+
 def test_entry_in_a_variable_of_a_sentry_sdk_loses_its_value() -> None:
     assert "Zebra" not in redact_text("""[{"name":"'DB_PASSWORD'","value":"'Zebra7horse'"}]""")
 

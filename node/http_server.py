@@ -192,8 +192,8 @@ class HttpServer:
         """
         time, greedy = Slice(), set[int]()
         while not time.is_over():
-            sock, address = listening.accept()
-            user = user_of_tcp(address, sock.getsockname())
+            sock, _ = listening.accept()
+            user = user_of_tcp(sock)
             if user in greedy:
                 sock.close()
                 continue

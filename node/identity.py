@@ -32,7 +32,8 @@ COPIED = "This state directory came from another machine"
 
 SUBORDINATE = Path("/etc/subuid")
 UNKNOWN_USER = 2**32 - 1  # the kernel gives this id to no user; real programs run as `nobody`
-_NETLINK_SOCK_DIAG, _SOCK_DIAG_BY_FAMILY, _NLM_F_REQUEST, _TCP_LISTEN = 4, 20, 1, 10
+_NETLINK_SOCK_DIAG, _SOCK_DIAG_BY_FAMILY, _NLM_F_REQUEST = 4, 20, 1
+_CONNECTED = (1, 4, 5)  # the TCP states ESTABLISHED, FIN_WAIT1 and FIN_WAIT2
 # length, type and flags of the message; family and protocol; two ports, two addresses and the cookie
 _DIAG_REQUEST = struct.Struct("=IHH8x BB6x 2s2s16s16s4xq")
 _DIAG_ANSWER = struct.Struct("=4xH10x xB62x II")  # type of the message; state; user and inode
@@ -188,11 +189,21 @@ def _machine() -> str:
         return ""
 
 
-def user_of_tcp(client: tuple[str, int], server: tuple[str, int]) -> int:
-    """The user who owns the client's end of a connection on this machine. The kernel tells it: see sock_diag(7).
+def user_of_tcp(accepted: socket.socket) -> int:
+    """The user who owns the client's end of a connection on this machine.
 
-    Returns `UNKNOWN_USER` if the client has closed its end, or if the kernel does not answer such requests.
+    Returns `UNKNOWN_USER` if the client has closed its end, or if the kernel does not tell.
     """
+    try:
+        user = _find_owner(accepted.getpeername(), accepted.getsockname())
+        accepted.getpeername()  # it fails after a reset; the address may then belong to another user
+    except OSError:
+        return UNKNOWN_USER
+    return user
+
+
+def _find_owner(client: tuple[str, int], server: tuple[str, int]) -> int:
+    """See sock_diag(7)."""
     family = socket.AF_INET6 if ":" in client[0] else socket.AF_INET
     head = (_DIAG_REQUEST.size, _SOCK_DIAG_BY_FAMILY, _NLM_F_REQUEST, family, socket.IPPROTO_TCP)
     ports = [end[1].to_bytes(2) for end in (client, server)]
@@ -205,7 +216,7 @@ def user_of_tcp(client: tuple[str, int], server: tuple[str, int]) -> int:
     except (OSError, struct.error):
         return UNKNOWN_USER
     # a closed socket has no inode, and seems to belong to root
-    found = kind == _SOCK_DIAG_BY_FAMILY and state != _TCP_LISTEN and inode
+    found = kind == _SOCK_DIAG_BY_FAMILY and state in _CONNECTED and inode
     return user_behind(uid) if found else UNKNOWN_USER
 
 

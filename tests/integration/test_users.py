@@ -49,25 +49,37 @@ def test_connections_datagrams_and_spool_files_are_those_of_the_user(tmp_path: P
 
 def test_kernel_names_the_user_of_a_tcp_connection_until_the_client_closes_it() -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
-        server = listener.getsockname()
-        with socket.create_connection(server) as connection:
-            client = connection.getsockname()
+        connection = socket.create_connection(listener.getsockname())
+        with connection, listener.accept()[0] as accepted:
             connection.shutdown(socket.SHUT_WR)
-            assert identity.user_of_tcp(client, server) == identity.user_behind(os.geteuid())
-        assert identity.user_of_tcp(client, server) == identity.UNKNOWN_USER
+            assert identity.user_of_tcp(accepted) == identity.user_behind(os.geteuid())
+            connection.close()
+            assert identity.user_of_tcp(accepted) == identity.UNKNOWN_USER
 
 
 def test_client_that_hides_its_socket_cannot_pose_as_a_real_user() -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener, socket.socket() as connection:
         connection.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, b"lo")
         connection.connect(listener.getsockname())
-        user = identity.user_of_tcp(connection.getsockname(), listener.getsockname())
+        with listener.accept()[0] as accepted:
+            user = identity.user_of_tcp(accepted)
     assert user not in {each.pw_uid for each in pwd.getpwall()} - {os.geteuid()}
 
 
-def test_unknown_connection_does_not_belong_to_the_user_who_listens_on_its_port() -> None:
+@pytest.mark.parametrize("listens", [False, True])
+def test_connection_that_was_reset_does_not_belong_to_the_next_user_of_its_port(listens: bool) -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
-        assert identity.user_of_tcp(listener.getsockname(), ("127.0.0.1", 1)) == identity.UNKNOWN_USER
+        server = listener.getsockname()
+        with socket.create_connection(server) as connection:
+            connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            client = connection.getsockname()
+        with listener.accept()[0] as accepted, socket.socket() as successor:
+            successor.bind(client)
+            if listens:
+                successor.listen()
+            else:
+                successor.connect(server)
+            assert identity.user_of_tcp(accepted) == identity.UNKNOWN_USER
 
 
 def test_ids_of_a_user_who_is_added_while_the_node_runs_belong_to_that_user() -> None:

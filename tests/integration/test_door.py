@@ -3,6 +3,7 @@
 from contextlib import AsyncExitStack
 from pathlib import Path
 
+import pytest
 import trio
 
 from aggregator.cluster.membership import Member
@@ -19,8 +20,9 @@ def knows(some: MeshNode, other: str) -> bool:
 
 
 async def test_a_new_member_admits_others_after_a_restart_although_the_first_node_is_gone(
-    tmp_path: Path,
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.setattr("aggregator.cluster.presence.FirstSync.ALONE", 1.0)
     founders = Founders(uses=3)
     with trio.fail_after(180):
         async with AsyncExitStack() as first:

@@ -80,19 +80,20 @@ class History:
         oldest = int(now // DAY) - KEPT_DAYS
         gone: list[DayKey] = []
         users: dict[tuple[int, str], list[DayKey]] = {}  # by user and group; "" stands for all groups
-        last: dict[str, DayKey] = {}  # of signatures that wait
+        last: dict[tuple[int, str], DayKey] = {}  # by user and group, of groups that wait
         for key, group, _ in sorted(self._rows.values(), key=lambda row: row[0].day):
             if group in waiting:
-                last[key.signature] = key
+                last[key.user, group] = key
             elif key.day < oldest:
                 gone.append(key)
                 continue
             users.setdefault((key.user, ""), []).append(key)
             users.setdefault((key.user, group), []).append(key)
+        needed = set(last.values())
         for (_, group), keys in users.items():
             most = GROUP_ROWS if group else ROWS
             if len(keys) > most:
-                keys.sort(key=lambda key: last.get(key.signature) == key)
+                keys.sort(key=needed.__contains__)
                 gone += keys[:-most]
         return list(dict.fromkeys(gone))
 

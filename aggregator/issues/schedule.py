@@ -185,8 +185,8 @@ def newly_due(
 ) -> Slowly[list[tuple[FactKey, Fact]]]:
     """Those of these groups that are due and not yet pending, with the fact that makes them pending.
 
-    A repository in which `WAITING` groups wait takes only those of users with fewer of them than another user, and at
-    most `WAITING` of each. A group without room is judged again when it occurs again.
+    A repository in which `WAITING` groups wait takes only those of users with fewer of them than another user, or with
+    less than a tenth. It takes at most `WAITING` of each. A group without room is judged again when it occurs again.
     """
     waiting = Counter(key.repository for key, fact in known.shared.facts() if is_open(fact))
     backlogs: dict[str, Counter[int]] = {}  # of full repositories: how many groups wait, by user
@@ -202,8 +202,8 @@ def newly_due(
                     backlogs[repository] = yield from _count_by_user(known, policy, repository, is_open)
                 users = _users_of(known, policy, group, repository)
                 backlog = backlogs[repository]
-                largest = min(max(backlog.values(), default=0), WAITING)
-                if users and all(backlog[user] >= largest for user in users):
+                most = min(max(WAITING // 10, *backlog.values(), 0), WAITING)
+                if users and all(backlog[user] >= most for user in users):
                     continue
                 backlog.update(users)
             waiting[repository] += 1

@@ -210,6 +210,18 @@ def test_errors_that_wait_forever_use_bounded_memory_and_are_not_forgotten(
     assert history.total([name(1)])
 
 
+def test_many_signatures_of_one_waiting_error_do_not_displace_another(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr("aggregator.counts.history.ROWS", 10)
+    history, one = History(), total([("alice", tally(1))])
+    assert one
+    history.put([(DayKey(name(0), "", 7, 1), name(0), one)])
+    history.put([(DayKey(name(number), "", 7, 2), "m1-1", one) for number in range(1, 20)])
+    history.remove(history.expired(3 * DAY, {name(0), "m1-1"}))
+    assert history.total([name(0)])
+
+
 def test_a_day_of_the_history_stays_small_and_counts_every_occurrence() -> None:
     history, days = History(), list[Total]()
     for number in range(96):

@@ -201,3 +201,14 @@ def test_errors_that_two_users_share_do_not_make_the_backlog_endless(
         desk.see(number, user=VICTIM)
     work(desk)
     assert len(desk.known.shared.waiting()) == 10
+
+
+def test_waiting_errors_whose_counts_are_gone_do_not_block_others(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr("aggregator.issues.schedule.WAITING", 20)
+    desk = routed()
+    for number in range(100, 120):
+        desk.known.shared.put_fact(FactKey(API, name(number)), Fact(IssueState.PENDING, 1.0))
+    desk.see(1, service="api", user=VICTIM)
+    assert [task.bundle.group for task in work(desk)[API]] == [name(1)]

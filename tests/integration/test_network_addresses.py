@@ -11,9 +11,10 @@ from node.cluster.network.addressbook import (
     MOST_PEERS,
     AddressBook,
 )
-from node.cluster.network.discovery import Addresses, PeerExchange, dialable
+from node.cluster.network.discovery import FEW_PEERS, Addresses, PeerExchange, dialable, learn_announced
 from node.cluster.network.links import Links
 from node.config.values import checked, multiaddr_of, split_peer
+from node.identity import from_seed
 from tests.integration.network_fleet import fleet_in, id_of, until
 
 ME, ALICE, BOB = id_of("me"), id_of("alice"), id_of("bob")
@@ -142,3 +143,11 @@ async def test_only_reached_peers_are_sent_to_others(tmp_path: Path) -> None:
     for asker, expected in ((BOB, [ALICE]), (ALICE, [])):
         answer = await exchange.answer(asker, msgspec.json.encode(Addresses([])))
         assert [peer.id for peer in msgspec.json.decode(answer, type=Addresses).peers] == expected
+
+
+def test_announcements_of_a_stranger_do_not_fill_the_address_book(tmp_path: Path) -> None:
+    book = book_in(tmp_path)
+    invented = [from_seed(bytes([number]) * 32).peer for number in range(50)]
+    for peer in (*invented, BOB):
+        learn_announced(book, BOB.__eq__, peer, [THERE])
+    assert list(book.peers) == [*invented[:FEW_PEERS], BOB]

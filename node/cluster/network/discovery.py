@@ -32,6 +32,7 @@ MOST_TOLD = 32  # peers in an answer
 DEADLINE = 5.0  # seconds for an answer
 LOOK_SECONDS = 0.5  # between two looks for new neighbours
 MOST_FOUND = 100  # peers found by multicast between two looks; the others are found again
+FEW_PEERS = 8  # an address book with fewer takes announcements of unknown peers, too
 TTL_SECONDS = 120
 
 log = structlog.get_logger("network")
@@ -152,7 +153,15 @@ class _Multicast:
         self._zeroconf.close()
 
 
-async def search_local_network(host: BasicHost, realm: str, book: AddressBook) -> None:
+def learn_announced(
+    book: AddressBook, is_member: Callable[[str], bool], peer_id: str, addresses: list[str]
+) -> None:
+    """Invented peers would keep this node busy dialling. But a new node knows no member, so it takes a few."""
+    if is_member(peer_id) or len(book.peers) < FEW_PEERS:
+        book.learn(peer_id, addresses)
+
+
+async def search_local_network(host: BasicHost, realm: str, book: AddressBook, links: Links) -> None:
     """Announce this node and learn where others are, until cancelled. Nodes see only those of their own realm."""
     name = hashlib.sha256(b"mdns " + realm.encode()).hexdigest()
     service = f"_p2p-{name[:8]}._udp.local."
@@ -169,7 +178,7 @@ async def search_local_network(host: BasicHost, realm: str, book: AddressBook) -
     try:
         while True:
             while found.peers:
-                book.learn(*found.peers.popleft())
+                learn_announced(book, links.is_member, *found.peers.popleft())
             await trio.sleep(LOOK_SECONDS)
     finally:
         with trio.CancelScope(shield=True):

@@ -207,7 +207,11 @@ class Network:
                     nursery.start_soon(self._book.keep_saved)
                     if settings.mdns:
                         nursery.start_soon(
-                            discovery.search_local_network, stack.host, settings.realm, self._book
+                            discovery.search_local_network,
+                            stack.host,
+                            settings.realm,
+                            self._book,
+                            self._links,
                         )
                     listens.set()
             finally:

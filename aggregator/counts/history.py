@@ -13,6 +13,7 @@ import msgspec
 from aggregator.counts.ledger import Ledger, discard
 from aggregator.counts.page import PageKey
 from aggregator.counts.tally import OTHER, ServiceFilter, Tally, Total, combine, group_of, total
+from aggregator.steps import Slowly
 
 DAY = 86_400  # seconds
 KEPT_DAYS = 30
@@ -72,7 +73,7 @@ class History:
             if key.signature not in self._days:
                 discard(self._signatures, group, key.signature)
 
-    def expired(self, now: float, waiting: Container[str] = ()) -> list[DayKey]:
+    def expired(self, now: float, waiting: Container[str] = ()) -> Slowly[list[DayKey]]:
         """Rows that are older than 30 days, and the oldest rows of a user with too many.
 
         Rows of groups that are `waiting` to be filed stay however old they are, and the last one of each goes last.
@@ -82,6 +83,7 @@ class History:
         users: dict[tuple[int, str], list[DayKey]] = {}  # by user and group; "" stands for all groups
         last: dict[tuple[int, str], DayKey] = {}  # by user and group, of groups that wait
         for key, group, _ in sorted(self._rows.values(), key=lambda row: row[0].day):
+            yield
             if group in waiting:
                 last[key.user, group] = key
             elif key.day < oldest:
@@ -91,6 +93,7 @@ class History:
             users.setdefault((key.user, group), []).append(key)
         needed = set(last.values())
         for (_, group), keys in users.items():
+            yield
             most = GROUP_ROWS if group else ROWS
             if len(keys) > most:
                 keys.sort(key=needed.__contains__)

@@ -20,7 +20,7 @@ from aggregator.counts.page import (
 )
 from aggregator.counts.tally import Seen
 from aggregator.counts.writer import PageWriter
-from node.clock import Clock
+from node.clock import Clock, run_in_slices
 from node.config.schema import Retention
 from node.store.store import (
     FastLock,
@@ -154,8 +154,8 @@ class CountStore:
                 await self._store.commit([put_history(rows), remove_pages(some)])
                 self.ledger.drop(some)
                 self.history.put(rows)
+        gone = await run_in_slices(self.history.expired(now, waiting))
         async with self._lock:
-            gone = self.history.expired(now, waiting)
             oldest = int((now - retention.samples) // DAY)
             change = [
                 remove_history(gone),

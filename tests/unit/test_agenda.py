@@ -115,7 +115,7 @@ def test_an_error_that_waits_for_months_is_remembered_until_it_is_filed() -> Non
     desk.tick()
     desk.world.now += 100 * DAY
     desk.tick()
-    gone = desk.known.history.expired(desk.world.now, waiting={name(1)})
+    gone = finish(desk.known.history.expired(desk.world.now, waiting={name(1)}))
     assert {key.signature for key in gone} == {name(2)}
     desk.known.history.remove(gone)
     desk.github.faults.refused = 0.0

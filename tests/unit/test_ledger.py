@@ -11,6 +11,7 @@ from aggregator.counts.history import DAY, NAMES, SAMPLES, DayKey, History
 from aggregator.counts.ledger import RELATED, Ledger
 from aggregator.counts.page import Origin, Page, PageKey, newer, read_body, write_body
 from aggregator.counts.tally import OTHER, Total, total
+from aggregator.steps import finish
 from tests.unit.factories import ALICE, BOB, CAROL, name, tally
 
 LENGTH = 900
@@ -177,7 +178,7 @@ def test_history_is_bounded_for_each_user(monkeypatch: pytest.MonkeyPatch) -> No
     mine = [DayKey(name(number), "", 7, 100 + number) for number in range(10)]
     others = [DayKey(name(number), "", 8, 100) for number in range(30, 33)]
     history.put([(key, key.signature, one) for key in mine + others])
-    gone = history.expired(120 * DAY, waiting={name(0)})
+    gone = finish(history.expired(120 * DAY, waiting={name(0)}))
     assert gone == mine[1:6]
     history.remove(gone)
     assert {name(number) for number in range(40) if history.signatures_of(name(number))} == {
@@ -192,7 +193,7 @@ def test_history_of_one_error_stays_small_if_a_user_invents_services() -> None:
     mine = [DayKey(name(1), f"job {number}", 7, 100 + number // 500) for number in range(2_000)]
     others = [DayKey(name(1), "web", 8, 100), DayKey(name(2), "web", 7, 100)]
     history.put([(key, key.signature, one) for key in mine + others])
-    assert history.expired(120 * DAY) == mine[:500]
+    assert finish(history.expired(120 * DAY)) == mine[:500]
 
 
 def test_errors_that_wait_forever_use_bounded_memory_and_are_not_forgotten(
@@ -203,7 +204,7 @@ def test_errors_that_wait_forever_use_bounded_memory_and_are_not_forgotten(
     assert one
     history.put([(DayKey(name(0), "", 7, 1), name(0), one)])
     history.put([(DayKey(name(1), "", 7, day), name(1), one) for day in range(100, 200)])
-    gone = history.expired(200 * DAY, waiting)
+    gone = finish(history.expired(200 * DAY, waiting))
     assert len(gone) == 91
     history.remove(gone)
     assert history.total([name(0)])
@@ -218,7 +219,7 @@ def test_many_signatures_of_one_waiting_error_do_not_displace_another(
     assert one
     history.put([(DayKey(name(0), "", 7, 1), name(0), one)])
     history.put([(DayKey(name(number), "", 7, 2), "m1-1", one) for number in range(1, 20)])
-    history.remove(history.expired(3 * DAY, {name(0), "m1-1"}))
+    history.remove(finish(history.expired(3 * DAY, {name(0), "m1-1"})))
     assert history.total([name(0)])
 
 

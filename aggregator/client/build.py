@@ -152,10 +152,8 @@ class Builder:
         texts = hide_multiline([line if isinstance(line, str) else line.text for line in lines])
         redacted: list[str] = []
         for line, text in zip(lines, texts, strict=True):
-            if isinstance(line, str):
+            if isinstance(line, str) or text != line.text:
                 redacted.append(self._redact(text, limits.LOG_LINE_CHARS))
-            elif text != line.text:  # a part of a key
-                redacted.append(text)
             else:
                 line.sent = line.sent or self._redact(_format_line(line), limits.LOG_LINE_CHARS)
                 redacted.append(line.sent)

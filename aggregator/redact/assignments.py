@@ -93,10 +93,10 @@ _XML = lazy_pattern(
 _PROPERTY = lazy_pattern(
     r"(?P<head> (?:name|key)=\"(?P<name>[\w.\-]{1,64}+)\">)(?P<value>[^<>\s][^<>]{0,512}+)(?=</)"
 )
-# A header in a list: `(b'x-api-key', b'…')`.
+# A header in a list: `(b'x-api-key', b'…')`, or `["b'x-api-key'","b'…'"]` from Python's Sentry SDK.
 _TUPLE = lazy_pattern(
-    r"(?P<head>\( ?b?(?P<quote>['\"])(?P<name>[\w.\-]{1,64}+)(?P=quote), ?b?['\"])"
-    r"(?P<value>[^'\"\n]{1,4096}+)(?=['\"] ?\))"
+    r"(?P<head>(?:\( ?|\[\")b?(?P<quote>['\"])(?P<name>[\w.\-]{1,64}+)(?P=quote)(?:, ?|\", ?\")b?['\"])"
+    r"(?P<value>[^'\"\n]{1,4096}+)(?=['\"] ?\)|'\"\])"
 )
 # A name and its value in two fields, as Kubernetes, AWS and XML settings write them. It ends where the value begins.
 _QUOTE = r"(?:\\{0,3}['\"])?"

@@ -16,7 +16,7 @@ _QUERY = lazy_pattern(
     r"|(?<=[\w/.\-])\?[^\s\"'<>?=]*=[^\s\"'<>]*"
 )
 _KEY_LINE = lazy_pattern(r"[A-Za-z0-9+/]{16,76}+={0,2}|[A-Za-z0-9+/]{1,16}+={1,2}")
-_SECTIONS = ("secrets:", "passwords:", "credentials:")  # of YAML
+_SECTION = lazy_pattern(r"\A *+(?:\w{1,32}_)?(?:secrets|passwords|credentials): *+\Z")  # of YAML
 _OPENING = lazy_pattern(
     r"(?<![\w.\-])(?P<name>[\w.\-]{1,64}+)['\"]? ?(?:=>|[:=]) ?(?:[\[{]|[A-Z]\w{0,64}+(?:\(| \{))\Z"
 )
@@ -94,11 +94,12 @@ def _hide_blocks(lines: list[str]) -> list[str]:
     outer = None  # the indentation of the line that opens such a block
     for number, line in enumerate(lines):
         indentation = len(line) - len(line.lstrip())
-        if outer is not None and indentation > outer:
+        is_item = line.startswith("- ", indentation)  # YAML need not indent these
+        if outer is not None and indentation + is_item > outer:
             lines[number] = REDACTED
             continue
         opening = _OPENING().search(line[-OPTION_CHARS:]) if line.endswith(("[", "{", "(")) else None
-        is_secret = line.strip() in _SECTIONS or (opening and is_secret_name(opening["name"]))
+        is_secret = _SECTION().match(line) or (opening and is_secret_name(opening["name"]))
         outer = indentation if is_secret else None
     return lines
 

@@ -49,6 +49,8 @@ _NAME = lazy_pattern(r"(?i)(?:x-[a-z\-]{1,32}|(?:api|access|auth)[_\-]?(?:key|to
 _URL_PASSWORD = lazy_pattern(r"://[^\s/:]{0,256}+:(?!\d{1,5}+[/?#])((?:(?!://)\S){1,256})@")
 # the marks that stay in a URL: none, and those of `urllib`, JavaScript and `requests`
 _URL_SAFE = ("", "/", "!'()*", "!#$%&'()*+,/:;=?@[]")
+_ONE_WORD = lazy_pattern(r"\A[^\s{\[]\S*+\Z")  # not JSON
+_HEADER = lazy_pattern(r"(?i)\A(?:b?')?([a-z]++-[a-z\-]++|authorization|cookie)'?\Z")
 _URL_MARK = lazy_pattern(r"[@/#?:]")
 _NAMED_PASSWORD = lazy_pattern(r'(?i)(?:password|\bpwd|token|secret|api_?key)(?:=|": ?")([^\s&;"]++)')
 
@@ -87,6 +89,7 @@ def find_secret_values(variables: Mapping[str, str]) -> list[str]:
         if is_secret and "://" not in value and not (value.isdigit() and is_quantity(name)):
             # configparser prints what follows `%`
             found.update((value.strip(), value.partition("%")[2], *_find_lines(value)))
+            found.update(_find_parts(value))
     secrets = [each for each in found if len(each) >= SECRET_CHARS and not _is_ordinary(each)]
     return sorted({form for each in secrets for form in _spell(each)}, key=len, reverse=True)
 
@@ -102,6 +105,13 @@ def _find_lines(value: str) -> list[str]:
         return []
     lines = map(str.strip, value.splitlines())
     return [line for line in lines if " " not in line and not line.endswith((":", "{", "["))]
+
+
+def _find_parts(value: str) -> list[str]:
+    """A value may stand in quotes, list several keys, or begin with a user name."""
+    if not _ONE_WORD().match(value):
+        return []
+    return [*value.strip(QUOTES).split(","), value.strip(QUOTES).partition(":")[2]]
 
 
 def _find_passwords(value: str) -> Iterator[str]:
@@ -218,6 +228,8 @@ class _Redaction:
         items = list(value)
         if all(isinstance(item, str) for item in items):
             items = hide_options(items[: limits.CONTEXT_ITEMS + 1])  # it may be a command line
+        if len(items) == 2 and not is_secret_name(key) and _is_secret_header(items[0]):
+            return [(yield from self.redact(items[0], key, depth + 1)), REDACTED]
         redacted: list[Any] = []
         for item in items:
             if len(redacted) >= limits.CONTEXT_ITEMS or self._items <= 0:
@@ -237,6 +249,14 @@ class _Redaction:
         return (
             text if len(text) <= limits.CONTEXT_CHARS else text[: limits.CONTEXT_CHARS - len(CUT)] + CUT
         )
+
+
+def _is_secret_header(name: Any) -> bool:
+    """Whether a pair such as `("X-Api-Key", …)` begins with `name`. A Sentry SDK sends the `repr` of a name."""
+    if not isinstance(name, (str, bytes)) or len(name) > limits.NAME_CHARS:
+        return False
+    header = _HEADER().match(_show(name))
+    return bool(header and is_secret_name(header[1]))
 
 
 def _show(value: Any) -> str:

@@ -1,13 +1,14 @@
 """Both wire formats are equivalent, and the node understands the records that the client builds."""
 
 import json
+import logging
 from typing import Any
 
 import pytest
 
 from aggregator import limits
 from aggregator.client.build import Builder
-from aggregator.client.capture import Capture
+from aggregator.client.capture import Capture, LogLine
 from aggregator.client.connection import Codec, JsonLines, MessagePack, encode_record
 from aggregator.client.settings import Settings
 from aggregator.records import record
@@ -176,7 +177,10 @@ def test_secret_of_the_environment_leaves_the_process_in_no_field(
     builder = Builder(SETTINGS)
     monkeypatch.setenv("DB_PASSWORD", "Summer2026!")  # as `load_dotenv()` does after `install()`
     capture = Capture("id-1", 0.0, "MainThread", "cannot log in with Summer2026!", "LoginError")
-    capture.logs = ["connect('app', 'Summer2026!')"]
+    continued = [
+        LogLine(logging.makeLogRecord({"msg": each})) for each in ("curl \\", "-d Summer2026! -u a:b")
+    ]
+    capture.logs = ["connect('app', 'Summer2026!')", *continued]
     capture.context = {"arguments": ["app", "Summer2026!"]}
     sent = builder.record(capture)
     assert sent["message"] == "cannot log in with [redacted]"

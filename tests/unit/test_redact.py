@@ -624,6 +624,28 @@ def test_variable_that_names_a_header_does_not_count_as_a_secret() -> None:
     assert make_private("X-Api-Key: Zebra7horse", known=known) == f"X-Api-Key: {REDACTED}"
 
 
+@pytest.mark.parametrize("value", ['"Zebra7horse"', "Otter9mouse,Zebra7horse", "admin:Zebra7horse"])
+def test_part_of_a_secret_variable_is_removed(value: str) -> None:
+    known = find_secret_values({"API_KEYS": value})
+    assert make_private("refused Zebra7horse", known=known) == f"refused {REDACTED}"
+
+
+@pytest.mark.parametrize("name", ["X-Api-Key", b"authorization", "'Set-Cookie'"])
+def test_secret_header_in_a_list_of_pairs_loses_its_value(name: object) -> None:
+    secret, plain = redact_value([(name, "Zebra7horse"), ("Content-Type", "text/plain")])
+    assert (secret[1], plain[1]) == (REDACTED, "text/plain")
+
+
+def test_items_of_a_secret_section_are_removed_even_without_indentation() -> None:
+    lines = ["db_passwords:", "- Zebra7horse", "hosts:", "- db"]
+    assert redact_lines(lines)[1:] == [REDACTED, "hosts:", "- db"]
+
+
+def test_header_in_a_variable_of_a_sentry_sdk_loses_its_value() -> None:
+    form = """[["b'host'","b'shop'"],["b'cookie'","b'%s'"]]"""
+    assert redact_text(form % "sid=Zebra7horse") == form % REDACTED
+
+
 def test_entry_in_a_variable_of_a_sentry_sdk_loses_its_value() -> None:
     assert "Zebra" not in redact_text("""[{"name":"'DB_PASSWORD'","value":"'Zebra7horse'"}]""")
 

@@ -18,7 +18,16 @@ from typing import NamedTuple
 from aggregator.counts.history import DAY
 from aggregator.counts.tally import Total
 from aggregator.github import STOP
-from aggregator.issues.due import Knowledge, Policy, Verdict, bundle, filed_number, judge, known_total
+from aggregator.issues.due import (
+    Knowledge,
+    Policy,
+    Verdict,
+    bundle,
+    filed_number,
+    judge,
+    known_total,
+    signatures_of,
+)
 from aggregator.issues.task import FilingTask, Outcome
 from aggregator.reason import Reason
 from aggregator.state import Fact, FactKey, IssueState, SharedState, canonical, generation_of
@@ -185,8 +194,8 @@ def newly_due(
 ) -> Slowly[list[tuple[FactKey, Fact]]]:
     """Those of these groups that are due and not yet pending, with the fact that makes them pending.
 
-    A repository in which `WAITING` groups wait takes only those of users with fewer of them than another user, or with
-    less than a tenth. It takes at most `WAITING` of each. A group without room is judged again when it occurs again.
+    A repository in which `WAITING` groups wait takes as many again from users who have fewer than another user.
+    It always takes a tenth of that from each user. A group without room is judged again when it occurs again.
     """
     waiting = Counter(key.repository for key, fact in known.shared.facts() if is_open(fact))
     backlogs: dict[str, Counter[int]] = {}  # of full repositories: how many groups wait, by user
@@ -202,7 +211,8 @@ def newly_due(
                     backlogs[repository] = yield from _count_by_user(known, policy, repository, is_open)
                 users = _users_of(known, policy, group, repository)
                 backlog = backlogs[repository]
-                most = min(max(WAITING // 10, *backlog.values(), 0), WAITING)
+                largest = max(backlog.values(), default=0) if waiting[repository] < 2 * WAITING else 0
+                most = max(min(largest, WAITING), WAITING // 10)
                 if users and all(backlog[user] >= most for user in users):
                     continue
                 backlog.update(users)
@@ -224,8 +234,10 @@ def _count_by_user(
 
 
 def _users_of(known: Knowledge, policy: Policy, group: str, repository: str) -> frozenset[int]:
-    total = known_total(group, known, policy.routed_to(repository))
-    return total.users if total else frozenset()
+    """Earlier users count, too. Otherwise a user with two ids could hand a backlog over to the other one."""
+    signatures, services = signatures_of(group, known), policy.routed_to(repository)
+    totals = known.ledger.total(signatures, services), known.history.total(signatures, services)
+    return frozenset(user for total in totals if total for user in total.users)
 
 
 def pending(known: Knowledge, policy: Policy) -> Slowly[list[tuple[FactKey, Verdict]]]:

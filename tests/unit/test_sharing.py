@@ -212,3 +212,18 @@ def test_waiting_errors_whose_counts_are_gone_do_not_block_others(
         desk.known.shared.put_fact(FactKey(API, name(number)), Fact(IssueState.PENDING, 1.0))
     desk.see(1, service="api", user=VICTIM)
     assert [task.bundle.group for task in work(desk)[API]] == [name(1)]
+
+
+def test_user_cannot_hand_a_backlog_over_to_a_second_id(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("aggregator.issues.schedule.WAITING", 5)
+    desk = Desk(github())
+    for number in range(100, 105):
+        desk.see(number, user=NEIGHBOUR)
+    work(desk)
+    expire(desk.known, int(desk.world.now) + 900)
+    desk.world.now += 1_800
+    for number in range(5):
+        desk.see(100 + number, user=65_534)
+        desk.see(number, user=NEIGHBOUR)
+    work(desk)
+    assert len(desk.known.shared.waiting()) == 5

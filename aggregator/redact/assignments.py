@@ -95,9 +95,10 @@ _PROPERTY = lazy_pattern(
 )
 # A header in a list: `(b'x-api-key', b'…')`, or `["b'x-api-key'","b'…'"]` from Python's Sentry SDK.
 _TUPLE = lazy_pattern(
-    r"(?P<head>(?:\( ?|\[\")b?(?P<quote>['\"])(?P<name>[\w.\-]{1,64}+)(?P=quote)(?:, ?|\", ?\")b?['\"])"
-    r"(?P<value>[^'\"\n]{1,4096}+)(?=['\"] ?\)|'\"\])"
+    r"(?:\( ?|\[\"(?=b?')|\[ ?(?=b?['\"]\w{1,32}+-))b?(?P<quote>['\"])(?P<name>[\w.\-]{1,64}+)(?P=quote)"
+    r"(?:, ?|\", ?\")b?(?P<open>['\"])"
 )
+_TUPLE_END = lazy_pattern(r"['\"]\"? ?[)\]]|\\?\Z")  # or the text was cut off
 # A name and its value in two fields, as Kubernetes, AWS and XML settings write them. It ends where the value begins.
 _QUOTE = r"(?:\\{0,3}['\"])?"
 _QUOTES = _QUOTE * 2  # Python's Sentry SDK sends the `repr` of a name, in two pairs of quotes
@@ -146,7 +147,8 @@ _VALUE = lazy_pattern(
 )
 # The type before an object that contains a string: `Secret(value='…')`, `Map(1) { 'db' => '…' }`.
 _OBJECT = lazy_pattern(
-    r"(?:<?[A-Z][\w.:]{0,64}+(?:\(\d{1,9}\)(?= \{))?|bytearray|defaultdict|bless|\[Object: null prototype\])"
+    r"(?:<?[A-Z][\w.:]{0,64}+(?:\(\d{1,9}\)(?= \{))?|\[Object: null prototype\]"
+    r"|bytearray|defaultdict|frozenset|namespace|bless)"
     r"(?=(?:[(\[]| ?\{)[^)\]}\n]{0,64}[\"'])|Optional(?=\[[^\]]{0,64}\d)"
 )
 _REST = lazy_pattern(rf"(?>(?:{_BARE})*)")
@@ -221,7 +223,7 @@ def hide_assigned(text: str) -> Slowly[str]:
     """`text` without the values of secret names."""
     # All read the original text, because one may hide a name that another needs.
     spans = yield from _find_assigned(text)
-    for span in chain(_find_entries(text), _find_generated(text)):
+    for span in chain(_find_entries(text), _find_tuples(text), _find_generated(text)):
         spans.append(span)
         yield
     parts: list[str] = []
@@ -237,8 +239,6 @@ def hide_assigned(text: str) -> Slowly[str]:
         text = _FIELD().sub(_replace_after_name, text)
     if '">' in text:
         text = _PROPERTY().sub(_replace_after_name, text)
-    if "'," in text or '",' in text:
-        text = _TUPLE().sub(_replace_after_name, text)
     return _XML().sub(_replace_element, text) if "</" in text else text
 
 
@@ -268,6 +268,22 @@ def _find_entries(text: str) -> Iterator[Span]:
         value = text[start:end]
         is_harmless = _EMPTY().match(value) or (_NUMBER().match(value) and is_quantity(name))
         if not is_harmless and _is_secret_after_name(name, value):
+            yield start, end
+
+
+def _find_tuples(text: str) -> Iterator[Span]:
+    """The secrets in pairs such as `(b'cookie', b'…')`."""
+    end = 0
+    while pair := _TUPLE().search(text, end):
+        start = end = pair.end()
+        if not is_secret_name(pair["name"]):
+            continue
+        end = _find_end(_QUOTED[pair["open"]], text, start)
+        if (
+            start < end
+            and _TUPLE_END().match(text, end)
+            and _is_secret_after_name(pair["name"], text[start:end])
+        ):
             yield start, end
 
 
@@ -343,7 +359,7 @@ def _find_value(text: str, pair: Match) -> Span | None:
         return None
     if value["open"]:
         return _find_quoted(text, pair, value)
-    if (kind := _OBJECT().match(text, value.start())) and not _is_ordinary_object(pair):
+    if (kind := _OBJECT().match(text, value.start())) and not _is_ordinary_object(pair, kind[0]):
         return value.start(), _find_box_end(text, kind.end())
     if pair["close"] and text.startswith((f"{REDACTED},", f"{REDACTED}}}"), value.start()):
         return None  # a list that is hidden already; the next header follows
@@ -357,8 +373,10 @@ def _find_value(text: str, pair: Match) -> Span | None:
     return value.start(), _find_end(_REST, text, end)
 
 
-def _is_ordinary_object(pair: Match) -> bool:
-    """Whether the name belongs to source code, a map or a parser: `key = RSA.load('a.pem')`, `token: Name('x')`."""
+def _is_ordinary_object(pair: Match, kind: str) -> bool:
+    """Examples are `key = RSA.load('a.pem')`, `token: Name('x')` and `cannot read secret: OSError('denied')`."""
+    if kind == "Os" or _TYPE().search(kind):  # `Os` is an error of Rust
+        return True
     if pair["sep"] == " = ":
         return not _PASSWORD().search(pair["name"])
     return not pair["close"] and pair["name"] in ("key", "keys", "token", "tokens")

@@ -38,7 +38,7 @@ SECRET_CHARS = 8  # a shorter value of a variable occurs in texts by chance
 # These variables say where a secret is or how it is used: `TOKEN_FILE`, `AUTH_METHOD`.
 _ABOUT_SECRET = lazy_pattern(
     r"(?i)_(?:file|path|dir|(?:user)?name|user|email|id|host|domain|region|type|mode|method|model|backend|header|prefix)\Z"
-    r"|\A(?:old)?pwd\Z"
+    r"|_(?:fields?|vars|names)\Z|\A(?:old)?pwd\Z"
 )
 # A password such as `postgres` is also a word that errors need. Paths and addresses are not secrets.
 _ORDINARY = lazy_pattern(

@@ -646,6 +646,22 @@ def test_header_in_a_variable_of_a_sentry_sdk_loses_its_value() -> None:
     assert redact_text(form % "sid=Zebra7horse") == form % REDACTED
 
 
+@pytest.mark.parametrize(
+    "form",
+    [
+        """[(b'cookie', b'g_state={"i":0}; sid=%s'), (b'host', b'shop')]""",
+        "[(b'cookie', b'sid=%s; _ga=…",
+        '[["X-Api-Key", "%s"]]',
+    ],
+)
+def test_header_in_a_pair_is_removed_even_with_quotes_or_without_its_end(form: str) -> None:
+    assert "Zebra" not in redact_text(form % "Zebra7horse")
+
+
+def test_error_after_a_secret_name_keeps_its_reason() -> None:
+    assert "Permission denied" in redact_text("cannot read secret: OSError(13, 'Permission denied')")
+
+
 def test_entry_in_a_variable_of_a_sentry_sdk_loses_its_value() -> None:
     assert "Zebra" not in redact_text("""[{"name":"'DB_PASSWORD'","value":"'Zebra7horse'"}]""")
 

@@ -91,7 +91,8 @@ class FirstSync:
     LONGEST = 120.0  # seconds to wait, whatever happens
     SLEPT = 60.0  # seconds between two calls that show that this node slept
 
-    def __init__(self, now: float) -> None:
+    def __init__(self, now: float, has_fleet_key: bool = False) -> None:
+        self._has_fleet_key = has_fleet_key
         self._began = self._called = now
         self._has_neighbour = self._complete = False
         self._wait_alone = self.ALONE
@@ -117,6 +118,14 @@ class FirstSync:
             or waited >= self.LONGEST
             or (not self._has_neighbour and waited >= self._wait_alone)
         )
+
+    def may_admit(self, now: float) -> bool:
+        """Whether this node knows which invitations are used up.
+
+        Waiting is not enough, because a stranger's flood may keep the others away. But the machine that invites must
+        be able to replace all others.
+        """
+        return self.is_done(now) and (self._complete or self._has_fleet_key or not self._wait_alone)
 
     def _notice_sleep(self, now: float) -> None:
         if now - self._called > self.SLEPT:

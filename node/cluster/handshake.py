@@ -163,7 +163,7 @@ class Handshake:
 
     async def _admit(self, peer: str, hello: Hello | None) -> Member | Refusal:
         """The membership of a neighbour, which is saved and made known to all nodes. Raises `StoreError`."""
-        is_synced = self._first_sync.is_done(self._clock.elapsed())
+        is_synced = self._first_sync.may_admit(self._clock.elapsed())
         found = admit(self._replica, peer, hello, self._clock.now(), is_synced)
         if isinstance(found, Member):
             await self._publish([found, *self._replica.roster.path(peer)])

@@ -19,7 +19,7 @@ from aggregator.cluster.replica import LocalNode, Replica
 from aggregator.issues.election import ranked
 from aggregator.reason import Reason
 from node.cluster import key_rotation, samples, sync
-from node.cluster.fleet_file import FleetFile
+from node.cluster.fleet_file import KEY_NAME, FleetFile
 from node.cluster.gossip import Gossip, Intake
 from node.cluster.handshake import Handshake
 from node.cluster.key_rotation import KeyRotation
@@ -131,7 +131,7 @@ class Cluster:
         self._notifies: Callable[[], bool] = lambda: False
         node = LocalNode(counts.origin, file.length, identity.sign)
         self.replica = Replica(node, file.roster(), counts.ledger, state.shared, pulse)
-        self.first_sync = FirstSync(clock.elapsed())
+        self.first_sync = FirstSync(clock.elapsed(), (directory / KEY_NAME).exists())
         self.handshake = Handshake(self.replica, file, network, state, clock, self.first_sync)
         self.neighbours = self.handshake.neighbours
         self.intake = Intake(self.replica, counts, state)

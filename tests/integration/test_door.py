@@ -7,6 +7,7 @@ import pytest
 import trio
 
 from aggregator.cluster.membership import Member
+from node.cluster.fleet_file import KEY_NAME
 from tests.integration.meshes import Founders, MeshNode, node
 from tests.integration.network_fleet import until
 
@@ -39,6 +40,7 @@ async def test_a_new_member_admits_others_after_a_restart_although_the_first_nod
             )
             gone, before = alice.mesh.replica.peer, own_chain(bob)
 
+        (tmp_path / "bob" / KEY_NAME).touch()  # the operator has restored the fleet's key there
         async with AsyncExitStack() as then:
             bob = await then.enter_async_context(node(founders, tmp_path / "bob", asking=True))
             assert own_chain(bob) == before

@@ -70,8 +70,11 @@ async def test_only_a_node_that_knows_no_other_one_skips_the_first_sync(tmp_path
         assert not carol.mesh.election.is_synced()
 
 
-async def test_a_node_admits_nobody_before_it_has_synced(tmp_path: Path) -> None:
-    """It may not know yet that the invitation is used up."""
+async def test_a_node_admits_nobody_before_it_has_synced(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """It may not know yet that the invitation is used up, however long it has waited."""
+    monkeypatch.setattr("aggregator.cluster.presence.FirstSync.ALONE", 0.001)
     founders = Founders()
     async with node(founders, tmp_path / "alice") as alice:
         gone = alice.address

@@ -7,6 +7,7 @@ right again. Tallies between the two are *aged*: they are part of the history.
 There may be 100,000 errors. So each one has a rank, which every change of its tallies keeps up to date.
 """
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from typing import TypeVar
 
@@ -50,6 +51,7 @@ class Ledger:
 
     def __init__(self, horizon: int = 0) -> None:
         self.horizon = self.since = horizon
+        self.memory = Counter[tuple[str, int]]()  # estimated bytes, by peer id and user
         self._pages: dict[PageKey, Content] = {}
         self._errors: dict[str, _Error] = {}
         self._ranked: dict[Rank, set[str]] = {}  # signatures by rank
@@ -57,15 +59,12 @@ class Ledger:
         self._larger: set[str] = set()  # groups that may have several signatures
         self._related: dict[str, set[str]] = {}  # signatures by related key
         self._changed: set[str] = set()
-        self._bytes = 0  # of the bodies of all pages
 
     def put(self, page: Page, tallies: list[Tally]) -> bool:
         """Merge a page that was checked. Returns whether anything changed."""
         key = page.key
-        replaced = self.page(key)
-        if key.window < self.horizon or not newer(page, replaced):
+        if key.window < self.horizon or not newer(page, self.page(key)):
             return False
-        self._bytes += len(page.body) - (len(replaced.body) if replaced else 0)
         gone = {tally.key: tally for tally in self.tallies_of(key)}
         self._pages[key] = page, tallies
         for tally in tallies:
@@ -98,12 +97,7 @@ class Ledger:
         for key in keys:
             for tally in self.tallies_of(key):
                 self._remove(key, tally)
-            if content := self._pages.pop(key, None):
-                self._bytes -= len(content[0].body)
-
-    def estimate_memory(self) -> int:
-        """Bytes that the pages and their tallies need. The factors are measured."""
-        return 8 * self._bytes + 1_000 * len(self._errors)
+            self._pages.pop(key, None)
 
     def take_changed(self) -> set[str]:
         """The signatures that changed since the last call."""
@@ -235,6 +229,7 @@ class Ledger:
                 self._larger.add(error.group)
             self._related.setdefault(error.related_key, set()).add(signature)
         error.tallies[key, tally.service, tally.user] = tally
+        self._add_memory(key, tally.user, _estimate_size(tally) - _estimate_size(before))
         error.last = max(error.last, key.window)
         if key.window >= self.since:
             if before:
@@ -246,6 +241,7 @@ class Ledger:
         self._changed.add(signature)
         error = self._errors[signature]
         del error.tallies[key, tally.service, tally.user]
+        self._add_memory(key, tally.user, -_estimate_size(tally))
         if error.tallies and key.window == error.last:
             error.last = max(page.window for page, _, _ in error.tallies)
         if key.window >= self.since:
@@ -256,6 +252,12 @@ class Ledger:
             if error.group not in self._groups:
                 self._larger.discard(error.group)
             discard(self._related, error.related_key, signature)
+
+    def _add_memory(self, key: PageKey, user: int, size: int) -> None:
+        owner = key.origin.peer, user
+        self.memory[owner] += size
+        if not self.memory[owner]:
+            del self.memory[owner]
 
     def _count(self, tally: Tally, times: int) -> None:
         """Add a tally to the rank of its error, or take it away with -1."""
@@ -268,6 +270,11 @@ class Ledger:
             if rank:
                 self._ranked.setdefault(rank, set()).add(tally.signature)
             error.rank = rank
+
+
+def _estimate_size(tally: Tally | None) -> int:
+    """Bytes of memory. We measured 1,600 to 2,700 for a tally with two names, and up to 6,500 with ten."""
+    return 1_500 + 450 * (len(tally.releases) + len(tally.environments)) if tally else 0
 
 
 def discard(index: dict[K, set[T]], key: K, member: T) -> None:

@@ -1,8 +1,8 @@
 """Writes the pages of this node, and shares their places among users and services.
 
-Each user has room for about 4,000 errors. A quarter of the used room becomes free again in each window, and less
-if the counts of the fleet need much memory. A storm in one service leaves some of this room to the other services, and
-the last quarter is only for errors that are critical or were seen before.
+Each user has room for about 4,000 errors. A storm in one service leaves some of this room to the other services, and
+the last quarter is only for errors that are critical or were seen before. A quarter of the used room becomes free again
+in each window. Much less does if the user's counts need more memory than the fleet has left.
 
 The pages of a window hold twice that room. A user gets no further place if it has as many as are free. So a storm takes
 about half of the places that others have left. Errors without a place are counted in one tally, which is shown and
@@ -10,7 +10,7 @@ never filed.
 """
 
 from collections import Counter
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 
 from msgspec.structs import replace
 
@@ -35,13 +35,14 @@ RESERVED = ROOM // 4  # of that room, for errors that are critical or were seen 
 URGENT_SHARE = 1.25  # for these errors, a user takes at most so many times the free places
 SERVICE_SHARE = 12  # a service takes at most so many times the room that it leaves to the others
 REFILL = 0.25  # of the used room, in each window
-MEMORY = 512 * 2**20  # bytes that the counts of the fleet may need before the refill slows down
-HALVING = 128 * 2**20  # further bytes that halve the refill
+MEMORY = 2**30  # bytes for the counts of the fleet
 SERVICES = 32  # of one signature and user in a window; further ones are counted together
 MEMBERS = 8  # signatures of one group and user in a window; further ones are counted under the name of the group
 CRITICAL = limits.SEVERITIES.index("critical")
 OVERFLOW = "o1-"  # begins the name of the tally for errors without room
 OVERFLOW_NAME = OVERFLOW + "0" * 32
+
+Memory = Mapping[tuple[str, int], int]
 
 
 class PageWriter:
@@ -57,30 +58,36 @@ class PageWriter:
         self._services = Counter[tuple[str, int]]()  # of each signature and user
         self._members = Counter[tuple[str, int]]()  # of each group and user
         self._users = Counter[int]()  # places of each user in this window
-        self._used = Counter[tuple[int | str, ...]]()  # room, by (user,) and by (user, service)
+        self._used = Counter[tuple[int, str | None]]()  # room, by user and service; None: all services
 
     def is_ahead_of(self, now: float) -> bool:
         """Whether the clock was far ahead when this wrote last. Other nodes refuse such pages for now."""
         return window_at(now, self._length) + FUTURE < self._window
 
     def write(
-        self, batch: Iterable[Seen], now: float, known: Callable[[str], bool], memory: int = 0
+        self,
+        batch: Iterable[Seen],
+        now: float,
+        known: Callable[[str], bool],
+        memory: Memory | None = None,
     ) -> list[Content]:
         """Count `batch`. Returns the pages that changed.
 
-        `known`: whether a signature was seen before. `memory`: bytes that the counts of the fleet need.
+        `known`: whether a signature was seen before. `memory`: see `Ledger`.
         """
         window = window_at(now, self._length)
         if window > self._window:  # if the clock was set back a little, the last window goes on
-            self._refill((window - self._window) // self._length, memory)
+            self._refill((window - self._window) // self._length, memory or {})
             self._begin(window)
         changed = {self._count(seen, known) for seen in batch}
         return [self._page(number) for number in sorted(changed)]
 
-    def _refill(self, windows: int, memory: int) -> None:
-        refill = REFILL * 0.5 ** (max(memory - MEMORY, 0) / HALVING)
-        for who, count in list(self._used.items()):
-            self._used[who] = int(count * (1 - refill) ** windows)
+    def _refill(self, windows: int, memory: Memory) -> None:
+        # each user may need what is left, and at least half of an equal share
+        allowed = max(MEMORY - sum(memory.values()), MEMORY / (2 * len(memory) + 1))
+        for (user, service), count in list(self._used.items()):
+            excess = max(memory.get((self.origin.peer, user), 0) / allowed, 1)
+            self._used[user, service] = int(count * (1 - REFILL / excess**4) ** windows)
         self._used = +self._used  # without zeros
 
     def _begin(self, window: int) -> None:
@@ -114,7 +121,7 @@ class PageWriter:
     def _has_room(self, seen: Seen, known: Callable[[str], bool]) -> bool:
         if seen.signature == OVERFLOW_NAME:
             return True
-        free, left = PLACES - len(self._places), ROOM - self._used[seen.user,]
+        free, left = PLACES - len(self._places), ROOM - self._used[seen.user, None]
         if seen.severity == CRITICAL or known(seen.signature):
             return left > 0 and self._users[seen.user] < URGENT_SHARE * free
         has_share = self._used[seen.user, seen.service] < SERVICE_SHARE * (left - RESERVED)
@@ -128,7 +135,7 @@ class PageWriter:
         self._places[key] = number
         self._services[signature, user] += 1
         self._users[user] += 1
-        self._used.update([(user,), (user, service)])
+        self._used.update([(user, None), (user, service)])
 
     def _page(self, number: int) -> Content:
         self._sequences[number] += 1

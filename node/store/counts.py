@@ -88,7 +88,7 @@ class CountStore:
             if self._writer.is_ahead_of(now):
                 self._begin_incarnation()
             written = self._writer.write(
-                seen, max(now, self.ledger.horizon), self.known, self.ledger.estimate_memory()
+                seen, max(now, self.ledger.horizon), self.known, self.ledger.memory
             )
             pages = [page for page, _ in written]
             change = [

@@ -11,7 +11,16 @@ from aggregator.counts import affected
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.page import BODY_BYTES, PAGES, TALLIES, Page, read_body, write_body
 from aggregator.counts.tally import NAMES, OTHER, Seen, Tally, group_of
-from aggregator.counts.writer import CRITICAL, MEMBERS, OVERFLOW, PLACES, ROOM, SERVICES, PageWriter
+from aggregator.counts.writer import (
+    CRITICAL,
+    MEMBERS,
+    OVERFLOW,
+    PLACES,
+    ROOM,
+    SERVICES,
+    Memory,
+    PageWriter,
+)
 from tests.unit.factories import ALICE, name, seen
 
 LENGTH = 900
@@ -30,7 +39,7 @@ class Pages:
         batch: Iterable[Seen],
         now: float = NOW,
         known: frozenset[str] = frozenset(),
-        memory: int = 0,
+        memory: Memory | None = None,
     ) -> list[Page]:
         written = self.writer.write(batch, now, known.__contains__, memory)
         for page, tallies in written:
@@ -191,16 +200,33 @@ def test_storm_of_a_day_on_fifty_machines_fits_into_memory_and_leaves_space_for_
     pages, ledger = Pages(), Ledger()
     usual = storm(10, 900_000, user=8)
     for window in range(104):
-        now, memory = NOW + window * LENGTH, 50 * ledger.estimate_memory()
-        batch = [*storm(1_000, window * 1_000, user=7, service="crawler", title="x" * 80), *usual]
+        now, memory = (
+            NOW + window * LENGTH,
+            {
+                (f"{peer}{copy or ''}", user): size
+                for (peer, user), size in ledger.memory.items()
+                for copy in range(50)
+            },
+        )
+        batch = [*storm(1_000, window * 1_000, user=7, service="crawler", release="1.2"), *usual]
         for page in pages.write(batch, now, memory=memory):
             ledger.put(page, read_body(page.body))
         assert pages.places(now)[8, ""] == 10
-    assert 50 * ledger.estimate_memory() < 1.5 * 2**30
-    pages.write(storm(100, 500_000, user=7, service="web"), NOW + 104 * LENGTH, memory=2**30)
-    assert pages.places(NOW + 104 * LENGTH)[7, "web"] == 100
+    assert 50 * ledger.memory.total() < 1.25 * 2**30
+    pages.write(storm(100, 500_000, user=7, service="web"), NOW + 103 * LENGTH)
+    assert pages.places(NOW + 103 * LENGTH)[7, "web"] == 100
     ledger.drop([page.key for page in ledger.pages()])
-    assert ledger.estimate_memory() == 0
+    assert not ledger.memory
+
+
+def test_memory_of_one_user_does_not_slow_another() -> None:
+    pages, usual = Pages(), storm(600, user=8)
+    memory = {(ALICE.peer, 7): 800 * 2**20, (ALICE.peer, 8): 100 * 2**20}
+    for window in range(20):
+        now = NOW + window * LENGTH
+        pages.write([*storm(1_000, 10_000, user=7), *usual], now, memory=memory)
+    assert pages.places(NOW + 19 * LENGTH)[8, ""] == 600
+    assert pages.places(NOW + 19 * LENGTH)[7, ""] < 10
 
 
 def test_storms_of_very_many_users_fit_into_the_pages() -> None:

@@ -16,19 +16,22 @@ from aggregator.counts.page import Content, Page, PageKey, newer
 from aggregator.counts.tally import ServiceFilter, Tally, Total, group_of, total
 
 RELATED = 100  # one user can report thousands of errors with the same type and place
+ERROR_BYTES = 1_500  # of memory for one signature and its indexes, without its tallies
 T = TypeVar("T")
 K = TypeVar("K")
 
 # severity, occurrences and newest window of an error within the lookback: the highest rank matters most
 Rank = tuple[int, int, int]
+Owner = tuple[str, int]  # peer id and user
 
 
 class _Error:
     """One signature. Its group and related key are the same in all its tallies."""
 
-    __slots__ = ("counts", "group", "last", "rank", "related_key", "tallies")
+    __slots__ = ("counts", "group", "last", "owner", "rank", "related_key", "tallies")
 
-    def __init__(self, tally: Tally) -> None:
+    def __init__(self, tally: Tally, owner: Owner) -> None:
+        self.owner = owner  # its memory counts for this one
         self.group = group_of(tally)
         self.related_key = tally.related_key
         self.last = 0  # the newest window with a tally
@@ -51,7 +54,7 @@ class Ledger:
 
     def __init__(self, horizon: int = 0) -> None:
         self.horizon = self.since = horizon
-        self.memory = Counter[tuple[str, int]]()  # estimated bytes, by peer id and user
+        self.memory = Counter[Owner]()  # estimated bytes
         self._pages: dict[PageKey, Content] = {}
         self._errors: dict[str, _Error] = {}
         self._ranked: dict[Rank, set[str]] = {}  # signatures by rank
@@ -220,16 +223,17 @@ class Ledger:
         """`before`: the tally that this one replaces."""
         signature = tally.signature
         self._changed.add(signature)
-        error = self._errors.get(signature)
+        error, owner = self._errors.get(signature), (key.origin.peer, tally.user)
         if error is None:
-            error = _Error(tally)
+            error = _Error(tally, owner)
+            self._add_memory(owner, ERROR_BYTES)
             self._errors[signature] = error
             self._groups.setdefault(error.group, set()).add(signature)
             if error.group != signature:
                 self._larger.add(error.group)
             self._related.setdefault(error.related_key, set()).add(signature)
         error.tallies[key, tally.service, tally.user] = tally
-        self._add_memory(key, tally.user, _estimate_size(tally) - _estimate_size(before))
+        self._add_memory(owner, _estimate_size(tally) - _estimate_size(before))
         error.last = max(error.last, key.window)
         if key.window >= self.since:
             if before:
@@ -241,20 +245,20 @@ class Ledger:
         self._changed.add(signature)
         error = self._errors[signature]
         del error.tallies[key, tally.service, tally.user]
-        self._add_memory(key, tally.user, -_estimate_size(tally))
+        self._add_memory((key.origin.peer, tally.user), -_estimate_size(tally))
         if error.tallies and key.window == error.last:
             error.last = max(page.window for page, _, _ in error.tallies)
         if key.window >= self.since:
             self._count(tally, -1)
         if not error.tallies:
             del self._errors[signature]
+            self._add_memory(error.owner, -ERROR_BYTES)
             discard(self._groups, error.group, signature)
             if error.group not in self._groups:
                 self._larger.discard(error.group)
             discard(self._related, error.related_key, signature)
 
-    def _add_memory(self, key: PageKey, user: int, size: int) -> None:
-        owner = key.origin.peer, user
+    def _add_memory(self, owner: Owner, size: int) -> None:
         self.memory[owner] += size
         if not self.memory[owner]:
             del self.memory[owner]
@@ -273,8 +277,11 @@ class Ledger:
 
 
 def _estimate_size(tally: Tally | None) -> int:
-    """Bytes of memory. We measured 1,600 to 2,700 for a tally with two names, and up to 6,500 with ten."""
-    return 1_500 + 450 * (len(tally.releases) + len(tally.environments)) if tally else 0
+    """Bytes of memory. A character takes up to four, and one more in the page."""
+    if tally is None:
+        return 0
+    names = len(tally.releases) + len(tally.environments)
+    return 900 + 400 * names + 5 * (len(tally.title) + len(tally.service))
 
 
 def discard(index: dict[K, set[T]], key: K, member: T) -> None:

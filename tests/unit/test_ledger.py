@@ -1,11 +1,13 @@
 """Merging rules: the same pages give the same counts, even if some are lost, repeated or reordered."""
 
 import random
+import tracemalloc
 
 import msgspec
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from msgspec.structs import replace
 
 from aggregator.counts.history import DAY, NAMES, SAMPLES, DayKey, History
 from aggregator.counts.ledger import RELATED, Ledger
@@ -247,3 +249,29 @@ def test_thousands_of_errors_in_one_place_are_not_related() -> None:
     assert len(ledger.groups_related("0" * 16)) == RELATED
     ledger.put(page_of(ALICE, 1, RELATED, 1, [(RELATED, 1)]), [tally(RELATED, 1)])
     assert ledger.groups_related("0" * 16) == set()
+
+
+@pytest.mark.parametrize("names", [0, 5])
+def test_estimate_of_the_memory_covers_crafted_errors(names: int) -> None:
+    wide = "😀" + "x" * 44
+    labels = {f"{number}{wide[:-1]}": 1 for number in range(names)}
+    crafted = [
+        replace(
+            tally(number, 1 + number),
+            title=wide * 2,
+            service=wide,
+            group=f"m1-{number:032}",
+            related_key=f"{number:032}",
+            releases=labels,
+            environments=labels,
+        )
+        for number in range(1_024)
+    ]
+    ledger = Ledger()
+    tracemalloc.start()
+    for number in range(32):
+        body = write_body(crafted[number::32])
+        ledger.put(Page(PageKey(ALICE, 900, number), 1, body), read_body(body))
+    needed, _ = tracemalloc.get_traced_memory()
+    tracemalloc.stop()
+    assert 0.8 < ledger.memory.total() / needed < 1.5

@@ -37,7 +37,8 @@ _HARMLESS_NAME = lazy_pattern(
     r"|privateer|passwordless"
 )
 _PASS = lazy_pattern(
-    r"(?:^|[_.\- ]|db|user|root|admin|smtp|mail|ftp|sql|redis|pg|key|store)(?:pass|pw)$|[a-z]Pass$|db_pass_"
+    r"(?:^|[_.\- ]|user|key|store|require|new|old|bind|ssh)(?:pass|pw)$|[a-z]Pass$"
+    r"|(?:db|root|admin|smtp|mail|ftp|sql|redis|pg|ldap|proxy)_?(?:pass|pw)(?:$|[\d_])"
     r"|(?<!BY|OW|GH)(?<!ASK|COM)PASS$"  # not `BYPASS`, `LOWPASS`, `HIGHPASS`, `ASKPASS` or `COMPASS`
 )
 
@@ -375,7 +376,7 @@ def _find_value(text: str, pair: Match) -> Span | None:
 
 def _is_ordinary_object(pair: Match, kind: str) -> bool:
     """Examples are `key = RSA.load('a.pem')`, `token: Name('x')` and `cannot read secret: OSError('denied')`."""
-    if kind == "Os" or _TYPE().search(kind):  # `Os` is an error of Rust
+    if not pair["close"] and (kind == "Os" or _TYPE().search(kind)):  # `Os` is an error of Rust
         return True
     if pair["sep"] == " = ":
         return not _PASSWORD().search(pair["name"])

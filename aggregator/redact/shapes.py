@@ -246,6 +246,11 @@ SHAPES: tuple[Shape, ...] = (
         r"://(?P<user>[^\s/:\"'<>?#\[\]]{0,256}+):(?>(?:[^\s\"'@]{0,256}+'\\[!']'){1,8})[^\s\"'@]{0,256}+@",
         _replace_password,
     ),
+    Shape(  # a URL that `urlparse` has split
+        "@",
+        r"((?:netloc=|[\[(]'[a-z][a-z\d+]{1,32}+', )'[\w.\-%]{0,128}+:)[^\s']{1,256}@",
+        rf"\1{REDACTED}@",
+    ),
     Shape(  # a proxy without a scheme
         "-x |--proxy ",
         r"(\s(?:-x|--proxy) '?[\w.\-]{1,128}+:)(?!//)[^\s\"'@]{1,256}+@",

@@ -50,7 +50,7 @@ _URL_PASSWORD = lazy_pattern(r"://[^\s/:]{0,256}+:(?!\d{1,5}+[/?#])((?:(?!://)\S
 # the marks that stay in a URL: none, and those of `urllib`, JavaScript and `requests`
 _URL_SAFE = ("", "/", "!'()*", "!#$%&'()*+,/:;=?@[]")
 _ONE_WORD = lazy_pattern(r"\A[^\s{\[]\S*+\Z")  # not JSON
-_HEADER = lazy_pattern(r"(?i)\A(?:b?')?([a-z]++-[a-z\-]++|authorization|cookie)'?\Z")
+_HEADER = lazy_pattern(r"(?i)\A(?:b?')?([a-z]++-[a-z\-]++|authorization|cookie|password)'?\Z")
 _URL_MARK = lazy_pattern(r"[@/#?:]")
 _NAMED_PASSWORD = lazy_pattern(r'(?i)(?:password|\bpwd|token|secret|api_?key)(?:=|": ?")([^\s&;"]++)')
 

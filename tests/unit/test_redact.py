@@ -662,6 +662,21 @@ def test_error_after_a_secret_name_keeps_its_reason() -> None:
     assert "Permission denied" in redact_text("cannot read secret: OSError(13, 'Permission denied')")
 
 
+@pytest.mark.parametrize(
+    "form",
+    [
+        "SMTP_PASS_PROD=%s",
+        "MYSQL_PASS2=%s",
+        "['redis-server', '--requirepass', '%s']",
+        "bindpw=%s",
+        "url = ['postgres', 'app:%s@db:5432', '/shop', '']",
+        "SplitResult(scheme='redis', netloc=':%s@cache', path='')",
+    ],
+)
+def test_password_with_a_rarer_name_or_in_a_split_url_is_removed(form: str) -> None:
+    assert redact_text(form % "Zebra7horse") == form % REDACTED
+
+
 def test_entry_in_a_variable_of_a_sentry_sdk_loses_its_value() -> None:
     assert "Zebra" not in redact_text("""[{"name":"'DB_PASSWORD'","value":"'Zebra7horse'"}]""")
 

@@ -106,7 +106,8 @@ def ref(group: str, kind: Kind = "issue") -> str:
 # Markers
 
 _ISSUE = re.compile(
-    r"<!-- error-aggregator:1 repository=(\S+) group=(\S+) generation=(\d+) mac=([0-9a-f]{32}) -->"
+    r"<!-- error-aggregator:1 repository=([!-~]+) group=([!-~]+) generation=([0-9]{1,9})"
+    r" mac=([0-9a-f]{32}) -->"
 )
 _HIDDEN = re.compile(r"<!-- error-aggregator[ -;=?-~]*+>")
 FIRST = 4  # hidden lines of a body that are kept; ours has two

@@ -148,11 +148,15 @@ class IssueService:
             interval = self._context.settings.config.bundle.interval
             at = next_run(outcomes, self._context.clock.now(), interval)
             await self._wait_until(at + min(self._others.delay, interval / 4), interval)
+            outcomes = ()
             try:
                 outcomes = (await self.bundle()).outcomes
             except StoreError as error:
                 log.error("could not create issues; the next run tries again", reason=str(error))
-                outcomes = ()
+            except (
+                Exception
+            ):  # strangers write on GitHub, and a bug in reading that must not stop the counting
+                log.exception("could not create issues because of a bug; please report it")
 
     async def bundle(self) -> BundleResult:
         """Record what is due, and file it. Raises `StoreError`."""
@@ -180,12 +184,12 @@ class IssueService:
     async def _file_all(self, tick: Tick) -> list[Outcome]:
         """File in all repositories at once, so that one that has to wait, or has much to file, delays no other."""
         outcomes = list[Outcome]()
-        errors = list[StoreError]()
+        errors = list[Exception]()
 
         async def file(repository: str, tasks: list[FilingTask]) -> None:
             try:
                 outcomes.extend(await self._file(tick, repository, tasks))
-            except StoreError as error:
+            except Exception as error:
                 errors.append(error)
 
         work = await run_in_slices(self._schedule.tasks(tick))
@@ -271,6 +275,11 @@ class IssueService:
             )
 
     async def read_sample(self, ids: tuple[str, ...]) -> ErrorRecord | None:
+        """One of these samples. The first is preferred, because its user has the lowest id."""
+        record = await self._read_any_sample(ids[:1]) if ids else None
+        return await self._read_any_sample(ids[1:]) if record is None and ids[1:] else record
+
+    async def _read_any_sample(self, ids: tuple[str, ...]) -> ErrorRecord | None:
         """The first sample that is here and can be read, else one from another node."""
         for sample in ids:
             row = await self._context.store.read(lambda db, sample=sample: find_sample(db, sample))

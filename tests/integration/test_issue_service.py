@@ -5,9 +5,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+import msgspec
 import pytest
 import trio
 import trio.testing
+from structlog.testing import capture_logs
 
 from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
@@ -17,12 +19,14 @@ from aggregator.issues import render
 from aggregator.issues.due import Knowledge
 from aggregator.issues.election import LONGEST
 from aggregator.reason import Reason
+from aggregator.records.record import ErrorRecord, decode
 from aggregator.state import Fact, FactKey, IssueState
 from node import clock
 from node.context import Context
 from node.jobs.issues import IssueService, OtherNodes
 from node.store import Store, open_store
 from node.store.state import StateStore, open_state
+from node.store.store import Sample, put_samples
 from tests.integration.simulated_github import SimulatedGitHub, filing_to
 from tests.unit.factories import ALICE, name, tally
 
@@ -50,14 +54,19 @@ class Node:
     def __init__(self, store: Store, state: StateStore, clock: SettableClock) -> None:
         self.reason: Reason | None = None
         self.pages = 0
+        self.store = store
+        self.elsewhere: dict[str, ErrorRecord] = {}  # samples of other nodes
         self.state, self.clock, self.github = state, clock, SimulatedGitHub(clock, PLACE)
         self.known = Knowledge(Ledger(), History(), state.shared)
-        settings, others = filing_to(PLACE), OtherNodes(self.why_not)
+        settings, others = filing_to(PLACE), OtherNodes(self.why_not, self.read_elsewhere)
         context, access = Context(settings, store, clock, "alice"), self.github.access(settings)
         self.service = IssueService(context, self.known, state, others, access, b"k" * 32)
 
     def why_not(self, _repository: str) -> Reason | None:
         return self.reason
+
+    async def read_elsewhere(self, ids: tuple[str, ...]) -> ErrorRecord | None:
+        return next(filter(None, map(self.elsewhere.get, ids)), None)
 
     def see(self, *numbers: int, **fields: object) -> None:
         """Let these errors occur often enough to be due. `fields`: of their tallies."""
@@ -211,3 +220,29 @@ async def test_shorter_interval_takes_effect_at_once(
         await trio.sleep(120)
         nursery.cancel_scope.cancel()
     assert runs
+
+
+async def test_sample_of_the_lowest_user_is_preferred_even_if_another_node_has_it(node: Node) -> None:
+    forged, real = (msgspec.msgpack.encode({"message": text}) for text in ("forged", "real"))
+    await node.store.commit([put_samples([Sample(ALICE, name(1), "", 7, 1, 0, "high", forged)])])
+    assert await node.service.read_sample(("low", "high")) == decode(forged)
+    node.elsewhere["low"] = decode(real)
+    assert await node.service.read_sample(("low", "high")) == decode(real)
+
+
+async def test_bug_in_one_run_does_not_stop_the_next(
+    node: Node, autojump_clock: trio.testing.MockClock, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def fail(*_: object) -> None:
+        monkeypatch.undo()
+        raise ValueError("a bug")
+
+    monkeypatch.setattr("node.jobs.issues.run", fail)
+    node.known.shared.put_fact(FactKey(PLACE, name(1)), Fact(IssueState.FILED, NOW, 1))
+    with capture_logs() as logs:
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(node.service.run)
+            await trio.sleep(3 * 900)
+            nursery.cancel_scope.cancel()
+    assert sum("because of a bug" in each["event"] for each in logs) == 1
+    assert node.service.last is not None

@@ -1,6 +1,7 @@
 """Claims and markers can be read back, and nobody without the key can forge them."""
 
 import json
+from typing import cast
 
 import pytest
 from hypothesis import given
@@ -97,6 +98,13 @@ def test_claim_with_unknown_fields_of_a_later_version_is_read() -> None:
 def test_marker_is_found_in_any_text_of_people(generation: int, before: str, after: str) -> None:
     body = f"{before}\n{issue_marker(KEY, 'Acme/App', name(1), generation)}\n{after}"
     assert read_issue_marker(KEY, body) == (name(1), generation)
+
+
+def test_marker_with_an_absurd_generation_is_ignored() -> None:
+    """Each invitation contains the key of the markers."""
+    assert (
+        read_issue_marker(KEY, issue_marker(KEY, "acme/app", name(1), cast("int", "9" * 5_000))) is None
+    )
 
 
 @given(hostile)

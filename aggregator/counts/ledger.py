@@ -280,8 +280,8 @@ def _estimate_size(tally: Tally | None) -> int:
     """Bytes of memory. A character takes up to four, and one more in the page."""
     if tally is None:
         return 0
-    names = len(tally.releases) + len(tally.environments)
-    return 900 + 400 * names + 5 * (len(tally.title) + len(tally.service))
+    texts = (tally.title, tally.service, *tally.releases, *tally.environments)
+    return 1_000 + 80 * len(texts) + 5 * sum(map(len, texts))
 
 
 def discard(index: dict[K, set[T]], key: K, member: T) -> None:

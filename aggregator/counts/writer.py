@@ -2,7 +2,8 @@
 
 Each user has room for about 4,000 errors. A storm in one service leaves some of this room to the other services, and
 the last quarter is only for errors that are critical or were seen before. A quarter of the used room becomes free again
-in each window. Much less does if the user's counts need more memory than the fleet has left.
+in each window. Much less does if the user's counts need more memory than the fleet has left, and more than a fair
+share of half of it.
 
 The pages of a window hold twice that room. A user gets no further place if it has as many as are free. So a storm takes
 about half of the places that others have left. Errors without a place are counted in one tally, which is shown and
@@ -36,6 +37,7 @@ URGENT_SHARE = 1.25  # for these errors, a user takes at most so many times the 
 SERVICE_SHARE = 12  # a service takes at most so many times the room that it leaves to the others
 REFILL = 0.25  # of the used room, in each window
 MEMORY = 2**30  # bytes for the counts of the fleet
+STEEPNESS = 8  # a user who needs twice the allowed memory gets 1/256 of the refill
 SERVICES = 32  # of one signature and user in a window; further ones are counted together
 MEMBERS = 8  # signatures of one group and user in a window; further ones are counted under the name of the group
 CRITICAL = limits.SEVERITIES.index("critical")
@@ -83,11 +85,10 @@ class PageWriter:
         return [self._page(number) for number in sorted(changed)]
 
     def _refill(self, windows: int, memory: Memory) -> None:
-        # each user may need what is left, and at least half of an equal share
-        allowed = max(MEMORY - sum(memory.values()), MEMORY / (2 * len(memory) + 1))
+        allowed = max(MEMORY - sum(memory.values()), _fair_share(MEMORY / 2, memory.values()))
         for (user, service), count in list(self._used.items()):
             excess = max(memory.get((self.origin.peer, user), 0) / allowed, 1)
-            self._used[user, service] = int(count * (1 - REFILL / excess**4) ** windows)
+            self._used[user, service] = int(count * (1 - REFILL / excess**STEEPNESS) ** windows)
         self._used = +self._used  # without zeros
 
     def _begin(self, window: int) -> None:
@@ -142,6 +143,17 @@ class PageWriter:
         tallies = list(self._pages[number].values())
         key = PageKey(self.origin, self._window, number)
         return Page(key, self._sequences[number], write_body(tallies)), tallies
+
+
+def _fair_share(supply: float, demands: Iterable[int]) -> float:
+    """The most that one gets, if small demands are met and the large ones share the rest equally."""
+    ascending = sorted(demands)
+    for met, demand in enumerate(ascending):
+        share = supply / (len(ascending) - met)
+        if demand >= share:
+            return share
+        supply -= demand
+    return supply + max(ascending, default=0)
 
 
 def _overflow(seen: Seen) -> Seen:

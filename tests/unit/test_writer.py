@@ -229,6 +229,17 @@ def test_memory_of_one_user_does_not_slow_another() -> None:
     assert pages.places(NOW + 19 * LENGTH)[7, ""] < 10
 
 
+def test_storms_on_many_machines_do_not_slow_a_user_who_needs_far_less_memory() -> None:
+    pages, usual = Pages(), storm(100, user=8)
+    storms = {(f"machine {number}", 7): 60 * 2**20 for number in range(20)}
+    quiet = {(f"machine {number}", 0): 10_000 for number in range(200)}
+    for window in range(104):
+        pages.write(
+            usual, NOW + window * LENGTH, memory={**storms, **quiet, (ALICE.peer, 8): 20 * 2**20}
+        )
+    assert pages.places(NOW + 103 * LENGTH)[8, ""] == 100
+
+
 def test_storms_of_very_many_users_fit_into_the_pages() -> None:
     """`Pages` reads each page as another node would."""
     pages = Pages()

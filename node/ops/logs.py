@@ -12,7 +12,7 @@ from typing import Any, TextIO, cast
 
 import structlog
 
-from aggregator.redact import redact_value
+from aggregator.redact import redact_text, redact_value
 from aggregator.text import escape_controls
 from node.clock import Clock
 
@@ -24,6 +24,7 @@ QUIET = 60.0  # seconds in which a warning or error is not repeated
 # different warnings and errors; then the oldest is forgotten, and would be written again
 REMEMBERED = 256
 LOUD = frozenset({"warning", "error", "critical", "exception"})
+TRACEBACK_CHARS = 4_000
 STANDARD_ERROR = 2  # the descriptor
 
 
@@ -94,6 +95,10 @@ class DropRepeats:
 
 def redact_event(_logger: object, _method: str, event: Event) -> Mapping[str, Any]:
     """Time, level and event come first, so that people can read down one column."""
+    if isinstance(
+        event.get("exception"), str
+    ):  # long values are cut, but a traceback ends with its cause
+        event["exception"] = redact_text(event["exception"])[-TRACEBACK_CHARS:]
     first = {key: event[key] for key in ("timestamp", "level", "event") if key in event}
     return redact_value({**first, **event})
 

@@ -77,3 +77,10 @@ def test_node_continues_if_its_log_cannot_be_written() -> None:
     output.write("lost\n")
     output.flush()
     os.close(full)
+
+
+def test_long_traceback_keeps_its_cause(stream: io.StringIO) -> None:
+    logs.configure("info", "json", FixedClock(), stream)
+    structlog.get_logger().error("failed", exception="  a frame\n" * 1_000 + f"ValueError: {SECRET}")
+    (line,) = lines(stream)
+    assert line["exception"].endswith("ValueError: [redacted]")

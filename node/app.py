@@ -270,6 +270,7 @@ async def examine(
             neighbours=cluster.neighbours(),
             others=len(cluster.replica.roster.members()) - 1,
             network=cluster.network.trouble,
+            surplus=cluster.replica.roster.find_surplus(),
             crowded=cluster.handshake.is_crowded(),
             addresses=cluster.network.others,  # a presence may name 0.0.0.0, which nobody can dial
             clocks=cluster.clocks(),

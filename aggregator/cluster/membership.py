@@ -13,6 +13,7 @@ A membership counts if its voucher is the fleet key, or a member that was not ba
 never ends another one; only a ban does. So all nodes agree, whatever the order in which they hear of members.
 """
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from itertools import chain
 
@@ -183,6 +184,16 @@ class Roster:
         """How many peers joined with an invitation."""
         members = chain.from_iterable(self._valid.values())
         return len({member.peer for member in members if member.invitation.key == key})
+
+    def find_surplus(self) -> list[str]:
+        """The peers that joined with an invitation after it was used up. Banned ones do not count."""
+        used, surplus = Counter[bytes](), list[str]()
+        members = (self.member(peer) for peer in self._valid if self.why_not(peer) is None)
+        for member in sorted(filter(None, members), key=lambda each: each.joined):
+            used[member.invitation.key] += 1
+            if used[member.invitation.key] > member.invitation.uses:
+                surplus.append(member.peer)
+        return surplus
 
     def path(self, peer: str) -> list[Member]:
         """The memberships from this peer's to one that the fleet key signed; empty if the peer is not a member."""

@@ -250,6 +250,7 @@ async def test_connected_machines_are_counted_and_a_large_fleet_is_warned(tmp_pa
     cases = (
         (NodeFacts(), ["ok"]),
         (NodeFacts(others=2), ["problem"]),
+        (NodeFacts(neighbours=["bob"], others=2, surplus=["mallory"]), ["problem"]),
         (NodeFacts(neighbours=["bob"], others=199), ["ok"]),
         (NodeFacts(neighbours=["bob"], others=200), ["ok", "ok"]),
     )

@@ -52,6 +52,18 @@ def test_invitation_admits_its_number_of_nodes_once_each_until_it_expires() -> N
     assert show(alice, stolen) == Refusal(Reason.FORGED)
 
 
+def test_second_machine_with_a_single_use_invitation_is_named_until_it_is_banned() -> None:
+    alice, once = founder(), invitation(expires=NOW + 100, uses=1)
+    assert isinstance(show(alice, asking("bob", once)), Member)
+    assert alice.roster.find_surplus() == []
+    second = show(founder(), asking("mallory", once), now=NOW + 1)
+    assert isinstance(second, Member)
+    assert show(alice, second) == second
+    assert alice.roster.find_surplus() == [second.peer]
+    alice.state.put_decision(ban(second.peer, int(NOW) + 2))
+    assert alice.roster.find_surplus() == []
+
+
 def test_a_banned_invitation_and_a_banned_peer_are_not_admitted() -> None:
     for subject in (key("bob").peer, GUEST.public.hex()):
         alice = founder()

@@ -47,6 +47,7 @@ class NodeFacts:
     network: str = ""  # why other machines may not reach it
     others: int = 0  # known members besides this node
     crowded: bool = False  # by strangers that know the network key
+    surplus: Sequence[str] = ()  # peer ids of members that joined with a used-up invitation
     addresses: Sequence[str] = ()  # of other members, with peer ids
     # seconds that this clock is ahead, by peer
     clocks: Mapping[str, float] = field(default_factory=dict[str, float])

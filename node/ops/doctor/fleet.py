@@ -20,6 +20,7 @@ LARGE = 200  # members; a fleet works well up to about this size
 TESTED = 4  # addresses that are tried at most
 TEST_SECONDS = 5.0  # for one address
 ROTATE = "on the first machine: aggregator rotate-key. An hour later, create new invitations"
+SURPLUS = "if it is yours, let it join again with a new invitation; if not: aggregator ban {}"
 SET_CLOCK = "enable time synchronisation: timedatectl set-ntp true"
 NO_ANSWER = (
     "start the node on the other machine, and open its port for this machine. "
@@ -104,6 +105,9 @@ async def check_machines(case: Case) -> list[Finding]:
     if node and node.network:
         found, _, remedy = node.network.rpartition(": ")
         return [problem("machines", found, remedy)]
+    if node and node.surplus:
+        found = "joined with an invitation that was already used up"
+        return [problem("machines", found, SURPLUS.format(peer), peer) for peer in node.surplus]
     if node and node.crowded:
         found = "non-members keep connecting with an old invitation, and may block new machines"
         return [problem("machines", found, ROTATE)]

@@ -12,6 +12,7 @@ import pytest
 import trio
 
 from aggregator.reason import Reason
+from aggregator.redact import redact_text
 from node.cli.init import init
 from node.cli.invite import invite
 from node.cli.join import join
@@ -119,6 +120,7 @@ def test_invite_prints_only_the_invitation_to_standard_output(tmp_path: Path):
     ran = alice.do(invite, expires="2h", uses=3, address=[WHERE])
     assert (ran.code, ran.out.count("\n")) == (0, 1)
     assert ran.out.startswith("ea1_")
+    assert redact_text(ran.out.strip()) == "[redacted]"
     assert "secret" in ran.err
     assert "valid for 3 machines" in ran.err
     assert f"/ip4/192.0.2.7/tcp/4001/p2p/{alice.fleet.member.peer}" in ran.err

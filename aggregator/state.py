@@ -40,6 +40,7 @@ from typing import Annotated, Any, Literal, NamedTuple, TypeVar
 import msgspec
 from msgspec.msgpack import encode
 
+from aggregator.counts.history import DAY
 from aggregator.counts.tally import Moment
 
 T = TypeVar("T")
@@ -231,6 +232,12 @@ class SharedState:
             if fact.state is not IssueState.FILED:
                 groups.add(key.group)
         return groups
+
+    def active(self, now: float) -> set[str]:
+        """The groups that wait, or got an issue within a day. Their users decide whose turn it is."""
+        return self.waiting().union(
+            key.group for key, fact in self._facts.items() if now - fact.since < DAY
+        )
 
 
 class Sums:

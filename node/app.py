@@ -237,7 +237,7 @@ async def expire(
     while True:
         await trio.sleep(EXPIRE_EVERY)
         try:
-            await counts.expire(clock.now(), config.retention, state.shared.waiting())
+            await counts.expire(clock.now(), config.retention, state.shared.active(clock.now()))
         except StoreError as error:
             log.error("could not delete old data", reason=str(error))
         if cluster:

@@ -138,10 +138,10 @@ class CountStore:
         """Whether the error occurred before, as far as this node remembers."""
         return signature in self.ledger or signature in self.history
 
-    async def expire(self, now: float, retention: Retention, waiting: Container[str] = ()) -> None:
+    async def expire(self, now: float, retention: Retention, active: Container[str] = ()) -> None:
         """Move old pages to the history and remove what is too old. Raises `StoreError`.
 
-        The history of groups that are `waiting` to be filed stays, because their issues need it.
+        The history of `active` groups stays, because their issues need it.
         """
         await self._limit_samples(retention.size)
         self._set_lookback(now)
@@ -154,7 +154,7 @@ class CountStore:
                 await self._store.commit([put_history(rows), remove_pages(some)])
                 self.ledger.drop(some)
                 self.history.put(rows)
-        gone = await run_in_slices(self.history.expired(now, waiting))
+        gone = await run_in_slices(self.history.expired(now, active))
         async with self._lock:
             oldest = int((now - retention.samples) // DAY)
             change = [

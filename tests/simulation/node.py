@@ -201,7 +201,9 @@ class SimNode:
         while True:
             await trio.sleep(EXPIRE)
             with suppress(StoreError):
-                await counts.expire(self.now(), self.config.retention, self.known.shared.waiting())
+                await counts.expire(
+                    self.now(), self.config.retention, self.known.shared.active(self.now())
+                )
             if self.wires:
                 self.cluster.replica.expire()
 

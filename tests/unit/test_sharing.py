@@ -227,3 +227,16 @@ def test_user_cannot_hand_a_backlog_over_to_a_second_id(monkeypatch: pytest.Monk
         desk.see(number, user=NEIGHBOUR)
     work(desk)
     assert len(desk.known.shared.waiting()) == 5
+
+
+def test_error_stays_active_for_a_day_after_it_got_its_issue() -> None:
+    """The history keeps its user meanwhile, so the issue counts against that user's share."""
+    desk = Desk(github())
+    desk.see(1, user=NEIGHBOUR)
+    desk.tick()
+    shared, now = desk.known.shared, desk.world.now
+    assert (shared.waiting(), shared.active(now + 86_000), shared.active(now + 87_000)) == (
+        set(),
+        {name(1)},
+        set(),
+    )

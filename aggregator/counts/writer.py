@@ -36,7 +36,8 @@ RESERVED = ROOM // 4  # of that room, for errors that are critical or were seen 
 URGENT_SHARE = 1.25  # for these errors, a user takes at most so many times the free places
 SERVICE_SHARE = 12  # a service takes at most so many times the room that it leaves to the others
 REFILL = 0.25  # of the used room, in each window
-MEMORY = 2**30  # bytes for the counts of the fleet
+LEAST_REFILL = 50  # places in each window, so that a user with fewer errors never loses one
+MEMORY = 1_280 * 2**20  # bytes for the counts of the fleet
 STEEPNESS = 8  # a user who needs twice the allowed memory gets 1/256 of the refill
 SERVICES = 32  # of one signature and user in a window; further ones are counted together
 MEMBERS = 8  # signatures of one group and user in a window; further ones are counted under the name of the group
@@ -86,9 +87,13 @@ class PageWriter:
 
     def _refill(self, windows: int, memory: Memory) -> None:
         allowed = max(MEMORY - sum(memory.values()), _fair_share(MEMORY / 2, memory.values()))
-        for (user, service), count in list(self._used.items()):
+        used = self._used.copy()
+        for (user, service), count in used.items():
             excess = max(memory.get((self.origin.peer, user), 0) / allowed, 1)
-            self._used[user, service] = int(count * (1 - REFILL / excess**STEEPNESS) ** windows)
+            least = LEAST_REFILL / max(used[user, None], LEAST_REFILL / REFILL)
+            self._used[user, service] = int(
+                count * (1 - max(REFILL / excess**STEEPNESS, least)) ** windows
+            )
         self._used = +self._used  # without zeros
 
     def _begin(self, window: int) -> None:

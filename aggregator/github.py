@@ -36,6 +36,7 @@ from typing import Any, ClassVar, Generic, Literal, NamedTuple, TypeVar
 import msgspec
 from msgspec.structs import replace
 
+from aggregator.counts.tally import Total
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.state import Fact, FactKey
@@ -396,7 +397,7 @@ class Elapsed(Call[float], frozen=True):
 class ReadSample(Call[ErrorRecord | None], frozen=True):
     """One full record of these signatures, from this node or another; None if none can be read now."""
 
-    samples: tuple[str, ...]
+    total: Total
 
 
 class Compute(Call[T], frozen=True):

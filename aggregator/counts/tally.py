@@ -173,6 +173,7 @@ class Total(msgspec.Struct, frozen=True):
     environments: Mapping[str, int] = {}
     affected: bytes = b""
     user_releases: frozenset[UserRelease] = frozenset()
+    preferred: tuple[str, ...] = ()  # the samples of the lowest user id, if there are several users
 
 
 def total(parts: Iterable[tuple[str, Tally]]) -> Total | None:
@@ -191,6 +192,9 @@ def total(parts: Iterable[tuple[str, Tally]]) -> Total | None:
         services=_sum_by_name({tally.service: tally.count} for tally in tallies if tally.service),
         users=frozenset(tally.user for tally in tallies),
         user_releases=frozenset((tally.user, name) for tally in tallies for name in tally.releases),
+        preferred=[
+            sample for tally in tallies if tally.user == tallies[0].user for sample in tally.samples
+        ],
     )
 
 
@@ -202,12 +206,14 @@ def _order(pair: tuple[str, Tally]) -> tuple[int, float, str, str]:
 def combine(totals: Iterable[Total]) -> Total:
     """The sum of totals over different tallies; at least one."""
     parts = sorted(totals, key=lambda part: (min(part.users, default=0), part.first, part.title))
+    lowest = [part for part in parts if min(part.users, default=0) == min(parts[0].users, default=0)]
     return _sum(
         parts,
         nodes=frozenset(peer for part in parts for peer in part.nodes),
         services=_sum_by_name(part.services for part in parts),
         users=frozenset(user for part in parts for user in part.users),
         user_releases=frozenset(each for part in parts for each in part.user_releases),
+        preferred=[sample for part in lowest for sample in part.preferred or part.samples],
     )
 
 
@@ -217,6 +223,7 @@ def _sum(
     services: dict[str, int],
     users: frozenset[int],
     user_releases: frozenset[UserRelease],
+    preferred: list[str],
 ) -> Total:
     first = parts[0]
     samples = dict.fromkeys(sample for part in parts for sample in part.samples)
@@ -233,6 +240,7 @@ def _sum(
         samples=tuple(samples),
         users=users,
         user_releases=user_releases,
+        preferred=tuple(dict.fromkeys(preferred)) if len(users) > 1 else (),
         environments=_sum_by_name(part.environments for part in parts),
         affected=reduce(affected.merge, (part.affected for part in parts)),
     )

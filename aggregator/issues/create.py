@@ -98,7 +98,7 @@ def claim_and_create(work: Work, head: Claim | None, floor: int | None = None) -
     task = work.task
     if not work.listed.has_room(task):
         return task.outcome("waiting", Reason.CAP_REACHED)
-    sample = yield from ask(ReadSample(task.bundle.total.samples))
+    sample = yield from ask(ReadSample(task.bundle.total))
     if floor is None:
         floor = yield from work.listed.highest_number(task.repository)
     started = yield from ask(Elapsed())

@@ -255,7 +255,7 @@ class Queries:
         repository, total = verdicts[0].repository, known_total(group, self._known)
         records = await self._read_samples(signatures)
         if not records and total:
-            sample = await self._issues.read_sample(total.samples)  # another node may have one
+            sample = await self._issues.read_sample(total)  # another node may have one
             records = [sample] if sample else []
         plain = map(msgspec.to_builtins, records)  # redacting a crafted one takes up to a second
         return Detail(
@@ -379,7 +379,7 @@ class Queries:
         made = bundle(group, verdict.repository, verdict.since or now, self._known, policy)
         if made is None:
             return None
-        sample = await self._issues.read_sample(made.total.samples)
+        sample = await self._issues.read_sample(made.total)
         return Planned(
             group=group,
             repository=made.repository,

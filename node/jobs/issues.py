@@ -21,6 +21,7 @@ import structlog
 import trio
 
 from aggregator.cluster.presence import pulse_of
+from aggregator.counts.tally import Total
 from aggregator.github import (
     Call,
     Compute,
@@ -236,7 +237,7 @@ class IssueService:
             case Elapsed():
                 return self._context.clock.elapsed()
             case ReadSample():
-                return await self.read_sample(call.samples)
+                return await self.read_sample(call.total)
             case Compute():
                 return await trio.to_thread.run_sync(call.work)
             case SaveFact():
@@ -274,10 +275,10 @@ class IssueService:
                 "could not write the audit log", action=call.action, subject=subject, reason=str(error)
             )
 
-    async def read_sample(self, ids: tuple[str, ...]) -> ErrorRecord | None:
-        """One of these samples. The first is preferred, because its user has the lowest id."""
-        record = await self._read_any_sample(ids[:1]) if ids else None
-        return await self._read_any_sample(ids[1:]) if record is None and ids[1:] else record
+    async def read_sample(self, total: Total) -> ErrorRecord | None:
+        """One of the samples of an error, if possible a preferred one."""
+        record = await self._read_any_sample(total.preferred) if total.preferred else None
+        return record or await self._read_any_sample(total.samples)
 
     async def _read_any_sample(self, ids: tuple[str, ...]) -> ErrorRecord | None:
         """The first sample that is here and can be read, else one from another node."""

@@ -374,7 +374,7 @@ class PullService:
 
     async def _find_fix(self, task: FilingTask, files: Files) -> tuple[Fix | None, str]:
         """A fix, or why there is none."""
-        sample = await self._issues.read_sample(task.bundle.total.samples)
+        sample = await self._issues.read_sample(task.bundle.total)
         if sample is None:
             return None, NO_SAMPLE
         if fix := await trio.to_thread.run_sync(self._workshop.find_fix, sample, files.checkout):

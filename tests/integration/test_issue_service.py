@@ -14,6 +14,7 @@ from structlog.testing import capture_logs
 from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.page import Page, PageKey, write_body
+from aggregator.counts.tally import total
 from aggregator.github import Call, ListIssues, NotSent
 from aggregator.issues import render
 from aggregator.issues.due import Knowledge
@@ -225,9 +226,14 @@ async def test_shorter_interval_takes_effect_at_once(
 async def test_sample_of_the_lowest_user_is_preferred_even_if_another_node_has_it(node: Node) -> None:
     forged, real = (msgspec.msgpack.encode({"message": text}) for text in ("forged", "real"))
     await node.store.commit([put_samples([Sample(ALICE, name(1), "", 7, 1, 0, "high", forged)])])
-    assert await node.service.read_sample(("low", "high")) == decode(forged)
+    tallies = [
+        tally(1, user=user, samples=ids) for user, ids in ((7, ("high",)), (6, ("replaced", "low")))
+    ]
+    both = total(("alice", each) for each in tallies)
+    assert both
+    assert await node.service.read_sample(both) == decode(forged)
     node.elsewhere["low"] = decode(real)
-    assert await node.service.read_sample(("low", "high")) == decode(real)
+    assert await node.service.read_sample(both) == decode(real)
 
 
 async def test_bug_in_one_run_does_not_stop_the_next(

@@ -14,6 +14,7 @@ from aggregator import __version__, limits
 from aggregator.counts.affected import estimate
 from aggregator.counts.history import DAY
 from aggregator.counts.tally import Total, counted_name
+from aggregator.counts.writer import OVERFLOW_NAME
 from aggregator.issues import render
 from aggregator.issues.due import Verdict, bundle, known_total, related_to, signatures_of, threshold_for
 from aggregator.issues.schedule import Waiting, canonical_names, in_turns, waiting
@@ -61,6 +62,7 @@ if TYPE_CHECKING:
     from node.ingest.batcher import Loss
     from node.jobs.issues import BundleResult
 
+HOUR = 3_600  # seconds
 RARE = [Verdict("new", Reason.BELOW_THRESHOLD)]
 Due = tuple[FactKey, Verdict, Total | None]
 
@@ -142,6 +144,7 @@ class Queries:
                 *([f"{COPIED}. {remedy}"] if remedy else []),
                 *([sentry.trouble] if sentry and sentry.trouble else []),
                 *([cluster.network.trouble] if cluster and cluster.network.trouble else []),
+                *self._warn_of_overflow(),
             ],
             gossip=cluster.statistics() if cluster else {},
             filing=Filing(
@@ -162,6 +165,20 @@ class Queries:
             issue_labels=list(config.filing.labels),
             config_files=[str(each) for each in self._settings.loaded.places],
         )
+
+    def _warn_of_overflow(self) -> list[str]:
+        """A warning if errors found no room in the last hour, because nobody can see which ones they were."""
+        since = self._clock.now() - HOUR
+        tallies = self._known.ledger.tallies(OVERFLOW_NAME)
+        peers = {page.origin.peer for page, _ in tallies if page.window >= since}
+        if not peers:
+            return []
+        first, *others = sorted(map(self._machine, peers))
+        where = f"{first} and {plural(len(others), 'other machine')}" if others else first
+        return [
+            f"{where} had too many different errors in the last hour. Some were counted together and get no "
+            "issue. To fix it: run `aggregator errors` and repair the service with the most errors"
+        ]
 
     def summary_line(self) -> str:
         """The state of the node for `systemctl status`."""

@@ -8,17 +8,18 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
+from aggregator.counts.writer import OVERFLOW_NAME
 from aggregator.records.record import ErrorRecord
 from aggregator.state import Fact, FactKey, IssueState
 from node.api.queries import Queries
 from node.api.schemas import Detail, ErrorFilter, ErrorRow
 from node.cli import tables
 from node.cli.command import format_json
-from node.cli.queries import detail_text, errors_table
+from node.cli.queries import detail_text, errors_table, problems_in
 from node.cli.settings import set_setting, show_settings
 from tests.integration.command_line import CommandLine
-from tests.integration.view import NOW, some_view
-from tests.unit.factories import name
+from tests.integration.view import NOW, WINDOW, some_view
+from tests.unit.factories import BOB, name, tally
 
 ESCAPE = "\x1b]0;title\x07\x1b[2J\u202e"
 
@@ -46,6 +47,18 @@ async def test_an_error_in_two_repositories_shows_both_issues(tmp_path: Path) ->
     found = await Queries(view.services).errors(ErrorFilter())
     rows = [msgspec.json.decode(row, type=ErrorRow) for row in found]
     assert "issue #12, #7" in errors_table(rows)
+
+
+async def test_status_warns_for_an_hour_after_errors_found_no_room(tmp_path: Path) -> None:
+    view = some_view(tmp_path)
+    queries, overflow = Queries(view.services), tally(signature=OVERFLOW_NAME, group=OVERFLOW_NAME)
+    assert not problems_in(await queries.status())
+    view.count(overflow, number=1)
+    view.count(overflow, origin=BOB)
+    [warning] = problems_in(await queries.status())
+    assert "and 1 other machine had too many different errors" in warning
+    view.clock.time = WINDOW + 3_601
+    assert not problems_in(await queries.status())
 
 
 @pytest.fixture

@@ -57,6 +57,7 @@ class RecordStream:
         find = find_line if self.json else find_frame
         most = limits.FRAME_BYTES + self.json  # a line contains its end
         batch, last = self._batcher.batch, self._last
+        expected = self.session.next if self.session else 0
         view, start = memoryview(buffer), 0
         look, room = LOOK_BYTES, batch.room
         self.paused = False
@@ -77,7 +78,9 @@ class RecordStream:
                 break
             start = stop
         self.rest = bytes(view[start:end]) if self.over is None else b""
-        if self.session and self._last != last:
+        if self.session and self.session.next != expected:
+            self._last = self.session.next - 1  # even if a repeated record came after it
+        if self.session and (self._last != last or self.session.next != expected):
             reply = self._reply()
             reply.ack = max(reply.ack, self._last)
             batch.sessions[self.session] = self.session.next

@@ -71,5 +71,6 @@ class Sessions:
         self._forget_unused(session)
 
     def _forget_unused(self, session: Session) -> None:
-        if not session.clients and session.next == session.settled:
-            self._open.pop(session.id, None)
+        is_unused = not session.clients and session.next == session.settled
+        if is_unused and self._open.get(session.id) is session:  # its client may have opened it again
+            del self._open[session.id]

@@ -23,6 +23,7 @@ from node.ingest.batcher import SERVICES, Losses
 from node.ingest.known_errors import KnownError, KnownErrors
 from node.ingest.messages import decode as decode_sent
 from node.ingest.messages import decode_json
+from node.ingest.sessions import Sessions
 from node.ingest.sockets import SocketError, bind
 from node.store import Operation, StoreError, Trouble, open_store
 from node.store.store import find_sessions, newest_samples
@@ -62,6 +63,28 @@ async def test_records_that_are_sent_again_are_acknowledged_and_not_counted_agai
         await again.send(*numbered([error(1)] * 5))
         assert await again.answer() == {"ack": 5}
         assert node.counts() == {title(1): 5}
+
+
+async def test_record_before_a_repeated_number_is_stored_and_acknowledged(tmp_path: Path) -> None:
+    async with ingesting(tmp_path) as node:
+        talker, (first, second) = await node.talk(), numbered([error(1)] * 2)
+        await talker.hello()
+        await talker.send(first)
+        assert await talker.answer() == {"ack": 1}
+        await talker.send(second, first)
+        assert await talker.answer() == {"ack": 2}
+        assert await node.store.read(lambda db: find_sessions(db, [SESSION])) == {SESSION: 3}
+
+
+async def test_late_commit_of_a_forgotten_session_keeps_its_successor(tmp_path: Path) -> None:
+    """A client repeats old records and reconnects before their commit."""
+    async with open_store(tmp_path / "state.db") as store:
+        sessions = Sessions(store)
+        [old] = await sessions.open([(SESSION, 7)])
+        sessions.leave(old)
+        [new] = await sessions.open([(SESSION, 7)])
+        sessions.settle(old, old.next)
+        assert await sessions.open([(SESSION, 7)]) == [new]
 
 
 async def test_session_continues_after_a_restart_of_the_node(tmp_path: Path) -> None:

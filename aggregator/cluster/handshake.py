@@ -5,7 +5,15 @@ from typing import Annotated
 
 import msgspec
 
-from aggregator.cluster.membership import DEPTH, Member, Roster, check_request, decode_member, vouch
+from aggregator.cluster.membership import (
+    DEPTH,
+    FLEET_KEY,
+    Member,
+    Roster,
+    check_request,
+    decode_member,
+    vouch,
+)
 from aggregator.cluster.replica import Refusal, Replica
 from aggregator.reason import Reason
 from aggregator.text import UNREADABLE
@@ -86,13 +94,18 @@ def _learn(roster: Roster, shown: Member, path: Sequence[bytes]) -> Reason | Non
     """Add this membership and its vouchers to the roster, from the fleet key on. Others are not remembered.
 
     It stops at the first voucher that is refused. Otherwise, a stranger could make this node check 200 signatures.
+    A banned voucher can sign any time into a membership, so only other members can pass on its earlier ones.
     """
     for voucher in filter(None, map(decode_member, reversed(path))):
-        if roster.is_vouched(voucher) and roster.add(voucher) is not None:
+        if _has_trusted_voucher(roster, voucher) and roster.add(voucher) is not None:
             return Reason.FORGED
-    if roster.is_vouched(shown):
+    if _has_trusted_voucher(roster, shown):
         return roster.add(shown)
     return check_request(shown, roster.fleet, roster.verify) or Reason.NOT_A_MEMBER
+
+
+def _has_trusted_voucher(roster: Roster, member: Member) -> bool:
+    return member.voucher == FLEET_KEY or roster.why_not(member.voucher) is None
 
 
 def _check_invitation(roster: Roster, voucher: str, request: Member, now: float) -> Reason | None:

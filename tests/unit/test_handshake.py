@@ -71,6 +71,20 @@ def test_a_banned_invitation_and_a_banned_peer_are_not_admitted() -> None:
         assert show(alice, asking("bob", MANY)) == Refusal(Reason.BANNED)
 
 
+def test_banned_member_cannot_add_members_even_with_an_earlier_time() -> None:
+    alice = founder()
+    assert isinstance(show(alice, asking("bob", MANY)), Member)
+    honest = member("carol", by=MANY, voucher="bob", joined=NOW + 1)
+    assert show(alice, honest) == honest
+    alice.state.put_decision(ban(key("bob").peer, int(NOW) + 10))
+    invented = [member(f"s{n}", by=MANY, voucher="bob", joined=NOW + 5 * n) for n in range(5)]
+    assert isinstance(show(alice, invented[0], invented[1:]), Refusal)
+    assert len(alice.roster.members()) == 3
+    assert show(alice, honest) == honest
+    later = member("dave", by=MANY, voucher="carol", joined=NOW + 20)
+    assert show(alice, later, alice.roster.path(honest.peer)) == later
+
+
 def test_a_node_with_another_protocol_or_window_is_refused_with_that_reason() -> None:
     bob = key("bob").peer
     hello = Hello(msgspec.msgpack.encode(asking("bob")), "1", LENGTH)

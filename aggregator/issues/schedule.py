@@ -308,10 +308,11 @@ def filing_tasks(
         if verdict.state == "due" and total:
             due.setdefault(key.repository, []).append(waiting(key.group, verdict, total))
     for repository, some in sorted(due.items()):
-        # One user may have used up the cap. So one error of each user who asks for less may exceed it.
+        # One user may have used up the cap. So one error of each user who got or asks for less may exceed it.
         filed = yield from _count_by_user(known, tick.policy, repository, is_recent)
         demand = filed + Counter(user for each in some for user in each.users)
-        entitled = {user for user, count in demand.items() if count < max(demand.values())}
+        entitled = {user for user in demand if demand[user] < max(demand.values())}
+        entitled |= {user for user in demand if filed[user] < max(filed.values(), default=0)}
         # else a person with two user ids could use up the reserve, too
         entitled -= {user for user, count in filed.items() if 2 * count >= tick.most}
         last = {each.group for each in some if (repository, each.group) in refused}

@@ -148,6 +148,16 @@ def test_one_error_of_a_user_is_filed_at_each_run_although_another_user_used_up_
     assert reserved() == {name(2)}
 
 
+def test_user_with_many_errors_gets_an_issue_after_another_user_used_up_the_cap() -> None:
+    desk = Desk(github(), caps=Caps(5, 5))
+    for number in range(100, 105):
+        desk.see(number, user=NEIGHBOUR)
+    desk.tick()
+    for number in range(1, 9):
+        desk.see(number, user=VICTIM)
+    assert [group for group, each in desk.tick().items() if each.reason is Reason.CREATED] == [name(1)]
+
+
 def test_user_who_used_up_the_cap_and_has_no_backlog_does_not_block_others() -> None:
     desk = Desk(github(), caps=Caps(5, 5))
     for number in range(100, 105):

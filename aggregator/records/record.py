@@ -32,6 +32,8 @@ _TOO_MANY = re.compile(r"Expected `array` of length <= (\d+) - at `\S*\.(frames|
 CONTAINERS = 40_000
 _CONTAINER_STARTS = bytes((*range(0x80, 0xA0), *range(0xDC, 0xE0)))  # in MessagePack
 SMALL_BYTES = 512  # a part of a context of this size is cheap, whatever its keys are
+# Larger JSON loses its repeated fields before it is read, because each `"time":9e307` takes 14 µs.
+REPEAT_BYTES = 8_192
 _container_decoder = msgspec.msgpack.Decoder(dict[str, msgspec.Raw] | list[msgspec.Raw])
 
 
@@ -180,7 +182,7 @@ def decode(data: bytes | memoryview, *, json: bool = False) -> ErrorRecord:
     """The record in `data`, which is MessagePack or JSON, cut to the limits. Raises `BadRecord`."""
     decoder = _json_decoder if json else _decoder
     try:
-        record = decoder.decode(_limit_context(data, json))
+        record = decoder.decode(_limit_cost(data, json))
     except UNREADABLE as error:
         if found := _TOO_MANY.match(str(error)):
             raise BadRecord(f"{found[2]}: at most {found[1]}") from None
@@ -190,8 +192,21 @@ def decode(data: bytes | memoryview, *, json: bool = False) -> ErrorRecord:
     return record.check().cut()
 
 
-def _limit_context(data: bytes | memoryview, json: bool) -> bytes | memoryview:
-    """The same record, with a note in place of a context, or a part of it, that is costly to build."""
+class _Stack(msgspec.Struct):
+    exceptions: Annotated[list[dict[str, msgspec.Raw]], FEW_EXCEPTIONS]
+
+
+def without_repeats(stack: bytes, json: bool) -> bytes:
+    """These exceptions with each field once. A decoder would build all copies of `frames`, and keep the last."""
+    if len(stack) <= CONTAINERS:
+        return stack
+    codec = msgspec.json if json else msgspec.msgpack
+    record = codec.encode({"exceptions": msgspec.Raw(stack)})  # so that an error names the field
+    return codec.encode(codec.decode(record, type=_Stack).exceptions)
+
+
+def _limit_cost(data: bytes | memoryview, json: bool) -> bytes | memoryview:
+    """The same record without repeated fields, and with a note in place of what is costly in its context."""
 
     def is_crowded(part: bytes) -> bool:
         return len(part) - len(part.translate(None, b"[{" if json else _CONTAINER_STARTS)) > CONTAINERS
@@ -199,16 +214,17 @@ def _limit_context(data: bytes | memoryview, json: bool) -> bytes | memoryview:
     whole = bytes(data)
     # each map with more than 15 keys begins with one of these bytes
     may_collide = not json and (b"\xde" in whole or b"\xdf" in whole)
-    # JSON may repeat `time` with a number that is slow to read
-    if not may_collide and (len(whole) <= CONTAINERS or not (json or is_crowded(whole))):
+    if not (may_collide or (len(whole) > REPEAT_BYTES if json else is_crowded(whole))):
         return data
     codec = msgspec.json if json else msgspec.msgpack
     fields = codec.decode(data, type=dict[str, msgspec.Raw])
+    if "exceptions" in fields:
+        fields["exceptions"] = msgspec.Raw(without_repeats(bytes(fields["exceptions"]), json))
     if is_crowded(bytes(fields.get("context", b""))):
         fields["context"] = msgspec.Raw(codec.encode({"[cut]": "the context is too large"}))
     elif may_collide and "context" in fields:
         fields["context"] = msgspec.Raw(codec.encode(_limit_keys(fields["context"], limits.DEPTH)))
-    return codec.encode(fields)  # a field that was sent twice is now there once
+    return codec.encode(fields)
 
 
 def _limit_keys(part: msgspec.Raw, levels: int) -> object:

@@ -25,6 +25,7 @@ from aggregator.records.record import (
     ExceptionInfo,
     Location,
     decode,
+    without_repeats,
 )
 from aggregator.records.severity import severity_of
 from aggregator.signature import sign_in_steps
@@ -51,7 +52,7 @@ _decode_json = msgspec.json.Decoder(_Stack).decode
 def _without_variables(stack: bytes, json: bool) -> bytes:
     """A stack without local variables. This takes a twentieth of the time that a new error takes."""
     try:
-        return msgspec.msgpack.encode(_decode_json(stack) if json else _decode(stack))
+        return msgspec.msgpack.encode((_decode_json if json else _decode)(without_repeats(stack, json)))
     except (*UNREADABLE, OverflowError):  # MessagePack has no numbers of more than 64 bits
         return stack  # it is refused later, with the reason
 

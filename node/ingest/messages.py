@@ -7,7 +7,7 @@ from typing import Any
 import msgspec
 
 from aggregator import limits
-from aggregator.records.record import BadRecord, Head
+from aggregator.records.record import REPEAT_BYTES, BadRecord, Head
 from aggregator.text import UNREADABLE, brief
 
 LENGTH = struct.Struct(">I")
@@ -45,7 +45,14 @@ class _Named(msgspec.Struct, frozen=True):
 
 
 decode = msgspec.msgpack.Decoder(Sent).decode
-decode_json = msgspec.json.Decoder(Sent).decode
+_decode_json = msgspec.json.Decoder(Sent).decode
+_RAW_FIELDS = [(name, msgspec.Raw, msgspec.Raw()) for name in Sent.__struct_fields__]
+_decode_fields = msgspec.json.Decoder(msgspec.defstruct("Raw", _RAW_FIELDS, omit_defaults=True)).decode
+
+
+def decode_json(line: bytes | memoryview) -> Sent:
+    """If a long line repeats a field, only its last value is parsed."""
+    return _decode_json(msgspec.json.encode(_decode_fields(line)) if len(line) > REPEAT_BYTES else line)
 
 
 def find_frame(buffer: bytearray, start: int, end: int) -> tuple[int, int]:

@@ -64,6 +64,19 @@ def test_a_huge_stack_is_refused_before_it_is_built(exceptions: int, frames: int
     assert peak < 20 * len(data)
 
 
+def test_earlier_copies_of_a_field_in_a_large_record_are_not_read() -> None:
+    """Reading them would refuse the record, because they have the wrong type."""
+    frames, times = '"frames":[5],' * 4_000, '"time":[],' * 1_000
+    stack = f'[{{"type":"E",{frames}"frames":[{{"variables":{{"a":"%d"}}}}]}}]'
+    known, found = KnownErrors(), list[object]()
+    for number in (1, 2):
+        data = memoryview(f'{{"message":"a",{times}"time":7.5,"exceptions":{stack % number}}}'.encode())
+        sent = messages.decode_json(data)
+        assert (sent.time, sent.count, len(sent.messages)) == (7.5, 1, 0)
+        found.append(known.find(sent, data, json=True, user=0))
+    assert found[0] is found[1]
+
+
 def test_local_variables_are_bounded_in_number_and_length() -> None:
     frame = Frame(variables={f"{n}{LONG}": LONG for n in range(limits.VARIABLES + 1)})
     record = ErrorRecord(message="a", exceptions=[ExceptionInfo("A", frames=[frame])])

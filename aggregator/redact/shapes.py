@@ -179,7 +179,9 @@ SHAPES: tuple[Shape, ...] = (
         _replace_key,
     ),
     Shape("ghp_|gho_|ghu_|ghs_|ghr_", r"gh[pousr]_[A-Za-z0-9._\-]{10,}+"),
-    Shape("ea1_", r"(?<![A-Za-z0-9])ea1_[A-Za-z0-9_\-]{40,}+"),  # our own invitations
+    Shape(
+        "ea1_", r"(?:(?<![A-Za-z0-9])|(?<=\\[nrt])|(?<=%\w\w))ea1_[A-Za-z0-9_\-]{40,}+"
+    ),  # our own invitations
     Shape("github_pat_", r"github_pat_[A-Za-z0-9_]{10,}+"),
     Shape("glpat-|gldt-|glrt-|glptt-|glft-", r"gl(?:pat|dt|rt|ptt|ft)-[A-Za-z0-9_\-.]{10,}+"),
     Shape(
@@ -249,7 +251,7 @@ SHAPES: tuple[Shape, ...] = (
     ),
     Shape(  # a URL that `urlparse` has split
         "@",
-        r"((?:netloc=|[\[(]'[a-z][a-z\d+]{1,32}+', )'[\w.\-%]{0,128}+:)[^\s']{1,256}@",
+        r"((?:netloc=|[\[(]'[a-z][a-z\d+]{1,32}+', )'[\w.\-%]{0,128}+:)(?!/)[^\s']{1,256}@(?!sha256:)",
         rf"\1{REDACTED}@",
     ),
     Shape(  # a proxy without a scheme

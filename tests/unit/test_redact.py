@@ -677,6 +677,16 @@ def test_password_with_a_rarer_name_or_in_a_split_url_is_removed(form: str) -> N
     assert redact_text(form % "Zebra7horse") == form % REDACTED
 
 
+@pytest.mark.parametrize("before", ["x\\n", "join%20"])
+def test_invitation_after_an_escape_is_removed(before: str) -> None:
+    assert redact_text(f"{before}ea1_{'aB3' * 20}") == before + REDACTED
+
+
+def test_image_and_path_in_a_command_are_not_taken_for_a_split_url() -> None:
+    for text in ("['docker', 'python:3.12@sha256:ab12']", "['scp', 'backup:/data/a@b.txt']"):
+        assert redact_text(text) == text
+
+
 def test_entry_in_a_variable_of_a_sentry_sdk_loses_its_value() -> None:
     assert "Zebra" not in redact_text("""[{"name":"'DB_PASSWORD'","value":"'Zebra7horse'"}]""")
 

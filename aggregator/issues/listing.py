@@ -218,8 +218,16 @@ def comment_once(
 
 
 def has_comment(settings: FilingSettings, issue: Issue, event: str) -> Steps[bool]:
+    """Whether our issue has a comment for `event`. A stranger with an old invitation can forge its marker."""
     comments = yield from ask(ListComments(issue.repository, issue.number))
-    return any(has_event(settings.marker_key, comment.body, event) for comment in comments)
+    marked = (each for each in comments if has_event(settings.marker_key, each.body, event))
+    authors = {each.author.lower() for each in marked} - {""}
+    if authors & {settings.login.lower(), issue.author.lower()}:
+        return True
+    for author in sorted(authors):
+        if (yield from ask(ReadRights(issue.repository, author))).triage:
+            return True
+    return False
 
 
 # Duplicates

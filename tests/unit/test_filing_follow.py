@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from aggregator.github import EditIssue, ReadIssue, has_event
+from aggregator.github import Comment, EditIssue, ReadIssue, event_marker, has_event
 from aggregator.issues.render import read_status
 from aggregator.reason import Reason
 from tests.unit.desk import Desk, Event, Killed, github, is_filed
@@ -198,6 +198,18 @@ def test_each_comment_carries_the_marker_of_its_event() -> None:
         desk.file()
         assert has_event(desk.settings.marker_key, comments(desk)[-1], event)
         assert not has_event(desk.settings.marker_key, comments(desk)[-1], "other")
+
+
+@pytest.mark.parametrize(("author", "total"), [("stranger", 2), ("other-node", 1)])
+def test_marker_in_a_comment_counts_only_if_its_author_may_triage(author: str, total: int) -> None:
+    desk = filed()
+    desk.github.triagers.add("other-node")
+    closed_and_back(desk)
+    stored = desk.github.issues[1]
+    marker = event_marker(desk.settings.marker_key, f"recurred-1-{int(stored.issue.closed_at)}")
+    stored.comments.append(Comment(marker, author))
+    assert desk.file().reason is Reason.REOPENED
+    assert len(comments(desk)) == total
 
 
 def test_issue_is_reopened_once_after_a_kill_at_any_call() -> None:

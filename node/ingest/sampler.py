@@ -155,13 +155,21 @@ class Sampler:
         self._taken[service] += size
         return True
 
+    def _charge_growth(self, user: int, size: int) -> None:
+        """A stack trace can grow to 300 times its size when the node reads it. Raises `BadRecord` without room."""
+        if self._taken[user] + size > DAY_BYTES:
+            raise BadRecord(f"user {user} has reached the daily limit of {DAY_BYTES} bytes of details")
+        self._taken[user] += max(size, 0)
+
     def _redact(self, sample: Sample, json: bool, sender: dict[str, Any]) -> Redaction:
         """The sample without its secrets, in small steps; None if the record is only good enough to be counted."""
         try:
             record = self._leave_out(decode(sample.record, json=json))
             yield
             redacted = yield from redact_in_steps(record, sender)
-            return sample._replace(record=encode(redacted))
+            data = encode(redacted)
+            self._charge_growth(sample.user, len(data) - max(len(sample.record), LEAST_BYTES))
+            return sample._replace(record=data)
         except BadRecord as error:
             reason = str(error)
         except Exception as error:  # one record must not end the counting of all others

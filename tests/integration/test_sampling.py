@@ -72,3 +72,18 @@ def test_each_service_gets_half_of_the_remaining_space_every_day() -> None:
     assert all(abs(count - most // share) <= 1 for count, share in zip(counts, (2, 4, 8), strict=True))
     # the first sample of an error is the most important
     assert kept("tests", records=2, day=1) > counts[0] // 2
+
+
+def test_stack_trace_that_grows_counts_with_its_stored_size() -> None:
+    wide = "\U00020000" * 256
+    trace = f"a.BError: x\n\tat {wide}.{wide}({wide}:1)\nCaused by: a.BError\n\tat x\n"
+    trace += "\t... 1 more\n" * 15 + "Caused by: a.BError\n\tat x\n\t... 15 more\n" * 30
+    body = msgspec.msgpack.encode({"message": "m", "stack_trace": trace})
+    sampler = new_sampler()
+    error = KnownErrors().find(messages.decode(body), memoryview(body), json=False, user=NOISY)
+    for _ in range(20):
+        sampler.choose(error.template, error.reservoir, 0, body, json=False, sender={})
+    stored = 0
+    while sampler.waiting:
+        stored += sum(len(sample.record) for sample in sampler.redact())
+    assert DAY_BYTES // 2 < stored <= DAY_BYTES

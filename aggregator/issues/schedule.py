@@ -197,7 +197,8 @@ def newly_due(
     A repository in which `WAITING` groups wait takes as many again from users who have fewer than another user.
     It always takes a tenth of that from each user. A group without room is judged again when it occurs again.
     """
-    waiting = Counter(key.repository for key, fact in known.shared.facts() if is_open(fact))
+    queue = yield from _find_queue(known, policy)
+    waiting = Counter(key.repository for key in queue)
     backlogs: dict[str, Counter[int]] = {}  # of full repositories: how many groups wait, by user
     out = list[tuple[FactKey, Fact]]()
     for group in (yield from canonical_names(known.shared, groups)):
@@ -208,7 +209,7 @@ def newly_due(
             repository = verdict.repository
             if waiting[repository] >= WAITING:
                 if repository not in backlogs:
-                    backlogs[repository] = yield from _count_by_user(known, policy, repository, is_open)
+                    backlogs[repository] = yield from _count_by_user(known, policy, repository, queue)
                 users = _users_of(known, policy, group, repository)
                 backlog = backlogs[repository]
                 largest = max(backlog.values(), default=0) if waiting[repository] < 2 * WAITING else 0
@@ -221,13 +222,20 @@ def newly_due(
     return out
 
 
+def _find_queue(known: Knowledge, policy: Policy) -> Slowly[list[FactKey]]:
+    """The groups that take a place in the queue. A muted or forgotten group keeps its fact, but not its place."""
+    due = {key.group for key, verdict in (yield from pending(known, policy)) if verdict.state == "due"}
+    shared = known.shared
+    return [key for key, fact in shared.facts() if is_open(fact) and canonical(shared, key.group) in due]
+
+
 def _count_by_user(
-    known: Knowledge, policy: Policy, repository: str, accepts: Callable[[Fact], bool]
+    known: Knowledge, policy: Policy, repository: str, keys: Iterable[FactKey]
 ) -> Slowly[Counter[int]]:
-    """How many groups of each user have such a fact in a repository."""
+    """How many of these groups each user has in a repository."""
     counts = Counter[int]()
-    for key, fact in list(known.shared.facts()):
-        if key.repository == repository and accepts(fact):
+    for key in keys:
+        if key.repository == repository:
             yield
             counts.update(_users_of(known, policy, key.group, repository))
     return counts
@@ -283,10 +291,6 @@ def filing_tasks(
     Errors that GitHub `refused` at the last run go last, or else a few of them could hold up all others. A repository
     with issues of ours has an entry even without tasks, because its run closes duplicates.
     """
-
-    def is_recent(fact: Fact) -> bool:
-        return not is_open(fact) and tick.now - fact.since < DAY
-
     tasks: dict[str, list[FilingTask]] = {}
     for key, fact in known.shared.facts():
         if fact.state is not IssueState.PENDING:
@@ -307,9 +311,12 @@ def filing_tasks(
         total = known_total(key.group, known, tick.policy.routed_to(key.repository))
         if verdict.state == "due" and total:
             due.setdefault(key.repository, []).append(waiting(key.group, verdict, total))
+    recent = [
+        key for key, fact in known.shared.facts() if not is_open(fact) and tick.now - fact.since < DAY
+    ]
     for repository, some in sorted(due.items()):
         # One user may have used up the cap. So one error of each user who got or asks for less may exceed it.
-        filed = yield from _count_by_user(known, tick.policy, repository, is_recent)
+        filed = yield from _count_by_user(known, tick.policy, repository, recent)
         demand = filed + Counter(user for each in some for user in each.users)
         entitled = {user for user in demand if demand[user] < max(demand.values())}
         entitled |= {user for user in demand if filed[user] < max(filed.values(), default=0)}

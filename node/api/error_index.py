@@ -85,10 +85,9 @@ class ErrorIndex:
         pending = yield from schedule.pending(known, policy)
         # the others were decided
         found = [(key, verdict) for key, verdict in pending if verdict.state == "due"]
-        waiting = known.shared.waiting()
         # further errors cannot become due, so nobody judges them
-        room = max(schedule.WAITING - len(waiting), 0)
-        groups = sorted(self._may_be_due() - waiting)[:room]
+        room = max(schedule.WAITING - len(found), 0)
+        groups = sorted(self._may_be_due() - known.shared.waiting())[:room]
         for key, fact in (
             yield from schedule.newly_due(known, groups, policy, self._context.clock.now())
         ):

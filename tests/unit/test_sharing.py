@@ -187,6 +187,22 @@ def test_user_with_a_full_backlog_does_not_block_others(monkeypatch: pytest.Monk
     assert {name(number) for number in range(5)} < desk.known.shared.waiting()
 
 
+@pytest.mark.parametrize(("kind", "value"), [("mute", {"until": "forever"}), ("forget", 2**39)])
+def test_muted_or_forgotten_error_frees_its_place_in_the_queue(
+    monkeypatch: pytest.MonkeyPatch, kind: str, value: object
+) -> None:
+    monkeypatch.setattr("aggregator.issues.schedule.WAITING", 5)
+    desk = routed()
+    for number in range(100, 105):
+        desk.see(number, service="api")
+    work(desk)
+    shared = desk.known.shared
+    shared.put_decision(shared.decide(kind, name(100), value, "alice"))
+    desk.see(1, service="api")
+    desk.see(2, service="api")
+    assert {task.bundle.group for task in work(desk)[API]} == set(map(name, (1, 101, 102, 103, 104)))
+
+
 def test_user_with_two_ids_does_not_use_up_the_reserve() -> None:
     """The key for Sentry SDKs lets any user report as the unknown user, too."""
     desk = Desk(github(), caps=Caps(6, 6))

@@ -1,9 +1,11 @@
 """Addresses from other nodes are checked and limited. A node forwards them only if it has reached them."""
 
+from functools import partial
 from pathlib import Path
 
 import msgspec
 import pytest
+from zeroconf import Zeroconf
 
 from node.cluster.network.addressbook import (
     ADDRESSES_PER_PEER,
@@ -15,7 +17,7 @@ from node.cluster.network.discovery import FEW_PEERS, Addresses, PeerExchange, d
 from node.cluster.network.links import Links
 from node.config.values import checked, multiaddr_of, split_peer
 from node.identity import from_seed
-from tests.integration.network_fleet import fleet_in, id_of, until
+from tests.integration.network_fleet import fleet_in, id_of, linked, until
 
 ME, ALICE, BOB = id_of("me"), id_of("alice"), id_of("bob")
 HERE = "/ip4/10.0.0.1/tcp/4001"
@@ -151,3 +153,14 @@ def test_announcements_of_a_stranger_do_not_fill_the_address_book(tmp_path: Path
     for peer in (*invented, BOB):
         learn_announced(book, BOB.__eq__, peer, [THERE])
     assert list(book.peers) == [*invented[:FEW_PEERS], BOB]
+
+
+async def test_nodes_find_each_other_by_multicast(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    on_loopback = partial(Zeroconf, interfaces=["127.0.0.1"])
+    monkeypatch.setattr("node.cluster.network.discovery.Zeroconf", on_loopback)
+    async with fleet_in(tmp_path) as fleet:
+        alice = await fleet.start("alice", mdns=True, realm=str(tmp_path))
+        bob = await fleet.start("bob", mdns=True, realm=str(tmp_path))
+        await linked(alice, bob)

@@ -8,32 +8,37 @@ import hashlib
 import random
 import secrets
 from collections import deque
-from collections.abc import Awaitable, Callable, Sequence
-from typing import cast
+from collections.abc import Awaitable, Callable
 
 import msgspec
 import structlog
 import trio
-from libp2p.abc import IPeerStore
-from libp2p.discovery.mdns import PeerBroadcaster, PeerListener
+from libp2p.discovery.mdns import PeerBroadcaster
 from libp2p.host.basic_host import BasicHost
-from libp2p.peer.id import ID
-from multiaddr import Multiaddr
-from zeroconf import Zeroconf
+from zeroconf import (
+    DNSOutgoing,  # pyright: ignore[reportPrivateImportUsage]
+    DNSQuestion,  # pyright: ignore[reportPrivateImportUsage]
+    DNSText,  # pyright: ignore[reportPrivateImportUsage]
+    RecordUpdate,
+    RecordUpdateListener,
+    ServiceInfo,
+    Zeroconf,
+)
 
 from node.cluster import NetworkError
 from node.cluster.network.addressbook import AddressBook
 from node.cluster.network.links import Links
 from node.cluster.network.settings import host_and_port
-from node.config.values import checked, multiaddr_of
+from node.config.values import checked, multiaddr_of, split_peer
 
 PROTOCOL = "/error-aggregator/peers/1"
 MOST_TOLD = 32  # peers in an answer
 DEADLINE = 5.0  # seconds for an answer
 LOOK_SECONDS = 0.5  # between two looks for new neighbours
-MOST_FOUND = 100  # peers found by multicast between two looks; the others are found again
+MOST_FOUND = 100  # addresses found by multicast between two looks; the others are found again
 FEW_PEERS = 8  # an address book with fewer takes announcements of unknown peers, too
-TTL_SECONDS = 120
+ASK_SECONDS = 600.0  # the longest pause between two questions by multicast
+TYPE_PTR, CLASS_IN = 12, 1  # of DNS
 
 log = structlog.get_logger("network")
 
@@ -122,34 +127,36 @@ def is_loopback(host: str) -> bool:
     return host in ("localhost", "::1") or host.startswith("127.")
 
 
-class _Found:
-    """Stands in for the library's peer store. The thread of the listener calls it."""
+class Multicast(RecordUpdateListener):
+    """Announces this node, and collects the announcements of others. Start and stop it in a thread, because it blocks.
 
-    def __init__(self) -> None:
-        self.peers: deque[tuple[str, list[str]]] = deque(maxlen=MOST_FOUND)
+    We do not use the listener of libp2p: it keeps every name that a stranger invents, and waits 18 s for each one.
+    """
 
-    def add_addrs(self, peer_id: ID, addrs: Sequence[Multiaddr], ttl: int = 0) -> None:
-        addresses = [str(address) for address in addrs]
-        self.peers.append((str(peer_id), addresses))
-
-    def clear_addrs(self, peer_id: ID) -> None: ...
-
-
-class _Multicast:
-    """The library's discovery. It blocks, so it is started and stopped in a thread."""
-
-    def __init__(self, host: BasicHost, service: str, found: _Found) -> None:
-        name = f"{secrets.token_hex(16)}.{service}"
+    def __init__(self, host: BasicHost, service: str) -> None:
+        self.found = deque[str](maxlen=MOST_FOUND)  # addresses that end with a peer id
+        self._service = service
         self._zeroconf = Zeroconf()
+        self._zeroconf.add_listener(self, None)
+        name = f"{secrets.token_hex(16)}.{service}"
         self._sender = PeerBroadcaster(self._zeroconf, service, name, str(host.get_id()), 0, host=host)
-        self._listener = PeerListener(
-            cast("IPeerStore", found), self._zeroconf, service, name, TTL_SECONDS
-        )
         self._sender.register()
+
+    def ask(self) -> None:
+        """Ask the other nodes to announce themselves."""
+        query = DNSOutgoing(flags=0)
+        query.add_question(DNSQuestion(self._service, TYPE_PTR, CLASS_IN))
+        self._zeroconf.send(query)
+
+    def async_update_records(self, zc: Zeroconf, now: float, records: list[RecordUpdate]) -> None:
+        """The thread of zeroconf calls this for each packet."""
+        for record in (each.new for each in records):
+            if isinstance(record, DNSText) and record.ttl and record.name.endswith(self._service):
+                info = ServiceInfo(self._service, self._service, properties=record.text)
+                self.found.extend(filter(None, info.decoded_properties.values()))
 
     def stop(self) -> None:
         self._sender.unregister()
-        self._listener.stop()
         self._zeroconf.close()
 
 
@@ -165,9 +172,8 @@ async def search_local_network(host: BasicHost, realm: str, book: AddressBook, l
     """Announce this node and learn where others are, until cancelled. Nodes see only those of their own realm."""
     name = hashlib.sha256(b"mdns " + realm.encode()).hexdigest()
     service = f"_p2p-{name[:8]}._udp.local."
-    found = _Found()
     try:
-        multicast = await trio.to_thread.run_sync(_Multicast, host, service, found)
+        multicast = await trio.to_thread.run_sync(Multicast, host, service)
     except OSError as error:
         log.warning(
             "cannot look for nodes on the local network",
@@ -175,10 +181,16 @@ async def search_local_network(host: BasicHost, realm: str, book: AddressBook, l
             remedy="set network.mdns = false",
         )
         return
+    ask_at, pause = 0.0, 1.0
     try:
         while True:
-            while found.peers:
-                learn_announced(book, links.is_member, *found.peers.popleft())
+            if trio.current_time() >= ask_at:
+                multicast.ask()
+                ask_at, pause = trio.current_time() + pause, min(2 * pause, ASK_SECONDS)
+            for _ in range(len(multicast.found)):
+                if found := split_peer(multicast.found.pop()):
+                    address, peer_id = found
+                    learn_announced(book, links.is_member, peer_id, [address])
             await trio.sleep(LOOK_SECONDS)
     finally:
         with trio.CancelScope(shield=True):

@@ -31,6 +31,7 @@ CUT_SECONDS = 60.0  # in which a peer that was cut is not dialled
 REPAIR_SECONDS = 8.0
 HIGHER_ID = 3  # times as long the node with the higher peer id waits, so that only one of two acts
 HELD_SECONDS = 10.0  # a link that ends sooner counts as a failed dial
+MOST_REASONS = 8  # different warnings about one peer in an outage
 GROWTH = 1.7  # of the pause after each failed dial
 
 log = structlog.get_logger("network")
@@ -74,9 +75,11 @@ class Dialler:
         peer.failures += 1  # until the link has held for a while
         self._pause(peer_id, self._settings.redial_first * GROWTH ** min(peer.failures, 20))
         if reason is not None:
-            tell = log.debug if reason in peer.reasons else log.warning  # once in an outage
+            is_new = reason not in peer.reasons and len(peer.reasons) < MOST_REASONS
+            tell = log.warning if is_new else log.debug
             tell("cannot reach peer", peer=peer_id, reason=reason)
-            peer.reasons.add(reason)
+            if is_new:
+                peer.reasons.add(reason)
             # else this node may be offline, and could never find the others again
             if self._links.members():
                 self._book.forget_lost(peer_id)

@@ -170,3 +170,4 @@ def _unpack_brotli(stream: Any, data: bytes) -> Iterator[bytes]:
     while piece := stream.process(data, output_buffer_limit=PIECE):
         yield piece
         data = b""
+    yield b""  # the caller checks the size of the request at each piece

@@ -215,7 +215,7 @@ def _add_spool(entry: os.DirEntry[str], found: dict[int, list[Path]]) -> None:
 
 
 def _remove(path: Path) -> None:
-    if path.is_dir() and not path.is_symlink():
+    if stat.S_ISDIR(path.lstat().st_mode):
         path.rmdir()
     else:
         path.unlink()

@@ -682,6 +682,11 @@ def test_invitation_after_an_escape_is_removed(before: str) -> None:
     assert redact_text(f"{before}ea1_{'aB3' * 20}") == before + REDACTED
 
 
+@pytest.mark.parametrize("before", ["join\\x00", "\\u003d", "%253D"])
+def test_whole_invitation_is_removed_after_any_text(before: str) -> None:
+    assert redact_text(f"{before}ea1_{'aB3' * 60}") == before + REDACTED
+
+
 def test_image_and_path_in_a_command_are_not_taken_for_a_split_url() -> None:
     for text in ("['docker', 'python:3.12@sha256:ab12']", "['scp', 'backup:/data/a@b.txt']"):
         assert redact_text(text) == text

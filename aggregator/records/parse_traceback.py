@@ -54,7 +54,7 @@ _LAMBDA = re.compile(r"^lambda\$(\w{1,256})\$\d{1,9}$")
 _GO_HEADS = ("panic: ", "fatal error: ")
 _GO_STACK = re.compile(r"^goroutine \d{1,18} \[")
 _GO_FRAME = re.compile(
-    r"^(?P<module>(?:[^()\s]{0,512}/)?[^()./\s]{1,256})\.(?P<function>\S{1,256}?)\((?:[^()]{0,1024})\)$"
+    r"^(?P<module>(?>[^()\s]{0,512}/)?[^()./\s]{1,256})\.(?P<function>\S{1,256}?)\((?:[^()]{0,1024})\)$"
 )
 _GO_PLACE = re.compile(r"^\t(?P<file>.{1,1024}?):(?P<line>\d{1,9})(?: \+0x[0-9a-f]{1,16})?$")
 _GO_END = re.compile(r" \[recovered(?:, repanicked)?\]$")

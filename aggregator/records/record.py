@@ -32,6 +32,7 @@ _TOO_MANY = re.compile(r"Expected `array` of length <= (\d+) - at `\S*\.(frames|
 CONTAINERS = 40_000
 _CONTAINER_STARTS = bytes((*range(0x80, 0xA0), *range(0xDC, 0xE0)))  # in MessagePack
 SMALL_BYTES = 512  # a part of a context of this size is cheap, whatever its keys are
+READ_BYTES = 4 * limits.FRAME_BYTES  # of a context; each level of nesting reads it once more
 # Larger JSON loses its repeated fields before it is read, because each `"time":9e307` takes 14 µs.
 REPEAT_BYTES = 8_192
 _container_decoder = msgspec.msgpack.Decoder(dict[str, msgspec.Raw] | list[msgspec.Raw])
@@ -223,7 +224,8 @@ def _limit_cost(data: bytes | memoryview, json: bool) -> bytes | memoryview:
     if is_crowded(bytes(fields.get("context", b""))):
         fields["context"] = msgspec.Raw(codec.encode({"[cut]": "the context is too large"}))
     elif may_collide and "context" in fields:
-        fields["context"] = msgspec.Raw(codec.encode(_limit_keys(fields["context"], limits.DEPTH)))
+        levels = min(limits.DEPTH, READ_BYTES // len(fields["context"]))
+        fields["context"] = msgspec.Raw(codec.encode(_limit_keys(fields["context"], levels)))
     return codec.encode(fields)
 
 

@@ -3,6 +3,8 @@
 import re
 from itertools import pairwise
 from pathlib import Path
+from time import thread_time
+from timeit import repeat
 
 from hypothesis import example, given
 from hypothesis import strategies as st
@@ -124,3 +126,11 @@ def test_notes_of_node_are_not_part_of_the_error():
         assert record.exceptions[0].frames[-1].function == "start"
     record = read(f"Error: outer\n{frame.rstrip()} {{\n  [cause]: <ref *1> {head}  {frame}}}\n")
     assert [each.type for each in record.exceptions] == ["Error", "TypeError"]
+
+
+def test_slashes_in_a_frame_of_go_cost_no_more_than_other_characters():
+    def seconds(piece: str) -> float:
+        text = f"panic: x\ngoroutine 1 [\n{piece * 170}{'a' * 100}\n" * 50
+        return min(repeat(lambda: parse_traceback(text), timer=thread_time, number=1, repeat=9))
+
+    assert seconds("/a.") < 8 * seconds("-a.")

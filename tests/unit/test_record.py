@@ -119,6 +119,15 @@ def test_large_map_with_keys_that_may_collide_is_left_out() -> None:
     assert record.context == {**kept, "a": [{"b": "[cut]"}], "numbers": "[cut]"}
 
 
+def test_large_context_keeps_fewer_levels_because_each_level_is_read_again() -> None:
+    def decode_context(text: str) -> object:
+        context = {"a": [[[[[text]]]]], "b": dict.fromkeys("abcdefghijklmnop", 0)}
+        return decode(encode(ErrorRecord(message="a", context=context))).context["a"]
+
+    assert decode_context(LONG[:30_000]) == [[[[[LONG[:30_000]]]]]]
+    assert decode_context(LONG) == [[[["[cut]"]]]]
+
+
 def test_stack_traces_keep_errors_apart_beside_an_empty_list_of_exceptions() -> None:
     known, signatures = KnownErrors(), set[str]()
     for kind in ("KeyError", "OSError"):

@@ -103,7 +103,11 @@ class Sampler:
     ) -> None:
         """Keep the record if its user has room left for the day, and draw the number of the next one."""
         reservoir.due = next_due(reservoir.passed, self._random.random())
-        if not self._take_room(error, day, len(frame), first=not reservoir.ids):
+        if day != self._day:
+            self._day = day
+            self._taken.clear()
+        size = max(len(frame), LEAST_BYTES) + SAMPLE_BYTES
+        if not self._take_room(error.user, error.service, size, first=not reservoir.ids):
             return
         ids = reservoir.ids
         slot = len(ids) if len(ids) < SLOTS else self._random.randrange(SLOTS)
@@ -141,25 +145,14 @@ class Sampler:
         finally:
             self._spent[user] += thread_time_ns() - began
 
-    def _take_room(self, error: Seen, day: int, size: int, *, first: bool) -> bool:
+    def _take_room(self, user: int, service: str, size: int, *, first: bool) -> bool:
         """A service gets at most half of what the other services of its user have left, and less for second samples."""
-        if day != self._day:
-            self._day = day
-            self._taken.clear()
-        user, service = error.user, (error.user, error.service)
-        size = max(size, LEAST_BYTES) + SAMPLE_BYTES
-        left = DAY_BYTES - self._taken[user] + self._taken[service]
-        if self._taken[service] + size > left // (2 if first else 4):
+        left = DAY_BYTES - self._taken[user] + self._taken[user, service]
+        if self._taken[user, service] + size > left // (2 if first else 4):
             return False
         self._taken[user] += size
-        self._taken[service] += size
+        self._taken[user, service] += size
         return True
-
-    def _charge_growth(self, user: int, size: int) -> None:
-        """A stack trace can grow to 300 times its size when the node reads it. Raises `BadRecord` without room."""
-        if self._taken[user] + size > DAY_BYTES:
-            raise BadRecord(f"user {user} has reached the daily limit of {DAY_BYTES} bytes of details")
-        self._taken[user] += max(size, 0)
 
     def _redact(self, sample: Sample, json: bool, sender: dict[str, Any]) -> Redaction:
         """The sample without its secrets, in small steps; None if the record is only good enough to be counted."""
@@ -168,7 +161,10 @@ class Sampler:
             yield
             redacted = yield from redact_in_steps(record, sender)
             data = encode(redacted)
-            self._charge_growth(sample.user, len(data) - max(len(sample.record), LEAST_BYTES))
+            # A stack trace can grow to 300 times its size when the node reads it.
+            growth = len(data) - max(len(sample.record), LEAST_BYTES)
+            if growth > 0 and not self._take_room(sample.user, sample.service, growth, first=True):
+                raise BadRecord("its service has used up its space for today")
             return sample._replace(record=data)
         except BadRecord as error:
             reason = str(error)

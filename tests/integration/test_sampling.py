@@ -86,4 +86,5 @@ def test_stack_trace_that_grows_counts_with_its_stored_size() -> None:
     stored = 0
     while sampler.waiting:
         stored += sum(len(sample.record) for sample in sampler.redact())
-    assert DAY_BYTES // 2 < stored <= DAY_BYTES
+    assert DAY_BYTES // 4 < stored <= DAY_BYTES // 2
+    assert report(sampler, NOISY, "Other", service="web").ids

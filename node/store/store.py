@@ -309,8 +309,8 @@ def find_sample(db: Connection, sample_id: str) -> bytes | None:
 
 
 def newest_samples(db: Connection, signature: str) -> list[tuple[str, bytes]]:
-    """(id, record) of the five newest samples of a signature."""
-    query = "SELECT id, record FROM samples WHERE signature = ? ORDER BY day DESC, slot LIMIT 5"
+    """(id, record) of the five newest samples of a signature. Those of the lowest user id come first."""
+    query = "SELECT id, record FROM samples WHERE signature = ? ORDER BY user, day DESC, slot LIMIT 5"
     return db.execute(query, (signature,)).fetchall()
 
 

@@ -231,6 +231,15 @@ def test_a_new_database_is_private_and_does_not_replay_an_old_log(tmp_path: Path
     connection.close()
 
 
+async def test_samples_of_the_lowest_user_come_first(tmp_path: Path) -> None:
+    samples = [
+        Sample(ALICE, name(1), "shop", user, 20_000 + user, 0, str(user), b"") for user in (8, 7, 9)
+    ]
+    async with open_store(tmp_path) as store:
+        await store.commit([put_samples(samples)])
+        assert list(dict(await store.read(lambda db: newest_samples(db, name(1))))) == ["7", "8", "9"]
+
+
 async def test_samples_are_two_per_origin_signature_and_day(tmp_path: Path) -> None:
     def sample(slot: int, sample_id: str) -> Sample:
         return Sample(ALICE, name(1), "shop", 7, 20_000, slot, sample_id, sample_id.encode())

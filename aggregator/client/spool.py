@@ -101,12 +101,12 @@ def _let_node_read(fd: int, directory: str) -> None:
 
 
 def _check_room(directory: str) -> None:
-    """Only the user's own files count, because anybody can fill the shared directory."""
+    """Only the user's own files count, because anybody can fill the shared directory, also with hard links."""
     try:
         with os.scandir(directory) as entries:
             files = [entry.stat(follow_symlinks=False) for entry in islice(entries, 2 * DIRECTORY_FILES)]
     except OSError:  # only root and the node may list the shared directory
         return
-    sizes = [file.st_size for file in files if file.st_uid == os.geteuid()]
+    sizes = [file.st_size for file in files if file.st_uid == os.geteuid() and file.st_nlink == 1]
     if len(sizes) >= DIRECTORY_FILES or sum(sizes) >= DIRECTORY_BYTES:
         raise OSError(errno.ENOSPC, "the spool directory is full")

@@ -412,6 +412,14 @@ def test_files_of_other_users_take_no_room_in_the_spool(
     Spool(str(tmp_path), bytes(16), b"hello", 1).close()
 
 
+def test_hard_link_takes_no_room_in_the_spool(tmp_path: Path) -> None:
+    with (tmp_path / "huge").open("wb") as file:
+        file.truncate(spool.DIRECTORY_BYTES)
+    (tmp_path / "spool").mkdir()
+    (tmp_path / "spool" / "link").hardlink_to(tmp_path / "huge")
+    Spool(str(tmp_path / "spool"), bytes(16), b"hello", 1).close()
+
+
 @pytest.mark.usefixtures("client")
 def test_errors_go_to_disk_if_the_sender_fails(
     tmp_path: Path, node: FakeNode, monkeypatch: pytest.MonkeyPatch

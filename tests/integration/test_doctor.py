@@ -489,8 +489,9 @@ async def test_a_socket_with_another_mode_group_or_kind_is_a_problem(tmp_path: P
         str(places.ingest),
         str(places.datagram),
     ]
-    os.chmod(tmp_path, 0o777)
-    assert "any user can replace" in (await socket_problems(case))[0].found
+    for shared in (0o777, 0o1777):
+        os.chmod(tmp_path, shared)
+        assert "any user can replace" in (await socket_problems(case))[0].found
     os.chmod(tmp_path, 0o700)
     found = await socket_problems(
         make_case(tmp_path, '[ingest]\nsocket_mode = "0666"\n', node=NodeFacts())

@@ -77,9 +77,9 @@ def check_folder(folder: Path, mode: int, case: Case) -> list[Finding]:
         seen = folder.stat()
     except OSError:
         return []  # the findings about the sockets say why
-    if seen.st_uid != case.user and not case.is_service:
-        return []
-    if seen.st_mode & 0o002 and not seen.st_mode & stat.S_ISVTX:
+    if seen.st_uid not in (case.user, 0) and not case.is_service:
+        return []  # the findings about the sockets name the other user
+    if seen.st_mode & 0o002:  # with the sticky bit, too: a user can take the name while no node runs
         remedy = f"give ingest.socket a directory of its own; or, if nothing else uses this one, chmod 0755 {folder}"
         return [
             problem("socket", "any user can replace the sockets in this directory", remedy, str(folder))

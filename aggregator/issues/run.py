@@ -1,4 +1,4 @@
-"""One run of filing for one repository: list our issues once, close duplicates, then do each task in the given order.
+"""One run of filing for one repository: list our issues once, close duplicates, create issues, and update the others.
 
 Requests to GitHub: the list (one, after the first time) and the highest number (one, if anything is created). A new
 error costs 5 more: claim (2), create, record (2). An error that is filed and was seen again costs
@@ -22,7 +22,7 @@ class FilingRun(NamedTuple):
     """The work of one run."""
 
     repository: str
-    tasks: tuple[FilingTask, ...]  # in this order; those with a number are filed already
+    tasks: tuple[FilingTask, ...]  # the most urgent first; those with a number are filed already
     canonical: Callable[[str], str]
     now: float  # Unix seconds
 
@@ -46,7 +46,8 @@ def run(
     stopped: Failure | None = None
     # GitHub may always fail for one issue. That must not hold up all others, so it goes last.
     stopping = {group for group, retry in retries.items() if retry.stopped_run}
-    for task in sorted(job.tasks, key=lambda task: task.group in stopping):
+    # New issues come before updates, because only new issues have a cap.
+    for task in sorted(job.tasks, key=lambda task: (task.group in stopping, task.number > 0)):
         if stopped is not None:
             outcomes.append(failure_outcome(task, stopped))
             continue

@@ -169,6 +169,16 @@ def test_user_who_used_up_the_cap_and_has_no_backlog_does_not_block_others() -> 
     assert desk.file(105).reason is Reason.CAP_REACHED
 
 
+def test_updates_of_one_user_do_not_delay_the_new_issue_of_another() -> None:
+    desk = Desk(github())
+    desk.see(100, user=NEIGHBOUR)
+    desk.tick()
+    desk.world.now += 3_600
+    desk.see(100, count=100, user=NEIGHBOUR)
+    desk.see(1, user=VICTIM)
+    assert [each.reason for each in desk.tick().values()] == [Reason.CREATED, Reason.UPDATED]
+
+
 def test_user_with_a_full_backlog_does_not_block_others(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("aggregator.issues.schedule.WAITING", 5)
     desk = Desk(github())

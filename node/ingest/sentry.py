@@ -52,7 +52,7 @@ BUSY, NOT_STORED = 429, 503  # the SDK is not at fault
 _PATH = re.compile(r"(?:/(?P<service>[^/]+))?/api/(?P<project>[^/]+)/(?P<kind>[^/]+)/?")
 _KEY = re.compile(r"sentry_key=([^,&\s]+)")
 _HALF_CHARACTER = re.compile(
-    rb"\\u[dD][89abAB]..(?!\\u[dD][c-fC-F]..)|(?<!\\u[dD][89abAB]..)\\u[dD][c-fC-F].."
+    rb"\\u[dD](?:[89abAB]..(?!\\u[dD][c-fC-F]..)|(?<!\\u[dD][89abAB]..\\u[dD])[c-fC-F]..)"
 )
 _ID = re.compile(r"[0-9a-f]{32}")
 _decoder = msgspec.json.Decoder(float_hook=float)  # msgspec needs ten times as long for some numbers
@@ -248,14 +248,13 @@ def decode_map(data: bytes) -> Map:
     if data.count(b"{") + data.count(b"[") > BRACKETS:
         raise BadRequest(413, f"event is too large: at most {BRACKETS} lists and maps")
     decoder = _text_decoder if data.count(b",") > NUMBERS else _decoder
+    text = data.decode(
+        errors="replace"
+    ).encode()  # it may contain bytes of a file name, or half an emoji
+    # a backslash that stands for itself begins no character; JSON never contains a zero byte
+    text = _HALF_CHARACTER.sub(b"?", text.replace(rb"\\", b"\0")).replace(b"\0", rb"\\")
     try:
-        try:
-            found = decoder.decode(data)
-        except msgspec.DecodeError:  # the text may contain one half of an emoji, or bytes of a file name
-            text = data.decode(errors="replace").encode()
-            # a backslash that stands for itself begins no character; JSON never contains a zero byte
-            text = _HALF_CHARACTER.sub(b"?", text.replace(rb"\\", b"\0")).replace(b"\0", rb"\\")
-            found = decoder.decode(text)
+        found = decoder.decode(text)
     except UNREADABLE as error:
         raise BadRequest(400, f"event cannot be read: {error}") from None
     return cast("Map", found) if isinstance(found, dict) else {}

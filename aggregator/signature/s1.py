@@ -32,6 +32,7 @@ from aggregator.steps import Slowly, finish
 
 VERSION = "s1"
 WHOLE_MESSAGES = 4  # of a chain; less is read of the others, so that a record costs little
+FRAMES_AT_ONCE = 32
 NAME_BYTES = 16
 RELATED_KEY_BYTES = 8
 
@@ -100,7 +101,13 @@ def sign(record: ErrorRecord) -> Signed:
 
 
 def sign_in_steps(record: ErrorRecord) -> Slowly[Signed]:
-    """A step reads one message at most."""
+    """A step reads one message at most, or a few frames."""
+    for exception in record.exceptions:
+        for number, frame in enumerate(exception.frames, 1):
+            place_of(frame)  # it has a cache, so the later calls are quick
+            if number % FRAMES_AT_ONCE == 0:
+                yield
+        yield
     described = yield from describe(record)
     module, function = described.place.module, described.place.function
     default = _hash_lines(described.lines)

@@ -36,7 +36,8 @@ from node.ingest.messages import Sent
 
 GENERATION = 8192  # errors; as many as a node has room for in a window
 RESERVOIRS = 8192  # of one user
-SHORT_BYTES = 1024  # of further messages or a stack trace; such a record is signed in one step
+SHORT_BYTES = 1024  # of further messages or a stack trace
+SHORT_STACK_BYTES = 32 * 1024  # of the exceptions with their frames
 UNFINISHED = 64  # errors that are partly signed
 
 
@@ -47,6 +48,12 @@ class _Exception(ExceptionInfo, frozen=True):
 _Stack = Annotated[list[_Exception], FEW_EXCEPTIONS]
 _decode = msgspec.msgpack.Decoder(_Stack).decode
 _decode_json = msgspec.json.Decoder(_Stack).decode
+
+
+def is_long(sent: Sent) -> bool:
+    """Whether signing the record may take too long for one step."""
+    texts = len(sent.messages) + len(sent.stack_trace)
+    return texts > SHORT_BYTES or len(sent.exceptions) > SHORT_STACK_BYTES
 
 
 def _without_variables(stack: bytes, json: bool) -> bytes:
@@ -141,7 +148,7 @@ class KnownErrors:
 
         If it is not, call this method with the same record in a later slice.
         """
-        if len(sent.messages) + len(sent.stack_trace) <= SHORT_BYTES:
+        if not is_long(sent):
             return True
         key = _lasting_key(sent, json, user) or _key(sent, bytes(sent.exceptions), user)
         if key in self._young or key in self._old:

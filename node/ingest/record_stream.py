@@ -11,6 +11,7 @@ from aggregator.records.record import BadRecord, not_a_record
 from aggregator.text import UNREADABLE
 from node.clock import Slice
 from node.ingest.batcher import Batcher, Reply
+from node.ingest.known_errors import is_long
 from node.ingest.messages import (
     BRACE,
     Answer,
@@ -134,9 +135,7 @@ class RecordStream:
             self._take_unreadable(frame, not_a_record(error))
             return
         json, session = self.json is True, self.session
-        if (sent.messages or sent.stack_trace) and not self._batcher.prepare(
-            sent, frame, json, self.user, time
-        ):
+        if is_long(sent) and not self._batcher.prepare(sent, frame, json, self.user, time):
             self.paused = True
             return
         if session is None:

@@ -3,6 +3,8 @@
 import re
 import tracemalloc
 from itertools import product
+from types import SimpleNamespace
+from typing import Any, cast
 
 import msgspec
 import pytest
@@ -126,6 +128,16 @@ def test_large_context_keeps_fewer_levels_because_each_level_is_read_again() -> 
 
     assert decode_context(LONG[:30_000]) == [[[[[LONG[:30_000]]]]]]
     assert decode_context(LONG) == [[[["[cut]"]]]]
+
+
+def test_large_stack_is_signed_in_several_steps() -> None:
+    frames = [Frame(file=f"/a/{'1.' * 118}{number}") for number in range(limits.FRAMES)]
+    data = memoryview(encode(ErrorRecord(message="a", exceptions=[ExceptionInfo("E", frames=frames)])))
+    known, one_step = KnownErrors(), cast("Any", SimpleNamespace(take=next))
+    steps = 1
+    while not known.prepare(messages.decode(data), data, False, 0, one_step):
+        steps += 1
+    assert steps > limits.FRAMES // 32
 
 
 def test_stack_traces_keep_errors_apart_beside_an_empty_list_of_exceptions() -> None:

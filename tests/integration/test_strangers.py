@@ -117,7 +117,7 @@ async def test_issue_full_of_comments_by_strangers_delays_nothing(
     await world.person("close", number=1, login="alice")
     await world.person("comment", number=1, login="mallory", body="me too")
     await world.control("POST", "/clock", advance=2 * HOUR)
-    known, new = await process.file([1, 2])
+    new, known = await process.file([1, 2])
     assert (known.reason, new.reason) == (Reason.REOPENED, Reason.CREATED)
 
 
@@ -201,11 +201,11 @@ async def test_issue_of_another_repository_that_got_the_name_is_left_alone(
 async def test_issue_for_which_github_always_fails_delays_others_only_once(world: World) -> None:
     """Strangers can add so many long comments that GitHub's answer times out."""
     process = started(world)
-    await process.file([1])
+    await process.file([1, 2])
     await world.control("POST", "/clock", advance=2 * HOUR)
     await world.fault("FLT-03", path="*/issues/1", times=1_000)
     reasons = [{each.reason for each in await process.file([1, 2], count=5_000)} for _ in range(2)]
-    assert reasons == [{Reason.GITHUB_AWAY}, {Reason.CREATED, Reason.GITHUB_AWAY}]
+    assert reasons == [{Reason.GITHUB_AWAY}, {Reason.UPDATED, Reason.GITHUB_AWAY}]
 
 
 async def test_duplicate_for_which_github_always_fails_delays_nothing(world: World) -> None:

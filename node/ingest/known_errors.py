@@ -38,7 +38,7 @@ GENERATION = 8192  # errors; as many as a node has room for in a window
 RESERVOIRS = 8192  # of one user
 SHORT_BYTES = 1024  # of further messages or a stack trace
 SHORT_STACK_BYTES = 32 * 1024  # of the exceptions with their frames
-UNFINISHED = 64  # errors that are partly signed
+UNFINISHED = 8  # errors of one user that are partly signed
 
 
 class _Exception(ExceptionInfo, frozen=True):
@@ -126,7 +126,7 @@ class KnownErrors:
     def __init__(self) -> None:
         self._young: dict[Hashable, KnownError] = {}
         self._old: dict[Hashable, KnownError] = {}
-        self._unfinished: dict[Hashable, Slowly[KnownError]] = {}
+        self._unfinished: dict[int, dict[Hashable, Slowly[KnownError]]] = {}  # by user
         self._reservoirs: dict[int, dict[Key, Reservoir]] = {}  # by user
 
     def find(self, sent: Sent, frame: memoryview, json: bool, user: int) -> KnownError:
@@ -153,18 +153,21 @@ class KnownErrors:
         key = _lasting_key(sent, json, user) or _key(sent, bytes(sent.exceptions), user)
         if key in self._young or key in self._old:
             return True
-        steps = self._unfinished.pop(key, None) or self._learn(sent, frame, json, user)
+        unfinished = self._unfinished.pop(user, {})
+        if key not in unfinished and len(unfinished) < UNFINISHED:
+            unfinished[key] = self._learn(sent, frame, json, user)
+        # Without room, finish the oldest one. If it were dropped, many clients would always begin again.
+        chosen = key if key in unfinished else next(iter(unfinished))
         try:
-            time.take(steps)
+            time.take(unfinished[chosen])
         except StopIteration as end:
-            self._remember(key, end.value)
-            return True
-        except BadRecord:
-            return True  # `find` raises it again
-        if len(self._unfinished) >= UNFINISHED:
-            del self._unfinished[next(iter(self._unfinished))]
-        self._unfinished[key] = steps
-        return False
+            del unfinished[chosen]
+            self._remember(chosen, end.value)
+        except BadRecord:  # `find` raises it again
+            del unfinished[chosen]
+        if unfinished:
+            self._unfinished[user] = unfinished
+        return chosen == key and key not in unfinished
 
     def _remember(self, key: Hashable, error: KnownError) -> None:
         if len(self._young) >= GENERATION:

@@ -140,6 +140,18 @@ def test_large_stack_is_signed_in_several_steps() -> None:
     assert steps > limits.FRAMES // 32
 
 
+@pytest.mark.parametrize("users", [1, 100])
+def test_many_large_stacks_that_take_turns_are_all_signed(users: int) -> None:
+    stack = [ExceptionInfo("E", frames=[Frame(file="x" * 250)] * limits.FRAMES)]
+    waiting = {n: memoryview(encode(ErrorRecord(message=str(n), exceptions=stack))) for n in range(100)}
+    known, one_step = KnownErrors(), cast("Any", SimpleNamespace(take=next))
+    for _ in range(200):
+        for number, data in list(waiting.items()):
+            if known.prepare(messages.decode(data), data, False, number % users, one_step):
+                del waiting[number]
+    assert len(waiting) == 0
+
+
 def test_stack_traces_keep_errors_apart_beside_an_empty_list_of_exceptions() -> None:
     known, signatures = KnownErrors(), set[str]()
     for kind in ("KeyError", "OSError"):

@@ -39,6 +39,7 @@ READ_AT_ONCE = 4  # requests of one user; each may need 16 MiB for Brotli
 WAITING = 500  # further requests of that user, fewer than connections may be open
 PATIENCE = 10.0  # seconds, for a turn and then for the request; SDKs wait for 30
 RETRY_AFTER = 5  # seconds
+LARGE_BYTES = 64 * 1024  # of an event
 SHORT = 0.003  # seconds of computing that nobody notices
 BRACKETS = 30_000  # of an event: to read so many takes 20 ms
 NUMBERS = 30_000  # an event with more commas keeps its decimal numbers as text, which is faster
@@ -152,9 +153,10 @@ class SentryReceiver:
             turns.release()
 
     @asynccontextmanager
-    async def _compute(self, user: int) -> AsyncGenerator[None]:
-        """Only one request computes at a time. After long work, the node has as much time for everybody else."""
-        async with self._next_to_compute[user], self._computing:
+    async def _compute(self, user: int, size: int) -> AsyncGenerator[None]:
+        """After long work, the node has as much time for everybody else. Large events of all users wait meanwhile."""
+        shared = self._computing if size > LARGE_BYTES else contextlib.nullcontext()
+        async with self._next_to_compute[user], shared:
             start = time.perf_counter()
             try:
                 with self._batcher.load.step(user):
@@ -183,13 +185,13 @@ class SentryReceiver:
             if type != "client_report":
                 events.append(payload)
                 continue
-            async with self._compute(request.user):
+            async with self._compute(request.user, len(payload)):
                 self._batcher.count_dropped(service, count_dropped(decode_map(payload)))
         return events
 
     async def _take(self, payload: bytes, service: str, user: int) -> str:
         """Count an event in the growing batch, unless it was sent before. Returns its id; empty for a transaction."""
-        async with self._compute(user):
+        async with self._compute(user, len(payload)):
             name, head, frame = self._read(payload, service)
         key = user, name
         known = self._events.get(key)
@@ -210,7 +212,7 @@ class SentryReceiver:
         """A repeat is known by its stack, and the variables in it differ. So they are not in the `head`."""
         while True:
             await self._batcher.wait_room()
-            async with self._compute(delivery.user):
+            async with self._compute(delivery.user, len(frame)):
                 self._batcher.begin_round()
                 sent = decode_json(head)
                 if self._batcher.prepare(sent, frame, True, delivery.user, Slice()):

@@ -157,9 +157,9 @@ def create(work: Work, claim: Claim, started: float, sample: ErrorRecord | None)
     `started`: elapsed seconds before the claim was sent.
     """
     task, retry, settings, listed = work
-    # Redacting a crafted sample takes up to a second.
+    # Signing and redacting a crafted sample take up to a second.
+    title = yield from ask(Compute(lambda: render.title(task.bundle, sample, settings)))
     body = yield from ask(Compute(lambda: render.body(task.bundle, sample, settings, task.now)))
-    title = render.title(task.bundle, sample, settings)
     post = CreateIssue(task.repository, title, body, render.labels(task.bundle, settings))
     elapsed = yield from ask(Elapsed())
     if elapsed - started > settings.create_deadline:

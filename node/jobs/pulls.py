@@ -383,7 +383,8 @@ class PullService:
         if why := restraint.why_manual(cause):
             return None, why
         if self._config.engine and self._config.check:
-            return engine_fix(self._config.engine, self._config.check, sample), ""
+            engine, check = self._config.engine, self._config.check
+            return await trio.to_thread.run_sync(engine_fix, engine, check, sample), ""
         return None, NO_FIXER
 
     async def _check(self, task: FilingTask, fix: Fix, files: Files) -> Proposal:

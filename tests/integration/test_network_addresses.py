@@ -1,11 +1,10 @@
 """Addresses from other nodes are checked and limited. A node forwards them only if it has reached them."""
 
-from functools import partial
 from pathlib import Path
 
 import msgspec
 import pytest
-from zeroconf import Zeroconf
+from zeroconf import DNSIncoming  # pyright: ignore[reportPrivateImportUsage]
 
 from node.cluster.network.addressbook import (
     ADDRESSES_PER_PEER,
@@ -13,7 +12,14 @@ from node.cluster.network.addressbook import (
     MOST_PEERS,
     AddressBook,
 )
-from node.cluster.network.discovery import FEW_PEERS, Addresses, PeerExchange, dialable, learn_announced
+from node.cluster.network.discovery import (
+    FEW_PEERS,
+    Addresses,
+    Multicast,
+    PeerExchange,
+    dialable,
+    learn_announced,
+)
 from node.cluster.network.links import Links
 from node.config.values import checked, multiaddr_of, split_peer
 from node.identity import from_seed
@@ -158,9 +164,19 @@ def test_announcements_of_a_stranger_do_not_fill_the_address_book(tmp_path: Path
 async def test_nodes_find_each_other_by_multicast(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    on_loopback = partial(Zeroconf, interfaces=["127.0.0.1"])
-    monkeypatch.setattr("node.cluster.network.discovery.Zeroconf", on_loopback)
+    monkeypatch.setattr("socket.if_nameindex", lambda: [(1, "lo")])
     async with fleet_in(tmp_path) as fleet:
         alice = await fleet.start("alice", mdns=True, realm=str(tmp_path))
         bob = await fleet.start("bob", mdns=True, realm=str(tmp_path))
         await linked(alice, bob)
+
+
+def test_multicast_is_valid_dns_and_other_fleets_ignore_it() -> None:
+    ours, theirs = Multicast("ours"), Multicast("theirs")
+    addresses = [f"{HERE}/p2p/{ALICE}", f"{THERE}/p2p/{ALICE}"]
+    answer = ours.encode_answer(addresses)
+    (question,), (record,) = DNSIncoming(ours.question).questions, DNSIncoming(answer).answers()
+    assert (question.name, question.type) == (record.name, record.type)
+    assert ours.decode_answer(answer) == addresses
+    assert theirs.decode_answer(answer) == ours.decode_answer(ours.question) == []
+    assert len(ours.decode_answer(answer + bytes(1_000))) == ADDRESSES_PER_PEER

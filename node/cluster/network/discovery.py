@@ -6,27 +6,17 @@ network, nodes also find each other by multicast, which is off by default.
 
 import hashlib
 import random
-import secrets
-from collections import deque
-from collections.abc import Awaitable, Callable
+import socket
+import struct
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import suppress
 
 import msgspec
 import structlog
 import trio
-from libp2p.discovery.mdns import PeerBroadcaster
-from libp2p.host.basic_host import BasicHost
-from zeroconf import (
-    DNSOutgoing,  # pyright: ignore[reportPrivateImportUsage]
-    DNSQuestion,  # pyright: ignore[reportPrivateImportUsage]
-    DNSText,  # pyright: ignore[reportPrivateImportUsage]
-    RecordUpdate,
-    RecordUpdateListener,
-    ServiceInfo,
-    Zeroconf,
-)
 
 from node.cluster import NetworkError
-from node.cluster.network.addressbook import AddressBook
+from node.cluster.network.addressbook import ADDRESSES_PER_PEER, AddressBook
 from node.cluster.network.links import Links
 from node.cluster.network.settings import host_and_port
 from node.config.values import checked, multiaddr_of, split_peer
@@ -35,10 +25,13 @@ PROTOCOL = "/error-aggregator/peers/1"
 MOST_TOLD = 32  # peers in an answer
 DEADLINE = 5.0  # seconds for an answer
 LOOK_SECONDS = 0.5  # between two looks for new neighbours
-MOST_FOUND = 100  # addresses found by multicast between two looks; the others are found again
 FEW_PEERS = 8  # an address book with fewer takes announcements of unknown peers, too
-ASK_SECONDS = 600.0  # the longest pause between two questions by multicast
-TYPE_PTR, CLASS_IN = 12, 1  # of DNS
+
+MDNS = ("224.0.0.251", 5353)
+MDNS_SECONDS = 1.0  # between two looks for packets
+ASK_SECONDS = 600.0  # the longest pause between two questions
+MOST_PACKETS, PACKET_BYTES = 100, 1_500  # that one look reads
+ANSWER, TXT, IN, TTL = 0x8400, 16, 1, 120  # of DNS: flags, type, class, and seconds in a cache
 
 log = structlog.get_logger("network")
 
@@ -127,37 +120,36 @@ def is_loopback(host: str) -> bool:
     return host in ("localhost", "::1") or host.startswith("127.")
 
 
-class Multicast(RecordUpdateListener):
-    """Announces this node, and collects the announcements of others. Start and stop it in a thread, because it blocks.
+class Multicast:
+    """One question and one answer of multicast DNS: the TXT record of the fleet's name lists a node's addresses.
 
-    We do not use the listener of libp2p: it keeps every name that a stranger invents, and waits 18 s for each one.
+    We do not use libp2p's discovery, because its library keeps every record of every stranger. Each can take 2.5 MiB.
     """
 
-    def __init__(self, host: BasicHost, service: str) -> None:
-        self.found = deque[str](maxlen=MOST_FOUND)  # addresses that end with a peer id
-        self._service = service
-        self._zeroconf = Zeroconf()
-        self._zeroconf.add_listener(self, None)
-        name = f"{secrets.token_hex(16)}.{service}"
-        self._sender = PeerBroadcaster(self._zeroconf, service, name, str(host.get_id()), 0, host=host)
-        self._sender.register()
+    def __init__(self, realm: str) -> None:
+        digest = hashlib.sha256(b"mdns " + realm.encode()).hexdigest()
+        name = _encode_texts([f"_p2p-{digest[:8]}", "_udp", "local", ""])
+        self.question = struct.pack("!6H", 0, 0, 1, 0, 0, 0) + name + struct.pack("!2H", TXT, IN)
+        self._start = (
+            struct.pack("!6H", 0, ANSWER, 0, 1, 0, 0) + name + struct.pack("!2HI", TXT, IN, TTL)
+        )
 
-    def ask(self) -> None:
-        """Ask the other nodes to announce themselves."""
-        query = DNSOutgoing(flags=0)
-        query.add_question(DNSQuestion(self._service, TYPE_PTR, CLASS_IN))
-        self._zeroconf.send(query)
+    def encode_answer(self, addresses: list[str]) -> bytes:
+        texts = _encode_texts([each for each in addresses if len(each) < 256][:ADDRESSES_PER_PEER])
+        return self._start + len(texts).to_bytes(2) + texts
 
-    def async_update_records(self, zc: Zeroconf, now: float, records: list[RecordUpdate]) -> None:
-        """The thread of zeroconf calls this for each packet."""
-        for record in (each.new for each in records):
-            if isinstance(record, DNSText) and record.ttl and record.name.endswith(self._service):
-                info = ServiceInfo(self._service, self._service, properties=record.text)
-                self.found.extend(filter(None, info.decoded_properties.values()))
+    def decode_answer(self, packet: bytes) -> list[str]:
+        """The addresses in an answer of this fleet, each with a peer id. Any other packet has none."""
+        rest = packet[len(self._start) + 2 :] if packet.startswith(self._start) else b""
+        addresses: list[str] = []
+        while rest and len(addresses) < ADDRESSES_PER_PEER:
+            addresses.append(rest[1 : 1 + rest[0]].decode(errors="replace"))
+            rest = rest[1 + rest[0] :]
+        return addresses
 
-    def stop(self) -> None:
-        self._sender.unregister()
-        self._zeroconf.close()
+
+def _encode_texts(texts: list[str]) -> bytes:
+    return b"".join(len(text).to_bytes(1) + text.encode() for text in texts)
 
 
 def learn_announced(
@@ -168,30 +160,56 @@ def learn_announced(
         book.learn(peer_id, addresses)
 
 
-async def search_local_network(host: BasicHost, realm: str, book: AddressBook, links: Links) -> None:
+async def search_local_network(
+    realm: str, own_addresses: Callable[[], list[str]], book: AddressBook, links: Links
+) -> None:
     """Announce this node and learn where others are, until cancelled. Nodes see only those of their own realm."""
-    name = hashlib.sha256(b"mdns " + realm.encode()).hexdigest()
-    service = f"_p2p-{name[:8]}._udp.local."
+    multicast = Multicast(realm)
     try:
-        multicast = await trio.to_thread.run_sync(Multicast, host, service)
+        with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp:
+            udp.setblocking(False)
+            udp.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # Avahi uses the port, too
+            udp.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_TTL, 255)
+            udp.bind(MDNS)
+            ask_at, pause = 0.0, 1.0
+            while True:
+                if trio.current_time() >= ask_at:
+                    _send(udp, multicast.question)  # this node answers, too
+                    ask_at, pause = trio.current_time() + pause, min(2 * pause, ASK_SECONDS)
+                await trio.sleep(MDNS_SECONDS)
+                packets = list(_receive(udp))
+                if any(packet == multicast.question for packet, _ in packets):
+                    _send(udp, multicast.encode_answer(own_addresses()))
+                for packet, host in packets:
+                    for address, peer_id in filter(
+                        None, map(split_peer, multicast.decode_answer(packet))
+                    ):
+                        usable = dialable(address, multiaddr_of(f"{host}:{MDNS[1]}")) or address
+                        learn_announced(book, links.is_member, peer_id, [usable])
     except OSError as error:
         log.warning(
             "cannot look for nodes on the local network",
             reason=str(error),
             remedy="set network.mdns = false",
         )
-        return
-    ask_at, pause = 0.0, 1.0
-    try:
-        while True:
-            if trio.current_time() >= ask_at:
-                multicast.ask()
-                ask_at, pause = trio.current_time() + pause, min(2 * pause, ASK_SECONDS)
-            for _ in range(len(multicast.found)):
-                if found := split_peer(multicast.found.pop()):
-                    address, peer_id = found
-                    learn_announced(book, links.is_member, peer_id, [address])
-            await trio.sleep(LOOK_SECONDS)
-    finally:
-        with trio.CancelScope(shield=True):
-            await trio.to_thread.run_sync(multicast.stop)
+
+
+def _send(udp: socket.socket, packet: bytes) -> None:
+    """Send on every interface, and listen there from now on."""
+    for index, name in socket.if_nameindex():
+        interface = struct.pack("4s4si", socket.inet_aton(MDNS[0]), bytes(4), index)
+        with suppress(OSError):  # the node listens there already, or the interface has no multicast
+            udp.setsockopt(socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP, interface)
+        try:
+            udp.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_IF, interface)
+            udp.sendto(packet, MDNS)
+        except OSError as error:
+            log.debug("cannot send by multicast", interface=name, reason=str(error))
+
+
+def _receive(udp: socket.socket) -> Iterator[tuple[bytes, str]]:
+    """The packets that wait, each with the host that sent it."""
+    with suppress(BlockingIOError):
+        for _ in range(MOST_PACKETS):
+            packet, (host, _) = udp.recvfrom(PACKET_BYTES)
+            yield packet, host

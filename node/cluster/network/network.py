@@ -208,8 +208,8 @@ class Network:
                     if settings.mdns:
                         nursery.start_soon(
                             discovery.search_local_network,
-                            stack.host,
                             settings.realm,
+                            lambda: self.addresses,
                             self._book,
                             self._links,
                         )

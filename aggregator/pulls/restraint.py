@@ -7,6 +7,7 @@ from aggregator.issues.listing import DAY, HOUR
 from aggregator.pulls.calls import BRANCHES, Pulls, branch_of
 from aggregator.pulls.classify import Cause
 from aggregator.pulls.fix import Change
+from aggregator.signature.s1 import digest
 from aggregator.state import PullRecord, SharedState, read_pull
 from aggregator.text import brief, plural, word
 
@@ -57,12 +58,19 @@ def room(listed: Pulls, recorded: Mapping[str, PullRecord], login: str) -> int:
 def why_ask(changes: Sequence[Change], protected: Iterable[str]) -> str:
     """Why an operator must approve these changes; empty: nobody must."""
     patterns = (*PROTECTED, *protected)
-    risky = [each.path for each in changes if any(fnmatch(each.path, pattern) for pattern in patterns)]
+    risky = [each.path for each in changes if any(_matches(each.path, pattern) for pattern in patterns)]
     names = ", ".join(brief(word(path)) for path in risky[:MOST_FILES])
+    if len(risky) > MOST_FILES:  # an approval applies to this text, so it must depend on all of them
+        names += f" and other protected files (list {digest(sorted(risky), 8)})"
     if len(changes) <= MOST_FILES:
         return f"it changes {names}" if risky else ""
     many = f"it changes {plural(len(changes), 'file')}"
     return f"{many}, including {names}" if risky else many
+
+
+def _matches(path: str, pattern: str) -> bool:
+    """A file with the name of a protected directory would replace that directory."""
+    return fnmatch(path, pattern) or fnmatch(f"{path}/", pattern)
 
 
 def why_manual(cause: Cause) -> str:

@@ -63,7 +63,13 @@ async def check(
     with trio.move_on_after(limits.seconds):
         async with open_sandbox(network, limits) as stream:
             line = await ask(stream, msgspec.json.encode(job) + b"\n", archive)
-        return private(read_answer(line), environment)
+        checked = private(read_answer(line), environment)
+        for change in checked.changes:
+            if fix.only and change.path not in fix.only:
+                raise SandboxError(
+                    f"the tool also changed {brief(repr(change.path))}, which it must not"
+                )
+        return checked
     raise SandboxError(f"the check took longer than {limits.seconds / 60:.0f} minutes")
 
 

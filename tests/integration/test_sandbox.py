@@ -262,6 +262,12 @@ def test_token_in_every_form_of_login_is_a_secret(login: str) -> None:
     assert [secret for _, secret in find_secrets({"PIP_INDEX_URL": value})] == [value, token]
 
 
+async def test_tool_may_change_only_the_files_that_its_fixer_names(tmp_path: Path) -> None:
+    fix = msgspec.structs.replace(fix_of(FIXED, edit=[sh("touch fixed ci.sh")]), only=("fixed",))
+    with pytest.raises(SandboxError, match=r"also changed 'ci\.sh'"):
+        await sandbox.check(fix, repository(tmp_path), {}, (), False)
+
+
 async def test_check_that_needs_the_network_does_not_run_without_permission(tmp_path: Path) -> None:
     fix = fix_of(sh("false"), network=True)
     with pytest.raises(SandboxError, match=r"pulls\.network is false"):

@@ -83,5 +83,12 @@ def test_operator_approves_large_and_risky_changes() -> None:
         ([".github/workflows/ci.yml"], True),
         (["shop/migrations/0001_first.py"], True),
         (["deploy/prod/app.yaml"], True),
+        ([".github"], True),
     ):
         assert bool(why_ask([Change(path, b"") for path in paths], ["deploy/*"])) is asks, paths
+
+
+def test_approval_of_many_protected_files_does_not_cover_another_one() -> None:
+    migrations = [Change(f"migrations/{number}.py", b"") for number in range(4)]
+    lasts = ("app.py", "migrations/4.py", ".github/workflows/ci.yml")
+    assert len({why_ask([*migrations, Change(last, b"")], ()) for last in lasts}) == 3

@@ -101,6 +101,7 @@ def repair_style(record: ErrorRecord, checkout: Checkout) -> Fix | None:
             reason=f"`{' '.join(tool.check)}` fails. `{' '.join(tool.repair)}` repaired the reported "
             "files, using the project's tool version and settings.",
             edit=(launcher.run(tool.repair, paths),),
+            only=tuple(paths),
             check=(launcher.run(tool.check, paths),),
             network=True,
         )

@@ -38,7 +38,7 @@ GENERATION = 8192  # errors; as many as a node has room for in a window
 RESERVOIRS = 8192  # of one user
 SHORT_BYTES = 1024  # of further messages or a stack trace
 SHORT_STACK_BYTES = 32 * 1024  # of the exceptions with their frames
-UNFINISHED = 8  # errors of one user that are partly signed
+UNFINISHED = 64  # errors of one user that are partly signed
 
 
 class _Exception(ExceptionInfo, frozen=True):

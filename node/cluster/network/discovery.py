@@ -4,7 +4,10 @@ Each node asks a new neighbour where it listens and whom it knows, and asks agai
 network, nodes also find each other by multicast, which is off by default.
 """
 
+import errno
+import fcntl
 import hashlib
+import os
 import random
 import socket
 import struct
@@ -31,6 +34,7 @@ MDNS = ("224.0.0.251", 5353)
 MDNS_SECONDS = 1.0  # between two looks for packets
 ASK_SECONDS = 600.0  # the longest pause between two questions
 MOST_PACKETS, PACKET_BYTES = 100, 1_500  # that one look reads
+SIOCGIFADDR = 0x8915  # asks Linux for the address of an interface
 ANSWER, TXT, IN, TTL = 0x8400, 16, 1, 120  # of DNS: flags, type, class, and seconds in a cache
 
 log = structlog.get_logger("network")
@@ -184,8 +188,8 @@ async def search_local_network(
                     for address, peer_id in filter(
                         None, map(split_peer, multicast.decode_answer(packet))
                     ):
-                        usable = dialable(address, multiaddr_of(f"{host}:{MDNS[1]}")) or address
-                        learn_announced(book, links.is_member, peer_id, [usable])
+                        if usable := dialable(address, multiaddr_of(f"{host}:{MDNS[1]}")):
+                            learn_announced(book, links.is_member, peer_id, [usable])
     except OSError as error:
         log.warning(
             "cannot look for nodes on the local network",
@@ -195,16 +199,18 @@ async def search_local_network(
 
 
 def _send(udp: socket.socket, packet: bytes) -> None:
-    """Send on every interface, and listen there from now on."""
-    for index, name in socket.if_nameindex():
-        interface = struct.pack("4s4si", socket.inet_aton(MDNS[0]), bytes(4), index)
-        with suppress(OSError):  # the node listens there already, or the interface has no multicast
-            udp.setsockopt(socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP, interface)
+    """Send on every interface that has an address, and listen there from now on. Linux allows 20 of them."""
+    for _, name in socket.if_nameindex():
         try:
-            udp.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_IF, interface)
+            address = fcntl.ioctl(udp, SIOCGIFADDR, struct.pack("40s", os.fsencode(name)))[20:24]
+            udp.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_IF, address)
             udp.sendto(packet, MDNS)
+            udp.setsockopt(
+                socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP, socket.inet_aton(MDNS[0]) + address
+            )
         except OSError as error:
-            log.debug("cannot send by multicast", interface=name, reason=str(error))
+            if error.errno not in (errno.EADDRNOTAVAIL, errno.EADDRINUSE):  # no address; listens already
+                log.debug("cannot use multicast", interface=name, reason=str(error))
 
 
 def _receive(udp: socket.socket) -> Iterator[tuple[bytes, str]]:

@@ -55,7 +55,7 @@ class Fix(msgspec.Struct, frozen=True, kw_only=True):
     reason: str  # why, in one or two sentences of Markdown: "`import yaml` fails, because no manifest names PyYAML."
     changes: tuple[Change, ...] = ()
     edit: tuple[Command, ...] = ()  # commands that change further files, such as a lock file
-    only: tuple[str, ...] = ()  # the paths that `edit` may change; empty: any
+    only: tuple[str, ...] = ()  # if set, changes to other paths are dropped
     task: str = ""  # `edit` finds it in `$TMPDIR/error.md`, because every user can read a command line
     check: tuple[Command, ...]  # commands without side effects outside of the sandbox
     closes: bool = True  # False: the error goes on after the merge, so its issue stays open

@@ -66,9 +66,7 @@ async def check(
         checked = private(read_answer(line), environment)
         for change in checked.changes:
             if fix.only and change.path not in fix.only:
-                raise SandboxError(
-                    f"the tool also changed {brief(repr(change.path))}, which it must not"
-                )
+                raise SandboxError(f"the sandbox sent a forged change of {brief(repr(change.path))}")
         return checked
     raise SandboxError(f"the check took longer than {limits.seconds / 60:.0f} minutes")
 

@@ -99,7 +99,7 @@ def check(job: dict[str, Any], room: str, archive: str) -> dict[str, Any]:
         copy.write(fix["changes"])
         Path(copy.environment["TMPDIR"], "error.md").write_bytes(fix["task"].encode())
         edited, output = copy.run(fix["edit"])
-        changes = copy.changes(original)
+        changes = copy.changes(original, fix["only"])
         explained, explanation = copy.run([["sh", "-c", 'cat "$TMPDIR/explanation"']])
     if not edited:
         return {"failed_before": True, "passed_after": False, "changes": changes, "output": output}
@@ -220,15 +220,15 @@ class Copy:
                     found[os.path.relpath(path, self.code)] = digest, os.access(path, os.X_OK)
         return found
 
-    def changes(self, original: dict[str, tuple[bytes, bool]]) -> list[dict[str, Any]]:
-        """The files that differ from `original`."""
+    def changes(self, original: dict[str, tuple[bytes, bool]], only: list[str]) -> list[dict[str, Any]]:
+        """The files that differ from `original`. If `only` names some, it leaves out all others."""
         now = self.files()
         removed = sorted(original.keys() - now.keys())
         if removed:
             raise Refused(
                 f"the fix removes {removed[0]}, but the node proposes only new and changed files"
             )
-        changed = sorted(path for path in now if now[path] != original.get(path))
+        changed = sorted(path for path in only or now if now.get(path) != original.get(path))
         size = sum(os.path.getsize(os.path.join(self.code, path)) for path in changed)
         if len(changed) > CHANGED_FILES or size > CHANGED_BYTES:
             raise Refused(f"the fix is too large: it changes {len(changed):,} files with {size:,} bytes")

@@ -262,10 +262,10 @@ def test_token_in_every_form_of_login_is_a_secret(login: str) -> None:
     assert [secret for _, secret in find_secrets({"PIP_INDEX_URL": value})] == [value, token]
 
 
-async def test_tool_may_change_only_the_files_that_its_fixer_names(tmp_path: Path) -> None:
+async def test_changes_to_files_that_the_fixer_does_not_name_are_dropped(tmp_path: Path) -> None:
     fix = msgspec.structs.replace(fix_of(FIXED, edit=[sh("touch fixed ci.sh")]), only=("fixed",))
-    with pytest.raises(SandboxError, match=r"also changed 'ci\.sh'"):
-        await sandbox.check(fix, repository(tmp_path), {}, (), False)
+    checked = await sandbox.check(fix, repository(tmp_path), {}, (), False)
+    assert (checked.passed_after, checked.changes) == (True, (ADDED,))
 
 
 async def test_check_that_needs_the_network_does_not_run_without_permission(tmp_path: Path) -> None:

@@ -179,7 +179,7 @@ SHAPES: tuple[Shape, ...] = (
         _replace_key,
     ),
     Shape("ghp_|gho_|ghu_|ghs_|ghr_", r"gh[pousr]_[A-Za-z0-9._\-]{10,}+"),
-    # Our own invitations. A hexadecimal id may end in ea1, so the name after it must be very long.
+    # Our own invitations. A hexadecimal id may end in ea1, so inside a word only a very long match counts.
     Shape("ea1_", r"ea1_[\w\-]{100,}+|(?:(?<![A-Za-z0-9])|(?<=\\[nrt])|(?<=%\w\w))ea1_[\w\-]{40,}+"),
     Shape("github_pat_", r"github_pat_[A-Za-z0-9_]{10,}+"),
     Shape("glpat-|gldt-|glrt-|glptt-|glft-", r"gl(?:pat|dt|rt|ptt|ft)-[A-Za-z0-9_\-.]{10,}+"),

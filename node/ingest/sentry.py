@@ -250,9 +250,8 @@ def decode_map(data: bytes) -> Map:
     if data.count(b"{") + data.count(b"[") > BRACKETS:
         raise BadRequest(413, f"event is too large: at most {BRACKETS} lists and maps")
     decoder = _text_decoder if data.count(b",") > NUMBERS else _decoder
-    text = data.decode(
-        errors="replace"
-    ).encode()  # it may contain bytes of a file name, or half an emoji
+    # the event may contain bytes of a file name, or half an emoji
+    text = data.decode(errors="replace").encode()
     # a backslash that stands for itself begins no character; JSON never contains a zero byte
     text = _HALF_CHARACTER.sub(b"?", text.replace(rb"\\", b"\0")).replace(b"\0", rb"\\")
     try:

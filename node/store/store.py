@@ -309,7 +309,7 @@ def find_sample(db: Connection, sample_id: str) -> bytes | None:
 
 
 def newest_samples(db: Connection, signature: str) -> list[tuple[str, bytes]]:
-    """(id, record) of the five newest samples of a signature. Those of the lowest user id come first."""
+    """(id, record) of five samples of a signature: the lowest user id first, then the newest."""
     query = "SELECT id, record FROM samples WHERE signature = ? ORDER BY user, day DESC, slot LIMIT 5"
     return db.execute(query, (signature,)).fetchall()
 

@@ -185,9 +185,8 @@ async def search_local_network(
                 if any(packet == multicast.question for packet, _ in packets):
                     _send(udp, multicast.encode_answer(own_addresses()))
                 for packet, host in packets:
-                    for address, peer_id in filter(
-                        None, map(split_peer, multicast.decode_answer(packet))
-                    ):
+                    announced = map(split_peer, multicast.decode_answer(packet))
+                    for address, peer_id in filter(None, announced):
                         if usable := dialable(address, multiaddr_of(f"{host}:{MDNS[1]}")):
                             learn_announced(book, links.is_member, peer_id, [usable])
     except OSError as error:

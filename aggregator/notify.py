@@ -90,7 +90,7 @@ def notification(events: list[Event], omitted: int, node: str, fleet: str, now: 
     )
 
 
-def new_error(group: str, known: Knowledge, repository: str, now: float) -> Event:
+def new_error(group: str, known: Knowledge, repository: str, now: float) -> Slowly[Event]:
     """The first occurrence of an error."""
     if group.startswith(OVERFLOW):
         text = "too many different errors: the rest are counted together"
@@ -100,10 +100,12 @@ def new_error(group: str, known: Knowledge, repository: str, now: float) -> Even
             kind=BREAKER, at=rfc3339(now), text=text, reason=Reason.OVERFLOW.name, repository=repository
         )
     event = Event(kind=FIRST, at=rfc3339(now), text="new error", repository=repository, group=group)
-    return _describe(event, known)
+    return (yield from _describe(event, known))
 
 
-def filing_event(news: News, known: Knowledge, now: float, url_of: Callable[[str, int], str]) -> Event:
+def filing_event(
+    news: News, known: Knowledge, now: float, url_of: Callable[[str, int], str]
+) -> Slowly[Event]:
     outcome = news.outcome
     reason = outcome.reason
     repository = outcome.repository
@@ -118,13 +120,13 @@ def filing_event(news: News, known: Knowledge, now: float, url_of: Callable[[str
         return replace(event, text=text, count=news.waiting)
     url = url_of(repository, outcome.number) if outcome.number else ""
     event = replace(event, number=outcome.number, url=url, group=outcome.group)
-    return _describe(event, known)
+    return (yield from _describe(event, known))
 
 
-def _describe(event: Event, known: Knowledge) -> Event:
+def _describe(event: Event, known: Knowledge) -> Slowly[Event]:
     """Add what is known about the error to the event and its text."""
     where = event.url or event.repository
-    total = known_total(event.group, known)
+    total = yield from known_total(event.group, known)
     if total is None:
         return replace(event, text=f"{event.text}: {where}" if where else event.text)
     title = truncate(one_line(redact_strictly(total.title)), TEXT_BYTES)
@@ -180,17 +182,17 @@ class NewErrors:
         found: list[str] = []
         for group in sorted(new):
             yield
-            if self._is_new(group, since, now):
+            if (yield from self._is_new(group, since, now)):
                 found.append(group)
         return found
 
-    def _is_new(self, group: str, since: float, now: float) -> bool:
+    def _is_new(self, group: str, since: float, now: float) -> Slowly[bool]:
         ledger, history, shared = self._known
         if history.signatures_of(group) or canonical(shared, group) != group:
             return False
         signatures = ledger.signatures_of(group)
-        total = ledger.total(signatures)
         windows = [key.window for each in signatures for key, _ in ledger.tallies(each)]
+        total = yield from ledger.total(signatures)
         return total is not None and total.first >= since and now <= min(windows) + self._window + FRESH
 
 

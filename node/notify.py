@@ -192,6 +192,7 @@ class Notifier:
         self._known = known
         self._cluster = cluster
         self._outcomes: list[Outcome] = []
+        self._pulls: list[News] = []
         self._dedup = Dedup()
         self._new = NewErrors(known, window)
         self._found: tuple[Loaded, Targets] | None = None
@@ -216,7 +217,8 @@ class Notifier:
 
     def on_pull(self, outcome: Outcome) -> None:
         """A pull request needs a person."""
-        self._put_news(News(PULL, outcome))
+        self._pulls.append(News(PULL, outcome))
+        self._wake.set()
 
     async def run(self, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Gather and send until cancelled. It has started when it knows which errors are old."""
@@ -281,8 +283,9 @@ class Notifier:
     async def _gather(self) -> None:
         """Find news in the outcomes of filing, new errors, and problems that last."""
         outcomes, self._outcomes = self._outcomes, []
-        for news in self._dedup.learn(outcomes, self._context.clock.now()):
-            self._put_news(news)
+        pulls, self._pulls = self._pulls, []
+        for news in (*self._dedup.learn(outcomes, self._context.clock.now()), *pulls):
+            await self._put_news(news)
         if not self.targets:
             self._new.reset()
             return
@@ -290,7 +293,7 @@ class Notifier:
         problems = self._dedup.due(self._context.clock.now())
         for news in problems:
             if self._reports_problem(news.outcome.repository, news.outcome.reason.name):
-                self._put_news(news)
+                await self._put_news(news)
         if problems:
             try:
                 await self._context.store.commit([put_value(STORED, self._dedup.rows())])
@@ -304,15 +307,17 @@ class Notifier:
         settled = self._cluster is None or self._cluster.election.is_synced()
         for group in (yield from self._new.take(now, settled)):
             yield
-            repository = judge(group, self._known, self._context.settings.policy)[0].repository
+            verdicts = yield from judge(group, self._known, self._context.settings.policy)
+            repository = verdicts[0].repository
             if is_first(self._context.peer, repository or group, self._other_speakers().keys()):
-                total = known_total(group, self._known)
+                total = yield from known_total(group, self._known)
                 user = min(total.users, default=0) if total else 0
-                self._put(new_error(group, self._known, repository, now), user)
+                self._put((yield from new_error(group, self._known, repository, now)), user)
 
-    def _put_news(self, news: News) -> None:
+    async def _put_news(self, news: News) -> None:
         url_of = partial(issue_address, self._context.settings.config)
-        self._put(filing_event(news, self._known, self._context.clock.now(), url_of))
+        now = self._context.clock.now()
+        self._put(await run_in_slices(filing_event(news, self._known, now, url_of)))
 
     def _put(self, event: Event, user: int | None = None) -> None:
         """Queue an event. If the queue is full, new errors give way to all others. `user`: who reported a new error."""

@@ -13,12 +13,12 @@ import msgspec
 from aggregator.counts.ledger import Ledger, discard
 from aggregator.counts.page import PageKey
 from aggregator.counts.tally import OTHER, ServiceFilter, Tally, Total, combine, group_of, total
-from aggregator.steps import Slowly
+from aggregator.steps import Slowly, finish
 
 DAY = 86_400  # seconds
 KEPT_DAYS = 30
 ROWS = 30_000  # of one user
-GROUP_ROWS = 1_500  # of one user and group, because they are added up in one step
+GROUP_ROWS = 1_500  # of one user and group, because each run of issues may add them up
 NAMES = 16  # releases that a row tells apart; as many environments
 SAMPLES = 8  # that a row names: the last ones
 
@@ -54,7 +54,7 @@ class History:
                 day = total([(page.origin.peer, tally)])
                 before = rows.get(key) or self._rows.get(key)
                 if day and before:
-                    day = _shorten(combine([before[2], day]))
+                    day = _shorten(finish(combine([before[2], day])))
                 if day:
                     rows[key] = key, group_of(tally), day
         return list(rows.values())
@@ -100,16 +100,20 @@ class History:
                 gone += keys[:-most]
         return list(dict.fromkeys(gone))
 
-    def total(self, signatures: Iterable[str], counts: ServiceFilter | None = None) -> Total | None:
+    def total(
+        self, signatures: Iterable[str], counts: ServiceFilter | None = None
+    ) -> Slowly[Total | None]:
         """The sum over these signatures, or over the services that `counts` accepts. None if nothing is left."""
         names = list(signatures)
-        aged = self._ledger.total(names, counts, aged=True)
-        parts = [aged] if aged else []
+        parts: list[Total] = []
         for name in names:
             for key in self._days.get(name, ()):
                 if counts is None or counts(key.service):
                     parts.append(self._rows[key][2])
-        return combine(parts) if parts else None
+        # The ledger takes its tallies before its first step, so a page that moves meanwhile counts once.
+        if aged := (yield from self._ledger.total(names, counts, aged=True)):
+            parts.append(aged)
+        return (yield from combine(parts)) if parts else None
 
     def services(self, signatures: Iterable[str]) -> set[str]:
         """The services that reported any of these signatures."""

@@ -13,7 +13,8 @@ from typing import TypeVar
 
 from aggregator import limits
 from aggregator.counts.page import Content, Page, PageKey, newer
-from aggregator.counts.tally import ServiceFilter, Tally, Total, group_of, total
+from aggregator.counts.tally import ServiceFilter, Tally, Total, group_of, total_in_steps
+from aggregator.steps import Slowly
 
 RELATED = 100  # one user can report thousands of errors with the same type and place
 ERROR_BYTES = 1_500  # of memory for one signature and its indexes, without its tallies
@@ -191,14 +192,14 @@ class Ledger:
 
     def total(
         self, signatures: Iterable[str], counts: ServiceFilter | None = None, aged: bool = False
-    ) -> Total | None:
+    ) -> Slowly[Total | None]:
         """The sum over these signatures, or over the services that `counts` accepts. None if nothing is left."""
         found: list[tuple[str, Tally]] = []
         for signature in signatures:
             for key, tally in self.tallies(signature, aged):
                 if counts is None or counts(tally.service):
                     found.append((key.origin.peer, tally))
-        return total(found)
+        return total_in_steps(found)
 
     def services(self, signatures: Iterable[str], aged: bool = False) -> set[str]:
         """The services that reported any of these signatures."""

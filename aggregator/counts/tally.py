@@ -7,9 +7,10 @@ Two versions of one tally are never added: the page with the higher sequence num
 counted twice. Every node keeps every tally, so a tally is small.
 """
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import reduce
 from hashlib import blake2b
+from itertools import chain
 from typing import Annotated
 
 import msgspec
@@ -17,11 +18,14 @@ import msgspec
 from aggregator import limits
 from aggregator.counts import affected
 from aggregator.redact import redact_text
+from aggregator.steps import Slowly
 
 NAMES = 4  # releases that a tally tells apart; as many environments
 NAME_BYTES = 48  # of a service, release or environment
 TITLE_BYTES = 120
 SAMPLES = 2
+USER_RELEASES = 5_000  # a total needs no more, because a merged fix excuses far fewer
+STEP = 200  # tallies that are added in one step
 OTHER = "…"
 OTHERS = -1  # stands for several users
 MAX_USER = 2**32
@@ -183,19 +187,23 @@ def total(parts: Iterable[tuple[str, Tally]]) -> Total | None:
     that its sender cannot choose, and the services of a system have lower ids than people.
     """
     pairs = sorted(parts, key=_order)
-    if not pairs:
-        return None
-    tallies = [tally for _, tally in pairs]
-    return _sum(
-        tallies,
-        nodes=frozenset(peer for peer, _ in pairs),
-        services=_sum_by_name({tally.service: tally.count} for tally in tallies if tally.service),
-        users=frozenset(tally.user for tally in tallies),
-        user_releases=frozenset((tally.user, name) for tally in tallies for name in tally.releases),
-        preferred=[
-            sample for tally in tallies if tally.user == tallies[0].user for sample in tally.samples
-        ],
-    )
+    return _add_tallies(pairs) if pairs else None
+
+
+def total_in_steps(parts: list[tuple[str, Tally]]) -> Slowly[Total | None]:
+    """Like `total`. An error on many machines has thousands of tallies."""
+    if len(parts) <= STEP:
+        return total(parts)
+    yield
+    pairs = sorted(parts, key=_order)
+    chunks = (pairs[start : start + STEP] for start in range(0, len(pairs), STEP))
+    return (yield from _add_totals(map(_add_tallies, chunks)))
+
+
+def combine(totals: Iterable[Total]) -> Slowly[Total]:
+    """The sum of totals over different tallies; at least one."""
+    ordered = sorted(totals, key=lambda part: (_lowest_user(part), part.first, part.title))
+    return _add_totals(iter(ordered))
 
 
 def _order(pair: tuple[str, Tally]) -> tuple[int, float, str, str]:
@@ -203,52 +211,79 @@ def _order(pair: tuple[str, Tally]) -> tuple[int, float, str, str]:
     return tally.user, tally.first, peer, tally.signature
 
 
-def combine(totals: Iterable[Total]) -> Total:
-    """The sum of totals over different tallies; at least one."""
-    parts = sorted(totals, key=lambda part: (min(part.users, default=0), part.first, part.title))
-    lowest = [part for part in parts if min(part.users, default=0) == min(parts[0].users, default=0)]
-    return _sum(
-        parts,
-        nodes=frozenset(peer for part in parts for peer in part.nodes),
-        services=_sum_by_name(part.services for part in parts),
-        users=frozenset(user for part in parts for user in part.users),
-        user_releases=frozenset(each for part in parts for each in part.user_releases),
-        preferred=[sample for part in lowest for sample in part.preferred or part.samples],
-    )
+def _lowest_user(part: Total) -> int:
+    return min(part.users, default=0)
 
 
-def _sum(
-    parts: Sequence[Tally] | Sequence[Total],
-    nodes: frozenset[str],
-    services: dict[str, int],
-    users: frozenset[int],
-    user_releases: frozenset[UserRelease],
-    preferred: list[str],
-) -> Total:
-    first = parts[0]
-    samples = dict.fromkeys(sample for part in parts for sample in part.samples)
+def _add_tallies(pairs: list[tuple[str, Tally]]) -> Total:
+    """The first tally has the lowest user."""
+    tallies = [tally for _, tally in pairs]
+    head, users = tallies[0], frozenset(tally.user for tally in tallies)
+    preferred = [each for tally in tallies if tally.user == head.user for each in tally.samples]
     return Total(
-        count=sum(part.count for part in parts),
-        first=min(part.first for part in parts),
-        last=max(part.last for part in parts),
-        severity=max(part.severity for part in parts),
-        title=first.title,
-        related_key=first.related_key,
-        nodes=nodes,
-        services=services,
-        releases=_sum_by_name(part.releases for part in parts),
-        samples=tuple(samples),
+        count=sum(tally.count for tally in tallies),
+        first=min(tally.first for tally in tallies),
+        last=max(tally.last for tally in tallies),
+        severity=max(tally.severity for tally in tallies),
+        title=head.title,
+        related_key=head.related_key,
+        nodes=frozenset(peer for peer, _ in pairs),
+        services=_add_names({}, ({tally.service: tally.count} for tally in tallies if tally.service)),
+        releases=_add_names({}, (tally.releases for tally in tallies)),
+        samples=tuple(dict.fromkeys(each for tally in tallies for each in tally.samples)),
         users=users,
-        user_releases=user_releases,
+        environments=_add_names({}, (tally.environments for tally in tallies)),
+        affected=reduce(affected.merge, (tally.affected for tally in tallies)),
+        user_releases=frozenset((tally.user, name) for tally in tallies for name in tally.releases),
         preferred=tuple(dict.fromkeys(preferred)) if len(users) > 1 else (),
-        environments=_sum_by_name(part.environments for part in parts),
-        affected=reduce(affected.merge, (part.affected for part in parts)),
     )
 
 
-def _sum_by_name(counts: Iterable[Mapping[str, int]]) -> dict[str, int]:
-    out: dict[str, int] = {}
+def _add_totals(parts: Iterator[Total]) -> Slowly[Total]:
+    """The first part has the lowest user."""
+    head = next(parts)
+    count, first, last, severity, bitmap = 0, head.first, head.last, head.severity, b""
+    nodes, users, user_releases = set[str](), set[int](), set[UserRelease]()
+    services, releases, environments = dict[str, int](), dict[str, int](), dict[str, int]()
+    samples, preferred = dict[str, None](), dict[str, None]()
+    for part in chain([head], parts):
+        yield
+        count += part.count
+        first, last = min(first, part.first), max(last, part.last)
+        severity = max(severity, part.severity)
+        bitmap = affected.merge(bitmap, part.affected)
+        nodes |= part.nodes
+        users |= part.users
+        if len(user_releases) < USER_RELEASES:
+            user_releases |= part.user_releases
+        _add_names(services, [part.services])
+        _add_names(releases, [part.releases])
+        _add_names(environments, [part.environments])
+        samples |= dict.fromkeys(part.samples)
+        if _lowest_user(part) == _lowest_user(head):
+            preferred |= dict.fromkeys(part.preferred if len(part.users) > 1 else part.samples)
+    return Total(
+        count=count,
+        first=first,
+        last=last,
+        severity=severity,
+        title=head.title,
+        related_key=head.related_key,
+        nodes=frozenset(nodes),
+        services=services,
+        releases=releases,
+        samples=tuple(samples),
+        users=frozenset(users),
+        environments=environments,
+        affected=bitmap,
+        user_releases=frozenset(user_releases),
+        preferred=tuple(preferred) if len(users) > 1 else (),
+    )
+
+
+def _add_names(sums: dict[str, int], counts: Iterable[Mapping[str, int]]) -> dict[str, int]:
+    """Add `counts` to `sums`, and return it."""
     for each in counts:
         for name, count in each.items():
-            out[name] = out.get(name, 0) + count
-    return out
+            sums[name] = sums.get(name, 0) + count
+    return sums

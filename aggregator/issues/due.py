@@ -9,8 +9,8 @@ group is due however rarely it occurs. If all counts have left the lookback, tho
 """
 
 import heapq
-from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections import ChainMap, Counter
+from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 import msgspec
@@ -32,6 +32,7 @@ from aggregator.state import (
     machine_name,
     read_pull,
 )
+from aggregator.steps import Slowly
 
 
 class Knowledge(NamedTuple):
@@ -74,20 +75,23 @@ class Verdict(NamedTuple):
 IMPORTANT = ("due", "filed", "refused", "muted", "new")
 
 
-def judge(group: str, known: Knowledge, policy: Policy) -> list[Verdict]:
+def judge(group: str, known: Knowledge, policy: Policy) -> Slowly[list[Verdict]]:
     """The verdicts about a canonical group, one for each repository, the most important first. At least one."""
     if group.startswith(OVERFLOW):
         return [Verdict("new", Reason.OVERFLOW)]
     verdicts: list[Verdict] = []
     signatures = signatures_of(group, known)
-    for repository, since in _find_repositories(group, signatures, known, policy).items():
-        state, reason = _judge_in(repository, group, signatures, since, known, policy)
+    yield
+    services = known.ledger.services(signatures) | known.history.services(signatures)
+    for repository, since in _find_repositories(group, services, known, policy).items():
+        yield
+        state, reason = yield from _judge_in(repository, group, signatures, since, known, policy)
         verdicts.append(Verdict(state, reason, repository, since))
     return sorted(verdicts, key=lambda verdict: (IMPORTANT.index(verdict.state), verdict.repository))
 
 
 def _find_repositories(
-    group: str, signatures: tuple[str, ...], known: Knowledge, policy: Policy
+    group: str, services: set[str], known: Knowledge, policy: Policy
 ) -> dict[str, float | None]:
     """The repositories that a canonical group is about, each with the moment at which it became due there.
 
@@ -95,7 +99,6 @@ def _find_repositories(
     no route for a service, another node may have one: then the shared state tells the repository. If all services have
     a route, an error that waits elsewhere was routed otherwise before: it waits here now.
     """
-    services = known.ledger.services(signatures) | known.history.services(signatures)
     routed = {policy.repository_of(service) for service in services} or {policy.repository}
     filed = set[str]()
     waiting = dict[str, float]()
@@ -123,25 +126,24 @@ def _judge_in(
     since: float | None,
     known: Knowledge,
     policy: Policy,
-) -> tuple[str, Reason]:
+) -> Slowly[tuple[str, Reason]]:
     """State and reason in one repository."""
-    ledger, history, shared = known
+    ledger, _, shared = known
     services = policy.routed_to(repository)
     never = shared.value("suppress", issue_subject(group, repository))
     if never:
         return "refused", Reason[never] if never in Reason.__members__ else Reason.DROPPED
     if shared.value("mute", group):
-        # or a mute that has ended would begin again
-        before = history.total(signatures, services)
-        totals = [each for each in (ledger.total(signatures, services), before) if each]
-        releases = {name for each in totals for name in each.releases}
-        environments = {name for each in totals for name in each.environments}
+        # the history counts too, or a mute that has ended would begin again
+        totals = yield from all_totals(signatures, known, services)
+        releases = ChainMap(*(dict(each.releases) for each in totals))
+        environments = ChainMap(*(dict(each.environments) for each in totals))
         busiest = max(count_by_window(signatures, ledger, services).values(), default=0)
         if is_muted(shared, group, busiest, releases, environments):
             return "muted", Reason.MUTED
     if filed_number(group, repository, shared):
         return "filed", Reason.UP_TO_DATE
-    total = ledger.total(signatures, services)
+    total = yield from ledger.total(signatures, services)
     needed = threshold_for(total, policy) if total else 1
     enough = total is not None and total.count >= needed
     refiled = generation_of(shared, group, repository) > 0
@@ -178,13 +180,26 @@ def signatures_of(group: str, known: Knowledge) -> tuple[str, ...]:
     return tuple(sorted(found))
 
 
-def known_total(group: str, known: Knowledge, services: ServiceFilter | None = None) -> Total | None:
+def known_total(
+    group: str, known: Knowledge, services: ServiceFilter | None = None
+) -> Slowly[Total | None]:
     """The counts of a canonical group within the lookback, else those that the history kept; None if there are none.
 
     `services`: only their counts.
     """
     signatures = signatures_of(group, known)
-    return known.ledger.total(signatures, services) or known.history.total(signatures, services)
+    yield
+    recent = yield from known.ledger.total(signatures, services)
+    return recent or (yield from known.history.total(signatures, services))
+
+
+def all_totals(
+    signatures: Sequence[str], known: Knowledge, services: ServiceFilter | None = None
+) -> Slowly[list[Total]]:
+    """The total within the lookback, then that of the history, as far as they exist."""
+    recent = yield from known.ledger.total(signatures, services)
+    earlier = yield from known.history.total(signatures, services)
+    return [each for each in (recent, earlier) if each]
 
 
 def filed_number(group: str, repository: str, shared: SharedState) -> int:
@@ -246,15 +261,19 @@ class Bundle(msgspec.Struct, frozen=True):
         return self.generation if group == self.group else self.generations.get(group, 0)
 
 
-def bundle(group: str, repository: str, since: float, known: Knowledge, policy: Policy) -> Bundle | None:
+def bundle(
+    group: str, repository: str, since: float, known: Knowledge, policy: Policy
+) -> Slowly[Bundle | None]:
     """The bundle of a canonical group for one repository; None if nothing is known of its services any more.
 
     `since`: when it became due, Unix seconds.
     """
     services = policy.routed_to(repository)
-    total = known_total(group, known, services)
+    total = yield from known_total(group, known, services)
     if total is None:
         return None
+    related = yield from related_to(group, repository, known, services)
+    yield
     shared = known.shared
     generations = {each: generation_of(shared, each, repository) for each in joined(shared, group)}
     pulls = [read_pull(shared.value("pull", issue_subject(each, repository))) for each in generations]
@@ -265,7 +284,7 @@ def bundle(group: str, repository: str, since: float, known: Knowledge, policy: 
         generation=generations[group],
         since=since,
         total=total,
-        related=related_to(group, repository, known, services),
+        related=related,
         machines=machines_of(total, signatures_of(group, known), known, services),
         generations={each: number for each, number in generations.items() if number},
         unfixed=frozenset(release for pull in pulls if pull for release in pull.releases),
@@ -286,26 +305,28 @@ def machines_of(
 
 def related_to(
     group: str, repository: str, known: Knowledge, services: ServiceFilter | None = None
-) -> tuple[Related, ...]:
+) -> Slowly[tuple[Related, ...]]:
     """Up to five other groups of the same type and place, the most frequent first."""
     ledger, _, shared = known
 
     def find_tallies(signatures: Iterable[str]) -> list[Tally]:
-        """A `Total` would cost ten times as much. The first tally has the title."""
+        """A `Total` would cost ten times as much."""
         found = (tally for each in signatures for _, tally in ledger.tallies(each))
-        accepted = (tally for tally in found if services is None or services(tally.service))
-        return sorted(accepted, key=lambda tally: (tally.user, tally.first, tally.title))
+        return [tally for tally in found if services is None or services(tally.service)]
 
+    def find_first(tallies: list[Tally]) -> Tally:
+        return min(tallies, key=lambda tally: (tally.user, tally.first, tally.title))
+
+    yield
     own = find_tallies(signatures_of(group, known))
-    if not own or not own[0].related_key:
+    if not own or not (related_key := find_first(own).related_key):
         return ()
-    others = ledger.groups_related(own[0].related_key) - joined(shared, group)
+    others = ledger.groups_related(related_key) - joined(shared, group)
     occurrences = {other: sum(ledger.count(s) for s in ledger.signatures_of(other)) for other in others}
     related: list[Related] = []
     for other in heapq.nsmallest(RELATED, others, key=lambda other: (-occurrences[other], other)):
+        yield
         if theirs := find_tallies(ledger.signatures_of(other)):
-            count = sum(tally.count for tally in theirs)
-            related.append(
-                Related(other, theirs[0].title, count, filed_number(other, repository, shared))
-            )
+            count, number = sum(tally.count for tally in theirs), filed_number(other, repository, shared)
+            related.append(Related(other, find_first(theirs).title, count, number))
     return tuple(related)

@@ -23,6 +23,7 @@ issue that this program writes again. A hidden comment at the end of the line ca
 is read, so people may edit everything that they see. The rest of the body stays as it is, byte for byte.
 """
 
+import heapq
 import json
 import re
 from collections.abc import Collection, Iterator, Mapping
@@ -116,9 +117,9 @@ def summary(bundle: Bundle, status: IssueStatus) -> str:
 def _programs(total: Total) -> str:
     """`checkout 1.2 in production and staging`."""
     services, releases = total.services, total.releases
-    names, versions = enumerated(_most(services)), enumerated(_most(releases))
+    names, versions = _most_frequent(services), _most_frequent(releases)
     between = " " if len(services) == 1 == len(releases) else ", release " if names and versions else ""
-    places = enumerated(_most(total.environments))
+    places = _most_frequent(total.environments)
     return f"{names}{between}{versions}{' in ' if places else ''}{places}".strip()
 
 
@@ -130,8 +131,10 @@ def enumerated(names: Collection[str]) -> str:
     return join_with_and(shown)
 
 
-def _most(counts: Mapping[str, int]) -> list[str]:
-    return sorted(counts, key=lambda name: (-counts[name], name))
+def _most_frequent(counts: Mapping[str, int]) -> str:
+    """`enumerated`, the most frequent names first. There may be too many to sort them all."""
+    first = heapq.nsmallest(NAMES, counts, key=lambda name: (-counts[name], name))
+    return enumerated(dict.fromkeys(first) | dict(counts))
 
 
 def read_status(body: str) -> IssueStatus | None:

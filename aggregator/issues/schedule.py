@@ -22,6 +22,7 @@ from aggregator.issues.due import (
     Knowledge,
     Policy,
     Verdict,
+    all_totals,
     bundle,
     filed_number,
     judge,
@@ -203,14 +204,14 @@ def newly_due(
     out = list[tuple[FactKey, Fact]]()
     for group in (yield from canonical_names(known.shared, groups)):
         yield
-        for verdict in judge(group, known, policy):
+        for verdict in (yield from judge(group, known, policy)):
             if verdict.state != "due" or verdict.since is not None:
                 continue
             repository = verdict.repository
             if waiting[repository] >= WAITING:
                 if repository not in backlogs:
                     backlogs[repository] = yield from _count_by_user(known, policy, repository, queue)
-                users = _users_of(known, policy, group, repository)
+                users = yield from _users_of(known, policy, group, repository)
                 backlog = backlogs[repository]
                 largest = max(backlog.values(), default=0) if waiting[repository] < 2 * WAITING else 0
                 most = max(min(largest, WAITING), WAITING // 10)
@@ -237,15 +238,14 @@ def _count_by_user(
     for key in keys:
         if key.repository == repository:
             yield
-            counts.update(_users_of(known, policy, key.group, repository))
+            counts.update((yield from _users_of(known, policy, key.group, repository)))
     return counts
 
 
-def _users_of(known: Knowledge, policy: Policy, group: str, repository: str) -> frozenset[int]:
+def _users_of(known: Knowledge, policy: Policy, group: str, repository: str) -> Slowly[frozenset[int]]:
     """Earlier users count, too. Otherwise a user with two ids could hand a backlog over to the other one."""
-    signatures, services = signatures_of(group, known), policy.routed_to(repository)
-    totals = known.ledger.total(signatures, services), known.history.total(signatures, services)
-    return frozenset(user for total in totals if total for user in total.users)
+    totals = yield from all_totals(signatures_of(group, known), known, policy.routed_to(repository))
+    return frozenset(user for total in totals for user in total.users)
 
 
 def pending(known: Knowledge, policy: Policy) -> Slowly[list[tuple[FactKey, Verdict]]]:
@@ -256,7 +256,7 @@ def pending(known: Knowledge, policy: Policy) -> Slowly[list[tuple[FactKey, Verd
     out = list[tuple[FactKey, Verdict]]()
     for group in (yield from canonical_names(known.shared, known.shared.waiting())):
         yield
-        for verdict in judge(group, known, policy):
+        for verdict in (yield from judge(group, known, policy)):
             if verdict.since is not None and verdict.state != "filed":
                 out.append((_key(group, verdict, known.shared), verdict))
     return out
@@ -297,18 +297,18 @@ def filing_tasks(
             tasks.setdefault(key.repository, [])
     for group in (yield from canonical_names(known.shared, changed)):
         yield
-        for verdict in judge(group, known, tick.policy):
+        for verdict in (yield from judge(group, known, tick.policy)):
             if verdict.state != "filed":
                 continue
             repository = verdict.repository
-            if made := bundle(group, repository, tick.now, known, tick.policy):
+            if made := (yield from bundle(group, repository, tick.now, known, tick.policy)):
                 number = filed_number(group, repository, known.shared)
                 task = FilingTask(made, tick.now, tick.nonce(), number)
                 tasks.setdefault(repository, []).append(task)
     due: dict[str, list[Waiting]] = {}
     for key, verdict in (yield from pending(known, tick.policy)):
         yield
-        total = known_total(key.group, known, tick.policy.routed_to(key.repository))
+        total = yield from known_total(key.group, known, tick.policy.routed_to(key.repository))
         if verdict.state == "due" and total:
             due.setdefault(key.repository, []).append(waiting(key.group, verdict, total))
     recent = [
@@ -327,7 +327,8 @@ def filing_tasks(
             yield
             reserved = not entitled.isdisjoint(each.users)
             entitled -= each.users
-            if made := bundle(each.group, repository, each.since or tick.now, known, tick.policy):
+            since = each.since or tick.now
+            if made := (yield from bundle(each.group, repository, since, known, tick.policy)):
                 task = FilingTask(made, tick.now, tick.nonce(), reserved=reserved)
                 tasks.setdefault(repository, []).append(task)
     return tasks

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from aggregator.counts.tally import UserRelease
 from aggregator.github import EditIssue, ReadIssue, Rejected, Steps, ask
-from aggregator.issues.due import Knowledge, signatures_of
+from aggregator.issues.due import Knowledge, all_totals, signatures_of
 from aggregator.issues.listing import DAY, comment_once
 from aggregator.issues.task import FilingSettings
 from aggregator.pulls.calls import AddLabels, MarkReady, Pull, ReadChecks, RemoveLabel
@@ -22,6 +22,7 @@ from aggregator.pulls.propose import (
 )
 from aggregator.pulls.restraint import why_ask
 from aggregator.state import PullRecord
+from aggregator.steps import Slowly
 
 ATTEMPTS = 3
 RELEASES = 10  # that a record names, because other nodes refuse a large decision
@@ -52,13 +53,12 @@ class OpenPull(NamedTuple):
     releases: frozenset[UserRelease]  # see `known_releases`
 
 
-def known_releases(group: str, known: Knowledge) -> frozenset[UserRelease]:
+def known_releases(group: str, known: Knowledge) -> Slowly[frozenset[UserRelease]]:
     """The releases that a merged fix excuses: none if several users have reported the error.
 
     A fix comes from the sample of one user. It must not silence the errors of another one.
     """
-    signatures = signatures_of(group, known)
-    totals = [each for each in (known.ledger.total(signatures), known.history.total(signatures)) if each]
+    totals = yield from all_totals(signatures_of(group, known), known)
     users = {user for total in totals for user in total.users}
     return totals[0].user_releases if len(users) == 1 else frozenset()
 

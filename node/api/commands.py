@@ -18,6 +18,7 @@ from typing import Any
 
 from aggregator.cluster.membership import BAN_KIND, Member
 from aggregator.counts.tally import counted_name
+from aggregator.issues.due import Verdict
 from aggregator.pulls.fixers import FIXERS
 from aggregator.pulls.restraint import records
 from aggregator.reason import Reason
@@ -38,6 +39,7 @@ from node.api.schemas import (
     Summary,
 )
 from node.api.services import Services
+from node.clock import run_in_slices
 from node.config.live import needs_restart
 
 # characters that may stand for a peer (its end; all begin alike) or an invitation (its beginning)
@@ -70,25 +72,26 @@ class Commands:
         # these are about the groups as they were before any merge
         if request.action not in ("merge", "split"):
             group = self._errors.canonical(group)
-        changes = self._changes(group, request)
+        verdicts = await run_in_slices(self._errors.judge(group))
+        changes = self._changes(group, verdicts, request)
         await self._services.state.decide_for_operator(request.action, group, changes)
         return Ruled(
             request.action, group, changes[0][2], [f"{kind} {subject}" for kind, subject, _ in changes]
         )
 
-    def _changes(self, group: str, request: DecisionRequest) -> list[Change]:
+    def _changes(self, group: str, verdicts: list[Verdict], request: DecisionRequest) -> list[Change]:
         match request.action:
             case "mute":
                 return [("mute", group, _end_of_mute(request))]
             case "unmute":
-                reason = self._errors.judge(group)[0].reason
+                reason = verdicts[0].reason
                 if reason in (Reason.NOT_PLANNED, Reason.GONE) and not self._state.value("mute", group):
                     raise BadRequestError(f"{request.subject} is not muted: {reason.value}")
                 return [("mute", group, None)]
             case "forget":
                 return [("forget", group, int(self._services.context.clock.now()))]
             case "refile":
-                return self._refile(group)
+                return self._refile(group, verdicts)
             case "merge":
                 other = self._errors.find(request.other)
                 if other in joined(self._state, group):
@@ -103,9 +106,9 @@ class Commands:
                     f"{request.action} is not a decision: expected one of {', '.join(ACTIONS)}"
                 )
 
-    def _refile(self, group: str) -> list[Change]:
+    def _refile(self, group: str, verdicts: list[Verdict]) -> list[Change]:
         changes: list[Change] = []
-        for verdict in self._errors.judge(group):
+        for verdict in verdicts:
             if verdict.repository:
                 # any of them may have an issue
                 for each in sorted(joined(self._state, group)):

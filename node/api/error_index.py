@@ -63,9 +63,10 @@ class ErrorIndex:
     def canonical(self, group: str) -> str:
         return canonical(self.known.shared, group)
 
-    def judge(self, group: str) -> list[Verdict]:
+    def judge(self, group: str) -> Slowly[list[Verdict]]:
         """State and reason of a canonical group, for each repository, the most important first. At least one."""
-        return [self._with_outcome(group, verdict) for verdict in judge(group, self.known, self.policy)]
+        verdicts = yield from judge(group, self.known, self.policy)
+        return [self._with_outcome(group, verdict) for verdict in verdicts]
 
     def issues_of(self, group: str, repositories: Iterable[str]) -> list[IssueRef]:
         """The issues of a canonical group in these repositories."""

@@ -16,7 +16,15 @@ from aggregator.counts.history import DAY
 from aggregator.counts.tally import Total, counted_name
 from aggregator.counts.writer import OVERFLOW_NAME
 from aggregator.issues import render
-from aggregator.issues.due import Verdict, bundle, known_total, related_to, signatures_of, threshold_for
+from aggregator.issues.due import (
+    Verdict,
+    all_totals,
+    bundle,
+    known_total,
+    related_to,
+    signatures_of,
+    threshold_for,
+)
 from aggregator.issues.schedule import Waiting, canonical_names, in_turns, waiting
 from aggregator.pulls.restraint import records
 from aggregator.reason import Reason
@@ -221,9 +229,9 @@ class Queries:
                 continue
             group = self._errors.canonical(group)
             if group not in verdicts:
-                verdicts[group] = self._errors.judge(group)
+                verdicts[group] = yield from self._errors.judge(group)
             if wanted.state in ("", verdicts[group][0].state):
-                for row in self._rows([signature], group, verdicts[group]):
+                for row in (yield from self._rows([signature], group, verdicts[group])):
                     rows.append(msgspec.Raw(msgspec.json.encode(row)))
                 if len(rows) == wanted.limit:
                     break
@@ -231,13 +239,13 @@ class Queries:
 
     def _rows(
         self, signatures: Iterable[str], group: str, verdicts: Sequence[Verdict]
-    ) -> list[ErrorRow]:
+    ) -> Slowly[list[ErrorRow]]:
         """The known ones of these signatures. All belong to the same canonical group."""
-        ledger, history, _ = self._known
         issues = self._errors.issues_of(group, [each.repository for each in verdicts if each.repository])
         rows: list[ErrorRow] = []
         for signature in signatures:
-            totals = [each for each in (ledger.total([signature]), history.total([signature])) if each]
+            count = self._known.ledger.count(signature)
+            totals = yield from all_totals([signature], self._known)
             if not totals:
                 continue
             known = totals[0]
@@ -245,7 +253,7 @@ class Queries:
                 signature=signature,
                 group=group,
                 title=known.title,
-                count=ledger.count(signature),
+                count=count,
                 total=sum(each.count for each in totals),
                 nodes=sorted(known.nodes),
                 machines=sorted(self._machine(peer) for peer in known.nodes),
@@ -268,8 +276,10 @@ class Queries:
     async def show(self, name: str) -> Detail:
         """Raises `UnknownNameError`."""
         group = self._errors.canonical(self._errors.find(name))
-        signatures, verdicts = list(signatures_of(group, self._known)), self._errors.judge(group)
-        repository, total = verdicts[0].repository, known_total(group, self._known)
+        verdicts = await run_in_slices(self._errors.judge(group))
+        total = await run_in_slices(known_total(group, self._known))
+        signatures, repository = signatures_of(group, self._known), verdicts[0].repository
+        related = await run_in_slices(related_to(group, repository, self._known))
         records = await self._read_samples(signatures)
         if not records and total:
             sample = await self._issues.read_sample(total)  # another node may have one
@@ -278,9 +288,9 @@ class Queries:
         return Detail(
             group=group,
             repository=repository,
-            errors=self._rows(signatures, group, verdicts),
+            errors=await run_in_slices(self._rows(signatures, group, verdicts)),
             joined=sorted(joined(self._state, group) - {group}),
-            related=[other.group for other in related_to(group, repository, self._known)],
+            related=[other.group for other in related],
             mute=self._state.value("mute", group),
             records=[await trio.to_thread.run_sync(redact_value, each) for each in plain],
         )
@@ -320,7 +330,8 @@ class Queries:
             yield
             group = self._errors.canonical(key.group)
             accepts = self._errors.policy.routed_to(key.repository)
-            total = known_total(group, self._known, accepts) or known_total(group, self._known)
+            total = yield from known_total(group, self._known, accepts)
+            total = total or (yield from known_total(group, self._known))
             row = IssueRow(
                 repository=key.repository,
                 number=fact.number,
@@ -355,7 +366,8 @@ class Queries:
         by_repository: dict[str, list[Waiting]] = {}
         for key, verdict in (yield from self._errors.due()):
             yield
-            total = known_total(key.group, self._known, self._errors.policy.routed_to(key.repository))
+            accepts = self._errors.policy.routed_to(key.repository)
+            total = yield from known_total(key.group, self._known, accepts)
             due[key.repository, key.group] = key, verdict, total
             by_repository.setdefault(key.repository, []).append(waiting(key.group, verdict, total))
         ordered: list[Due] = []
@@ -385,7 +397,8 @@ class Queries:
     async def preview(self, name: str) -> Planned:
         """The issue about one error as it would be created now. Raises `UnknownNameError`."""
         group = self._errors.canonical(self._errors.find(name))
-        plan = await self._plan(group, self._errors.judge(group)[0])
+        verdicts = await run_in_slices(self._errors.judge(group))
+        plan = await self._plan(group, verdicts[0])
         if plan is None:
             raise UnknownNameError(f"{name}: the node no longer has data for this error")
         return plan
@@ -393,7 +406,8 @@ class Queries:
     async def _plan(self, group: str, verdict: Verdict) -> Planned | None:
         """The text of an issue; None if no service of its repository is known any more."""
         now, settings, policy = self._clock.now(), self._issues.filing_settings, self._errors.policy
-        made = bundle(group, verdict.repository, verdict.since or now, self._known, policy)
+        since = verdict.since or now
+        made = await run_in_slices(bundle(group, verdict.repository, since, self._known, policy))
         if made is None:
             return None
         sample = await self._issues.read_sample(made.total)
@@ -432,7 +446,7 @@ class Queries:
         rows: list[PullRow] = []
         for subject, record in records(self._state).items():
             group, _, repository = subject.partition(" ")
-            total = known_total(self._errors.canonical(group), self._known)
+            total = await run_in_slices(known_total(self._errors.canonical(group), self._known))
             is_approved = record.why == self._state.value("approve", subject)
             row = PullRow(
                 repository=repository,

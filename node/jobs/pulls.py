@@ -51,6 +51,7 @@ from aggregator.state import (
     read_pull,
 )
 from aggregator.text import brief
+from node.clock import run_in_slices
 from node.context import Context
 from node.jobs.issues import IssueService, draw_nonce, drive
 from node.store import StoreError
@@ -217,7 +218,8 @@ class PullService:
         for group, record in restraint.records(self._shared, repository).items():
             if record.state not in (*restraint.OPEN, "assigned"):
                 continue
-            this = OpenPull(repository, group, record, known_releases(group, self._known))
+            releases = await run_in_slices(known_releases(group, self._known))
+            this = OpenPull(repository, group, record, releases)
             try:
                 if red := await self._follow(this, listed):
                     failed.append(this._replace(record=red))
@@ -233,7 +235,7 @@ class PullService:
         repository, group, record, _ = this
         settings = self._issues.filing_settings
         if not record.number:
-            if task := self._task(repository, group):
+            if task := await self._task(repository, group):
                 await self._drive(copilot.verify(task, record, listed, settings))
             return None
         pull = next((each for each in listed.pulls if each.number == record.number), None)
@@ -243,7 +245,7 @@ class PullService:
         return done.record if done.failed else None
 
     async def _try_again(self, this: OpenPull, files: Files) -> None:
-        task = self._task(this.repository, this.group)
+        task = await self._task(this.repository, this.group)
         fix, _ = await self._find_fix(task, files) if task else (None, "")
         proposal = None
         if task and fix and not restraint.why_off(fix.fixer, self._shared):
@@ -281,8 +283,7 @@ class PullService:
         return chosen
 
     async def _users_of(self, group: str) -> frozenset[int]:
-        await trio.lowlevel.checkpoint()  # there may be thousands of groups
-        total = known_total(group, self._known)
+        total = await run_in_slices(known_total(group, self._known))
         return total.users if total else frozenset()
 
     def _due(self, repository: str) -> Iterator[str]:
@@ -323,9 +324,9 @@ class PullService:
     async def _take_up(self, repository: str, group: str, files: Files, listed: Pulls) -> bool:
         """Propose a fix, or record why there is none. Returns whether there is a new pull request."""
         place, settings = (repository, group), self._issues.filing_settings
-        task = self._task(repository, group)
+        task = await self._task(repository, group)
         issue = None
-        if task and not self._is_muted(group):
+        if task and not await self._is_muted(group):
             issue = await self._drive(read_open(repository, task.number))
         self._tried[place] = self._clock.elapsed()
         if not task or not issue:
@@ -401,20 +402,21 @@ class PullService:
                     return Proposal(task, fix, checked, files.head, extra)
         raise NotSent(Reason.STOPPED)
 
-    def _is_muted(self, group: str) -> bool:
-        return judge(group, self._known, self._settings.policy)[0].state == "muted"
+    async def _is_muted(self, group: str) -> bool:
+        verdicts = await run_in_slices(judge(group, self._known, self._settings.policy))
+        return verdicts[0].state == "muted"
 
     def _record(self, place: Place) -> PullRecord | None:
         repository, group = place
         return read_pull(self._shared.value("pull", issue_subject(group, repository)))
 
-    def _task(self, repository: str, group: str) -> FilingTask | None:
+    async def _task(self, repository: str, group: str) -> FilingTask | None:
         """The task for which the claim is won. None: the error has no issue, or is unknown."""
         shared, now = self._shared, self._clock.now()
         number = filed_number(group, repository, shared)
         fact = shared.fact(FactKey(repository, group, generation_of(shared, group, repository)))
-        policy = self._settings.policy
-        made = bundle(group, repository, fact.since if fact else now, self._known, policy)
+        since = fact.since if fact else now
+        made = await run_in_slices(bundle(group, repository, since, self._known, self._settings.policy))
         if made is None or not number:
             return None
         return FilingTask(made, now, draw_nonce(), number=number, kind="pull")

@@ -24,6 +24,7 @@ from aggregator.counts.ledger import Ledger
 from aggregator.counts.page import BadPage, Origin, Page, PageKey, read_body, write_body
 from aggregator.reason import Reason
 from aggregator.state import Decision, Fact, FactKey, IssueState, SharedState
+from aggregator.steps import finish
 from tests.fuzz.laws import short
 from tests.unit.factories import name, tally
 
@@ -65,7 +66,7 @@ def _take(replica: Trusting, incoming: Validated) -> None:
     """Apply an update as the node does after its commit."""
     for page, tallies in incoming.pages:
         replica.ledger.put(page, tallies)
-        [replica.ledger.total([each.signature]) for each in tallies]
+        [finish(replica.ledger.total([each.signature])) for each in tallies]
     for key, fact in incoming.facts:
         replica.state.put_fact(key, fact)
     for decision in incoming.decisions:
@@ -172,7 +173,7 @@ def _still_sane(replica: Trusting) -> None:
     for asked in QUESTIONS:
         msgspec.msgpack.encode(_answer(asked, replica))
     for signature in replica.ledger.signatures():
-        msgspec.json.encode(replica.ledger.total([signature]))
+        msgspec.json.encode(finish(replica.ledger.total([signature])))
 
 
 def _answer(question: Question, replica: Trusting) -> Answer:

@@ -11,6 +11,7 @@ import msgspec
 import trio
 
 from aggregator.counts.tally import Seen
+from aggregator.steps import finish
 from node import clock
 from node.config import Places
 from node.config.load import build
@@ -63,7 +64,7 @@ class Running:
         """Occurrences by title."""
         counts: Counter[str] = Counter()
         for signature in self.counting.ledger.signatures():
-            if total := self.counting.ledger.total([signature]):
+            if total := finish(self.counting.ledger.total([signature])):
                 counts[total.title] += total.count
         return counts
 

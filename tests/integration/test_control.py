@@ -18,6 +18,7 @@ from aggregator.issues.election import LONGEST
 from aggregator.issues.task import Outcome
 from aggregator.reason import Reason
 from aggregator.state import Fact, FactKey, IssueState, issue_subject
+from aggregator.steps import Slowly, finish
 from aggregator.text import rfc3339
 from node.api import error_index
 from node.api.client import Client, Refused, Unreachable
@@ -95,7 +96,7 @@ async def test_limited_list_is_cheap_with_many_errors(tmp_path: Path, monkeypatc
     for number in range(10, 30):
         view.count(*(tally(number * 1000 + each) for each in range(1000)), number=number)
 
-    def count_and_judge(group: str, known: Knowledge, policy: Policy) -> list[Verdict]:
+    def count_and_judge(group: str, known: Knowledge, policy: Policy) -> Slowly[list[Verdict]]:
         judged.append(group)
         return judge(group, known, policy)
 
@@ -198,14 +199,14 @@ def test_an_error_in_a_fleet_is_due_only_if_a_machine_can_create_its_issue(
     view = some_view(tmp_path)
     view.github.token = None
     cluster = SimpleNamespace(election=SimpleNamespace(rank_candidates=rank_candidates))
-    (verdict,) = ErrorIndex(replace(view.services, cluster=cluster)).judge(name(2))
+    (verdict,) = finish(ErrorIndex(replace(view.services, cluster=cluster)).judge(name(2)))
     assert verdict.reason is reason
 
 
 async def test_no_error_is_due_during_a_panic(tmp_path: Path):
     view = some_view(tmp_path)
     await Commands(view.services, examine).panic(Panic())
-    (verdict,) = ErrorIndex(view.services).judge(name(2))
+    (verdict,) = finish(ErrorIndex(view.services).judge(name(2)))
     assert (verdict.state, verdict.reason) == ("waiting", Reason.STOPPED)
 
 

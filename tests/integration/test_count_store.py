@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from aggregator.counts.page import Origin, Page, PageKey, keep_seconds, window_at, write_body
 from aggregator.counts.tally import Tally
+from aggregator.steps import finish
 from node.config.schema import Retention
 from node.store import Store, StoreError, open_store
 from node.store.counts import CountStore, open_counts
@@ -32,7 +33,7 @@ async def counting_in(directory: Path, clock: FakeClock) -> AsyncGenerator[tuple
 
 def total(counts: CountStore, number: int = 1) -> int:
     """Occurrences in the lookback and in the history."""
-    past = counts.history.total([name(number)])
+    past = finish(counts.history.total([name(number)]))
     return counts.ledger.count(name(number)) + (past.count if past else 0)
 
 

@@ -17,6 +17,7 @@ from aggregator import limits
 from aggregator.counts.affected import estimate
 from aggregator.counts.tally import OTHER
 from aggregator.records.record import ErrorRecord, decode
+from aggregator.steps import finish
 from node.api.queries import Queries
 from node.ingest import batcher, known_errors, receiver
 from node.ingest.batcher import SERVICES, Losses
@@ -394,7 +395,9 @@ async def test_secrets_are_removed_from_service_and_release(tmp_path: Path) -> N
         secret = "ghp_" + "a1B2" * 9
         await talker.send(error(1, service="https://bot:tr0ub4dor@git.example/shop", release=secret))
         await talker.answer()
-        (total,) = [node.counting.ledger.total([each]) for each in node.counting.ledger.signatures()]
+        (total,) = [
+            finish(node.counting.ledger.total([each])) for each in node.counting.ledger.signatures()
+        ]
         assert total
         assert (dict(total.services), dict(total.releases)) == (
             {"https://bot:[redacted]@git.example/shop": 1},
@@ -410,7 +413,9 @@ async def test_environments_and_affected_users_are_counted(tmp_path: Path) -> No
             people = ("ann", "bob", "bob") if number else ("ann", "eve", "")
             await talker.send(*numbered([error(1, environment=place, user=user) for user in people]))
             assert (await talker.answer())["ack"] == 3
-        (total,) = [node.counting.ledger.total([each]) for each in node.counting.ledger.signatures()]
+        (total,) = [
+            finish(node.counting.ledger.total([each])) for each in node.counting.ledger.signatures()
+        ]
         assert total
         assert total.environments == {"production": 6, "staging": 3}
         assert estimate(total.affected) == 3
@@ -511,7 +516,7 @@ async def test_times_in_the_future_or_long_ago_are_corrected(tmp_path: Path) -> 
         for time in (NOW - 100, NOW + 5000, 5.0, "2023-11-14T22:00:00Z", "nonsense"):
             await talker.send(error(1, time=time))
             await talker.answer()
-        total = node.counting.ledger.total(node.counting.ledger.signatures())
+        total = finish(node.counting.ledger.total(node.counting.ledger.signatures()))
         assert total is not None
         assert (total.first, total.last) == (NOW - 30 * 86_400, NOW)
 
@@ -525,7 +530,7 @@ async def test_two_samples_a_day_are_kept_without_secrets_and_with_their_sender(
         answer = [await talker.answer() for _ in range(50)][-1]
         await node.ingest.batcher.drain()
         kept = await node.store.read(lambda db: newest_samples(db, answer["signature"]))
-        total = node.counting.ledger.total([answer["signature"]])
+        total = finish(node.counting.ledger.total([answer["signature"]]))
         assert total is not None
         assert {each for each, _ in kept} >= set(total.samples)
         assert len(kept) == 2

@@ -12,6 +12,7 @@ import pytest
 from aggregator.cluster.sync import Digest, Pulled, answer, pull
 from aggregator.counts.page import Page, PageKey, read_body, write_body
 from aggregator.state import SharedState
+from aggregator.steps import finish
 from node.config.schema import Retention
 from node.store import Store, open_store
 from node.store.counts import CountStore, open_counts
@@ -50,7 +51,7 @@ async def live(counting: CountStore, clock: FakeClock, hours: int, start: int = 
 
 def counted(counting: CountStore, number: int) -> int:
     """Occurrences in the lookback and in the history."""
-    past = counting.history.total([name(number)])
+    past = finish(counting.history.total([name(number)]))
     return counting.ledger.count(name(number)) + (past.count if past else 0)
 
 

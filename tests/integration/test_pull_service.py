@@ -17,6 +17,7 @@ from aggregator.pulls.propose import MANUAL
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.state import PullRecord, issue_subject, merge_subject, read_pull
+from aggregator.steps import finish
 from node.config import load
 from node.context import Context
 from node.jobs.pulls import PullService, Workshop
@@ -327,7 +328,7 @@ async def test_merged_errors_share_the_releases_that_lack_the_fix(node: Repairin
     merged = {"state": "merged", "number": 3, "releases": [[0, "1.0"]]}
     await node.state.decide("pull", issue_subject(name(2), PLACE), merged)
     await node.state.decide("merge", merge_subject(name(1), name(2)), True)
-    made = bundle(name(1), PLACE, 0, node.known, node.settings.policy)
+    made = finish(bundle(name(1), PLACE, 0, node.known, node.settings.policy))
     assert made
     assert made.unfixed == {(0, "1.0")}
 

@@ -10,6 +10,7 @@ from aggregator.issues.due import Knowledge, Policy, bundle
 from aggregator.issues.task import FilingSettings
 from aggregator.records.record import decode
 from aggregator.state import SharedState
+from aggregator.steps import finish
 from node.ingest import receiver
 from node.ingest.sockets import Peer
 from node.store.store import newest_samples
@@ -39,7 +40,7 @@ async def test_no_log_line_of_one_service_appears_in_the_repository_of_another(
         known = Knowledge(node.counting.ledger, node.counting.history, SharedState())
         assert {tally.user for _, tally in known.ledger.tallies(answer["signature"])} == {1000, 1001}
         for place, mine, others, count in ((API, "api", "web", 3), (WEB, "web", "api", 1_000_000)):
-            made = bundle(answer["signature"], place, NOW, known, POLICY)
+            made = finish(bundle(answer["signature"], place, NOW, known, POLICY))
             assert made is not None
             (ours,) = made.total.samples
             stored = dict(await node.store.read(lambda db: newest_samples(db, answer["signature"])))

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from aggregator.counts.page import PageKey, read_body
 from aggregator.github import read_issue_marker
+from aggregator.steps import finish
 from tests.simulation.github import BOT, VirtualGitHub
 from tests.simulation.truth import Truth, error_of
 from tests.unit.factories import name
@@ -109,7 +110,7 @@ def counts_are_exact(nodes: "Iterable[SimNode]", truth: Truth) -> None:
         for page in node.known.ledger.pages():
             past |= {tally.signature for tally in read_body(page.body)}
         for signature in past:
-            before = history.total([signature])
+            before = finish(history.total([signature]))
             counted[error_of(signature)] += before.count if before else 0
         wrong = {
             s[-2:]: (expected[s], counted[s])

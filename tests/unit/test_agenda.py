@@ -201,6 +201,6 @@ def test_an_issue_names_the_busiest_machine_first() -> None:
         desk.known.ledger.put(Page(PageKey(origin, 900, 0), 1, write_body(tallies)), tallies)
     desk.rule("machine", "bob", "gpu1")
     desk.rule("machine", "alice", "gpu2")
-    made = bundle(name(1), desk.github.repository, 0.0, desk.known, desk.policy)
+    made = finish(bundle(name(1), desk.github.repository, 0.0, desk.known, desk.policy))
     assert made is not None
     assert made.machines == ("gpu1", "gpu2", "machine carol")

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from aggregator.counts.history import DAY, NAMES, SAMPLES, DayKey, History
 from aggregator.counts.ledger import RELATED, Ledger
 from aggregator.counts.page import Origin, Page, PageKey, newer, read_body, write_body
-from aggregator.counts.tally import OTHER, Total, total
+from aggregator.counts.tally import OTHER, STEP, Total, total
 from aggregator.steps import finish
 from tests.unit.factories import ALICE, BOB, CAROL, name, tally
 
@@ -107,7 +107,7 @@ def test_each_count_is_in_the_lookback_or_the_history_after_clock_changes(
     within = ledger_of([page for page in ledger.pages() if page.key.window >= ledger.since])
     assert counts_of(ledger) == counts_of(within)
     for signature, count in ever.items():
-        past = history.total([signature])
+        past = finish(history.total([signature]))
         assert ledger.count(signature) + (past.count if past else 0) == count
 
 
@@ -128,7 +128,7 @@ def test_errors_are_ranked_as_if_all_tallies_were_counted_anew(
             ledger.put(each, severe)
         found: dict[str, Total] = {}
         for number in range(1, 7):
-            one = ledger.total([name(number)])
+            one = finish(ledger.total([name(number)]))
             if one:
                 found[name(number)] = one
         assert set(ledger.signatures()) == found.keys()
@@ -166,11 +166,36 @@ def test_a_total_over_several_signatures_names_each_node_once() -> None:
         Page(PageKey(ALICE, 0, 0), 1, write_body([tally(1, 3, first=5.0, last=9.0), tally(2, 4)])),
         Page(PageKey(BOB, 900, 0), 1, write_body([tally(1, 2, severity=3, samples=("x",))])),
     ]
-    found = ledger_of(some).total([name(1), name(2)])
+    found = finish(ledger_of(some).total([name(1), name(2)]))
     assert found is not None
     assert (found.count, found.first, found.severity) == (9, 5.0, 3)
     assert found.nodes == {"alice", "bob"}
     assert found.samples == ("x",)
+
+
+def test_many_tallies_add_up_in_small_steps_to_the_same_total() -> None:
+    chance, ledger = random.Random(1), Ledger()
+    for window in range(10 * STEP):
+        first, user = chance.uniform(0, 100), chance.randrange(3)
+        names = {f"name{chance.randrange(500)}": 1}
+        one = tally(1, first=first, last=first + 1, user=user, samples=(f"sample{window}",))
+        one = replace(one, service=f"service{window % 7}", releases=names, environments=names)
+        ledger.put(Page(PageKey(chance.choice([ALICE, BOB]), window * LENGTH, 0), 1, b""), [one])
+    at_once = total((key.origin.peer, each) for key, each in ledger.tallies(name(1)))
+    assert finish(ledger.total([name(1)])) == at_once
+    assert len(list(ledger.total([name(1)]))) >= 10
+
+
+def test_pages_may_leave_while_their_tallies_are_added_up() -> None:
+    ledger = Ledger()
+    for window in range(2 * STEP):
+        ledger.put(Page(PageKey(ALICE, window * LENGTH, 0), 1, b""), [tally(1, 1)])
+    steps = ledger.total([name(1)])
+    next(steps)
+    ledger.drop([page.key for page in ledger.pages()])
+    found = finish(steps)
+    assert found
+    assert found.count == 2 * STEP
 
 
 def test_history_is_bounded_for_each_user(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -209,8 +234,8 @@ def test_errors_that_wait_forever_use_bounded_memory_and_are_not_forgotten(
     gone = finish(history.expired(200 * DAY, waiting))
     assert len(gone) == 91
     history.remove(gone)
-    assert history.total([name(0)])
-    assert history.total([name(1)])
+    assert finish(history.total([name(0)]))
+    assert finish(history.total([name(1)]))
 
 
 def test_many_signatures_of_one_waiting_error_do_not_displace_another(
@@ -222,7 +247,7 @@ def test_many_signatures_of_one_waiting_error_do_not_displace_another(
     history.put([(DayKey(name(0), "", 7, 1), name(0), one)])
     history.put([(DayKey(name(number), "", 7, 2), "m1-1", one) for number in range(1, 20)])
     history.remove(finish(history.expired(3 * DAY, {name(0), "m1-1"})))
-    assert history.total([name(0)])
+    assert finish(history.total([name(0)]))
 
 
 def test_a_day_of_the_history_stays_small_and_counts_every_occurrence() -> None:

@@ -182,7 +182,7 @@ def test_an_error_in_the_history_is_not_new() -> None:
 def test_too_many_different_errors_are_reported_as_a_limit() -> None:
     known = knowledge()
     count(known, tally(1, group=OVERFLOW + "shop"))
-    event = new_error(OVERFLOW + "shop", known, "", NOW)
+    event = finish(new_error(OVERFLOW + "shop", known, "", NOW))
     assert event.kind == "breaker"
     assert "counted together" in event.text
 
@@ -229,7 +229,7 @@ def test_the_text_of_an_error_is_redacted_and_harmless() -> None:
     for title in titles:
         known = knowledge()
         count(known, tally(1, title=title, service=f"shop {SECRET}"))
-        event = new_error(name(1), known, PLACE, NOW)
+        event = finish(new_error(name(1), known, PLACE, NOW))
         text = f"{event.text} {event.title} {event.services}"
         assert SECRET not in text
         for live in ("<!", "<@", "@e", "://", "#1", "p#2", "\n", "\r", "\x1b", "\u202e"):
@@ -241,15 +241,17 @@ def test_the_text_of_an_event_names_the_error_and_the_issue() -> None:
     known = knowledge()
     count(known, tally(1, 4, severity=2, service="shop"), tally(1, 1, service="web"))
     news = News("filed", outcome(Reason.CREATED, state="filed", issue=7))
-    event = filing_event(
-        news, known, NOW, lambda place, number: f"https://github.com/{place}/issues/{number}"
+    event = finish(
+        filing_event(
+            news, known, NOW, lambda place, number: f"https://github.com/{place}/issues/{number}"
+        )
     )
     assert event.text == (
         f"{Reason.CREATED.value}: ValueError: number 1 (high, 5 times, shop, web): "
         "https://github.com/acme/shop/issues/7"
     )
     problem = News("failure", outcome(Reason.FORBIDDEN)._replace(text=f"no {SECRET} @you"), 3)
-    event = filing_event(problem, known, NOW, lambda _place, _number: "")
+    event = finish(filing_event(problem, known, NOW, lambda _place, _number: ""))
     assert event.text.startswith(f"{Reason.FORBIDDEN.value} (no ")
     assert event.text.endswith("; waiting: 3 errors for acme/shop; see `aggregator doctor`")
     assert SECRET not in event.text

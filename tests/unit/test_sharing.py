@@ -72,7 +72,7 @@ def test_an_error_in_services_of_two_repositories_gets_an_issue_in_each_with_its
         API: (5, {"1"}, ("api-1",)),
         WEB: (8, {"2", "3"}, ("web-1",)),
     }
-    assert [(v.repository, v.state) for v in judge(name(1), desk.known, POLICY)] == [
+    assert [(v.repository, v.state) for v in finish(judge(name(1), desk.known, POLICY))] == [
         (API, "due"),
         (WEB, "due"),
         ("acme/rest", "new"),
@@ -87,18 +87,22 @@ def test_a_decision_in_one_repository_does_not_silence_the_other() -> None:
     desk.known.shared.put_fact(FactKey(WEB, name(1)), Fact(IssueState.FILED, desk.world.now, 7))
     for kind, value in (("suppress", Reason.NOT_PLANNED.name), ("generation", 1)):
         desk.rule(kind, f"{name(1)} {WEB}", value)
-    assert [each.repository for each in judge(name(1), desk.known, POLICY) if each.state == "due"] == [
-        API
-    ]
+    assert [
+        each.repository for each in finish(judge(name(1), desk.known, POLICY)) if each.state == "due"
+    ] == [API]
 
 
 def test_a_node_without_routes_knows_the_issues_of_others() -> None:
     desk = routed()
     desk.see(1, service="web")
     work(desk)
-    assert [(v.repository, v.state) for v in judge(name(1), desk.known, Policy())] == [(WEB, "due")]
+    assert [(v.repository, v.state) for v in finish(judge(name(1), desk.known, Policy()))] == [
+        (WEB, "due")
+    ]
     desk.known.shared.put_fact(FactKey(WEB, name(1)), Fact(IssueState.FILED, desk.world.now, 7))
-    assert [(v.repository, v.state) for v in judge(name(1), desk.known, Policy())] == [(WEB, "filed")]
+    assert [(v.repository, v.state) for v in finish(judge(name(1), desk.known, Policy()))] == [
+        (WEB, "filed")
+    ]
 
 
 def test_the_history_keeps_services_apart() -> None:

@@ -5,7 +5,7 @@ import re
 import tarfile
 import tempfile
 import zlib
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -61,13 +61,12 @@ async def check(
         "forbidden_network": "" if network else os.readlink("/proc/self/ns/net"),
     }
     with trio.move_on_after(limits.seconds):
-        async with open_sandbox(network, limits) as stream:
-            line = await ask(stream, msgspec.json.encode(job) + b"\n", archive)
-        checked = private(read_answer(line), environment)
-        for change in checked.changes:
-            if fix.only and change.path not in fix.only:
-                raise SandboxError(f"the sandbox sent a forged change of {brief(repr(change.path))}")
-        return checked
+        try:
+            async with open_sandbox(network, limits) as stream:
+                line = await ask(stream, msgspec.json.encode(job) + b"\n", archive)
+            return private(read_answer(line, fix.only), environment)
+        except SandboxError as error:  # its text may quote the programs in the sandbox
+            raise SandboxError(redact(str(error), environment)) from None
     raise SandboxError(f"the check took longer than {limits.seconds / 60:.0f} minutes")
 
 
@@ -88,7 +87,7 @@ async def ask(stream: trio.SocketStream, job: bytes, archive: Path) -> bytes:
     return bytes(answer)
 
 
-def read_answer(line: bytes) -> Checked:
+def read_answer(line: bytes, only: Sequence[str] = ()) -> Checked:
     """Nothing in it can be trusted, because programs of the repository ran beside the runner."""
     try:
         answer = msgspec.json.decode(line, type=Answer)
@@ -103,6 +102,8 @@ def read_answer(line: bytes) -> Checked:
             raise SandboxError(
                 f"the fix changes {brief(repr(change.path))}, which is not a file in the repository"
             )
+        if only and change.path not in only:
+            raise SandboxError(f"the sandbox sent a forged change of {brief(repr(change.path))}")
     return answer.checked
 
 
@@ -117,25 +118,25 @@ def is_too_large(checked: Checked) -> bool:
 
 def private(checked: Checked, environment: Mapping[str, str]) -> Checked:
     """`checked` with short texts without secrets. Raises `SandboxError` if a changed file contains one."""
-    secrets = list(find_secrets(environment))
-    for name, value in secrets:
+    for name, value in find_secrets(environment):
         for change in checked.changes:
             if value in change.path:
                 raise SandboxError(f"the fix writes the value of {name} into a file name")
             if value.encode() in change.content:
                 raise SandboxError(f"the fix writes the value of {name} into {change.path}")
-
-    def redact(text: str) -> str:
-        for _, value in secrets:
-            text = text.replace(value, REDACTED)
-        return "\n".join(redact_lines(text.splitlines()))[-OUTPUT_CHARS:]
-
     return msgspec.structs.replace(
         checked,
-        output=redact(checked.output),
-        output_before=redact(checked.output_before),
-        explanation=redact(checked.explanation),
+        output=redact(checked.output, environment),
+        output_before=redact(checked.output_before, environment),
+        explanation=redact(checked.explanation, environment),
     )
+
+
+def redact(text: str, environment: Mapping[str, str]) -> str:
+    """The end of `text`, without secrets."""
+    for _, value in find_secrets(environment):
+        text = text.replace(value, REDACTED)
+    return "\n".join(redact_lines(text.splitlines()))[-OUTPUT_CHARS:]
 
 
 def find_secrets(environment: Mapping[str, str]) -> Iterator[tuple[str, str]]:

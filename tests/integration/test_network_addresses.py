@@ -174,9 +174,25 @@ async def test_nodes_find_each_other_by_multicast(
 def test_multicast_is_valid_dns_and_other_fleets_ignore_it() -> None:
     ours, theirs = Multicast("ours"), Multicast("theirs")
     addresses = [f"{HERE}/p2p/{ALICE}", f"{THERE}/p2p/{ALICE}"]
-    answer = ours.encode_answer(addresses)
+    answer = ours.encode_answer(addresses, "10.0.0.1")
     (question,), (record,) = DNSIncoming(ours.question).questions, DNSIncoming(answer).answers()
     assert (question.name, question.type) == (record.name, record.type)
-    assert ours.decode_answer(answer) == addresses
-    assert theirs.decode_answer(answer) == ours.decode_answer(ours.question) == []
-    assert len(ours.decode_answer(answer + bytes(1_000))) == ADDRESSES_PER_PEER
+    assert ours.decode_answer(answer, "10.0.0.1") == addresses
+    assert theirs.decode_answer(answer, "10.0.0.1") == []
+    assert ours.decode_answer(ours.question, "10.0.0.1") == []
+
+
+def test_a_stranger_can_neither_change_nor_replay_an_announcement() -> None:
+    multicast = Multicast("ours")
+    answer = multicast.encode_answer([f"/ip4/0.0.0.0/tcp/4718/p2p/{ALICE}"], "10.0.0.1")
+    assert multicast.decode_answer(answer, "10.0.0.1")
+    assert not multicast.decode_answer(answer, "10.0.0.66")
+    assert not multicast.decode_answer(answer.replace(b"/4718/", b"/6666/"), "10.0.0.1")
+
+
+def test_an_address_that_always_answers_does_not_hide_the_others(tmp_path: Path) -> None:
+    book = book_in(tmp_path, f"{HERE}/p2p/{ALICE}")
+    book.reached(ALICE, THERE)
+    first = [book.next_addresses(ALICE)[0] for _ in range(100)]
+    assert set(first[::2]) == {THERE}
+    assert HERE in first

@@ -4,6 +4,7 @@ An address is proven when this node has reached that very peer there. The file i
 node begins with its seeds.
 """
 
+import random
 import time
 from dataclasses import dataclass, field
 from itertools import chain
@@ -29,6 +30,7 @@ class KnownPeer:
     addresses: list[str] = field(default_factory=list[str])  # the best first
     reached: float = 0.0  # Unix seconds of the last successful dial; 0: never
     failures: int = 0  # dials since the last link that held
+    dials: int = 0
     dial_at: float = 0.0  # not to be dialled before, on trio's clock
     reasons: set[str] = field(default_factory=set[str])  # why dials have failed since the last success
 
@@ -58,6 +60,12 @@ class AddressBook:
     def addresses(self, peer_id: str) -> list[str]:
         """All addresses to try, the best first."""
         return _unique(self.peers[peer_id].addresses, self._seeds.get(peer_id, []))
+
+    def next_addresses(self, peer_id: str) -> list[str]:
+        """The addresses for a dial. Every second dial shuffles them, because the best may be a bad relay."""
+        addresses, peer = self.addresses(peer_id), self.peers[peer_id]
+        peer.dials += 1
+        return addresses if peer.dials % 2 else random.sample(addresses, len(addresses))
 
     def learn(self, peer_id: str, addresses: list[str]) -> None:
         """Add what a node said about a peer. Addresses that cannot be dialled are left out."""

@@ -7,12 +7,14 @@ network, nodes also find each other by multicast, which is off by default.
 import errno
 import fcntl
 import hashlib
+import hmac
 import os
 import random
 import socket
 import struct
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import suppress
+from functools import partial
 
 import msgspec
 import structlog
@@ -34,6 +36,7 @@ MDNS = ("224.0.0.251", 5353)
 MDNS_SECONDS = 1.0  # between two looks for packets
 ASK_SECONDS = 600.0  # the longest pause between two questions
 MOST_PACKETS, PACKET_BYTES = 100, 1_500  # that one look reads
+PROOF_BYTES = 65  # of the first text in an answer, with its length
 SIOCGIFADDR = 0x8915  # asks Linux for the address of an interface
 ANSWER, TXT, IN, TTL = 0x8400, 16, 1, 120  # of DNS: flags, type, class, and seconds in a cache
 
@@ -127,10 +130,12 @@ def is_loopback(host: str) -> bool:
 class Multicast:
     """One question and one answer of multicast DNS: the TXT record of the fleet's name lists a node's addresses.
 
+    Its first text is an HMAC of the addresses and the sender's host, so a stranger can neither invent nor replay it.
     We do not use libp2p's discovery, because its library keeps every record of every stranger. Each can take 2.5 MiB.
     """
 
     def __init__(self, realm: str) -> None:
+        self._key = realm.encode()
         digest = hashlib.sha256(b"mdns " + realm.encode()).hexdigest()
         name = _encode_texts([f"_p2p-{digest[:8]}", "_udp", "local", ""])
         self.question = struct.pack("!6H", 0, 0, 1, 0, 0, 0) + name + struct.pack("!2H", TXT, IN)
@@ -138,18 +143,25 @@ class Multicast:
             struct.pack("!6H", 0, ANSWER, 0, 1, 0, 0) + name + struct.pack("!2HI", TXT, IN, TTL)
         )
 
-    def encode_answer(self, addresses: list[str]) -> bytes:
+    def encode_answer(self, addresses: list[str], host: str) -> bytes:
         texts = _encode_texts([each for each in addresses if len(each) < 256][:ADDRESSES_PER_PEER])
-        return self._start + len(texts).to_bytes(2) + texts
+        data = self._sign(texts, host) + texts
+        return self._start + len(data).to_bytes(2) + data
 
-    def decode_answer(self, packet: bytes) -> list[str]:
-        """The addresses in an answer of this fleet, each with a peer id. Any other packet has none."""
-        rest = packet[len(self._start) + 2 :] if packet.startswith(self._start) else b""
+    def decode_answer(self, packet: bytes, host: str) -> list[str]:
+        """The addresses in an answer that a node of this fleet sent from `host`. Any other packet has none."""
+        data = packet[len(self._start) + 2 :] if packet.startswith(self._start) else b""
+        proof, rest = data[:PROOF_BYTES], data[PROOF_BYTES:]
+        if not hmac.compare_digest(proof, self._sign(rest, host)):
+            return []
         addresses: list[str] = []
         while rest and len(addresses) < ADDRESSES_PER_PEER:
             addresses.append(rest[1 : 1 + rest[0]].decode(errors="replace"))
             rest = rest[1 + rest[0] :]
         return addresses
+
+    def _sign(self, texts: bytes, host: str) -> bytes:
+        return _encode_texts([hmac.new(self._key, f"{host} ".encode() + texts, "sha256").hexdigest()])
 
 
 def _encode_texts(texts: list[str]) -> bytes:
@@ -159,7 +171,7 @@ def _encode_texts(texts: list[str]) -> bytes:
 def learn_announced(
     book: AddressBook, is_member: Callable[[str], bool], peer_id: str, addresses: list[str]
 ) -> None:
-    """Invented peers would keep this node busy dialling. But a new node knows no member, so it takes a few."""
+    """Somebody with an old invitation can invent peers. But a new node knows no member, so it takes a few."""
     if is_member(peer_id) or len(book.peers) < FEW_PEERS:
         book.learn(peer_id, addresses)
 
@@ -178,14 +190,14 @@ async def search_local_network(
             ask_at, pause = 0.0, 1.0
             while True:
                 if trio.current_time() >= ask_at:
-                    _send(udp, multicast.question)  # this node answers, too
+                    _send(udp, lambda _: multicast.question)  # this node answers, too
                     ask_at, pause = trio.current_time() + pause, min(2 * pause, ASK_SECONDS)
                 await trio.sleep(MDNS_SECONDS)
                 packets = list(_receive(udp))
                 if any(packet == multicast.question for packet, _ in packets):
-                    _send(udp, multicast.encode_answer(own_addresses()))
+                    _send(udp, partial(multicast.encode_answer, own_addresses()))
                 for packet, host in packets:
-                    announced = map(split_peer, multicast.decode_answer(packet))
+                    announced = map(split_peer, multicast.decode_answer(packet, host))
                     for address, peer_id in filter(None, announced):
                         if usable := dialable(address, multiaddr_of(f"{host}:{MDNS[1]}")):
                             learn_announced(book, links.is_member, peer_id, [usable])
@@ -197,13 +209,13 @@ async def search_local_network(
         )
 
 
-def _send(udp: socket.socket, packet: bytes) -> None:
+def _send(udp: socket.socket, packet_from: Callable[[str], bytes]) -> None:
     """Send on every interface that has an address, and listen there from now on. Linux allows 20 of them."""
     for _, name in socket.if_nameindex():
         try:
             address = fcntl.ioctl(udp, SIOCGIFADDR, struct.pack("40s", os.fsencode(name)))[20:24]
             udp.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_IF, address)
-            udp.sendto(packet, MDNS)
+            udp.sendto(packet_from(socket.inet_ntoa(address)), MDNS)
             udp.setsockopt(
                 socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP, socket.inet_aton(MDNS[0]) + address
             )

@@ -111,7 +111,7 @@ class Dialler:
     async def _try_addresses(self, swarm: Swarm, peer_id: str) -> str | None:
         """None, or why the last address failed."""
         reason = "no address is known"
-        for address in self._book.addresses(peer_id):
+        for address in self._book.next_addresses(peer_id):
             try:
                 with trio.fail_after(self._settings.dial_deadline):
                     await swarm.dial_addr(Multiaddr(address), library_id(peer_id))

@@ -1,11 +1,14 @@
 """Requests and answers between two nodes: limits, refusals, and errors that affect no other request."""
 
 import contextlib
+import io
 import math
 from pathlib import Path
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 import trio
+import trio.testing
 from libp2p.abc import INetStream
 from libp2p.custom_types import TProtocol
 from libp2p.host.exceptions import StreamFailure
@@ -59,6 +62,24 @@ async def test_requests_share_a_stream_that_closes_after_a_long_pause(
             for number in range(5):
                 assert await bob.request(alice.peer_id, ECHO, b"%d" % number, PATIENCE) == b"%d" % number
             await until(lambda: streams_of(bob, ECHO) == streams_of(alice, ECHO) == 1)
+
+
+@pytest.mark.parametrize(("is_member", "expected"), [(True, 5), (False, 1)])
+async def test_only_members_get_several_answers_at_once(is_member: bool, expected: int) -> None:
+    running = list[str]()
+
+    async def handle(peer_id: str, question: bytes) -> bytes:
+        running.append(peer_id)
+        return await sleep(peer_id, question)
+
+    serve = requests.Answers(Mock(is_member=Mock(return_value=is_member)), Mock()).serve(ECHO, handle)
+    async with trio.open_nursery() as nursery:
+        for _ in range(5):
+            frame = io.BytesIO(requests.encode_frame(Status.REQUEST, b"hello"))
+            nursery.start_soon(serve, Mock(read=AsyncMock(side_effect=frame.read)))
+        await trio.testing.wait_all_tasks_blocked()
+        assert len(running) == expected
+        nursery.cancel_scope.cancel()
 
 
 async def test_request_and_answer_can_have_a_megabyte(tmp_path: Path) -> None:

@@ -11,6 +11,7 @@ import hashlib
 import struct
 from collections import Counter
 from collections.abc import Awaitable, Callable
+from contextlib import nullcontext
 from enum import IntEnum
 
 import structlog
@@ -157,6 +158,7 @@ class Answers:
         self._links = links
         self._statistics = statistics
         self._streams: Counter[str] = Counter()  # open ones, by peer
+        self._strangers = trio.Lock()
 
     def serve(self, protocol: str, handler: Handler) -> StreamHandlerFn:
         """Make the function that the library calls for each stream. An exception resets that stream."""
@@ -181,7 +183,8 @@ class Answers:
         self, stream: INetStream, peer_id: str, protocol: str, handler: Handler
     ) -> bool:
         """Whether there was a question before the peer ended the stream or was silent for too long."""
-        most = MAX_PAYLOAD if self._links.is_member(peer_id) else STRANGER_PAYLOAD
+        is_member = self._links.is_member(peer_id)
+        most = MAX_PAYLOAD if is_member else STRANGER_PAYLOAD
         try:
             with trio.fail_after(IDLE_SECONDS):
                 _, question = await read_frame(stream, most)
@@ -189,7 +192,9 @@ class Answers:
             return False
         with trio.fail_after(ANSWER_SECONDS):
             try:
-                status, answer = Status.OK, await handler(peer_id, question)
+                # A stranger's hello costs a check of signatures. Many at once would make programs wait.
+                async with nullcontext() if is_member else self._strangers:
+                    status, answer = Status.OK, await handler(peer_id, question)
             except Exception as error:
                 # The reason stays here. The peer learns only that there is no answer.
                 log.warning("request failed", peer=peer_id, protocol=protocol, reason=repr(error))

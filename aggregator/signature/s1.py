@@ -118,6 +118,7 @@ def sign_in_steps(record: ErrorRecord) -> Slowly[Signed]:
     if module or function:
         related_key = digest([bare_name(record.type_name), module, function], RELATED_KEY_BYTES)
     where = name_place(module, function)
+    yield
     title = make_title(record.type_name, _redact(record.message[:READ]), where)
     return Signed(name, group, title, related_key, where)
 

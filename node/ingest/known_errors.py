@@ -36,9 +36,9 @@ from node.ingest.messages import Sent
 
 GENERATION = 8192  # errors; as many as a node has room for in a window
 RESERVOIRS = 8192  # of one user
-SHORT_BYTES = 1024  # of further messages or a stack trace
-SHORT_STACK_BYTES = 32 * 1024  # of the exceptions with their frames
-UNFINISHED = 64  # errors of one user that are partly signed
+SHORT_BYTES = 1024  # of the messages and the stack trace
+SHORT_FRAME_BYTES = 16 * 1024  # of a whole record
+UNFINISHED = 8  # errors of one user that are partly signed; each may hold 3 MiB
 
 
 class _Exception(ExceptionInfo, frozen=True):
@@ -50,10 +50,10 @@ _decode = msgspec.msgpack.Decoder(_Stack).decode
 _decode_json = msgspec.json.Decoder(_Stack).decode
 
 
-def is_long(sent: Sent) -> bool:
+def is_long(sent: Sent, frame: memoryview) -> bool:
     """Whether signing the record may take too long for one step."""
-    texts = len(sent.messages) + len(sent.stack_trace)
-    return texts > SHORT_BYTES or len(sent.exceptions) > SHORT_STACK_BYTES
+    texts = len(sent.message) + len(sent.messages) + len(sent.stack_trace)
+    return texts > SHORT_BYTES or len(frame) > SHORT_FRAME_BYTES
 
 
 def _without_variables(stack: bytes, json: bool) -> bytes:
@@ -148,7 +148,7 @@ class KnownErrors:
 
         If it is not, call this method with the same record in a later slice.
         """
-        if not is_long(sent):
+        if not is_long(sent, frame):
             return True
         key = _lasting_key(sent, json, user) or _key(sent, bytes(sent.exceptions), user)
         if key in self._young or key in self._old:
@@ -180,6 +180,7 @@ class KnownErrors:
             record = decode(frame, json=json)
             severity = sent.severity or severity_of(record)
             record = replace(record, context={}, logs=[])  # they may be large, and the record may wait
+            yield
             signed = yield from sign_in_steps(record)
         except BadRecord:
             raise

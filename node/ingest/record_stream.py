@@ -135,7 +135,7 @@ class RecordStream:
             self._take_unreadable(frame, not_a_record(error))
             return
         json, session = self.json is True, self.session
-        if is_long(sent) and not self._batcher.prepare(sent, frame, json, self.user, time):
+        if is_long(sent, frame) and not self._batcher.prepare(sent, frame, json, self.user, time):
             self.paused = True
             return
         if session is None:

@@ -140,6 +140,12 @@ def test_large_stack_is_signed_in_several_steps() -> None:
     assert steps > limits.FRAMES // 32
 
 
+@pytest.mark.parametrize("fields", [{"message": LONG[:8_000]}, {"message": "a", "context": {"a": LONG}}])
+def test_long_message_or_context_is_signed_in_several_steps(fields: dict[str, Any]) -> None:
+    data, one_step = memoryview(encode(ErrorRecord(**fields))), cast("Any", SimpleNamespace(take=next))
+    assert not KnownErrors().prepare(messages.decode(data), data, False, 0, one_step)
+
+
 @pytest.mark.parametrize("users", [1, 100])
 def test_many_large_stacks_that_take_turns_are_all_signed(users: int) -> None:
     stack = [ExceptionInfo("E", frames=[Frame(file="x" * 250)] * limits.FRAMES)]

@@ -20,6 +20,7 @@ PAUSE = 0.001  # seconds between two slices; without it, a commit waits for Pyth
 LONG = 0.01  # seconds of CPU time; only a large step makes a slice longer
 SHARE = 0.05  # of the node's time; enough for hundreds of single records a second
 LONGEST_DEBT = 1.0  # seconds after which an idle user is not heavy any more
+REQUESTS_LAST = 1.0  # seconds after an HTTP request in which the node expects another one
 EVERY = 1.0  # seconds between two looks at the delay of the event loop
 KEPT = 60  # looks
 
@@ -67,10 +68,11 @@ class Load:
     """How much the node computes for each user. A user who takes more than `SHARE` of its time is heavy.
 
     After a long step, all work for heavy users takes a break, so that no answer waits for two such steps.
+    An HTTP request needs dozens of rounds of the event loop. So while requests arrive, a break follows every step.
     """
 
     def __init__(self) -> None:
-        self._break_end = 0.0
+        self._break_end = self._requests_end = 0.0
         # by user: when their share has paid for the time that they took
         self._paid_at: dict[int, float] = {}
 
@@ -78,6 +80,9 @@ class Load:
         now = time.monotonic()
         paid_at = max(self._paid_at.get(user, now), now) + seconds / SHARE
         self._paid_at[user] = min(paid_at, now + LONGEST_DEBT)
+
+    def on_request(self) -> None:
+        self._requests_end = time.monotonic() + REQUESTS_LAST
 
     def is_heavy(self, user: int) -> bool:
         """One slice is free."""
@@ -100,8 +105,11 @@ class Load:
             spent = time.thread_time() - began
             if user is not None:
                 self.add(user, spent)
-            if spent > LONG:
-                self._break_end = time.monotonic() + spent / 2
+            now = time.monotonic()
+            if now < self._requests_end:
+                self._break_end = max(self._break_end, now + spent)
+            elif spent > LONG:
+                self._break_end = now + spent / 2
 
 
 async def run_in_slices(steps: Slowly[T]) -> T:

@@ -230,7 +230,9 @@ class Batcher:
         """Commit batches until cancelled. Call `drain` first."""
         while True:
             # Without this pause, each step from a socket to its answer would wait for a slice of redaction.
-            with trio.move_on_after(PAUSE if self.sampler.waiting else math.inf):
+            with trio.move_on_after(
+                max(PAUSE, self.load.break_left) if self.sampler.waiting else math.inf
+            ):
                 await self._changed.wait()
             self._changed = trio.Event()
             await self._commit_batch()

@@ -26,7 +26,7 @@ from aggregator import limits
 from aggregator.records.record import BadRecord
 from aggregator.records.sentry import count_dropped, read_event, shorten
 from aggregator.text import UNREADABLE, brief
-from node.clock import Slice
+from node.clock import LONG, Slice
 from node.http_server import BadRequest, Request, Response
 from node.identity import KEY_BYTES, read_key, write_key
 from node.ingest.batcher import Batcher, Reply
@@ -40,9 +40,10 @@ WAITING = 500  # further requests of that user, fewer than connections may be op
 PATIENCE = 10.0  # seconds, for a turn and then for the request; SDKs wait for 30
 RETRY_AFTER = 5  # seconds
 LARGE_BYTES = 64 * 1024  # of an event
-SHORT = 0.003  # seconds of computing that nobody notices
+SHORT = 0.003  # seconds; shorter rests are added up
 BRACKETS = 30_000  # of an event: to read so many takes 20 ms
 NUMBERS = 30_000  # an event with more commas keeps its decimal numbers as text, which is faster
+DIGITS = 500  # of a number; the time to convert it grows with their square
 REMEMBERED = 100_000  # ids of events
 Map = dict[str, Any]
 
@@ -55,6 +56,8 @@ _KEY = re.compile(r"sentry_key=([^,&\s]+)")
 _HALF_CHARACTER = re.compile(
     rb"\\u[dD](?:[89abAB]..(?!\\u[dD][c-fC-F]..)|(?<!\\u[dD][89abAB]..\\u[dD])[c-fC-F]..)"
 )
+_LONG_NUMBER = re.compile(rb"(?<![0-9])([0-9]{%d})[0-9]+" % DIGITS)
+_ZEROS = bytes.maketrans(b"123456789", b"0" * 9)
 _ID = re.compile(r"[0-9a-f]{32}")
 _decoder = msgspec.json.Decoder(float_hook=float)  # msgspec needs ten times as long for some numbers
 _text_decoder = msgspec.json.Decoder(float_hook=str)
@@ -99,7 +102,7 @@ class SentryReceiver:
         self._salt = salt
         self._turns = defaultdict[int, trio.Semaphore](lambda: trio.Semaphore(READ_AT_ONCE))  # by user
         self._next_to_compute = defaultdict[int, trio.Lock](trio.Lock)  # by user
-        self._computing = trio.Lock()
+        self._rests = defaultdict[int, float](float)  # by user: seconds that they still have to rest
         self._events = OrderedDict[tuple[int, str], Delivery | None]()  # by user and id; None: counted
 
     def load_key(self) -> None:
@@ -114,6 +117,7 @@ class SentryReceiver:
         self._batcher.begin_round()
         try:
             self._check_key(request)
+            self._batcher.load.on_request()
             service = path["service"] or ("" if path["project"].isdecimal() else path["project"])
             async with self._take_turn(user):
                 events = await self._read_events(request, path["kind"], service)
@@ -154,17 +158,26 @@ class SentryReceiver:
 
     @asynccontextmanager
     async def _compute(self, user: int, size: int) -> AsyncGenerator[None]:
-        """After long work, the node has as much time for everybody else. Large events of all users wait meanwhile."""
-        shared = self._computing if size > LARGE_BYTES else contextlib.nullcontext()
-        async with self._next_to_compute[user], shared:
-            start = time.perf_counter()
+        """One step for a user, and a rest after it. Heavy users share half of the node's time in equal parts.
+
+        Nobody waits for the rest of another user, because an SDK drops its events if answers come slowly.
+        """
+        load = self._batcher.load
+        async with self._next_to_compute[user]:
+            is_costly = size > LARGE_BYTES or load.is_heavy(user)
+            while is_costly and load.break_left:  # noqa: ASYNC110 - another break may begin
+                await trio.sleep(load.break_left)
+            start = time.thread_time()
             try:
-                with self._batcher.load.step(user):
+                with load.step(user):
                     yield
             finally:  # a bad event takes time, too
-                seconds = time.perf_counter() - start
-                if seconds > SHORT:
-                    await trio.sleep(seconds)
+                sharing = sum(map(load.is_heavy, self._next_to_compute)) if load.is_heavy(user) else 1
+                seconds = time.thread_time() - start
+                # A long step costs more, because all others had to wait for its end.
+                self._rests[user] += seconds * (2 * sharing - 1) * max(seconds / LONG, 1)
+                if self._rests[user] > SHORT:
+                    await trio.sleep(self._rests.pop(user))
 
     async def _read_events(self, request: Request, kind: str, service: str) -> list[bytes]:
         """The events in a request, as JSON. Reports of lost events are counted here."""
@@ -254,6 +267,8 @@ def decode_map(data: bytes) -> Map:
     text = data.decode(errors="replace").encode()
     # a backslash that stands for itself begins no character; JSON never contains a zero byte
     text = _HALF_CHARACTER.sub(b"?", text.replace(rb"\\", b"\0")).replace(b"\0", rb"\\")
+    if b"0" * DIGITS in text.translate(_ZEROS):  # much faster than the expression
+        text = _LONG_NUMBER.sub(rb"\1", text)
     try:
         found = decoder.decode(text)
     except UNREADABLE as error:

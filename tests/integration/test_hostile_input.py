@@ -641,6 +641,19 @@ def test_only_a_long_step_starts_a_break(monkeypatch: pytest.MonkeyPatch) -> Non
         assert load.break_left == pytest.approx(expected)
 
 
+def test_every_step_starts_a_break_while_requests_arrive(monkeypatch: pytest.MonkeyPatch) -> None:
+    computed = [0.0]
+    passed = partial(sum, computed)
+    monkeypatch.setattr(clock, "time", SimpleNamespace(monotonic=passed, thread_time=passed))
+    load = clock.Load()
+    load.on_request()
+    for idle, expected in ((0.0, 0.004), (clock.REQUESTS_LAST, 0.0)):
+        computed.append(idle)
+        with load.step():
+            computed.append(0.004)
+        assert load.break_left == pytest.approx(expected)
+
+
 def test_user_is_heavy_while_they_take_more_than_their_share(monkeypatch: pytest.MonkeyPatch) -> None:
     now = 0.0
     monkeypatch.setattr(clock, "time", SimpleNamespace(monotonic=lambda: now))

@@ -11,7 +11,7 @@ import time
 import timeit
 import zlib
 from collections.abc import AsyncGenerator, AsyncIterator
-from contextlib import ExitStack, asynccontextmanager
+from contextlib import ExitStack, asynccontextmanager, nullcontext
 from functools import partial
 from itertools import pairwise
 from pathlib import Path
@@ -434,6 +434,26 @@ async def test_an_envelope_with_many_lines_is_refused(tmp_path: Path) -> None:
         answer = await shop.send(b"{}\n" + b"\n" * (envelope.LINES + 1))
         assert answer.status_code == 413
         assert "too many lines" in answer.json()["detail"]
+
+
+async def test_heavy_users_share_half_of_the_time_and_nobody_waits_for_their_rest(
+    tmp_path: Path, autojump_clock: trio.testing.MockClock, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    cpu, ended = [0.0], dict[int, float]()
+    monkeypatch.setattr(sentry, "time", Mock(thread_time=lambda: cpu[0]))
+    load = Mock(step=nullcontext, is_heavy={2002, 2003}.__contains__, break_left=0)
+    receiver: Any = SentryReceiver(Mock(load=load), tmp_path, b"salt")
+
+    async def compute(user: int, seconds: float) -> None:
+        async with receiver._compute(user, sentry.LARGE_BYTES + 1):
+            cpu[0] += seconds
+        ended[user] = trio.current_time()
+
+    async with trio.open_nursery() as nursery:
+        for user, seconds in ((2002, 0.01), (2003, 0.01), (2001, 0.005), (2000, 0.05)):
+            nursery.start_soon(compute, user, seconds)
+            await trio.testing.wait_all_tasks_blocked()
+    assert ended == pytest.approx({2002: 0.01, 2003: 0.03, 2001: 0.005, 2000: 0.25})
 
 
 async def test_events_of_a_request_are_read_one_by_one(

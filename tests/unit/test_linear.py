@@ -22,7 +22,7 @@ from aggregator.redact import hide_multiline, hide_queries, redact_text
 from aggregator.signature import explain
 from aggregator.signature.message import find_values, unquote
 from aggregator.signature.values import compile_values
-from node.ingest.sentry import decode_map
+from node.ingest.sentry import DIGITS, decode_map
 from tests.unit.expressions import expressions_of, hostile_texts, modules_of, possessive_groups
 from tests.unit.test_render import BUNDLE, NOW, SETTINGS
 
@@ -54,6 +54,11 @@ def seconds(call: Callable[[], object], rounds: int) -> float:
     return best
 
 
+def takes_less(work: Callable[[], object], times: float, base: Callable[[], object]) -> bool:
+    """Whether `work` takes less than `times` as long as `base`. Each try measures both, because speed changes."""
+    return any(seconds(work, 1) < times * seconds(base, 5) for _ in range(10))
+
+
 def is_linear(pattern: re.Pattern[str], text: str) -> bool:
     def read(size: int) -> None:
         for _ in pattern.finditer(text[:size]):
@@ -61,8 +66,7 @@ def is_linear(pattern: re.Pattern[str], text: str) -> bool:
 
     if seconds(lambda: read(SIZE), 1) < FAST:
         return True
-    short = seconds(lambda: read(SIZE // TIMES), 5)
-    return any(seconds(lambda: read(SIZE), 1) < LINEAR * short for _ in range(5))
+    return takes_less(lambda: read(SIZE), LINEAR, lambda: read(SIZE // TIMES))
 
 
 def unquote_without_end(text: str) -> str:
@@ -89,8 +93,7 @@ def hide_keys_in(text: str) -> list[str]:
 def test_repeated_pieces_take_linear_time(work: Callable[[str], object], piece: str, size: int):
     """Each of these texts once delayed the node by a tenth of a second, though all expressions are linear."""
     long = (piece * size)[:size]
-    short = seconds(lambda: work(long[: size // TIMES]), 20)
-    assert any(seconds(lambda: work(long), 1) < LINEAR * short for _ in range(20))
+    assert takes_less(lambda: work(long), LINEAR, lambda: work(long[: size // TIMES]))
 
 
 def test_unfinished_pydantic_errors_take_little_time():
@@ -100,14 +103,14 @@ def test_unfinished_pydantic_errors_take_little_time():
         text = ((r"\na\n  " * 30 + ending * 18) * SIZE)[:SIZE] + " key"
         return lambda: redact_text(text)
 
-    short = seconds(work(", input_other="), 5)
-    assert any(seconds(work(", input_value="), 1) < 8 * short for _ in range(5))
+    assert takes_less(work(", input_value="), 8, work(", input_other="))
 
 
 def test_unfinished_addresses_take_little_time():
     """The search for queries once read 256 characters after each `://`."""
-    short = seconds(lambda: hide_queries("://: " * SIZE + "?"), 5)
-    assert any(seconds(lambda: hide_queries("://:a" * SIZE + "?"), 1) < 3 * short for _ in range(20))
+    assert takes_less(
+        lambda: hide_queries("://:a" * SIZE + "?"), 3, lambda: hide_queries("://: " * SIZE + "?")
+    )
 
 
 def patterns_of(module: str) -> dict[str, re.Pattern[str]]:
@@ -226,8 +229,7 @@ def test_long_names_in_a_stack_trace_take_little_time():
         line = f"   1: {name}\n"
         return lambda: parse_traceback(head + line * (limits.STACK_TRACE_CHARS // len(line)))
 
-    short = seconds(work("shop::cart::" * 8 + "total"), 5)
-    assert any(seconds(work("a" * 1_000), 1) < 3 * short for _ in range(5))
+    assert takes_less(work("a" * 1_000), 3, work("shop::cart::" * 8 + "total"))
 
 
 def test_an_event_with_many_backslashes_takes_little_time():
@@ -236,8 +238,13 @@ def test_an_event_with_many_backslashes_takes_little_time():
     def work(piece: bytes) -> Callable[[], object]:
         return lambda: decode_map(b'{"a":"' + piece * (500_000 // len(piece)) + b'\xff"}')
 
-    short = seconds(work(b"a"), 5)
-    assert any(seconds(work(rb"\\a"), 1) < 4 * short for _ in range(5))
+    assert takes_less(work(rb"\\a"), 4, work(b"a"))
+
+
+def test_very_long_numbers_of_an_event_are_cut():
+    """Converting a megabyte of them would take a tenth of a second."""
+    event = decode_map(b'{"a":[-%s,%s]}' % (b"7" * 4_299, b"7" * DIGITS))
+    assert event == {"a": [-int("7" * DIGITS), int("7" * DIGITS)]}
 
 
 def test_event_with_very_many_numbers_keeps_decimals_as_text():
@@ -252,8 +259,7 @@ def test_frames_beyond_the_limit_cost_little_time():
         exception = {"type": "E", "stacktrace": {"frames": [frame] * frames}}
         return lambda: read_event({"exception": [exception] * limits.EXCEPTIONS})
 
-    short = seconds(work(limits.ALL_FRAMES // limits.EXCEPTIONS), 5)
-    assert any(seconds(work(limits.FRAMES), 1) < 3 * short for _ in range(5))
+    assert takes_less(work(limits.FRAMES), 3, work(limits.ALL_FRAMES // limits.EXCEPTIONS))
 
 
 def test_time_to_write_an_issue_is_bounded():
@@ -263,8 +269,9 @@ def test_time_to_write_an_issue_is_bounded():
         logs = ["\x9f" * line_chars] * render.LOG_LINES
         render.body(BUNDLE, ErrorRecord(message="", type="E", logs=logs), SETTINGS, NOW)
 
-    short = seconds(lambda: write(2 * render.LOG_BYTES // render.LOG_LINES), 5)
-    assert any(seconds(lambda: write(limits.LOG_LINE_CHARS), 1) < 3 * short for _ in range(5))
+    assert takes_less(
+        lambda: write(limits.LOG_LINE_CHARS), 3, lambda: write(2 * render.LOG_BYTES // render.LOG_LINES)
+    )
 
 
 def test_fixers_read_empty_lines_in_linear_time():
@@ -274,5 +281,4 @@ def test_fixers_read_empty_lines_in_linear_time():
         record = ErrorRecord(message="`--fix`", logs=["\n" * limits.LOG_LINE_CHARS] * lines)
         return lambda: find_fix(record, Checkout({}))
 
-    short = seconds(work(1), 5)
-    assert any(seconds(work(TIMES), 1) < LINEAR * short for _ in range(5))
+    assert takes_less(work(TIMES), LINEAR, work(1))

@@ -87,16 +87,17 @@ async def node(tmp_path: Path) -> AsyncGenerator[Node]:
         yield Node(store, await open_state(store, "alice", clock), clock)
 
 
+@pytest.mark.parametrize("part", ["title", "body"])
 async def test_event_loop_runs_while_the_text_of_an_issue_is_written(
-    node: Node, monkeypatch: pytest.MonkeyPatch
+    node: Node, monkeypatch: pytest.MonkeyPatch, part: str
 ) -> None:
-    write = render.body
+    write = getattr(render, part)
 
     def write_slowly(*arguments: Any) -> str:
         trio.from_thread.run(trio.lowlevel.checkpoint)  # raises if this call blocks the loop
         return write(*arguments)
 
-    monkeypatch.setattr(render, "body", write_slowly)
+    monkeypatch.setattr(render, part, write_slowly)
     node.see(1)
     assert await node.bundle() == [(name(1), Reason.CREATED)]
 

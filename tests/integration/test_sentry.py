@@ -290,6 +290,16 @@ async def test_bombs_are_refused_before_they_fill_memory(
         assert "unpacked" in answer.json()["detail"]
 
 
+async def test_brotli_without_output_is_refused_when_it_is_too_large(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(envelope, "BODY_BYTES", 10_000)
+    padding = b"\x0c" + b"\x06" * 20_000  # empty blocks of metadata
+    async with receiving(tmp_path) as shop:
+        answer = await shop.send(padding, **{"Content-Encoding": "br"})
+    assert answer.status_code == 413
+
+
 async def test_silent_connections_keep_no_program_out(tmp_path: Path) -> None:
     async with receiving(tmp_path, connections=2) as shop:
         port = cast("int", shop.http.base_url.port)

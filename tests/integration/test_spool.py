@@ -18,7 +18,7 @@ import trio
 from structlog.testing import capture_logs
 
 from node.clock import Slice
-from node.identity import user_behind
+from node.identity import UNKNOWN_USER, user_behind
 from node.ingest import spool as spools
 from node.ingest.record_stream import RecordStream
 from node.ingest.spool import FILE_BYTES
@@ -376,3 +376,12 @@ async def test_file_that_is_replaced_after_a_look_counts_for_its_own_owner(
         async with ingesting(tmp_path, ingest__spool_interval=0.01) as node:
             await node.until(lambda: node.counts() == {title(1): 1})
     assert {call.args[1]["uid"] for call in read.call_args_list} == {os.getuid()}
+
+
+def test_hard_links_take_no_turns_from_the_owner_of_the_file(tmp_path: Path) -> None:
+    own = spool(tmp_path, numbered([error(1)]))
+    (tmp_path / "other").touch()
+    link = own.with_stem("f" * 32)
+    link.hardlink_to(tmp_path / "other")
+    found = spools.find_spools([own.parent])
+    assert found == {user_behind(os.getuid()): [own], UNKNOWN_USER: [link]}

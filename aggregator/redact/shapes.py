@@ -308,6 +308,12 @@ SHAPES: tuple[Shape, ...] = (
         r"(?P<quote>[\"'`])(?!\\'')[^\"'`\n]{1,256}(?P=quote)",
         rf"\g<name>\g<quote>{REDACTED}\g<quote>",
     ),
+    Shape(  # a line of source code, as in the stack trace of a failed login
+        "login(|auth(|password(",
+        r"((?:(?:[lL]ogin|BasicAuth|DigestAuth)\([^,()\n]{1,128}+, ?|set_?[pP]assword\()b?)"
+        r"(?P<quote>\\?[\"'])[^\"'\n]{1,256}?(?P=quote)",
+        rf"\1\g<quote>{REDACTED}\g<quote>",
+    ),
     # netrc
     Shape("login ", r"(login(?<!\wlogin)\s{1,4}\S{1,128}\s{1,4}password\s{1,4})\S++", rf"\1{REDACTED}"),
     Shape("curl|wget|http", rf"(?:\b|\\n)(?:curl|wget|https?)\b{_COMMAND_REST}", _replace_curl_password),

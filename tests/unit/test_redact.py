@@ -407,6 +407,19 @@ def test_short_option_loses_its_password_in_a_line_and_in_a_list(command: str):
         assert redact_text(text) == text.replace("Zebra7Horse", REDACTED)
 
 
+@pytest.mark.parametrize(
+    "line",
+    [
+        'smtp.login("bob@example.com", "Zebra7Horse")',
+        "get(url, HTTPBasicAuth(user, 'Zebra7Horse'))",
+        r'{"line": "source.setPassword(\"Zebra7Horse\");"}',
+        "login(request, user)",
+    ],
+)
+def test_call_in_source_code_loses_its_password(line: str):
+    assert redact_text(line) == line.replace("Zebra7Horse", REDACTED)
+
+
 class Broken:
     def __repr__(self) -> str:
         raise RuntimeError("no")

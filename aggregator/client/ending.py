@@ -45,6 +45,11 @@ _PRINTS_TRACES = re.compile(
 )
 _SPEAKER = re.compile(r"^([a-z][\w.+\-]{0,99}): ")  # as in `ls: cannot access /data`
 _RUNS_TEXT = re.compile(r"^-[a-z]{0,5}c$")  # as `sh -ec 'tar x'`
+# Interpreters with their other options that bring code, or that make them read it from standard input.
+_HAS_NO_SCRIPT = re.compile(
+    r"^(?:\S+ -|[a-z]{0,2}sh -[a-z]{0,5}s[a-z]{0,5}|(?:perl|ruby)\S* -[alnpw0-9]{0,5}[eE]|php\S* -r"
+    r"|(?:node|nodejs|bun) (?:-pe?|--(?:eval|print)(?:=.*)?)|deno eval)$"
+)
 
 _SIGNALS = {
     signal.SIGSEGV: ("crashed", "invalid memory access (SIGSEGV)"),
@@ -86,6 +91,9 @@ _ENDED = re.compile(
     r"^(?:.{0,255}: line \d{1,9}: )?\s{0,9}\d{1,9} (?P<how>Killed|Aborted|Segmentation fault|Bus error)"
     r"(?: +\(core dumped\))? +(?P<command>\S.*)$"
 )
+_ASSIGNMENTS = re.compile(
+    r"""^(?>(?:\w{1,128}+=(?>(?:"[^"]*+"|'[^']*+'|\S)*) ++(?=\S))+)"""
+)  # before a command
 _TIME = re.compile(r"\[?\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d[\d.,]{0,12}(?:Z|[+-]\d\d:?\d\d)?\]?:? ")
 
 
@@ -96,6 +104,8 @@ def name_program(arguments: Sequence[str]) -> str:
     if not _INTERPRETERS.match(name):
         return name
     for before, argument in pairwise(arguments):
+        if _HAS_NO_SCRIPT.match(f"{name} {argument}"):  # further arguments are data, and may be secrets
+            return ""
         if _RUNS_TEXT.match(before) or (before == "-e" and not os.path.isfile(argument)):
             return ""
         if not argument.startswith("-") and before not in _WITH_VALUE:
@@ -178,7 +188,7 @@ def _find_killed(lines: Sequence[str]) -> str:
 
 
 def _name_words(command: str) -> str:
-    words = command.split()
+    words = _ASSIGNMENTS.sub("", command).split()
     return name_program(words) or os.path.basename(words[0])
 
 

@@ -209,8 +209,8 @@ def _report(
     lines = tail.decode(errors="replace").splitlines()
     is_other = service and service not in (name, name.partition(".")[0])
     speaker = f"{name} ({service})" if is_other else name
-    # one line becomes the message, and alone it may not look like a secret
-    kind, message = describe(speaker, status, hide_multiline(lines), out_of_memory)
+    hidden = hide_multiline(lines)  # only some lines are sent, and alone they may not look like a secret
+    kind, message = describe(speaker, status, hidden, out_of_memory)
     was_killed = signal.SIGKILL in (-status, status - BY_SIGNAL)
     has_trace = client.settings.stack_trace and not was_killed
     trace = complete_names(find_stack_trace(arguments, lines)) if has_trace else ()
@@ -225,7 +225,7 @@ def _report(
             "seconds": round(seconds, 3),
         },
         stack_trace=_keep_end(trace),
-        logs=lines[-client.settings.log_lines :] if client.settings.log_lines else (),
+        logs=hidden[-client.settings.log_lines :] if client.settings.log_lines else (),
         answer=answer,
         ended=True,
     )

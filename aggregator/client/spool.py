@@ -20,6 +20,7 @@ FILE_BYTES = 16 * 1024 * 1024
 END_BYTES = 48 * 1024 * 1024  # when the program ends, because its errors cannot wait in memory any more
 DIRECTORY_FILES = 4_096  # of all processes of a user
 DIRECTORY_BYTES = 512 * 1024 * 1024
+FREE_BYTES, FREE_SHARE = 256 * 1024 * 1024, 0.02  # of a disk; the smaller one stays free
 NODE_MAY_READ = 0o640
 FLAGS = os.O_RDWR | os.O_APPEND | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
 
@@ -106,7 +107,16 @@ def _check_room(directory: str) -> None:
         with os.scandir(directory) as entries:
             files = [entry.stat(follow_symlinks=False) for entry in islice(entries, 2 * DIRECTORY_FILES)]
     except OSError:  # only root and the node may list the shared directory
+        _check_disk(directory)
         return
     sizes = [file.st_size for file in files if file.st_uid == os.geteuid() and file.st_nlink == 1]
     if len(sizes) >= DIRECTORY_FILES or sum(sizes) >= DIRECTORY_BYTES:
         raise OSError(errno.ENOSPC, "the spool directory is full")
+
+
+def _check_disk(directory: str) -> None:
+    """A crash loop must not fill the disk, because the node needs it to count these errors."""
+    disk = os.statvfs(directory)
+    needed = min(FREE_BYTES, FREE_SHARE * disk.f_blocks * disk.f_frsize)
+    if disk.f_bavail * disk.f_frsize < needed or disk.f_favail < FREE_SHARE * disk.f_files:
+        raise OSError(errno.ENOSPC, "the disk of the spool is nearly full")

@@ -5,8 +5,10 @@ import socket
 import threading
 import time
 from collections.abc import Callable, Generator
+from contextlib import nullcontext
 from pathlib import Path
 from types import SimpleNamespace
+from unittest.mock import Mock, patch
 
 import pytest
 
@@ -516,3 +518,19 @@ def test_errors_of_many_threads_are_all_counted(node: FakeNode, monkeypatch: pyt
     assert sorted(messages) == sorted(
         f"thread {name} number {number}" for name in range(6) for number in range(50)
     )
+
+
+@pytest.mark.parametrize(
+    ("blocks", "files", "has_room"), [(500, 500, True), (5, 500, False), (500, 5, False)]
+)
+def test_shared_spool_does_not_fill_the_disk(
+    tmp_path: Path, blocks: int, files: int, has_room: bool
+) -> None:
+    disk = Mock(f_frsize=4096, f_blocks=1_000, f_bavail=blocks, f_files=1_000, f_favail=files)
+    outcome = nullcontext() if has_room else pytest.raises(OSError, match="nearly full")
+    with (
+        patch("os.scandir", side_effect=PermissionError),
+        patch("os.statvfs", return_value=disk),
+        outcome,
+    ):
+        Spool(str(tmp_path), bytes(16), b"hello", 1).close()

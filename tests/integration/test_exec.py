@@ -44,8 +44,9 @@ def test_exec_reports_a_failed_command_with_its_last_lines(tmp_path: Path, node:
     assert record["context"]["command"].startswith("sh -c ")
 
 
-def test_message_of_exec_is_not_a_line_of_a_secret(tmp_path: Path, node: FakeNode) -> None:
-    (tmp_path / "pod.yaml").write_text("- name: DB_PASSWORD\n  value: Summer24\n")
+@pytest.mark.parametrize("later", [0, 99])
+def test_exec_sends_no_single_line_of_a_secret(tmp_path: Path, node: FakeNode, later: int) -> None:
+    (tmp_path / "pod.yaml").write_text("- name: DB_PASSWORD\n  value: Summer24\n" + "more\n" * later)
     execute(tmp_path, "sh", "-c", f"cat {tmp_path}/pod.yaml >&2; exit 1")
     (record,) = node.wait_records(1)
     assert "Summer24" not in str(record)

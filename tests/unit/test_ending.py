@@ -45,6 +45,14 @@ def test_program_is_named_after_its_script():
         "python3": "python3",
         "java -jar shop.jar": "shop.jar",
         "sh -c exit": "",
+        "python3 - Summer24": "",
+        "bash -es -- Summer24": "",
+        "perl -ne print Summer24": "",
+        "node -p 1 Summer24": "",
+        "node --eval 1 Summer24": "",
+        "php -r exit Summer24": "",
+        "python3 -s job.py -": "job.py",
+        "java -p modules shop.Main": "shop.Main",
         "/": "",
     }
     assert {command: name_program(command.split()) for command in names} == names
@@ -142,6 +150,12 @@ def test_other_output_is_not_sent_as_a_stack_trace():
         len(find_stack_trace(["node"], ["before"] * 100 + ["Error: x", "    at load (/srv/a.js:1:2)"]))
         < 30
     )
+
+
+@pytest.mark.parametrize("value", ["ab/Summer24", "'a b/Summer24'", '"a b" USER=bob'])
+def test_variables_before_a_killed_command_are_not_its_name(value: str):
+    line = f"job.sh: line 3: 4711 Killed   PGPASSWORD={value} pg_dump shop"
+    assert describe("job.sh", 137, [line])[1].startswith("pg_dump was killed")
 
 
 def test_the_stack_traces_of_all_languages_are_sent():

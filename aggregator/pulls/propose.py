@@ -167,7 +167,7 @@ def why_wrong(checked: Checked) -> str:
     """Why a fix may not be proposed at all; empty: it may."""
     if not checked.failed_before:
         return "the check passes even without the fix"
-    output = plain(checked.output[-LAST_CHARS:])
+    output = plain(redact_strictly(checked.output)[-LAST_CHARS:])
     if not checked.passed_after or not checked.changes:
         problem = "the check fails even with the fix" if checked.changes else "the fixer changed nothing"
         return f"{problem}: `{output}`" if output else problem

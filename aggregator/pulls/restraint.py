@@ -15,7 +15,10 @@ PER_HOUR, PER_DAY = 3, 10  # new pull requests in a repository
 UNDECIDED = 3  # drafts of one fixer in a repository whose checks have not ended
 MOST_FILES = 4
 # A mistake in one of these does harm before anybody notices. `*` also matches a slash.
-PROTECTED = (".github/*", ".gitlab-ci.yml", ".circleci/*", "migrations/*", "*/migrations/*", "*.sql")
+PROTECTED = (
+    ".github/*", ".gitlab-ci.yml", ".circleci/*", ".buildkite/*", "Jenkinsfile", "azure-pipelines.yml",
+    "migrations/*", "*/migrations/*", "*.sql",
+)  # fmt: skip
 
 SURE = 0.5  # confidence from which the cause of an error counts
 OUTSIDE = {

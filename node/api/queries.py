@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 import trio
+from msgspec.structs import replace
 
 from aggregator import __version__, limits
 from aggregator.counts.affected import estimate
@@ -284,6 +285,8 @@ class Queries:
         if not records and total:
             sample = await self._issues.read_sample(total)  # another node may have one
             records = [sample] if sample else []
+        # redaction keeps the first items of a list, but the last log lines matter most
+        records = [replace(each, logs=each.logs[-limits.CONTEXT_ITEMS :]) for each in records]
         plain = map(msgspec.to_builtins, records)  # redacting a crafted one takes up to a second
         return Detail(
             group=group,

@@ -9,6 +9,7 @@ from types import SimpleNamespace
 from typing import Any, TypeVar
 
 import httpx
+import msgspec
 import pytest
 import trio
 
@@ -267,6 +268,14 @@ async def test_show_has_the_samples_without_their_secrets(tmp_path: Path):
     assert [record["message"] for record in detail.records] == [RECORD.message]
     assert detail.records[0]["context"]["command"] == "shop run"
     assert "sk-0123456789abcdef" not in str(detail.records)
+
+
+async def test_show_has_the_last_lines_of_a_long_log(tmp_path: Path):
+    view, logs = some_view(tmp_path), [f"line {number}" for number in range(300)]
+    view.keep(2, msgspec.msgpack.encode({"message": "a", "logs": logs}))
+    async with serving(view, tmp_path / "c.sock") as client:
+        detail = await ask(client.show, name(2))
+    assert detail.records[0]["logs"][-1] == "line 299"
 
 
 async def test_error_can_be_named_by_an_unambiguous_prefix(tmp_path: Path):

@@ -3,7 +3,8 @@
 import random
 
 from aggregator.pulls.calls import Pull, Pulls
-from aggregator.pulls.fix import Change
+from aggregator.pulls.fix import Change, Checked
+from aggregator.pulls.propose import why_wrong
 from aggregator.pulls.restraint import is_off, room, why_ask, why_off, why_wait
 from aggregator.state import SharedState
 
@@ -92,3 +93,10 @@ def test_approval_of_many_protected_files_does_not_cover_another_one() -> None:
     migrations = [Change(f"migrations/{number}.py", b"") for number in range(4)]
     lasts = ("app.py", "migrations/4.py", ".github/workflows/ci.yml")
     assert len({why_ask([*migrations, Change(last, b"")], ()) for last in lasts}) == 3
+
+
+def test_output_of_a_failed_check_loses_words_that_look_random() -> None:
+    output = "cannot reach https://index.example/q7Zx9Kp2Vw4Rt8LmN3bY/simple"
+    why = why_wrong(Checked(failed_before=True, passed_after=False, changes=(), output=output))
+    assert "cannot reach" in why
+    assert "q7Zx9Kp2Vw4Rt8LmN3bY" not in why

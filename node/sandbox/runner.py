@@ -8,7 +8,6 @@ It uses only the standard library, because it runs with the Python of the system
 
 import base64
 import contextlib
-import ctypes
 import hashlib
 import json
 import os
@@ -40,8 +39,6 @@ UNIT_HAS_NETWORK = (
 CHANGED_FILES = 1000
 CHANGED_BYTES = 8 * 1024**2
 OUTPUT_BYTES = 16 * 1024
-KEYCTL = {"x86_64": 250, "aarch64": 219, "riscv64": 219}  # the number of this system call
-JOIN_SESSION_KEYRING = 1
 LOOK = 0.5  # seconds between two looks at the memory
 
 
@@ -60,7 +57,6 @@ def main() -> None:
         if os.readlink("/proc/self/ns/net") == job["forbidden_network"]:
             raise Refused(UNIT_HAS_NETWORK)
         limit(job["memory"], job["processes"])
-        leave_keyring()
         answer: dict[str, Any] = {"checked": check(job, room, archive)}
     except Refused as error:
         answer = {"error": str(error)}
@@ -93,12 +89,6 @@ def limit(memory: int, processes: int) -> None:
     resource.setrlimit(resource.RLIMIT_NPROC, (processes, processes))
     # If the machine runs out of memory, the kernel ends these programs first.
     Path("/proc/self/oom_score_adj").write_text("1000")
-
-
-def leave_keyring() -> None:
-    """Bubblewrap passes on the keys of the node's session. If the call is forbidden, so is reading them."""
-    if call := KEYCTL.get(os.uname().machine):
-        ctypes.CDLL(None).syscall(call, JOIN_SESSION_KEYRING, None)
 
 
 def check(job: dict[str, Any], room: str, archive: str) -> dict[str, Any]:

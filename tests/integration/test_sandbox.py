@@ -1,7 +1,6 @@
 """Fixes are checked in a sandbox. Programs there learn no secret, do no harm, and leave nothing behind."""
 
 import contextlib
-import ctypes
 import io
 import os
 import re
@@ -23,7 +22,6 @@ from node.ops.doctor.case import OK, PROBLEM
 from node.ops.doctor.machine import check_sandbox
 from node.sandbox import LIMITS, Limits, SandboxError, read_checkout, runner, start
 from node.sandbox.check import find_secrets, read_answer
-from node.sandbox.runner import JOIN_SESSION_KEYRING, KEYCTL
 from tests.integration.programs import ROOT
 
 MIB = 1024**2
@@ -316,15 +314,6 @@ def test_forged_change_of_a_file_that_the_fixer_does_not_name_is_refused() -> No
     assert read_answer(msgspec.json.encode(answer), only=(ADDED.path,)).changes == (ADDED,)
     with pytest.raises(SandboxError, match="forged change"):
         read_answer(msgspec.json.encode(answer), only=("other.py",))
-
-
-async def test_program_in_the_sandbox_has_another_keyring(tmp_path: Path) -> None:
-    call = KEYCTL.get(os.uname().machine)
-    if not call or (own := ctypes.CDLL(None).syscall(call, JOIN_SESSION_KEYRING, None)) < 0:
-        pytest.skip("needs keyrings")
-    find_id = f"import ctypes; print(ctypes.CDLL(None).syscall({call}, 0, -3, 0))"
-    checked = await run(repository(tmp_path), f'python3 -c "{find_id}"')
-    assert int(checked.output) != own
 
 
 async def test_program_in_the_sandbox_finds_no_secret(

@@ -20,7 +20,7 @@ PAUSE = 0.001  # seconds between two slices; without it, a commit waits for Pyth
 LONG = 0.01  # seconds of CPU time; only a large step makes a slice longer
 SHARE = 0.05  # of the node's time; enough for hundreds of single records a second
 LONGEST_DEBT = 1.0  # seconds after which an idle user is not heavy any more
-REQUESTS_LAST = 1.0  # seconds after an HTTP request in which the node expects another one
+NEXT_REQUEST = 0.1  # seconds after an HTTP request in which the node expects another one
 EVERY = 1.0  # seconds between two looks at the delay of the event loop
 KEPT = 60  # looks
 
@@ -82,7 +82,7 @@ class Load:
         self._paid_at[user] = min(paid_at, now + LONGEST_DEBT)
 
     def on_request(self) -> None:
-        self._requests_end = time.monotonic() + REQUESTS_LAST
+        self._requests_end = time.monotonic() + NEXT_REQUEST
 
     def is_heavy(self, user: int) -> bool:
         """One slice is free."""

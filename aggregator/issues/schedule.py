@@ -301,8 +301,11 @@ def filing_tasks(
             if verdict.state != "filed":
                 continue
             repository = verdict.repository
-            if made := (yield from bundle(group, repository, tick.now, known, tick.policy)):
-                number = filed_number(group, repository, known.shared)
+            made = yield from bundle(group, repository, tick.now, known, tick.policy)
+            number = filed_number(
+                group, repository, known.shared
+            )  # 0 if it was split or refiled meanwhile
+            if made and number:
                 task = FilingTask(made, tick.now, tick.nonce(), number)
                 tasks.setdefault(repository, []).append(task)
     due: dict[str, list[Waiting]] = {}

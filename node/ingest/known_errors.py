@@ -36,7 +36,8 @@ from node.ingest.messages import Sent
 
 GENERATION = 8192  # errors; as many as a node has room for in a window
 RESERVOIRS = 8192  # of one user
-SHORT_BYTES = 1024  # of the messages and the stack trace
+SHORT_BYTES = 1024  # of further messages and a stack trace
+SHORT_MESSAGE_CHARS = 4 * 1024
 SHORT_FRAME_BYTES = 16 * 1024  # of a whole record
 UNFINISHED = 8  # errors of one user that are partly signed; each may hold 3 MiB
 
@@ -52,8 +53,10 @@ _decode_json = msgspec.json.Decoder(_Stack).decode
 
 def is_long(sent: Sent, frame: memoryview) -> bool:
     """Whether signing the record may take too long for one step."""
-    texts = len(sent.message) + len(sent.messages) + len(sent.stack_trace)
-    return texts > SHORT_BYTES or len(frame) > SHORT_FRAME_BYTES
+    texts = len(sent.messages) + len(sent.stack_trace)
+    return (
+        texts > SHORT_BYTES or len(sent.message) > SHORT_MESSAGE_CHARS or len(frame) > SHORT_FRAME_BYTES
+    )
 
 
 def _without_variables(stack: bytes, json: bool) -> bytes:

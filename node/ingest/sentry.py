@@ -40,10 +40,10 @@ WAITING = 500  # further requests of that user, fewer than connections may be op
 PATIENCE = 10.0  # seconds, for a turn and then for the request; SDKs wait for 30
 RETRY_AFTER = 5  # seconds
 LARGE_BYTES = 64 * 1024  # of an event
-SHORT = 0.003  # seconds; shorter rests are added up
+SHORT = 0.003  # seconds; a user rests only when they owe more than this
 BRACKETS = 30_000  # of an event: to read so many takes 20 ms
 NUMBERS = 30_000  # an event with more commas keeps its decimal numbers as text, which is faster
-DIGITS = 500  # of a number; the time to convert it grows with their square
+DIGITS = 500  # in a row, also in strings; converting a number takes quadratic time
 REMEMBERED = 100_000  # ids of events
 Map = dict[str, Any]
 

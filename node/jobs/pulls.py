@@ -413,10 +413,10 @@ class PullService:
     async def _task(self, repository: str, group: str) -> FilingTask | None:
         """The task for which the claim is won. None: the error has no issue, or is unknown."""
         shared, now = self._shared, self._clock.now()
-        number = filed_number(group, repository, shared)
         fact = shared.fact(FactKey(repository, group, generation_of(shared, group, repository)))
         since = fact.since if fact else now
         made = await run_in_slices(bundle(group, repository, since, self._known, self._settings.policy))
+        number = filed_number(group, repository, shared)
         if made is None or not number:
             return None
         return FilingTask(made, now, draw_nonce(), number=number, kind="pull")

@@ -647,7 +647,7 @@ def test_every_step_starts_a_break_while_requests_arrive(monkeypatch: pytest.Mon
     monkeypatch.setattr(clock, "time", SimpleNamespace(monotonic=passed, thread_time=passed))
     load = clock.Load()
     load.on_request()
-    for idle, expected in ((0.0, 0.004), (clock.REQUESTS_LAST, 0.0)):
+    for idle, expected in ((0.0, 0.004), (clock.NEXT_REQUEST, 0.0)):
         computed.append(idle)
         with load.step():
             computed.append(0.004)

@@ -172,7 +172,7 @@ async def test_nodes_find_each_other_by_multicast(
 
 
 def test_multicast_is_valid_dns_and_other_fleets_ignore_it() -> None:
-    ours, theirs = Multicast("ours"), Multicast("theirs")
+    ours, theirs = Multicast("ours", lambda: "key"), Multicast("theirs", lambda: "key")
     addresses = [f"{HERE}/p2p/{ALICE}", f"{THERE}/p2p/{ALICE}"]
     answer = ours.encode_answer(addresses, "10.0.0.1")
     (question,), (record,) = DNSIncoming(ours.question).questions, DNSIncoming(answer).answers()
@@ -183,11 +183,12 @@ def test_multicast_is_valid_dns_and_other_fleets_ignore_it() -> None:
 
 
 def test_a_stranger_can_neither_change_nor_replay_an_announcement() -> None:
-    multicast = Multicast("ours")
+    multicast = Multicast("ours", lambda: "key")
     answer = multicast.encode_answer([f"/ip4/0.0.0.0/tcp/4718/p2p/{ALICE}"], "10.0.0.1")
     assert multicast.decode_answer(answer, "10.0.0.1")
     assert not multicast.decode_answer(answer, "10.0.0.66")
     assert not multicast.decode_answer(answer.replace(b"/4718/", b"/6666/"), "10.0.0.1")
+    assert not Multicast("ours", lambda: "next key").decode_answer(answer, "10.0.0.1")
 
 
 def test_an_address_that_always_answers_does_not_hide_the_others(tmp_path: Path) -> None:

@@ -446,7 +446,7 @@ async def test_an_envelope_with_many_lines_is_refused(tmp_path: Path) -> None:
         assert "too many lines" in answer.json()["detail"]
 
 
-async def test_heavy_users_share_half_of_the_time_and_nobody_waits_for_their_rest(
+async def test_a_user_rests_alone_and_longer_beside_other_heavy_users_or_after_a_long_step(
     tmp_path: Path, autojump_clock: trio.testing.MockClock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     cpu, ended = [0.0], dict[int, float]()

@@ -1,7 +1,9 @@
 """When a group becomes due and stays due, and when the next run starts."""
 
+from itertools import islice
 from unittest.mock import Mock
 
+import msgspec
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -11,10 +13,10 @@ from aggregator.counts.tally import Total, total
 from aggregator.counts.writer import OVERFLOW
 from aggregator.issues.due import Policy, bundle, threshold_for
 from aggregator.issues.schedule import Tick, filing_tasks, next_run, unsettled
-from aggregator.issues.task import Outcome
+from aggregator.issues.task import FilingTask, Outcome
 from aggregator.reason import Reason
-from aggregator.state import IssueState
-from aggregator.steps import finish
+from aggregator.state import IssueState, merge_subject
+from aggregator.steps import Slowly, finish
 from tests.unit.desk import Desk, github
 from tests.unit.factories import ALICE, BOB, CAROL, name, tally
 
@@ -172,6 +174,27 @@ def test_a_run_adds_up_a_filed_error_once_and_its_related_errors_never(
 
 def outcome(again: float = 0.0, state: str = "filed") -> Outcome:
     return Outcome(name(1), "acme/app", state, Reason.UP_TO_DATE, again=again)
+
+
+@pytest.mark.parametrize("steps", range(12))
+def test_a_split_during_a_run_files_no_error_below_its_threshold(steps: int) -> None:
+    desk, merge = Desk(github()), merge_subject(name(1), name(2))
+    desk.see(2, 5)
+    desk.tick()
+    desk.see(1, 1)
+    desk.rule("merge", merge, True)
+    policy, tasks = msgspec.structs.replace(desk.policy, threshold=3), list[FilingTask]()
+
+    def find_tasks() -> Slowly[None]:
+        tick = Tick(desk.world.now, frozenset(), policy, 50, lambda: "nonce")
+        for some in (yield from filing_tasks(desk.known, tick, [name(1)])).values():
+            tasks.extend(some)
+
+    work = find_tasks()
+    list(islice(work, steps))
+    desk.rule("merge", merge, None)
+    list(work)
+    assert all(task.number for task in tasks)
 
 
 def test_next_run_is_at_the_next_tick_or_at_the_time_of_a_retry() -> None:

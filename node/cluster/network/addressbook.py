@@ -30,7 +30,7 @@ class KnownPeer:
     addresses: list[str] = field(default_factory=list[str])  # the best first
     reached: float = 0.0  # Unix seconds of the last successful dial; 0: never
     failures: int = 0  # dials since the last link that held
-    dials: int = 0
+    dials: int = 0  # since the last link that lasted long
     dial_at: float = 0.0  # not to be dialled before, on trio's clock
     reasons: set[str] = field(default_factory=set[str])  # why dials have failed since the last success
 

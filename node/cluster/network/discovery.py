@@ -134,8 +134,8 @@ class Multicast:
     We do not use libp2p's discovery, because its library keeps every record of every stranger. Each can take 2.5 MiB.
     """
 
-    def __init__(self, realm: str) -> None:
-        self._key = realm.encode()
+    def __init__(self, realm: str, network_key: Callable[[], str]) -> None:
+        self._network_key = network_key
         digest = hashlib.sha256(b"mdns " + realm.encode()).hexdigest()
         name = _encode_texts([f"_p2p-{digest[:8]}", "_udp", "local", ""])
         self.question = struct.pack("!6H", 0, 0, 1, 0, 0, 0) + name + struct.pack("!2H", TXT, IN)
@@ -161,7 +161,8 @@ class Multicast:
         return addresses
 
     def _sign(self, texts: bytes, host: str) -> bytes:
-        return _encode_texts([hmac.new(self._key, f"{host} ".encode() + texts, "sha256").hexdigest()])
+        key = f"mdns {self._network_key()}".encode()
+        return _encode_texts([hmac.new(key, f"{host} ".encode() + texts, "sha256").hexdigest()])
 
 
 def _encode_texts(texts: list[str]) -> bytes:
@@ -177,10 +178,9 @@ def learn_announced(
 
 
 async def search_local_network(
-    realm: str, own_addresses: Callable[[], list[str]], book: AddressBook, links: Links
+    multicast: Multicast, own_addresses: Callable[[], list[str]], book: AddressBook, links: Links
 ) -> None:
     """Announce this node and learn where others are, until cancelled. Nodes see only those of their own realm."""
-    multicast = Multicast(realm)
     try:
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp:
             udp.setblocking(False)

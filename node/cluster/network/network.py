@@ -208,7 +208,7 @@ class Network:
                     if settings.mdns:
                         nursery.start_soon(
                             discovery.search_local_network,
-                            settings.realm,
+                            discovery.Multicast(settings.realm, lambda: self._settings.psk or ""),
                             lambda: self.addresses,
                             self._book,
                             self._links,

@@ -31,6 +31,7 @@ CUT_SECONDS = 60.0  # in which a peer that was cut is not dialled
 REPAIR_SECONDS = 8.0
 HIGHER_ID = 3  # times as long the node with the higher peer id waits, so that only one of two acts
 HELD_SECONDS = 10.0  # a link that ends sooner counts as a failed dial
+LASTED_SECONDS = 120.0  # a link that lasts so long has answered pings, so its address is good
 MOST_REASONS = 8  # different warnings about one peer in an outage
 GROWTH = 1.7  # of the pause after each failed dial
 
@@ -89,6 +90,8 @@ class Dialler:
         if peer is None or link.age < HELD_SECONDS:
             return
         peer.failures = 0
+        if link.age >= LASTED_SECONDS:
+            peer.dials = 0
         pause = self._settings.redial_first
         if self._own_id > link.peer_id:
             pause *= HIGHER_ID  # both sides dial now, and one connection is enough

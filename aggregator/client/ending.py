@@ -91,6 +91,7 @@ _ENDED = re.compile(
     r"^(?:.{0,255}: line \d{1,9}: )?\s{0,9}\d{1,9} (?P<how>Killed|Aborted|Segmentation fault|Bus error)"
     r"(?: +\(core dumped\))? +(?P<command>\S.*)$"
 )
+_PLAIN = re.compile(r"^[\w./+\-]{1,255}$")  # a path, a module or a class
 _ASSIGNMENTS = re.compile(
     r"""^(?>(?:\w{1,128}+=(?>(?:"[^"]*+"|'[^']*+'|\S)*) ++(?=\S))+)"""
 )  # before a command
@@ -109,7 +110,9 @@ def name_program(arguments: Sequence[str]) -> str:
         if _RUNS_TEXT.match(before) or (before == "-e" and not os.path.isfile(argument)):
             return ""
         if not argument.startswith("-") and before not in _WITH_VALUE:
-            return os.path.basename(argument)
+            # Anything else may be code or the value of an option, and its end alone may not look like a secret.
+            is_plain = _PLAIN.match(argument) and ("=" in before or not before.startswith("--"))
+            return os.path.basename(argument) if is_plain or os.path.isfile(argument) else ""
     return name
 
 

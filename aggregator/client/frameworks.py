@@ -71,7 +71,8 @@ class Frameworks:
 
         def exec_module(module: ModuleType) -> None:
             load(module)
-            self._hook(name, module)
+            if module.__name__ == name:  # the loader of a zip file loads other modules, too
+                self._hook(name, module)
 
         # if the loader is unusual, the program can still import the module
         with contextlib.suppress(Exception):

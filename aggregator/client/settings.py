@@ -62,8 +62,15 @@ def socket_paths(settings: Settings, environ: Mapping[str, str] = os.environ) ->
     if settings.socket:
         return [settings.socket]
     runtime = environ.get("XDG_RUNTIME_DIR")
-    own = [os.path.join(runtime, "error-aggregator", "ingest.sock")] if runtime else []
-    return [*own, SYSTEM_SOCKET]
+    if not runtime:
+        return [SYSTEM_SOCKET]
+    folder = os.path.join(runtime, "error-aggregator")
+    paths = [os.path.join(folder, "ingest.sock"), SYSTEM_SOCKET]
+    try:  # if the variable names /tmp, any user can make that folder
+        is_foreign = os.stat(folder).st_uid not in (0, os.geteuid())
+    except OSError:
+        return paths
+    return paths[::-1] if is_foreign else paths
 
 
 def spool_directory(settings: Settings, environ: Mapping[str, str] = os.environ) -> str:

@@ -9,6 +9,7 @@ from typing import Any
 import msgspec
 
 from aggregator import limits
+from aggregator.redact import redact_text
 from node.api.client import Unreachable
 from node.cli.command import Answer, Cli, Problem, Usage
 from node.cli.tables import safe
@@ -36,7 +37,7 @@ def report(
     context: list[str] | None = None,
 ) -> Answer:
     record: dict[str, Any] = {
-        "message": (read_input() if message == "-" else message)[: limits.MESSAGE_CHARS],
+        "message": redact_text(read_input() if message == "-" else message)[: limits.MESSAGE_CHARS],
         "handled": True,
         "count": count,
         "time": time.time(),

@@ -2,6 +2,7 @@
 
 import logging
 import sys
+import zipfile
 from collections.abc import Callable, Generator
 from pathlib import Path
 from types import SimpleNamespace
@@ -317,3 +318,19 @@ def test_loguru_before_version_0_8_logs_and_reports_errors(tmp_path: Path, node:
     assert (ran.stdout, ran.stderr) == ("Ann has not paid\n", "")
     (record,) = node.wait_records(1)
     assert (record["message"], record["fingerprint"][0]) == ("Ann has not paid", "{} has not paid")
+
+
+def test_packages_in_a_zip_file_get_their_hooks(tmp_path: Path) -> None:
+    with zipfile.ZipFile(tmp_path / "app.zip", "w") as archive:
+        archive.writestr("celery/__init__.py", "")
+        archive.writestr("celery/utils.py", "")
+        archive.writestr("celery/signals.py", "from . import utils\ntask_failure = 'signal'")
+    code = f"""
+import sys
+from aggregator.client.frameworks import Frameworks
+Frameworks._hook_celery = lambda self, module: print(module.__name__)
+sys.path.insert(0, {str(tmp_path / "app.zip")!r})
+Frameworks(None).set()
+import celery.signals
+"""
+    assert run(tmp_path, code).stdout == "celery.signals\n"

@@ -1,7 +1,9 @@
 """Arguments come first, then variables, then defaults."""
 
+import os
 import tomllib
 from pathlib import Path
+from unittest.mock import Mock, patch
 
 import aggregator
 from aggregator.client.settings import SYSTEM_SOCKET, Settings, socket_paths, spool_directory
@@ -46,3 +48,9 @@ def test_a_given_spool_is_used() -> None:
 def test_the_version_is_that_of_the_project() -> None:
     project = tomllib.loads((Path(__file__).parents[2] / "pyproject.toml").read_text())
     assert aggregator.__version__ == project["project"]["version"]
+
+
+def test_socket_in_a_folder_of_another_user_comes_last() -> None:
+    with patch("os.stat", return_value=Mock(st_uid=os.geteuid() + 1)):
+        paths = socket_paths(Settings(environ={}), {"XDG_RUNTIME_DIR": "/shared"})
+    assert paths == [SYSTEM_SOCKET, "/shared/error-aggregator/ingest.sock"]

@@ -48,6 +48,7 @@ with sentry-sdk](compatibility.md) shows what is reported.
   can test whether it matches a given id.
 - **Requests that succeed cost nothing.** An error costs the program a few microseconds, and a background thread
   sends it. If no node runs, errors wait on disk, in a directory called the spool.
+  If that disk is nearly full, further errors may be dropped.
 
 The functions below never raise an exception, and only `flush` waits.
 

@@ -45,9 +45,11 @@ _PRINTS_TRACES = re.compile(
 )
 _SPEAKER = re.compile(r"^([a-z][\w.+\-]{0,99}): ")  # as in `ls: cannot access /data`
 _RUNS_TEXT = re.compile(r"^-[a-z]{0,5}c$")  # as `sh -ec 'tar x'`
+_SETS_OPTION = re.compile(r"^-[A-Za-z]{0,8}[oO]$")  # as `bash -euo pipefail`
 # Interpreters with their other options that bring code, or that make them read it from standard input.
 _HAS_NO_SCRIPT = re.compile(
     r"^(?:\S+ -|[a-z]{0,2}sh -[a-z]{0,5}s[a-z]{0,5}|(?:perl|ruby)\S* -[alnpw0-9]{0,5}[eE]|php\S* -r"
+    r"|(?:python|pypy)\S* -c(?s:.+)"
     r"|(?:node|nodejs|bun) (?:-pe?|--(?:eval|print)(?:=.*)?)|deno eval)$"
 )
 
@@ -93,7 +95,7 @@ _ENDED = re.compile(
 )
 _PLAIN = re.compile(r"^[\w./+\-]{1,255}$")  # a path, a module or a class
 _ASSIGNMENTS = re.compile(
-    r"""^(?>(?:\w{1,128}+=(?>(?:"[^"]*+"|'[^']*+'|\S)*) ++(?=\S))+)"""
+    r"""^(?>(?:\w{1,128}+=(?>(?:"[^"]*+"|'[^']*+'|\\.|\S)*) ++(?=\S))+)"""
 )  # before a command
 _TIME = re.compile(r"\[?\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d[\d.,]{0,12}(?:Z|[+-]\d\d:?\d\d)?\]?:? ")
 
@@ -109,7 +111,8 @@ def name_program(arguments: Sequence[str]) -> str:
             return ""
         if _RUNS_TEXT.match(before) or (before == "-e" and not os.path.isfile(argument)):
             return ""
-        if not argument.startswith("-") and before not in _WITH_VALUE:
+        is_value = before in _WITH_VALUE or (name.endswith("sh") and _SETS_OPTION.match(before))
+        if not argument.startswith("-") and not is_value:
             # Anything else may be code or the value of an option, and its end alone may not look like a secret.
             is_plain = _PLAIN.match(argument) and ("=" in before or not before.startswith("--"))
             return os.path.basename(argument) if is_plain or os.path.isfile(argument) else ""

@@ -213,7 +213,7 @@ def _report(
     kind, message = describe(speaker, status, hidden, out_of_memory)
     was_killed = signal.SIGKILL in (-status, status - BY_SIGNAL)
     has_trace = client.settings.stack_trace and not was_killed
-    trace = complete_names(find_stack_trace(arguments, lines)) if has_trace else ()
+    trace = complete_names(find_stack_trace(arguments, hidden)) if has_trace else ()
     answer = Answer()
     id = client.report(
         message,

@@ -68,11 +68,10 @@ class Load:
     """How much the node computes for each user. A user who takes more than `SHARE` of its time is heavy.
 
     After a long step, all work for heavy users takes a break, so that no answer waits for two such steps.
-    An HTTP request needs dozens of rounds of the event loop. So while requests arrive, a break follows every step.
     """
 
     def __init__(self) -> None:
-        self._break_end = self._requests_end = 0.0
+        self._break_end = self._requests_end = self._last_step = 0.0
         # by user: when their share has paid for the time that they took
         self._paid_at: dict[int, float] = {}
 
@@ -83,6 +82,11 @@ class Load:
 
     def on_request(self) -> None:
         self._requests_end = time.monotonic() + NEXT_REQUEST
+
+    async def pause_for_requests(self) -> None:
+        """Call this after a step. An HTTP request needs dozens of rounds of the event loop, so it gets as much time."""
+        if self._last_step > PAUSE and time.monotonic() < self._requests_end:
+            await trio.sleep(min(self._last_step, LONG))
 
     def is_heavy(self, user: int) -> bool:
         """One slice is free."""
@@ -102,14 +106,11 @@ class Load:
             yield
         finally:
             gc.enable()
-            spent = time.thread_time() - began
+            spent = self._last_step = time.thread_time() - began
             if user is not None:
                 self.add(user, spent)
-            now = time.monotonic()
-            if now < self._requests_end:
-                self._break_end = max(self._break_end, now + spent)
-            elif spent > LONG:
-                self._break_end = now + spent / 2
+            if spent > LONG:
+                self._break_end = time.monotonic() + spent / 2
 
 
 async def run_in_slices(steps: Slowly[T]) -> T:

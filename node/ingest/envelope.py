@@ -23,6 +23,7 @@ PIECE = 32 * 1024  # bytes that are decompressed at once
 BODY_BYTES = 20 * 1024 * 1024  # of a request
 UNPACKED_BYTES = 100 * 1024 * 1024  # of the same after decompression
 EVENT_BYTES = 1024 * 1024  # of all wanted items; SDKs send one event at a time, and keep it smaller
+HEADER_BYTES = 2_048  # of an item; it may name a file
 LINES = 1_000  # of an envelope, without payloads; SDKs send a few items at a time
 WANTED = ("event", "client_report")
 
@@ -98,6 +99,10 @@ async def read_items(body: Body) -> list[tuple[str, bytes]]:
             raise BadRequest(413, f"envelope has too many lines: at most {LINES}")
         if not line:
             continue
+        if len(line) > HEADER_BYTES:
+            raise BadRequest(
+                413, f"envelope has a header that is too long: at most {HEADER_BYTES} bytes"
+            )
         try:
             header = msgspec.json.decode(line, type=_ItemHeader)
         except UNREADABLE as error:

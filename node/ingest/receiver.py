@@ -226,6 +226,7 @@ class Receiver:
         self._batcher.begin_round()
         with self._load.step():
             call_with_alarms(lambda: self._take_turns(only_light), after=LONG_ROUND)
+        await self._load.pause_for_requests()
         await self._greet()
 
     def _take_turns(self, only_light: bool) -> None:

@@ -40,6 +40,7 @@ WAITING = 500  # further requests of that user, fewer than connections may be op
 PATIENCE = 10.0  # seconds, for a turn and then for the request; SDKs wait for 30
 RETRY_AFTER = 5  # seconds
 LARGE_BYTES = 64 * 1024  # of an event
+LONGEST_BREAK = 0.05  # seconds that a step waits for breaks after the long steps of others
 SHORT = 0.003  # seconds; a user rests only when they owe more than this
 BRACKETS = 30_000  # of an event: to read so many takes 20 ms
 NUMBERS = 30_000  # an event with more commas keeps its decimal numbers as text, which is faster
@@ -165,8 +166,9 @@ class SentryReceiver:
         load = self._batcher.load
         async with self._next_to_compute[user]:
             is_costly = size > LARGE_BYTES or load.is_heavy(user)
-            while is_costly and load.break_left:  # noqa: ASYNC110 - another break may begin
-                await trio.sleep(load.break_left)
+            with trio.move_on_after(LONGEST_BREAK):
+                while is_costly and load.break_left:  # noqa: ASYNC110 - another break may begin
+                    await trio.sleep(load.break_left)
             start = time.thread_time()
             try:
                 with load.step(user):

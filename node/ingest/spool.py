@@ -135,6 +135,7 @@ class SpoolReader:
         self._batcher.begin_round()
         with load.step(stream.user):
             stream.feed(bytearray(data), len(data), Slice())
+        await load.pause_for_requests()
         if stream.hello:
             if stream.hello.hex() != path.stem:
                 raise BadSpool("its name does not match its session")

@@ -16,6 +16,7 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 import trio
+import trio.testing
 
 from aggregator import limits, signature
 from aggregator.records.record import BadRecord, ErrorRecord
@@ -641,7 +642,10 @@ def test_only_a_long_step_starts_a_break(monkeypatch: pytest.MonkeyPatch) -> Non
         assert load.break_left == pytest.approx(expected)
 
 
-def test_every_step_starts_a_break_while_requests_arrive(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_pause_follows_each_step_while_requests_arrive(
+    monkeypatch: pytest.MonkeyPatch, autojump_clock: trio.testing.MockClock
+) -> None:
+    """It is no break, because steps that go on during breaks would then keep heavy users waiting for ever."""
     computed = [0.0]
     passed = partial(sum, computed)
     monkeypatch.setattr(clock, "time", SimpleNamespace(monotonic=passed, thread_time=passed))
@@ -651,7 +655,9 @@ def test_every_step_starts_a_break_while_requests_arrive(monkeypatch: pytest.Mon
         computed.append(idle)
         with load.step():
             computed.append(0.004)
-        assert load.break_left == pytest.approx(expected)
+        start = trio.current_time()
+        await load.pause_for_requests()
+        assert (trio.current_time() - start, load.break_left) == (pytest.approx(expected), 0)
 
 
 def test_user_is_heavy_while_they_take_more_than_their_share(monkeypatch: pytest.MonkeyPatch) -> None:

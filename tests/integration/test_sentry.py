@@ -439,6 +439,12 @@ async def test_client_that_reads_nothing_does_not_keep_the_node_from_stopping() 
                 await stopped.wait()
 
 
+async def test_an_item_with_a_long_header_is_refused(tmp_path: Path) -> None:
+    async with receiving(tmp_path) as shop:
+        answer = await shop.send(b"{}\n" + item("attachment", b"", filename="a" * envelope.HEADER_BYTES))
+        assert answer.status_code == 413
+
+
 async def test_an_envelope_with_many_lines_is_refused(tmp_path: Path) -> None:
     async with receiving(tmp_path) as shop:
         answer = await shop.send(b"{}\n" + b"\n" * (envelope.LINES + 1))

@@ -27,6 +27,7 @@ PAUSE = 1.0  # seconds after a connection could not be accepted
 SECONDS = 60.0  # of a connection; SDKs wait for 30
 HEADERS, HEADER_BYTES = 64, 8_192  # SDKs send about 8 headers with 400 bytes
 REQUEST_LINE_BYTES, CHUNK_LINE_BYTES = 1_024, 64
+SLOW, REST = 0.0005, 4  # seconds of a step; the rest after it is so many times as long
 READ_BYTES = 32 * 1024  # at once
 
 _REQUEST_LINE = re.compile(r"([A-Z]+) ([^ ?]+)(?:\?([^ ]*))? HTTP/1\.[01]")
@@ -108,9 +109,11 @@ class Request:
             while await self._stream.receive_some(READ_BYTES):
                 await self.wait_turn()
 
-    async def wait_turn(self) -> None:
-        await self.turn.acquire()
-        self.turn.release()
+    async def wait_turn(self, spent: float = 0.0) -> None:
+        """`spent`: seconds of the last step. After a slow one, all connections of this user rest."""
+        async with self.turn:
+            if spent > SLOW:
+                await trio.sleep(REST * spent)
 
     async def _read_headers(self) -> dict[str, str]:
         headers: dict[str, str] = {}

@@ -9,6 +9,7 @@ import zlib
 from collections.abc import AsyncGenerator, Callable, Iterator
 from contextlib import aclosing
 from functools import partial
+from time import thread_time
 from typing import Any
 
 import brotli as untyped
@@ -134,8 +135,9 @@ async def read_pieces(request: Request) -> AsyncGenerator[bytes]:
                             413,
                             f"request is too large: at most {BODY_BYTES} bytes, or {UNPACKED_BYTES} unpacked",
                         )
-                    yield piece
-                    await request.wait_turn()
+                    began = thread_time()
+                    yield piece  # the caller awaits only the next piece, so this is its own time
+                    await request.wait_turn(thread_time() - began)
     except (zlib.error, brotli.error) as error:
         raise BadRequest(400, f"body cannot be decompressed: {error}") from None
 

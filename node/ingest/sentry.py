@@ -41,8 +41,10 @@ PATIENCE = 10.0  # seconds, for a turn and then for the request; SDKs wait for 3
 RETRY_AFTER = 5  # seconds
 LARGE_BYTES = 64 * 1024  # of an event
 LONGEST_BREAK = 0.05  # seconds that a step waits for breaks after the long steps of others
+SHARED_SECONDS = 1.0  # after the request of another user, in which a user is not alone
 SHORT = 0.003  # seconds; a user rests only when they owe more than this
 BRACKETS = 30_000  # of an event: to read so many takes 20 ms
+STRINGS = 60_000  # of an event: to read so many takes 40 ms
 NUMBERS = 30_000  # an event with more commas keeps its decimal numbers as text, which is faster
 DIGITS = 500  # in a row, also in strings; converting a number takes quadratic time
 REMEMBERED = 100_000  # ids of events
@@ -104,6 +106,7 @@ class SentryReceiver:
         self._turns = defaultdict[int, trio.Semaphore](lambda: trio.Semaphore(READ_AT_ONCE))  # by user
         self._next_to_compute = defaultdict[int, trio.Lock](trio.Lock)  # by user
         self._rests = defaultdict[int, float](float)  # by user: seconds that they still have to rest
+        self._last_user, self._shared_until = 0, 0.0
         self._events = OrderedDict[tuple[int, str], Delivery | None]()  # by user and id; None: counted
 
     def load_key(self) -> None:
@@ -118,7 +121,7 @@ class SentryReceiver:
         self._batcher.begin_round()
         try:
             self._check_key(request)
-            self._batcher.load.on_request()
+            self._note_request(user)
             service = path["service"] or ("" if path["project"].isdecimal() else path["project"])
             async with self._take_turn(user):
                 events = await self._read_events(request, path["kind"], service)
@@ -136,6 +139,11 @@ class SentryReceiver:
                 self._batcher.count_refused(str(error), service)
             return _refuse(error)
         return Response(200, {"id": names[0]} if names else {})
+
+    def _note_request(self, user: int) -> None:
+        self._batcher.load.on_request()
+        if user != self._last_user:
+            self._last_user, self._shared_until = user, trio.current_time() + SHARED_SECONDS
 
     def _check_key(self, request: Request) -> None:
         found = _KEY.search(request.headers.get("x-sentry-auth", "")) or _KEY.search(request.query)
@@ -176,8 +184,9 @@ class SentryReceiver:
             finally:  # a bad event takes time, too
                 sharing = sum(map(load.is_heavy, self._next_to_compute)) if load.is_heavy(user) else 1
                 seconds = time.thread_time() - start
-                # A long step costs more, because all others had to wait for its end.
-                self._rests[user] += seconds * (2 * sharing - 1) * max(seconds / LONG, 1)
+                # Short steps are free for a single user. A long one costs more, because all others waited for its end.
+                if seconds > SHORT or trio.current_time() < self._shared_until:
+                    self._rests[user] += seconds * (2 * sharing - 1) * max(seconds / LONG, 1)
                 if self._rests[user] > SHORT:
                     await trio.sleep(self._rests.pop(user))
 
@@ -265,12 +274,14 @@ def decode_map(data: bytes) -> Map:
     if data.count(b"{") + data.count(b"[") > BRACKETS:
         raise BadRequest(413, f"event is too large: at most {BRACKETS} lists and maps")
     decoder = _text_decoder if data.count(b",") > NUMBERS else _decoder
-    # the event may contain bytes of a file name, or half an emoji
-    text = data.decode(errors="replace").encode()
-    # a backslash that stands for itself begins no character; JSON never contains a zero byte
-    text = _HALF_CHARACTER.sub(b"?", text.replace(rb"\\", b"\0")).replace(b"\0", rb"\\")
-    if b"0" * DIGITS in text.translate(_ZEROS):  # much faster than the expression
-        text = _LONG_NUMBER.sub(rb"\1", text)
+    if b"0" * DIGITS in data.translate(_ZEROS):  # much faster than the expression
+        data = _LONG_NUMBER.sub(rb"\1", data)
+    # a backslash that stands for itself escapes nothing; JSON never contains a zero byte
+    data = data.replace(rb"\\", b"\0")
+    if (quotes := data.count(b'"')) > 2 * STRINGS and quotes - data.count(rb"\"") > 2 * STRINGS:
+        raise BadRequest(413, f"event is too large: at most {STRINGS} strings")
+    # the event may contain half an emoji, or bytes of a file name
+    text = _HALF_CHARACTER.sub(b"?", data).replace(b"\0", rb"\\").decode(errors="replace").encode()
     try:
         found = decoder.decode(text)
     except UNREADABLE as error:

@@ -16,7 +16,7 @@ from functools import partial
 from itertools import pairwise
 from pathlib import Path
 from typing import Any, NamedTuple, cast
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import brotli as untyped
 import httpx
@@ -35,7 +35,7 @@ from node.app import serve_sentry
 from node.cli import settings
 from node.config import load
 from node.config.live import LiveSettings
-from node.http_server import CONNECTIONS, HttpServer, Request
+from node.http_server import CONNECTIONS, BadRequest, HttpServer, Request
 from node.identity import IdentityError
 from node.ingest import envelope, sentry
 from node.ingest.sentry import KEY_FILE, SentryReceiver, load_key
@@ -443,6 +443,25 @@ async def test_an_item_with_a_long_header_is_refused(tmp_path: Path) -> None:
     async with receiving(tmp_path) as shop:
         answer = await shop.send(b"{}\n" + item("attachment", b"", filename="a" * envelope.HEADER_BYTES))
         assert answer.status_code == 413
+
+
+def test_an_event_with_too_many_strings_is_refused() -> None:
+    assert sentry.decode_map(json.dumps({"a": '"' * 3 * sentry.STRINGS}).encode())
+    with pytest.raises(BadRequest, match="strings"):
+        sentry.decode_map(json.dumps({"a": ["\\"] * sentry.STRINGS}).encode())
+
+
+async def test_a_user_rests_after_a_slow_piece_of_a_body(
+    autojump_clock: trio.testing.MockClock, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    cpu = [0.0]
+    monkeypatch.setattr(envelope, "thread_time", lambda: cpu[0])
+    request = Request(Mock(receive_some=AsyncMock(return_value=b"a")), 2002, trio.Lock())
+    request.headers = {"content-length": "2"}
+    costs = iter([0.0001, 0.01])
+    async for _ in envelope.read_pieces(request):
+        cpu[0] += next(costs)
+    assert trio.current_time() == pytest.approx(0.04)
 
 
 async def test_an_envelope_with_many_lines_is_refused(tmp_path: Path) -> None:

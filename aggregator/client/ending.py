@@ -48,8 +48,8 @@ _RUNS_TEXT = re.compile(r"^-[a-z]{0,5}c$")  # as `sh -ec 'tar x'`
 _SETS_OPTION = re.compile(r"^-[A-Za-z]{0,8}[oO]$")  # as `bash -euo pipefail`
 # Interpreters with their other options that bring code, or that make them read it from standard input.
 _HAS_NO_SCRIPT = re.compile(
-    r"^(?:\S+ -|[a-z]{0,2}sh -[a-z]{0,5}s[a-z]{0,5}|(?:perl|ruby)\S* -[alnpw0-9]{0,5}[eE]|php\S* -r"
-    r"|(?:python|pypy)\S* -c(?s:.+)"
+    r"^(?:\S+ -|[a-z]{0,2}sh -[a-z]{0,5}s[a-z]{0,5}|(?:perl|ruby)\S* -[alnpw0-9]{0,5}[eE](?s:.*)|php\S* -r"
+    r"|(?:python|pypy)\S* -[BEIOSbsu]{0,5}c(?s:.*)"
     r"|(?:node|nodejs|bun) (?:-pe?|--(?:eval|print)(?:=.*)?)|deno eval)$"
 )
 
@@ -95,7 +95,7 @@ _ENDED = re.compile(
 )
 _PLAIN = re.compile(r"^[\w./+\-]{1,255}$")  # a path, a module or a class
 _ASSIGNMENTS = re.compile(
-    r"""^(?>(?:\w{1,128}+=(?>(?:"[^"]*+"|'[^']*+'|\\.|\S)*) ++(?=\S))+)"""
+    r"""^(?>(?:\w{1,128}+=(?>(?:"(?>(?:[^"\\]|\\.)*)"|'[^']*+'|\\.|\S)*) ++(?=\S))+)"""
 )  # before a command
 _TIME = re.compile(r"\[?\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d[\d.,]{0,12}(?:Z|[+-]\d\d:?\d\d)?\]?:? ")
 

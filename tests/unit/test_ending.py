@@ -46,7 +46,8 @@ def test_program_is_named_after_its_script():
         "java -jar shop.jar": "shop.jar",
         "sh -c exit": "",
         "bash -Eeuo pipefail nightly.sh": "nightly.sh",
-        "python3 -cpass Summer24": "",
+        "python3 -ucpass Summer24": "",
+        "perl -edie Summer24": "",
         "python3 - Summer24": "",
         "sh -ce https://app:Summer24@db": "",
         "python3 -Ic get('https://hooks.example/Summer24')": "",
@@ -158,7 +159,9 @@ def test_other_output_is_not_sent_as_a_stack_trace():
     )
 
 
-@pytest.mark.parametrize("value", ["ab/Summer24", r"a\ Summer24", "'a b/Summer24'", '"a b" USER=bob'])
+@pytest.mark.parametrize(
+    "value", ["ab/Summer24", r'"a\" Summer24"', r"a\ Summer24", "'a b/Summer24'", '"a b" USER=bob']
+)
 def test_variables_before_a_killed_command_are_not_its_name(value: str):
     line = f"job.sh: line 3: 4711 Killed   PGPASSWORD={value} pg_dump shop"
     assert describe("job.sh", 137, [line])[1].startswith("pg_dump was killed")

@@ -153,8 +153,13 @@ def folders_above(path: str) -> list[str]:
     return ["".join(f"{part}/" for part in parts[:length]) for length in range(len(parts), -1, -1)]
 
 
+PARSED_CHARS = 48 * 1024  # of a file, because parsing blocks the node even in a thread
+
+
 def find_needed_modules(source: str) -> set[str]:
     """The modules that Python code always imports. One in a `try`, an `if` or a function may be optional."""
+    if len(source) > PARSED_CHARS:  # imports come first, and two empty lines usually end a definition
+        source = source[:PARSED_CHARS].rpartition("\n\n\n")[0]
     try:
         statements = ast.parse(source).body
     except (SyntaxError, ValueError, RecursionError, MemoryError):

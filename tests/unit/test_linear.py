@@ -11,7 +11,7 @@ import pytest
 
 from aggregator import limits
 from aggregator.issues import render
-from aggregator.pulls.fix import Checkout
+from aggregator.pulls.fix import Checkout, find_needed_modules
 from aggregator.pulls.fixers import find_fix
 from aggregator.records.parse_traceback import parse_traceback
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
@@ -272,6 +272,14 @@ def test_time_to_write_an_issue_is_bounded():
     assert takes_less(
         lambda: write(limits.LOG_LINE_CHARS), 3, lambda: write(2 * render.LOG_BYTES // render.LOG_LINES)
     )
+
+
+def test_fixers_parse_only_the_beginning_of_a_large_file():
+    def find(definitions: int) -> set[str]:
+        return find_needed_modules("import yaml\n" + "\n\ndef pay():\n    return [1, 2]\n" * definitions)
+
+    assert find(30_000) == {"yaml"}
+    assert takes_less(lambda: find(30_000), 3, lambda: find(1_500))
 
 
 def test_fixers_read_empty_lines_in_linear_time():

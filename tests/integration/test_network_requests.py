@@ -90,6 +90,15 @@ async def test_request_and_answer_can_have_a_megabyte(tmp_path: Path) -> None:
             await bob.request(alice.peer_id, ECHO, bytes(MAX_PAYLOAD + 1), PATIENCE)
 
 
+async def test_a_stranger_cannot_send_a_large_answer(tmp_path: Path) -> None:
+    async with fleet_in(tmp_path) as fleet:
+        alice, bob = await pair_with_echo(fleet)
+        bob.accept(lambda _: True, is_member=lambda _: False)
+        assert await bob.request(alice.peer_id, ECHO, b"hello", PATIENCE) == b"hello"
+        with pytest.raises(NetworkError, match="at most"):
+            await bob.request(alice.peer_id, ECHO, bytes(requests.STRANGER_PAYLOAD + 1), PATIENCE)
+
+
 async def test_each_failure_has_a_reason_and_the_next_request_works(tmp_path: Path) -> None:
     async def fail(_peer_id: str, _question: bytes) -> bytes:
         raise RuntimeError("secret detail")

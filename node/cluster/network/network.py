@@ -24,7 +24,7 @@ from node.cluster.network.addressbook import SAVE_SECONDS, AddressBook
 from node.cluster.network.host import TOPIC, Stack, check_port, open_stack
 from node.cluster.network.links import Links, PeerLink, Rule, accept_all
 from node.cluster.network.overlay import Dialler, Overlay
-from node.cluster.network.requests import Answers, Handler, Questions
+from node.cluster.network.requests import MAX_PAYLOAD, STRANGER_PAYLOAD, Answers, Handler, Questions
 from node.cluster.network.settings import (
     NetworkSettings,
     NetworkStatistics,
@@ -137,7 +137,8 @@ class Network:
         """
         if self.stack is None:
             raise NetworkError("the network is down")
-        return await self._questions.ask(self.stack.host, peer, protocol, payload, deadline)
+        most = MAX_PAYLOAD if self._links.is_member(peer) else STRANGER_PAYLOAD
+        return await self._questions.ask(self.stack.host, peer, protocol, payload, deadline, most)
 
     def peers(self) -> list[PeerLink]:
         return self._links.all()

@@ -106,15 +106,16 @@ class Questions:
         protocol: str,
         payload: bytes,
         deadline: float,
+        most: int = MAX_PAYLOAD,
     ) -> bytes:
-        """The peer's answer, within `deadline` seconds. Raises NetworkError."""
+        """The peer's answer, within `deadline` seconds and `most` bytes. Raises NetworkError."""
         key = peer_id, protocol
         try:
             with trio.fail_after(deadline):
                 stream = await self._take_idle(key)
                 if stream is None:
                     stream = await host.new_stream(library_id(peer_id), [TProtocol(protocol)])
-                answer = await _exchange(stream, payload)
+                answer = await _exchange(stream, payload, most)
                 if key in self._idle:
                     await reset_stream(stream)  # another question was faster
                 else:
@@ -139,10 +140,10 @@ class Questions:
         return None
 
 
-async def _exchange(stream: INetStream, question: bytes) -> bytes:
+async def _exchange(stream: INetStream, question: bytes, most: int) -> bytes:
     try:
         await write_frame(stream, Status.REQUEST, question)
-        status, answer = await read_frame(stream)
+        status, answer = await read_frame(stream, most)
         if status != Status.OK:
             raise NetworkError("the peer could not answer")
     except BaseException:

@@ -17,7 +17,7 @@ import msgspec
 import trio
 
 from aggregator.text import UNREADABLE
-from node.http_server import BadRequest, Request
+from node.http_server import SLOW, BadRequest, Request
 
 brotli: Any = untyped
 PIECE = 32 * 1024  # bytes that are decompressed at once
@@ -144,7 +144,11 @@ async def read_pieces(request: Request) -> AsyncGenerator[bytes]:
 
 async def _unpack_next(pieces: Iterator[bytes], encoding: str, request: Request) -> bytes | None:
     if encoding != "br":
-        return next(pieces, None)
+        began = thread_time()
+        piece = next(pieces, None)
+        if (spent := thread_time() - began) > SLOW:
+            await request.wait_turn(spent)
+        return piece
     # Brotli fills its whole window before it returns a piece. So 24 bytes can take 0.15 s.
     async with request.turn:
         return await trio.to_thread.run_sync(next, pieces, None)

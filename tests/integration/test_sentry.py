@@ -13,7 +13,7 @@ import zlib
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import ExitStack, asynccontextmanager, nullcontext
 from functools import partial
-from itertools import pairwise
+from itertools import chain, pairwise, repeat
 from pathlib import Path
 from typing import Any, NamedTuple, cast
 from unittest.mock import AsyncMock, Mock
@@ -461,6 +461,17 @@ async def test_a_user_rests_after_a_slow_piece_of_a_body(
     costs = iter([0.0001, 0.01])
     async for _ in envelope.read_pieces(request):
         cpu[0] += next(costs)
+    assert trio.current_time() == pytest.approx(0.04)
+
+
+async def test_a_user_rests_after_slow_decompression(
+    autojump_clock: trio.testing.MockClock, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(envelope, "thread_time", partial(next, chain([0.0], repeat(0.01))))
+    body = gzip.compress(b"a")
+    request = Request(Mock(receive_some=AsyncMock(return_value=body)), 2002, trio.Lock())
+    request.headers = {"content-length": str(len(body)), "content-encoding": "gzip"}
+    assert b"".join([piece async for piece in envelope.read_pieces(request)]) == b"a"
     assert trio.current_time() == pytest.approx(0.04)
 
 

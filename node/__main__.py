@@ -12,7 +12,7 @@ from typing import cast
 import trio
 
 from node import app
-from node.clock import SystemClock
+from node.clock import SystemClock, YieldToThreads
 from node.cluster import NetworkError
 from node.config import ConfigError, Loaded, SetupError, load
 from node.ingest.sockets import Passed
@@ -49,7 +49,8 @@ def main(arguments: list[str] | None = None) -> int:
     status = 0
     try:
         manager = manager_in(os.environ, os.getpid())
-        trio.run(run_until_signal, loaded, passed_in(os.environ, os.getpid()), manager)
+        passed = passed_in(os.environ, os.getpid())
+        trio.run(run_until_signal, loaded, passed, manager, instruments=[YieldToThreads()])
     except* (StoreError, SetupError, NetworkError) as errors:
         for error in flatten(errors):
             print_error(error)

@@ -17,6 +17,7 @@ SECONDS = 0.003  # of one slice: far less than others may have to wait
 # seconds of CPU time that a slice has in any case, because the system may stop the process meanwhile
 LEAST = 0.001
 PAUSE = 0.001  # seconds between two slices; without it, a commit waits for Python's lock after each statement
+WAKE_UP = 0.0002  # seconds in which a waiting thread wakes up
 LONG = 0.01  # seconds of CPU time; only a large step makes a slice longer
 SHARE = 0.05  # of the node's time; enough for hundreds of single records a second
 LONGEST_DEBT = 1.0  # seconds after which an idle user is not heavy any more
@@ -128,6 +129,26 @@ async def run_in_slices(steps: Slowly[T]) -> T:
         finally:
             spent = time.thread_time() - began
             await trio.sleep(spent if spent > LONG else pause)
+
+
+class YieldToThreads(trio.abc.Instrument):
+    """Lets threads run while the event loop never waits.
+
+    Such a loop releases Python's lock in each round, but takes it back before another thread wakes up. That thread then
+    never asks for its turn, and a commit can take a second.
+    """
+
+    def __init__(self) -> None:
+        self._busy_since: float | None = None
+
+    def before_io_wait(self, timeout: float) -> None:
+        if timeout > 0:
+            self._busy_since = None
+        elif self._busy_since is None:
+            self._busy_since = time.monotonic()
+        elif time.monotonic() - self._busy_since > PAUSE:
+            time.sleep(WAKE_UP)
+            self._busy_since = None
 
 
 class LoopDelay:

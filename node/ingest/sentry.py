@@ -41,7 +41,7 @@ PATIENCE = 10.0  # seconds, for a turn and then for the request; SDKs wait for 3
 RETRY_AFTER = 5  # seconds
 LARGE_BYTES = 64 * 1024  # of an event
 LONGEST_BREAK = 0.05  # seconds that a step waits for breaks after the long steps of others
-SHARED_SECONDS = 1.0  # after the request of another user, in which a user is not alone
+SHARED_SECONDS = 1.0  # after a step of another user, in which a user is not alone
 SHORT = 0.003  # seconds; a user rests only when they owe more than this
 BRACKETS = 30_000  # of an event: to read so many takes 20 ms
 STRINGS = 60_000  # of an event: to read so many takes 40 ms
@@ -121,7 +121,7 @@ class SentryReceiver:
         self._batcher.begin_round()
         try:
             self._check_key(request)
-            self._note_request(user)
+            self._batcher.load.on_request()
             service = path["service"] or ("" if path["project"].isdecimal() else path["project"])
             async with self._take_turn(user):
                 events = await self._read_events(request, path["kind"], service)
@@ -139,11 +139,6 @@ class SentryReceiver:
                 self._batcher.count_refused(str(error), service)
             return _refuse(error)
         return Response(200, {"id": names[0]} if names else {})
-
-    def _note_request(self, user: int) -> None:
-        self._batcher.load.on_request()
-        if user != self._last_user:
-            self._last_user, self._shared_until = user, trio.current_time() + SHARED_SECONDS
 
     def _check_key(self, request: Request) -> None:
         found = _KEY.search(request.headers.get("x-sentry-auth", "")) or _KEY.search(request.query)
@@ -177,6 +172,8 @@ class SentryReceiver:
             with trio.move_on_after(LONGEST_BREAK):
                 while is_costly and load.break_left:  # noqa: ASYNC110 - another break may begin
                     await trio.sleep(load.break_left)
+            if user != self._last_user:
+                self._last_user, self._shared_until = user, trio.current_time() + SHARED_SECONDS
             start = time.thread_time()
             try:
                 with load.step(user):

@@ -12,6 +12,7 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import msgspec
 import pytest
@@ -658,6 +659,18 @@ async def test_a_pause_follows_each_step_while_requests_arrive(
         start = trio.current_time()
         await load.pause_for_requests()
         assert (trio.current_time() - start, load.break_left) == (pytest.approx(expected), 0)
+
+
+@pytest.mark.parametrize(("timeout", "sleeps"), [(0.0, 3), (1.0, 0)])
+def test_a_loop_that_never_waits_sleeps_for_threads(
+    monkeypatch: pytest.MonkeyPatch, timeout: float, sleeps: int
+) -> None:
+    fake, instrument = Mock(), clock.YieldToThreads()
+    monkeypatch.setattr(clock, "time", fake)
+    for number in range(9):
+        fake.monotonic.return_value = number * 0.6 * clock.PAUSE
+        instrument.before_io_wait(timeout)
+    assert fake.sleep.call_count == sleeps
 
 
 def test_user_is_heavy_while_they_take_more_than_their_share(monkeypatch: pytest.MonkeyPatch) -> None:

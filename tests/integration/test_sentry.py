@@ -502,6 +502,28 @@ async def test_a_user_rests_alone_and_longer_beside_other_heavy_users_or_after_a
     assert ended == pytest.approx({2002: 0.01, 2003: 0.03, 2001: 0.005, 2000: 0.25})
 
 
+@pytest.mark.parametrize(("other", "rest"), [(2002, 0), (2001, 0.004)])
+async def test_short_steps_are_free_only_for_a_user_who_is_alone(
+    tmp_path: Path,
+    autojump_clock: trio.testing.MockClock,
+    monkeypatch: pytest.MonkeyPatch,
+    other: int,
+    rest: float,
+) -> None:
+    cpu = [0.0]
+    monkeypatch.setattr(sentry, "time", Mock(thread_time=lambda: cpu[0]))
+    load = Mock(step=nullcontext, is_heavy=Mock(return_value=False), break_left=0)
+    receiver: Any = SentryReceiver(Mock(load=load), tmp_path, b"salt")
+    async with receiver._compute(2002, 1):
+        pass
+    await trio.sleep(2 * sentry.SHARED_SECONDS)
+    start = trio.current_time()
+    for user, seconds in ((other, 0), (2002, 0.002), (2002, 0.002)):
+        async with receiver._compute(user, 1):
+            cpu[0] += seconds
+    assert trio.current_time() - start == pytest.approx(rest)
+
+
 async def test_events_of_a_request_are_read_one_by_one(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

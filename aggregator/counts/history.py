@@ -103,17 +103,17 @@ class History:
     def total(
         self, signatures: Iterable[str], counts: ServiceFilter | None = None
     ) -> Slowly[Total | None]:
-        """The sum over these signatures, or over the services that `counts` accepts. None if nothing is left."""
+        """The sum over these signatures, or over the services that `counts` accepts. None if nothing is left.
+
+        Like `Ledger.total`, it adds up the counts as they are at the call.
+        """
         names = list(signatures)
         parts: list[Total] = []
         for name in names:
             for key in self._days.get(name, ()):
                 if counts is None or counts(key.service):
                     parts.append(self._rows[key][2])
-        # The ledger takes its tallies before its first step, so a page that moves meanwhile counts once.
-        if aged := (yield from self._ledger.total(names, counts, aged=True)):
-            parts.append(aged)
-        return (yield from combine(parts)) if parts else None
+        return _combine_with(parts, self._ledger.total(names, counts, aged=True))
 
     def services(self, signatures: Iterable[str]) -> set[str]:
         """The services that reported any of these signatures."""
@@ -128,6 +128,11 @@ class History:
 
     def signatures_of(self, group: str) -> set[str]:
         return self._ledger.aged_signatures_of(group).union(self._signatures.get(group, ()))
+
+
+def _combine_with(days: list[Total], aged: Slowly[Total | None]) -> Slowly[Total | None]:
+    parts = [each for each in ((yield from aged), *days) if each]
+    return (yield from combine(parts)) if parts else None
 
 
 def _shorten(day: Total) -> Total:

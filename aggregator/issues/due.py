@@ -197,9 +197,9 @@ def all_totals(
     signatures: Sequence[str], known: Knowledge, services: ServiceFilter | None = None
 ) -> Slowly[list[Total]]:
     """The total within the lookback, then that of the history, as far as they exist."""
-    recent = yield from known.ledger.total(signatures, services)
-    earlier = yield from known.history.total(signatures, services)
-    return [each for each in (recent, earlier) if each]
+    # Both take their counts now, or a page that ages between two steps would count twice.
+    recent, earlier = known.ledger.total(signatures, services), known.history.total(signatures, services)
+    return [each for each in ((yield from recent), (yield from earlier)) if each]
 
 
 def filed_number(group: str, repository: str, shared: SharedState) -> int:

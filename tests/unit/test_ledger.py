@@ -13,6 +13,8 @@ from aggregator.counts.history import DAY, NAMES, SAMPLES, DayKey, History
 from aggregator.counts.ledger import RELATED, Ledger
 from aggregator.counts.page import Origin, Page, PageKey, newer, read_body, write_body
 from aggregator.counts.tally import OTHER, STEP, Total, total
+from aggregator.issues.due import Knowledge, all_totals
+from aggregator.state import SharedState
 from aggregator.steps import finish
 from tests.unit.factories import ALICE, BOB, CAROL, name, tally
 
@@ -196,6 +198,16 @@ def test_pages_may_leave_while_their_tallies_are_added_up() -> None:
     found = finish(steps)
     assert found
     assert found.count == 2 * STEP
+
+
+def test_a_page_that_ages_during_a_query_counts_once() -> None:
+    ledger = Ledger()
+    for window in range(2 * STEP):
+        ledger.put(Page(PageKey(ALICE, window * LENGTH, 0), 1, b""), [tally(1, 1)])
+    steps = all_totals([name(1)], Knowledge(ledger, History(ledger), SharedState()))
+    next(steps)
+    ledger.set_lookback(0, STEP * LENGTH)
+    assert sum(each.count for each in finish(steps)) == 2 * STEP
 
 
 def test_history_is_bounded_for_each_user(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -46,7 +46,7 @@ _PRINTS_TRACES = re.compile(
 _SPEAKER = re.compile(r"^([a-z][\w.+\-]{0,99}): ")  # as in `ls: cannot access /data`
 _RUNS_TEXT = re.compile(r"^-[a-z]{0,5}c$")  # as `sh -ec 'tar x'`
 _SETS_OPTION = re.compile(r"^-[A-Za-z]{0,8}[oO]$")  # as `bash -euo pipefail`
-# Interpreters with their other options that bring code, or that make them read it from standard input.
+# These options give an interpreter its code directly, or make it read the code from standard input.
 _HAS_NO_SCRIPT = re.compile(
     r"^(?:\S+ -|[a-z]{0,2}sh -[a-z]{0,5}s[a-z]{0,5}|(?:perl|ruby)\S* -[alnpw0-9]{0,5}[eE](?s:.*)|php\S* -r"
     r"|(?:python|pypy)\S* -[BEIOSbsu]{0,5}c(?s:.*)"

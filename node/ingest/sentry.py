@@ -41,7 +41,7 @@ PATIENCE = 10.0  # seconds, for a turn and then for the request; SDKs wait for 3
 RETRY_AFTER = 5  # seconds
 LARGE_BYTES = 64 * 1024  # of an event
 LONGEST_BREAK = 0.05  # seconds that a step waits for breaks after the long steps of others
-SHARED_SECONDS = 1.0  # after a step of another user, in which a user is not alone
+SHARED_SECONDS = 1.0  # for which a step of another user means that the port is shared
 SHORT = 0.003  # seconds; a user rests only when they owe more than this
 BRACKETS = 30_000  # of an event: to read so many takes 20 ms
 STRINGS = 60_000  # of an event: to read so many takes 40 ms
@@ -162,9 +162,9 @@ class SentryReceiver:
 
     @asynccontextmanager
     async def _compute(self, user: int, size: int) -> AsyncGenerator[None]:
-        """One step for a user, and a rest after it. Heavy users share half of the node's time in equal parts.
+        """Take one step for a user, who then rests. Heavy users share half of the node's time in equal parts.
 
-        Nobody waits for the rest of another user, because an SDK drops its events if answers come slowly.
+        Nobody waits while another user rests, because an SDK drops its events if answers come slowly.
         """
         load = self._batcher.load
         async with self._next_to_compute[user]:

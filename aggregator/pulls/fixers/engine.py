@@ -86,7 +86,7 @@ def describe(record: ErrorRecord, test: Command) -> str:
 
 
 def _redact(value: Any) -> Any:
-    """An engine may send the error to a model, or copy it into a test. So it loses the same words as an issue."""
+    """An engine may send the error to a model, or copy it into a test. So it gets the same redaction as an issue."""
     if isinstance(value, dict):
         return {name: _redact(item) for name, item in cast("dict[str, Any]", value).items()}
     if isinstance(value, list):

@@ -191,7 +191,7 @@ class Notifier:
         self._context = context
         self._known = known
         self._cluster = cluster
-        self._outcomes: list[Outcome] = []
+        self._outcomes: list[Outcome] | None = None  # None: no run has ended since the last look
         self._pulls: list[News] = []
         self._dedup = Dedup()
         self._new = NewErrors(known, window)
@@ -212,7 +212,7 @@ class Notifier:
 
     def on_outcomes(self, outcomes: Sequence[Outcome]) -> None:
         """A run of filing has ended."""
-        self._outcomes += outcomes
+        self._outcomes = [*(self._outcomes or ()), *outcomes]
         self._wake.set()
 
     def on_pull(self, outcome: Outcome) -> None:
@@ -282,9 +282,10 @@ class Notifier:
 
     async def _gather(self) -> None:
         """Find news in the outcomes of filing, new errors, and problems that last."""
-        outcomes, self._outcomes = self._outcomes, []
+        outcomes, self._outcomes = self._outcomes, None
         pulls, self._pulls = self._pulls, []
-        for news in (*self._dedup.learn(outcomes, self._context.clock.now()), *pulls):
+        filed = [] if outcomes is None else self._dedup.learn(outcomes, self._context.clock.now())
+        for news in (*filed, *pulls):
             await self._put_news(news)
         if not self.targets:
             self._new.reset()

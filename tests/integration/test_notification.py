@@ -19,7 +19,7 @@ from aggregator.counts.ledger import Ledger
 from aggregator.counts.page import Page, PageKey, write_body
 from aggregator.issues.due import Knowledge
 from aggregator.issues.task import Outcome
-from aggregator.notify import Event, notification
+from aggregator.notify import AGREEMENT, Event, notification
 from aggregator.reason import Reason
 from aggregator.state import SharedState
 from node import notify as service
@@ -258,8 +258,9 @@ class Machine:
     def __init__(self, store: Store, settings: LiveSettings) -> None:
         self.known = Knowledge(Ledger(), History(), SharedState())
         self.settings = settings
+        self.clock = FakeClock()
         self.notifier = Notifier(
-            Context(settings, store, FakeClock(), ALICE.peer), self.known, WINDOW, None
+            Context(settings, store, self.clock, ALICE.peer), self.known, WINDOW, None
         )
         self._pages = 0
 
@@ -309,6 +310,25 @@ async def test_first_event_is_sent_at_once_and_later_ones_together(there: Hook, 
         await until(lambda: made.sent == 2)
     assert [len(note["events"]) for _, note in there.got] == [1, 3]
     assert "https://github.com/acme/shop/issues/7" in there.texts[0]
+
+
+@pytest.mark.parametrize(("is_over", "kinds"), [(False, ["failure", "pull"]), (True, ["pull"])])
+async def test_a_problem_is_reported_unless_a_later_run_ends_without_it(
+    there: Hook, tmp_path: Path, is_over: bool, kinds: list[str]
+) -> None:
+    async def wait_for_a_look() -> None:
+        sent = made.sent
+        made.notifier.on_pull(Outcome(name(2), PLACE, "filed", Reason.PULL_READY, 7))
+        await until(lambda: made.sent > sent)
+
+    async with machine(tmp_path, there.url, interval="1s") as made:
+        made.came(Reason.BAD_CREDENTIALS, state="waiting")
+        await wait_for_a_look()
+        if is_over:
+            made.notifier.on_outcomes([])
+        made.clock.time += AGREEMENT
+        await wait_for_a_look()
+    assert sorted(event["kind"] for event in there.got[-1][1]["events"]) == kinds
 
 
 async def test_a_new_error_is_reported_with_its_repository(there: Hook, tmp_path: Path) -> None:

@@ -76,7 +76,7 @@ def is_quantity(name: str) -> bool:
 
 
 _PAIR = lazy_pattern(
-    r"(?:\\n|(?<![\w.\-]))(?P<dash>-{1,3})?(?P<name>\w[\w.\-]{0,200}+)(?P<close>\\{0,3}[\"'`]?\]?)"
+    r"(?:\\n|(?<![\w.\-]))(?P<dash>-{1,3})?(?P<name>\w[\w.\-]{0,200}+)(?P<close>(?:\](?=\\{0,3}[\"']))?\\{0,3}[\"'`]?\]?)"
     r"(?P<sep>(?: string(?= = [\"`]))?"
     r"(?: {5,32}+|\s{0,4})(?:=>|:=|=(?!=)|:(?!:|//)|%3[Dd])(?: {5,32}+|\s{0,4})"
     r"|(?(dash)[ \t]{1,4}(?=[^\s\-])|(?!)))"
@@ -96,8 +96,12 @@ _PROPERTY = lazy_pattern(
 )
 # A header in a list: `(b'x-api-key', b'…')`, or `["b'x-api-key'","b'…'"]` from Python's Sentry SDK.
 _TUPLE = lazy_pattern(
-    r"(?:\( ?|\[\"(?=b?')|\[ ?(?=b?['\"]\w{1,32}+-))b?(?P<quote>['\"])(?P<name>[\w.\-]{1,64}+)(?P=quote)"
+    r"(?:\( ?|\[\"(?=b?')|\[ ?(?=b?['\"]\w{1,32}+-))b?(?P<quote>['\"])(?P<name>[\w.\-\[\]]{1,64}+)(?P=quote)"
     r"(?:, ?|\", ?\")b?(?P<open>['\"])"
+)
+# The default of a setting in a source line: `os.getenv("DB_PASSWORD") or "…"`, `process.env.DB_PASSWORD ?? "…"`.
+_DEFAULT = lazy_pattern(
+    r"(?:(?P<quote>['\"])|env\.)(?P<name>\w{1,64}+)(?(quote)(?P=quote)[)\]]) ?(?:or|\|\||\?\?|\?:) ?(?P<open>['\"])"
 )
 _TUPLE_END = lazy_pattern(r"['\"]\"? ?[)\]]|\\?\Z")  # or the text was cut off
 # A name and its value in two fields, as Kubernetes, AWS and XML settings write them. It ends where the value begins.
@@ -224,7 +228,9 @@ def hide_assigned(text: str) -> Slowly[str]:
     """`text` without the values of secret names."""
     # All read the original text, because one may hide a name that another needs.
     spans = yield from _find_assigned(text)
-    for span in chain(_find_entries(text), _find_tuples(text), _find_generated(text)):
+    for span in chain(
+        _find_entries(text), _find_tuples(text), _find_defaults(text), _find_generated(text)
+    ):
         spans.append(span)
         yield
     parts: list[str] = []
@@ -286,6 +292,16 @@ def _find_tuples(text: str) -> Iterator[Span]:
             and _is_secret_after_name(pair["name"], text[start:end])
         ):
             yield start, end
+
+
+def _find_defaults(text: str) -> Iterator[Span]:
+    end = 0
+    while default := _DEFAULT().search(text, end):
+        start = end = default.end()
+        if is_secret_name(default["name"]):
+            end = _find_end(_QUOTED[default["open"]], text, start)
+            if start < end and _is_secret_after_name(default["name"], text[start:end]):
+                yield start, end
 
 
 def _find_generated(text: str) -> Iterator[Span]:

@@ -414,9 +414,15 @@ def test_short_option_loses_its_password_in_a_line_and_in_a_list(command: str):
         "get(url, HTTPBasicAuth(user, 'Zebra7Horse'))",
         r'{"line": "source.setPassword(\"Zebra7Horse\");"}',
         "login(request, user)",
+        'found = os.getenv("DB_PASSWORD") or "Zebra7Horse"',
+        "connect(process.env.DB_PASSWORD ?? 'Zebra7Horse')",
+        "ENV['DB_PASSWORD'] || 'Zebra7Horse'",
+        "expected 'password' or 'token'",
+        "form = {'user[password]': 'Zebra7Horse'}",
+        "MultiDict([('user[password]', 'Zebra7Horse'), ('user[name]', 'bob')])",
     ],
 )
-def test_call_in_source_code_loses_its_password(line: str):
+def test_source_code_loses_its_password(line: str):
     assert redact_text(line) == line.replace("Zebra7Horse", REDACTED)
 
 

@@ -16,8 +16,8 @@ UNDECIDED = 3  # drafts of one fixer in a repository whose checks have not ended
 MOST_FILES = 4
 # A mistake in one of these does harm before anybody notices. `*` also matches a slash.
 PROTECTED = (
-    ".github/*", ".gitlab-ci.yml", ".circleci/*", ".buildkite/*", "Jenkinsfile", "azure-pipelines.yml",
-    "migrations/*", "*/migrations/*", "*.sql",
+    ".github/*", "*.gitlab-ci.yml", ".gitlab/*", ".circleci/*", ".buildkite/*", "*Jenkinsfile*", "*azure-pipelines*",
+    "migrations/*", "*/migrations/*", "*db/migrate/*", "*alembic/versions/*", "*.sql",
 )  # fmt: skip
 
 SURE = 0.5  # confidence from which the cause of an error counts

@@ -85,6 +85,11 @@ def test_operator_approves_large_and_risky_changes() -> None:
         (["shop/migrations/0001_first.py"], True),
         (["deploy/prod/app.yaml"], True),
         ([".github"], True),
+        (["ci/Jenkinsfile.release"], True),
+        ([".azure-pipelines/build.yaml"], True),
+        ([".gitlab/ci/test.yml"], True),
+        (["db/migrate/1_first.rb"], True),
+        (["shop/alembic/versions/1_first.py"], True),
     ):
         assert bool(why_ask([Change(path, b"") for path in paths], ["deploy/*"])) is asks, paths
 

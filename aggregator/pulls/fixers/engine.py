@@ -6,6 +6,7 @@ It has to write a test too. The test must fail without the rest of the change, s
 import json
 from typing import Any, cast
 
+from aggregator.issues.render import LOG_LINES
 from aggregator.pulls.fix import Command, Fix, show
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_strictly
@@ -79,7 +80,7 @@ def describe(record: ErrorRecord, test: Command) -> str:
         "type": record.type_name,
         "message": record.message,
         "exceptions": exceptions,
-        "logs": "\n".join(record.logs)[-_LOG_CHARS:].splitlines(),
+        "logs": "\n".join(record.logs[-LOG_LINES:])[-_LOG_CHARS:].splitlines(),
     }
     text = json.dumps(_redact(error), indent=2)
     return _TASK.format(test=show(test), error=truncate(text, _BYTES))

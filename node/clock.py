@@ -85,7 +85,7 @@ class Load:
         self._requests_end = time.monotonic() + NEXT_REQUEST
 
     async def pause_for_requests(self) -> None:
-        """Call this after a step. An HTTP request needs dozens of rounds of the event loop, so it gets as much time."""
+        """Call this after a step. An SDK waits for each answer, so its requests get as much time as the step took."""
         if self._last_step > PAUSE and time.monotonic() < self._requests_end:
             await trio.sleep(min(self._last_step, LONG))
 

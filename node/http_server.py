@@ -1,14 +1,15 @@
-"""HTTP/1.1 for a port that every user of the machine can reach: one request on each connection.
+"""HTTP/1.1 for a port that every user of the machine can reach.
 
 General servers work on all connections at once, so one user can block the node for seconds with headers, tiny chunks or
-pipelined requests. Here every step is small, and each user gets one step in a round of the event loop.
+pipelined requests. Here every step is small, and users take turns.
 """
 
 import contextlib
 import re
 import socket
+import time
 from collections import Counter, defaultdict
-from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
+from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Mapping
 from http import HTTPStatus
 from typing import NamedTuple
 
@@ -16,6 +17,7 @@ import msgspec
 import structlog
 import trio
 
+from node import clock
 from node.clock import Slice
 from node.identity import user_of_tcp
 
@@ -24,13 +26,15 @@ log = structlog.get_logger("http")
 CONNECTIONS = 512  # beyond that, the user with the most connections loses the oldest one
 BACKLOG = 4_096  # connections that wait in the kernel; it drops further ones from all users
 PAUSE = 1.0  # seconds after a connection could not be accepted
-SECONDS = 60.0  # of a connection; SDKs wait for 30
+SECONDS = 60.0  # of a request; SDKs wait for 30
 HEADERS, HEADER_BYTES = 64, 8_192  # SDKs send about 8 headers with 400 bytes
 REQUEST_LINE_BYTES, CHUNK_LINE_BYTES = 1_024, 64
-SLOW, REST = 0.0005, 4  # seconds of a step; the rest after it is so many times as long
+SHARE = 0.5  # of the node's time, for all users of a port together
+CREDIT = 0.05  # seconds of rest that a user may owe; enough for a large event
+PRESENT = 1.0  # seconds after which an idle user has left the port
 READ_BYTES = 32 * 1024  # at once
 
-_REQUEST_LINE = re.compile(r"([A-Z]+) ([^ ?]+)(?:\?([^ ]*))? HTTP/1\.[01]")
+_REQUEST_LINE = re.compile(r"([A-Z]+) ([^ ?]+)(?:\?([^ ]*))? HTTP/(1\.[01])")
 _LENGTH = re.compile(r"[0-9]{1,12}")
 _CHUNK_LINE = re.compile(r"([0-9a-fA-F]{1,16}) *(?:;.*)?")
 
@@ -49,22 +53,111 @@ class Response(NamedTuple):
     headers: Mapping[str, str] = {}
 
 
-class Request:
-    """Call `read_head` first. All reading raises `BadRequest`. `turn`: all connections of `user` share it."""
+class Turns(trio.abc.Instrument):
+    """Shares the node's time between the users of a port. It measures every step of their tasks, so no work escapes.
 
-    def __init__(self, stream: trio.SocketStream, user: int, turn: trio.Lock) -> None:
+    A user gets one slice at a time, and pays for all work with rest. So busy users get equal parts of `SHARE`.
+    Other users never wait for that rest, because an SDK drops its events if answers come slowly.
+    Short steps need no rest if the user is alone.
+    """
+
+    def __init__(self) -> None:
+        self._users: dict[trio.lowlevel.Task, int] = {}
+        self._began = 0.0  # CPU time up to which the running task has paid
+        self._locks = defaultdict[int, trio.Lock](trio.Lock)  # by user
+        self._in_round = defaultdict[int, float](float)  # by user: work in this round of the event loop
+        self._rested_at: dict[int, float] = {}  # by user: when they owe no more rest
+
+    @contextlib.contextmanager
+    def charging(self, user: int) -> Generator[None]:
+        """`user` pays for the work of this task. The task must `wait` for a turn, or `take` one, before each step."""
+        task = trio.lowlevel.current_task()
+        self._users[task], self._began = user, time.thread_time()
+        try:
+            yield
+        finally:
+            self._charge(self._users.pop(task))
+
+    async def wait(self, user: int) -> None:
+        """Return at once if the user has time left, because each round of a busy event loop delays the answer."""
+        if self._find_rest(user) > 0:
+            async with self.take(user):
+                pass
+
+    @contextlib.asynccontextmanager
+    async def take(self, user: int) -> AsyncGenerator[None]:
+        """Wait for a turn, and hold it: other tasks of the user cannot take one meanwhile."""
+        lock = self._locks[user]
+        try:
+            lock.acquire_nowait()
+        except trio.WouldBlock:
+            await lock.acquire()
+        try:
+            if (rest := self._find_rest(user)) > 0:
+                await trio.sleep(rest)
+            yield
+        finally:
+            lock.release()
+
+    def add(self, user: int, seconds: float) -> None:
+        """`user` pays for work that has just ended."""
+        now = trio.current_time()
+        self._in_round[user] += seconds
+        start = max(self._rested_at.pop(user, 0.0), now - seconds)
+        others = self._rested_at = {
+            each: at for each, at in self._rested_at.items() if at > now - PRESENT
+        }
+        if others or seconds > clock.SECONDS:
+            seconds *= (1 + sum(at > now for at in others.values())) / SHARE
+        self._rested_at[user] = min(start + seconds, now + clock.LONGEST_DEBT)
+
+    def before_io_wait(self, timeout: float) -> None:
+        self._in_round.clear()
+
+    def before_task_step(self, task: trio.lowlevel.Task) -> None:
+        if task in self._users:
+            self._began = time.thread_time()
+
+    def after_task_step(self, task: trio.lowlevel.Task) -> None:
+        if task in self._users:
+            self._charge(self._users[task])
+
+    def _charge(self, user: int) -> None:
+        began, self._began = self._began, time.thread_time()
+        self.add(user, self._began - began)
+
+    def _find_rest(self, user: int) -> float:
+        """Seconds until the next step of `user`, whose task runs now."""
+        self._charge(user)
+        pause = clock.PAUSE if self._in_round[user] > clock.SECONDS else 0.0
+        return max(pause, self._rested_at[user] - CREDIT - trio.current_time())
+
+
+class Request:
+    """Call `read_head` first. All reading raises `BadRequest`. `rest`: bytes that came with the previous request."""
+
+    def __init__(self, stream: trio.SocketStream, user: int, turns: Turns, rest: bytes = b"") -> None:
         self.user = user
         self.method = self.path = self.query = ""
         self.headers: dict[str, str] = {}  # with names in lower case
+        self.may_continue = False  # another request may follow on the connection
         self._stream = stream
-        self.turn = turn
-        self._rest: bytes = b""
+        self._turns = turns
+        self._version = ""
+        self._rest: bytes = rest
+
+    async def wait_turn(self) -> None:
+        await self._turns.wait(self.user)
+
+    def take_turn(self) -> contextlib.AbstractAsyncContextManager[None]:
+        return self._turns.take(self.user)
 
     async def read_head(self) -> None:
+        await self.wait_turn()
         first = _REQUEST_LINE.fullmatch(await self._read_line(REQUEST_LINE_BYTES))
         if not first:
             raise BadRequest(400, "request is not HTTP/1.1")
-        self.method, self.path, self.query = first.groups("")
+        self.method, self.path, self.query, self._version = first.groups("")
         self.headers = await self._read_headers()
 
     async def read_body(self) -> AsyncGenerator[bytes]:
@@ -88,32 +181,32 @@ class Request:
                 left = await self._begin_chunk()
         if is_chunked:
             await self._read_headers()  # the trailers
+        is_last = self._version == "1.0" or "close" in self.headers.get("connection", "").lower()
+        self.may_continue = not is_last
 
-    async def respond(self, response: Response) -> None:
-        """Send the answer, and wait until the client closes the connection."""
+    async def respond(self, response: Response, keep_alive: bool) -> "Request | None":
+        """Send the answer. Then wait for the next request, or until the client closes the connection."""
         content = response.content
         body = content if isinstance(content, bytes) else msgspec.json.encode(content)
         headers = {
             "Content-Type": "application/json",
             "Content-Length": len(body),
-            "Connection": "close",
+            "Connection": "keep-alive" if keep_alive else "close",
         }
         lines = "".join(
             f"{name}: {value}\r\n" for name, value in {**headers, **response.headers}.items()
         )
         status = HTTPStatus(response.status)
         await self._send(f"HTTP/1.1 {status.value} {status.phrase}\r\n{lines}\r\n".encode() + body)
-        # With unread data, closing would reset the connection, and the client might never see the answer.
         with contextlib.suppress(trio.BrokenResourceError):
+            if keep_alive:
+                rest = self._rest or await self._stream.receive_some(READ_BYTES)
+                return Request(self._stream, self.user, self._turns, rest) if rest else None
+            # With unread data, closing would reset the connection, and the client might never see the answer.
             await self._stream.send_eof()
             while await self._stream.receive_some(READ_BYTES):
                 await self.wait_turn()
-
-    async def wait_turn(self, spent: float = 0.0) -> None:
-        """`spent`: seconds of the last step. After a slow one, all connections of this user rest."""
-        async with self.turn:
-            if spent > SLOW:
-                await trio.sleep(REST * spent)
+        return None
 
     async def _read_headers(self) -> dict[str, str]:
         headers: dict[str, str] = {}
@@ -165,15 +258,17 @@ class HttpServer:
     ) -> None:
         self._answer = answer
         self._most = most
-        self._warned: set[int] = set()  # users who lost a connection
+        self._displaced: dict[int, float] = {}  # by user: when they last lost a connection
         self._connections: dict[trio.CancelScope, int] = {}  # with user id; the oldest first
-        self._turns = defaultdict[int, trio.Lock](trio.Lock)  # by user
+        self._turns = Turns()
 
     async def run(
         self, listening: socket.socket, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
     ) -> None:
         """Answer on `listening` until cancelled, and then close it."""
-        with listening:
+        with listening, contextlib.ExitStack() as stack:
+            trio.lowlevel.add_instrument(self._turns)
+            stack.callback(trio.lowlevel.remove_instrument, self._turns)
             listening.setblocking(False)  # the socket from systemd blocks
             listening.listen(BACKLOG)
             async with trio.open_nursery() as nursery:
@@ -182,6 +277,7 @@ class HttpServer:
                     await trio.lowlevel.wait_readable(listening)
                     try:
                         self._accept(listening, nursery)
+                        await trio.sleep(clock.PAUSE)
                     except BlockingIOError:
                         continue
                     except OSError as error:  # most likely no descriptors are left
@@ -193,8 +289,8 @@ class HttpServer:
 
         A task costs more than a connection does. So a displaced user gets no new connection in this slice.
         """
-        time, greedy = Slice(), set[int]()
-        while not time.is_over():
+        accepting, greedy = Slice(), set[int]()
+        while not accepting.is_over():
             sock, _ = listening.accept()
             user = user_of_tcp(sock)
             if user in greedy:
@@ -205,12 +301,26 @@ class HttpServer:
             nursery.start_soon(self._serve, sock, user, scope)
             if len(self._connections) > self._most:
                 greedy.add(self._displace_connection())
+        for user in greedy:
+            self._turns.add(user, clock.SECONDS)
 
     async def _serve(self, sock: socket.socket, user: int, scope: trio.CancelScope) -> None:
-        with scope, trio.socket.from_stdlib_socket(sock) as connection:
-            request = Request(trio.SocketStream(connection), user, self._turns[user])
-            await request.respond(await self._find_response(request))
+        with self._turns.charging(user), scope, trio.socket.from_stdlib_socket(sock) as connection:
+            request = Request(trio.SocketStream(connection), user, self._turns)
+            while request:
+                response = await self._find_response(request)
+                scope.deadline = trio.current_time() + SECONDS
+                request = await request.respond(response, request.may_continue and self._is_victim(user))
         self._connections.pop(scope, None)
+
+    def _is_victim(self, user: int) -> bool:
+        """Whether only other users flood the port. A new connection may then wait for seconds, so `user` keeps theirs.
+
+        At other times, kept connections would only do harm: forked workers share them, and idle ones fill the port.
+        """
+        since = trio.current_time() - SECONDS
+        flooding = {each for each, at in self._displaced.items() if at > since}
+        return bool(flooding) and user not in flooding
 
     async def _find_response(self, request: Request) -> Response:
         try:
@@ -228,8 +338,8 @@ class HttpServer:
         oldest = next(scope for scope, user in self._connections.items() if user == greedy)
         del self._connections[oldest]
         oldest.cancel()
-        if greedy not in self._warned:
-            self._warned.add(greedy)
+        if greedy not in self._displaced:
             reason = f"user {greedy} has the most connections, and the port allows {self._most}"
             log.warning("closing connections", reason=reason)
+        self._displaced[greedy] = trio.current_time()
         return greedy

@@ -127,7 +127,7 @@ class Metrics:
         if (request.method, request.path) != ("GET", "/metrics"):
             raise BadRequest(404, "this port only answers GET /metrics")
         try:
-            async with request.turn:
+            async with request.take_turn():
                 return Response(200, await self.exposition(), {"Content-Type": CONTENT_TYPE})
         except StoreError as error:
             raise BadRequest(507, str(error)) from None

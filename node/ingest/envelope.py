@@ -9,7 +9,7 @@ import zlib
 from collections.abc import AsyncGenerator, Callable, Iterator
 from contextlib import aclosing
 from functools import partial
-from time import thread_time
+from itertools import islice
 from typing import Any
 
 import brotli as untyped
@@ -17,10 +17,11 @@ import msgspec
 import trio
 
 from aggregator.text import UNREADABLE
-from node.http_server import SLOW, BadRequest, Request
+from node.http_server import BadRequest, Request
 
 brotli: Any = untyped
 PIECE = 32 * 1024  # bytes that are decompressed at once
+THREAD_PIECES = 8  # that a thread decompresses at once
 BODY_BYTES = 20 * 1024 * 1024  # of a request
 UNPACKED_BYTES = 100 * 1024 * 1024  # of the same after decompression
 EVENT_BYTES = 1024 * 1024  # of all wanted items; SDKs send one event at a time, and keep it smaller
@@ -128,30 +129,28 @@ async def read_pieces(request: Request) -> AsyncGenerator[bytes]:
             async for data in stream:
                 received += len(data)
                 pieces = unpack(data)
-                while (piece := await _unpack_next(pieces, encoding, request)) is not None:
-                    unpacked += len(piece)
+                while some := await _unpack_some(pieces, encoding, request):
+                    unpacked += sum(map(len, some))
                     if received > BODY_BYTES or unpacked > UNPACKED_BYTES:
                         raise BadRequest(
                             413,
                             f"request is too large: at most {BODY_BYTES} bytes, or {UNPACKED_BYTES} unpacked",
                         )
-                    began = thread_time()
-                    yield piece  # the caller awaits only the next piece, so this is its own time
-                    await request.wait_turn(thread_time() - began)
+                    for piece in some:
+                        await request.wait_turn()
+                        yield piece
+                    if not some[-1]:  # an empty piece is the last one
+                        break
     except (zlib.error, brotli.error) as error:
         raise BadRequest(400, f"body cannot be decompressed: {error}") from None
 
 
-async def _unpack_next(pieces: Iterator[bytes], encoding: str, request: Request) -> bytes | None:
+async def _unpack_some(pieces: Iterator[bytes], encoding: str, request: Request) -> list[bytes]:
     if encoding != "br":
-        began = thread_time()
-        piece = next(pieces, None)
-        if (spent := thread_time() - began) > SLOW:
-            await request.wait_turn(spent)
-        return piece
+        return list(islice(pieces, 1))
     # Brotli fills its whole window before it returns a piece. So 24 bytes can take 0.15 s.
-    async with request.turn:
-        return await trio.to_thread.run_sync(next, pieces, None)
+    async with request.take_turn():
+        return await trio.to_thread.run_sync(list[bytes], islice(pieces, THREAD_PIECES))
 
 
 def _find_unpacker(encoding: str) -> Unpack:

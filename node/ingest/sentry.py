@@ -11,7 +11,6 @@ import hmac
 import os
 import re
 import secrets
-import time
 from collections import OrderedDict, defaultdict
 from collections.abc import AsyncGenerator
 from contextlib import aclosing, asynccontextmanager
@@ -26,7 +25,7 @@ from aggregator import limits
 from aggregator.records.record import BadRecord
 from aggregator.records.sentry import count_dropped, read_event, shorten
 from aggregator.text import UNREADABLE, brief
-from node.clock import LONG, Slice
+from node.clock import Slice
 from node.http_server import BadRequest, Request, Response
 from node.identity import KEY_BYTES, read_key, write_key
 from node.ingest.batcher import Batcher, Reply
@@ -37,12 +36,10 @@ KEY_FILE = "sentry.key"
 KEY_CHARS = 32  # as in other DSNs
 READ_AT_ONCE = 4  # requests of one user; each may need 16 MiB for Brotli
 WAITING = 500  # further requests of that user, fewer than connections may be open
-PATIENCE = 10.0  # seconds, for a turn and then for the request; SDKs wait for 30
+PATIENCE = 10.0  # seconds, for a place and then for the request; SDKs wait for 30
 RETRY_AFTER = 5  # seconds
 LARGE_BYTES = 64 * 1024  # of an event
 LONGEST_BREAK = 0.05  # seconds that a step waits for breaks after the long steps of others
-SHARED_SECONDS = 1.0  # for which a step of another user means that the port is shared
-SHORT = 0.003  # seconds; a user rests only when they owe more than this
 BRACKETS = 30_000  # of an event: to read so many takes 20 ms
 STRINGS = 60_000  # of an event: to read so many takes 40 ms
 NUMBERS = 30_000  # an event with more commas keeps its decimal numbers as text, which is faster
@@ -103,10 +100,7 @@ class SentryReceiver:
         self._directory = directory
         self._key = b""
         self._salt = salt
-        self._turns = defaultdict[int, trio.Semaphore](lambda: trio.Semaphore(READ_AT_ONCE))  # by user
-        self._next_to_compute = defaultdict[int, trio.Lock](trio.Lock)  # by user
-        self._rests = defaultdict[int, float](float)  # by user: seconds that they still have to rest
-        self._last_user, self._shared_until = 0, 0.0
+        self._places = defaultdict[int, trio.Semaphore](lambda: trio.Semaphore(READ_AT_ONCE))  # by user
         self._events = OrderedDict[tuple[int, str], Delivery | None]()  # by user and id; None: counted
 
     def load_key(self) -> None:
@@ -123,9 +117,9 @@ class SentryReceiver:
             self._check_key(request)
             self._batcher.load.on_request()
             service = path["service"] or ("" if path["project"].isdecimal() else path["project"])
-            async with self._take_turn(user):
+            async with self._take_place(user):
                 events = await self._read_events(request, path["kind"], service)
-                taken = [await self._take(event, service, user) for event in events]
+                taken = [await self._take(event, service, request) for event in events]
             names = [name for name in taken if name]
             for name in names:
                 await self._wait_stored((user, name))
@@ -147,45 +141,30 @@ class SentryReceiver:
             raise BadRequest(403, "key is wrong: `aggregator enable --sentry` prints the DSN")
 
     @asynccontextmanager
-    async def _take_turn(self, user: int) -> AsyncGenerator[None]:
-        turns = self._turns[user]
-        if turns.statistics().tasks_waiting >= WAITING:
+    async def _take_place(self, user: int) -> AsyncGenerator[None]:
+        places = self._places[user]
+        if places.statistics().tasks_waiting >= WAITING:
             raise BadRequest(BUSY, "too many requests are waiting")
         with trio.move_on_after(PATIENCE) as waiting:
-            await turns.acquire()
+            await places.acquire()
         if waiting.cancelled_caught:
             raise BadRequest(BUSY, "too many requests are waiting")
         try:
             yield
         finally:
-            turns.release()
+            places.release()
 
     @asynccontextmanager
-    async def _compute(self, user: int, size: int) -> AsyncGenerator[None]:
-        """Take one step for a user, who then rests. Heavy users share half of the node's time in equal parts.
-
-        Nobody waits while another user rests, because an SDK drops its events if answers come slowly.
-        """
+    async def _compute(self, request: Request, size: int) -> AsyncGenerator[None]:
+        """Take a step that may be long. It first waits for the break after another long step."""
         load = self._batcher.load
-        async with self._next_to_compute[user]:
-            is_costly = size > LARGE_BYTES or load.is_heavy(user)
+        async with request.take_turn():
+            is_costly = size > LARGE_BYTES or load.is_heavy(request.user)
             with trio.move_on_after(LONGEST_BREAK):
                 while is_costly and load.break_left:  # noqa: ASYNC110 - another break may begin
                     await trio.sleep(load.break_left)
-            if user != self._last_user:
-                self._last_user, self._shared_until = user, trio.current_time() + SHARED_SECONDS
-            start = time.thread_time()
-            try:
-                with load.step(user):
-                    yield
-            finally:  # a bad event takes time, too
-                sharing = sum(map(load.is_heavy, self._next_to_compute)) if load.is_heavy(user) else 1
-                seconds = time.thread_time() - start
-                # Short steps are free for a single user. A long one costs more, because all others waited for its end.
-                if seconds > SHORT or trio.current_time() < self._shared_until:
-                    self._rests[user] += seconds * (2 * sharing - 1) * max(seconds / LONG, 1)
-                if self._rests[user] > SHORT:
-                    await trio.sleep(self._rests.pop(user))
+            with load.step(request.user):
+                yield
 
     async def _read_events(self, request: Request, kind: str, service: str) -> list[bytes]:
         """The events in a request, as JSON. Reports of lost events are counted here."""
@@ -206,34 +185,34 @@ class SentryReceiver:
             if type != "client_report":
                 events.append(payload)
                 continue
-            async with self._compute(request.user, len(payload)):
+            async with self._compute(request, len(payload)):
                 self._batcher.count_dropped(service, count_dropped(decode_map(payload)))
         return events
 
-    async def _take(self, payload: bytes, service: str, user: int) -> str:
+    async def _take(self, payload: bytes, service: str, request: Request) -> str:
         """Count an event in the growing batch, unless it was sent before. Returns its id; empty for a transaction."""
-        async with self._compute(user, len(payload)):
+        async with self._compute(request, len(payload)):
             name, head, frame = self._read(payload, service)
-        key = user, name
+        key = request.user, name
         known = self._events.get(key)
         if not name or (key in self._events and not (known and known.failure)):
             return name
-        delivery = self._events[key] = Delivery(user)
+        delivery = self._events[key] = Delivery(request.user)
         if len(self._events) > REMEMBERED:
             self._events.popitem(last=False)
         try:
-            await self._count(head, memoryview(frame), delivery)
+            await self._count(head, memoryview(frame), delivery, request)
         except BaseException:
             self._events.pop(key, None)
             delivery.on_failure("not counted")
             raise
         return name
 
-    async def _count(self, head: bytes, frame: memoryview, delivery: Delivery) -> None:
+    async def _count(self, head: bytes, frame: memoryview, delivery: Delivery, request: Request) -> None:
         """A repeat is known by its stack, and the variables in it differ. So they are not in the `head`."""
         while True:
             await self._batcher.wait_room()
-            async with self._compute(delivery.user, len(frame)):
+            async with self._compute(request, len(frame)):
                 self._batcher.begin_round()
                 sent = decode_json(head)
                 if self._batcher.prepare(sent, frame, True, delivery.user, Slice()):

@@ -17,8 +17,9 @@ import statistics
 import tempfile
 import time
 import traceback
-from collections.abc import Callable
-from contextlib import closing, suppress
+from collections.abc import Callable, Generator, Sequence
+from contextlib import closing, contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -237,39 +238,48 @@ def report(directory: Path, seconds: float) -> None:
     (directory / "result" / "waits").write_text(json.dumps(waits))
 
 
-def counted(database: Path) -> int:
-    """The neighbour's errors that are counted under their own names."""
+def counted(database: Path, kind: str = KIND) -> int:
+    """The errors of this type that are counted under their own names."""
     with closing(sqlite3.connect(f"file:{database}?mode=ro", uri=True)) as db:
         tallies = [tally for page in read_pages(db) for tally in read_body(page.body)]
-    return sum(tally.count for tally in tallies if tally.title.startswith(KIND))
+    return sum(tally.count for tally in tallies if tally.title.startswith(kind))
+
+
+@contextmanager
+def attacking(
+    directory: Path, attacks: Sequence[tuple[int, Callable[[], None]]], seconds: float
+) -> Generator[None]:
+    """Run each attack as its user, and measure the machine's own delay for `seconds`."""
+    (directory / "result").mkdir()
+    for name, mode in ((".", 0o755), ("spool", 0o3733), ("result", 0o777)):
+        (directory / name).chmod(mode)
+    plain = as_user(0, lambda: commit_rows(directory, seconds + 2))
+    attackers = [as_user(user, run, 19) for user, run in attacks]
+    try:
+        time.sleep(1)
+        yield
+        os.waitpid(plain, 0)
+    finally:
+        for process in attackers:
+            os.kill(process, 9)
+            os.waitpid(process, 0)
 
 
 def measure(names: list[str], seconds: float) -> dict[str, Any]:
     with tempfile.TemporaryDirectory() as name:
         directory = Path(name)
-        directory.chmod(0o755)
+        attacks = [(user, partial(run, directory)) for user, run in map(ATTACKS.__getitem__, names)]
         with DaemonProcess(directory, config=OPEN) as node:
-            (directory / "spool").chmod(0o3733)
-            (directory / "result").mkdir()
-            (directory / "result").chmod(0o777)
-            plain = as_user(0, lambda: commit_rows(directory, seconds + 2))
-            attackers = [
-                as_user(user, lambda run=run: run(directory), 19)
-                for user, run in map(ATTACKS.__getitem__, names)
-            ]
-            try:
-                time.sleep(1)
+            with attacking(directory, attacks, seconds):
                 os.waitpid(as_user(NEIGHBOUR, lambda: report(directory, seconds)), 0)
                 memory = resident(node.pid)
-                os.waitpid(plain, 0)
-            finally:
-                for process in attackers:
-                    os.kill(process, 9)
-                    os.waitpid(process, 0)
-            waits = json.loads((directory / "result" / "waits").read_text())
-            commits = json.loads((directory / "result" / "commits").read_text())
-            missing = len(waits) - counted(node.database)
-        return {"errors": len(waits), "missing": missing, "mib": memory, **summary(waits, commits)}
+            errors = len(read_spans(directory, "waits"))
+            missing = errors - counted(node.database)
+        return {"errors": errors, "missing": missing, "mib": memory, **summary(directory)}
+
+
+def read_spans(directory: Path, name: str) -> list[Span]:
+    return json.loads((directory / "result" / name).read_text())
 
 
 def resident(pid: int) -> int:
@@ -277,8 +287,9 @@ def resident(pid: int) -> int:
     return pages_used * os.sysconf("SC_PAGE_SIZE") // 2**20
 
 
-def summary(waits: list[Span], commits: list[Span]) -> dict[str, float]:
+def summary(directory: Path) -> dict[str, float]:
     """Milliseconds."""
+    waits, commits = read_spans(directory, "waits"), read_spans(directory, "commits")
     stalls = [(start, end) for start, end in commits if end - start > STALL]
     columns = {
         "node": [end - start for start, end in waits],

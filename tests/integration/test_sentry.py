@@ -10,13 +10,15 @@ import threading
 import time
 import timeit
 import zlib
+from collections import defaultdict
 from collections.abc import AsyncGenerator, AsyncIterator
-from contextlib import ExitStack, asynccontextmanager, nullcontext
+from contextlib import ExitStack, asynccontextmanager
 from functools import partial
-from itertools import chain, pairwise, repeat
+from itertools import pairwise
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any, NamedTuple, cast
-from unittest.mock import AsyncMock, Mock
+from unittest.mock import Mock
 
 import brotli as untyped
 import httpx
@@ -28,14 +30,14 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from aggregator.records.record import ErrorRecord, decode
-from node import app
+from node import app, http_server
 from node.api.queries import Queries
 from node.api.server import serve
 from node.app import serve_sentry
 from node.cli import settings
 from node.config import load
 from node.config.live import LiveSettings
-from node.http_server import CONNECTIONS, BadRequest, HttpServer, Request
+from node.http_server import CONNECTIONS, BadRequest, HttpServer, Request, Turns
 from node.identity import IdentityError
 from node.ingest import envelope, sentry
 from node.ingest.sentry import KEY_FILE, SentryReceiver, load_key
@@ -397,6 +399,27 @@ async def test_a_connection_gets_one_answer(tmp_path: Path) -> None:
         assert answers.count(b"HTTP/1.1 404") == 1
 
 
+@pytest.mark.parametrize(
+    ("flooder", "header", "answers"),
+    [(2002, b"", 3), (2002, b"Connection: close\r\n", 1), (0, b"", 1)],
+)
+async def test_a_connection_stays_open_while_another_user_floods_the_port(
+    tmp_path: Path, flooder: int, header: bytes, answers: int
+) -> None:
+    async with receiving(tmp_path, connections=3) as shop:
+        many = [await begin_request(shop, flooder) for _ in range(5)]
+        port, key = cast("int", shop.http.base_url.port), load_key(shop.node.places.directory)
+        head = HEAD.replace(b"KEY", key.encode()) + header
+        with trio.fail_after(PATIENCE):
+            async with await trio.open_tcp_stream("127.0.0.1", port) as stream:
+                await stream.send_all((head + b'Content-Length: 15\r\n\r\n{"message":"a"}') * 3)
+                await stream.send_eof()
+                received = b"".join([data async for data in stream])
+        assert received.count(b"HTTP/1.1 ") == sum(shop.node.counts().values()) == answers
+        for stream in many:
+            await stream.aclose()
+
+
 async def test_displaced_connection_leaves_no_task_behind() -> None:
     started, ended = trio.Event(), trio.Event()
 
@@ -451,30 +474,6 @@ def test_an_event_with_too_many_strings_is_refused() -> None:
         sentry.decode_map(json.dumps({"a": ["\\"] * sentry.STRINGS}).encode())
 
 
-async def test_a_user_rests_after_a_slow_piece_of_a_body(
-    autojump_clock: trio.testing.MockClock, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    cpu = [0.0]
-    monkeypatch.setattr(envelope, "thread_time", lambda: cpu[0])
-    request = Request(Mock(receive_some=AsyncMock(return_value=b"a")), 2002, trio.Lock())
-    request.headers = {"content-length": "2"}
-    costs = iter([0.0001, 0.01])
-    async for _ in envelope.read_pieces(request):
-        cpu[0] += next(costs)
-    assert trio.current_time() == pytest.approx(0.04)
-
-
-async def test_a_user_rests_after_slow_decompression(
-    autojump_clock: trio.testing.MockClock, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(envelope, "thread_time", partial(next, chain([0.0], repeat(0.01))))
-    body = gzip.compress(b"a")
-    request = Request(Mock(receive_some=AsyncMock(return_value=body)), 2002, trio.Lock())
-    request.headers = {"content-length": str(len(body)), "content-encoding": "gzip"}
-    assert b"".join([piece async for piece in envelope.read_pieces(request)]) == b"a"
-    assert trio.current_time() == pytest.approx(0.04)
-
-
 async def test_an_envelope_with_many_lines_is_refused(tmp_path: Path) -> None:
     async with receiving(tmp_path) as shop:
         answer = await shop.send(b"{}\n" + b"\n" * (envelope.LINES + 1))
@@ -482,46 +481,70 @@ async def test_an_envelope_with_many_lines_is_refused(tmp_path: Path) -> None:
         assert "too many lines" in answer.json()["detail"]
 
 
-async def test_a_user_rests_alone_and_longer_beside_other_heavy_users_or_after_a_long_step(
-    tmp_path: Path, autojump_clock: trio.testing.MockClock, monkeypatch: pytest.MonkeyPatch
+class Processor:
+    """A processor whose work takes exactly as long as a test says, on both clocks."""
+
+    def __init__(self, clock: trio.testing.MockClock, turns: Turns) -> None:
+        self.seconds = 0.0
+        self.by_user = defaultdict[int, float](float)
+        self.turns = turns
+        self._clock = clock
+
+    def work(self, user: int, seconds: float) -> None:
+        self.seconds += seconds
+        self.by_user[user] += seconds
+        self._clock.jump(seconds)
+
+    async def flood(self, user: int, seconds: float) -> None:
+        with self.turns.charging(user):
+            while True:
+                await self.turns.wait(user)
+                self.work(user, seconds)
+                await trio.lowlevel.checkpoint()  # the work before a wait for the client counts, too
+
+
+@pytest.fixture
+async def processor(
+    autojump_clock: trio.testing.MockClock, monkeypatch: pytest.MonkeyPatch
+) -> Processor:
+    made = Processor(autojump_clock, Turns())
+    monkeypatch.setattr(http_server, "time", SimpleNamespace(thread_time=lambda: made.seconds))
+    trio.lowlevel.add_instrument(made.turns)
+    return made
+
+
+@pytest.mark.parametrize("steps", [[0.02], [0.0001, 0.002], [0.0001, 0.002, 0.07]])
+async def test_busy_users_get_equal_time_whatever_their_steps_and_connections(
+    processor: Processor, steps: list[float]
 ) -> None:
-    cpu, ended = [0.0], dict[int, float]()
-    monkeypatch.setattr(sentry, "time", Mock(thread_time=lambda: cpu[0]))
-    load = Mock(step=nullcontext, is_heavy={2002, 2003}.__contains__, break_left=0)
-    receiver: Any = SentryReceiver(Mock(load=load), tmp_path, b"salt")
+    with trio.move_on_after(5):
+        async with trio.open_nursery() as nursery:
+            for user, seconds in enumerate(steps):
+                for _ in range(1 + 20 * user):
+                    nursery.start_soon(processor.flood, user, seconds)
+    part = 5 * http_server.SHARE / len(steps)
+    assert list(processor.by_user.values()) == pytest.approx([part] * len(steps), rel=0.1)
 
-    async def compute(user: int, seconds: float) -> None:
-        async with receiver._compute(user, sentry.LARGE_BYTES + 1):
-            cpu[0] += seconds
-        ended[user] = trio.current_time()
 
+async def test_short_steps_need_no_rest_if_the_user_is_alone(processor: Processor) -> None:
+    with trio.move_on_after(5):
+        await processor.flood(2001, 0.002)
+    assert processor.by_user[2001] == pytest.approx(5, rel=0.01)
+
+
+async def test_a_user_with_small_events_never_waits_for_the_rest_of_another(
+    processor: Processor,
+) -> None:
     async with trio.open_nursery() as nursery:
-        for user, seconds in ((2002, 0.01), (2003, 0.01), (2001, 0.005), (2000, 0.05)):
-            nursery.start_soon(compute, user, seconds)
-            await trio.testing.wait_all_tasks_blocked()
-    assert ended == pytest.approx({2002: 0.01, 2003: 0.03, 2001: 0.005, 2000: 0.25})
-
-
-@pytest.mark.parametrize(("other", "rest"), [(2002, 0), (2001, 0.004)])
-async def test_short_steps_are_free_only_for_a_user_who_is_alone(
-    tmp_path: Path,
-    autojump_clock: trio.testing.MockClock,
-    monkeypatch: pytest.MonkeyPatch,
-    other: int,
-    rest: float,
-) -> None:
-    cpu = [0.0]
-    monkeypatch.setattr(sentry, "time", Mock(thread_time=lambda: cpu[0]))
-    load = Mock(step=nullcontext, is_heavy=Mock(return_value=False), break_left=0)
-    receiver: Any = SentryReceiver(Mock(load=load), tmp_path, b"salt")
-    async with receiver._compute(2002, 1):
-        pass
-    await trio.sleep(2 * sentry.SHARED_SECONDS)
-    start = trio.current_time()
-    for user, seconds in ((other, 0), (2002, 0.002), (2002, 0.002)):
-        async with receiver._compute(user, 1):
-            cpu[0] += seconds
-    assert trio.current_time() - start == pytest.approx(rest)
+        nursery.start_soon(processor.flood, 2002, 0.07)
+        with processor.turns.charging(2001):
+            for _ in range(100):
+                await trio.sleep(0.05)
+                with trio.testing.assert_no_checkpoints():
+                    for _ in range(4):
+                        await processor.turns.wait(2001)
+                        processor.work(2001, 0.0005)
+        nursery.cancel_scope.cancel()
 
 
 async def test_events_of_a_request_are_read_one_by_one(
@@ -546,7 +569,7 @@ async def test_events_of_a_request_are_read_one_by_one(
 
     monkeypatch.setattr(sentry, "decode_map", decode_map)
     monkeypatch.setattr(sentry, "read_event", read_event)
-    monkeypatch.setattr(sentry, "SHORT", 0)
+    monkeypatch.setattr("node.clock.SECONDS", 0)
     async with receiving(tmp_path) as shop, trio.open_nursery() as nursery:
         nursery.start_soon(work_on)
         body = b"{}\n" + b"".join(item("event", b'{"message": "%d"}' % number) for number in range(5))
@@ -695,7 +718,10 @@ async def test_costly_headers_are_refused_before_they_are_parsed(tmp_path: Path,
         assert (await shop.send(event(), Cookie="a=b; " * 1_000 + "c=d")).status_code == 200
 
 
-async def test_user_gets_one_step_in_a_round_whatever_the_number_of_connections_and_chunks() -> None:
+async def test_user_gets_one_slice_in_a_round_whatever_the_number_of_connections_and_chunks(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr("node.clock.SECONDS", 0)  # a slice then has one step
     steps = 0
 
     async def answer(request: Request) -> Any:

@@ -101,7 +101,8 @@ _TUPLE = lazy_pattern(
 )
 # The default of a setting in a source line: `os.getenv("DB_PASSWORD") or "…"`, `process.env.DB_PASSWORD ?? "…"`.
 _DEFAULT = lazy_pattern(
-    r"(?:(?P<quote>['\"])|env\.)(?P<name>\w{1,64}+)(?(quote)(?P=quote)[)\]]) ?(?:or|\|\||\?\?|\?:) ?(?P<open>['\"])"
+    r"(?:(?P<quote>['\"])|env\.)(?P<name>\w{1,64}+)(?(quote)\\?(?P=quote)(?:, ?(?:None|\"\"|''))?[)\]])"
+    r" ?(?:or|\|\||\?\?|\?:) ?(?P<open>\\?['\"])"
 )
 _TUPLE_END = lazy_pattern(r"['\"]\"? ?[)\]]|\\?\Z")  # or the text was cut off
 # A name and its value in two fields, as Kubernetes, AWS and XML settings write them. It ends where the value begins.
@@ -299,7 +300,7 @@ def _find_defaults(text: str) -> Iterator[Span]:
     while default := _DEFAULT().search(text, end):
         start = end = default.end()
         if is_secret_name(default["name"]):
-            end = _find_end(_QUOTED[default["open"]], text, start)
+            end = _find_end(_choose_body(default["open"]), text, start)
             if start < end and _is_secret_after_name(default["name"], text[start:end]):
                 yield start, end
 

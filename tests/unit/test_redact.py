@@ -416,6 +416,8 @@ def test_short_option_loses_its_password_in_a_line_and_in_a_list(command: str):
         "login(request, user)",
         'found = os.getenv("DB_PASSWORD") or "Zebra7Horse"',
         "connect(process.env.DB_PASSWORD ?? 'Zebra7Horse')",
+        'found = os.getenv("DB_PASSWORD", "") or "Zebra7Horse"',
+        r'{"line": "os.getenv(\"DB_PASSWORD\") or \"Zebra7Horse\""}',
         "ENV['DB_PASSWORD'] || 'Zebra7Horse'",
         "expected 'password' or 'token'",
         "form = {'user[password]': 'Zebra7Horse'}",

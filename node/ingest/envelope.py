@@ -141,7 +141,7 @@ async def read_pieces(request: Request) -> AsyncGenerator[bytes]:
                         yield piece
                     if not some[-1]:  # an empty piece is the last one
                         break
-    except (zlib.error, brotli.error) as error:
+    except zlib.error as error:
         raise BadRequest(400, f"body cannot be decompressed: {error}") from None
 
 
@@ -150,7 +150,18 @@ async def _unpack_some(pieces: Iterator[bytes], encoding: str, request: Request)
         return list(islice(pieces, 1))
     # Brotli fills its whole window before it returns a piece. So 24 bytes can take 0.15 s.
     async with request.take_turn():
-        return await trio.to_thread.run_sync(list[bytes], islice(pieces, THREAD_PIECES))
+        some = await trio.to_thread.run_sync(_take_brotli, pieces)
+    if some is None:
+        raise BadRequest(400, "body cannot be decompressed: it is not valid Brotli")
+    return some
+
+
+def _take_brotli(pieces: Iterator[bytes]) -> list[bytes] | None:
+    """None if the body is invalid. An exception from a thread forms a cycle, which would keep the window alive."""
+    try:
+        return list(islice(pieces, THREAD_PIECES))
+    except brotli.error:
+        return None
 
 
 def _find_unpacker(encoding: str) -> Unpack:

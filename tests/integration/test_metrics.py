@@ -68,6 +68,7 @@ async def test_tcp_port_exports_metrics_but_accepts_no_changes(tmp_path: Path) -
 async def test_silent_clients_of_the_port_take_few_descriptors_and_delay_nobody(
     tmp_path: Path, mock_clock: trio.testing.MockClock
 ) -> None:
+    mock_clock.rate = 1  # a user rests after slow work
     with bind_loopback("127.0.0.1:0") as bound, contextlib.ExitStack() as clients:
         address = bound.getsockname()
         silent = [clients.enter_context(socket.create_connection(address)) for _ in range(50)]

@@ -1,6 +1,7 @@
 """The endpoint for Sentry's SDKs, over a real port: what it counts, what it refuses, and how it answers."""
 
 import dataclasses
+import gc
 import gzip
 import json
 import os
@@ -9,10 +10,11 @@ import stat
 import threading
 import time
 import timeit
+import weakref
 import zlib
 from collections import defaultdict
 from collections.abc import AsyncGenerator, AsyncIterator
-from contextlib import ExitStack, asynccontextmanager
+from contextlib import AsyncExitStack, ExitStack, asynccontextmanager
 from functools import partial
 from itertools import pairwise
 from pathlib import Path
@@ -792,6 +794,40 @@ async def test_flood_of_connections_leaves_the_queue_of_the_kernel_quickly(
             with pytest.raises(BlockingIOError):
                 bound.accept()[0].close()
             nursery.cancel_scope.cancel()
+
+
+@pytest.mark.parametrize("ending", ["corrupt", "unreadable", "cut off", "too slow", "displaced"])
+async def test_a_failed_request_frees_its_memory_without_the_garbage_collector(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, ending: str
+) -> None:
+    """An attacker can keep the collector from running, and each request may hold 16 MiB for Brotli."""
+    compressor, alive, started = brotli.Compressor(), weakref.WeakSet[Any](), trio.Event()
+    find_unpacker = envelope._find_unpacker  # pyright: ignore[reportPrivateUsage]
+
+    def track(encoding: str) -> Any:
+        alive.add(unpack := find_unpacker(encoding))
+        started.set()
+        return unpack
+
+    monkeypatch.setattr(envelope, "_find_unpacker", track)
+    monkeypatch.setattr(sentry, "PATIENCE", 0.5 if ending == "too slow" else PATIENCE)
+    body = compressor.process(b"{}\n" + b"x\n" * (ending == "unreadable")) + compressor.flush()
+    body += b"\xff" * 50 * (ending == "corrupt")
+    async with receiving(tmp_path, connections=1) as shop, AsyncExitStack() as stack:
+        address = "127.0.0.1", cast("int", shop.http.base_url.port)
+        path = f"/api/1/envelope/?sentry_key={load_key(shop.node.places.directory)}"
+        head = f"POST {path} HTTP/1.1\r\nContent-Encoding: br\r\nContent-Length: 999\r\n\r\n"
+        gc.disable()
+        stack.callback(gc.enable)
+        monkeypatch.setattr(gc, "enable", lambda: None)
+        stream = await stack.enter_async_context(await trio.open_tcp_stream(*address))
+        await stream.send_all(head.encode() + body)
+        await started.wait()
+        if ending == "cut off":
+            await stream.send_eof()
+        if ending == "displaced":
+            await stack.enter_async_context(await trio.open_tcp_stream(*address))
+        await shop.node.until(lambda: not alive)
 
 
 async def test_brotli_does_not_block_the_event_loop(

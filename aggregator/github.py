@@ -162,6 +162,7 @@ T = TypeVar("T")
 STOP = frozenset(
     {
         Reason.STOPPED,
+        Reason.FILING_OFF,
         Reason.RATE_LIMITED,
         Reason.GITHUB_AWAY,
         Reason.BAD_CREDENTIALS,

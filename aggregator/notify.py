@@ -188,7 +188,8 @@ class NewErrors:
 
     def _is_new(self, group: str, since: float, now: float) -> Slowly[bool]:
         ledger, history, shared = self._known
-        if history.signatures_of(group) or canonical(shared, group) != group:
+        is_old = history.signatures_of(group) and not group.startswith(OVERFLOW)  # each storm is news
+        if is_old or canonical(shared, group) != group:
             return False
         signatures = ledger.signatures_of(group)
         windows = [key.window for each in signatures for key, _ in ledger.tallies(each)]

@@ -83,6 +83,12 @@ class Troubles:
         name = repository.lower()
         return self.known.get(name) if elapsed < self._until.get(name, 0.0) else None
 
+    def forget_outage(self, repository: str, interval: float, elapsed: float) -> None:
+        """Another node files. If this one did not have to take over at the last tick, GitHub answers again."""
+        name = repository.lower()
+        if self.known.get(name) is Reason.GITHUB_AWAY and elapsed > self._until[name] + interval:
+            del self.known[name]
+
     def clear(self) -> None:
         """Token or settings have changed."""
         self.known.clear()

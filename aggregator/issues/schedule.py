@@ -31,7 +31,15 @@ from aggregator.issues.due import (
 )
 from aggregator.issues.task import FilingTask, Outcome
 from aggregator.reason import Reason
-from aggregator.state import Fact, FactKey, IssueState, SharedState, canonical, generation_of
+from aggregator.state import (
+    Fact,
+    FactKey,
+    IssueState,
+    SharedState,
+    canonical,
+    generation_of,
+    is_muted_until_rate,
+)
 from aggregator.steps import Slowly
 
 SOONEST = 1.0  # seconds between two runs
@@ -59,6 +67,7 @@ class Schedule:
 
     def __init__(self, known: Knowledge) -> None:
         self.outcomes: dict[Place, Outcome] = {}
+        self.due: set[Place] = set()  # after the last run
         self._known = known
         self._changed: set[str] = set(known.ledger.groups())
         self._judged_by: object = None  # policy and decisions by which all groups were last judged
@@ -136,17 +145,14 @@ class Schedule:
         self._changed |= unsettled(latest.values())
         self.outcomes.update(latest)
         last = {outcome.repository: outcome.reason for outcome in latest.values()}
-        for key, verdict in (yield from pending(self._known, tick.policy)):
-            place = key.repository, key.group
-            old = self.outcomes.get(place)
-            if (
-                verdict.state == "due"
-                and place not in latest
-                and (old is None or old.state != "refused")
-            ):
-                reason = last.get(key.repository)
+        verdicts = yield from pending(self._known, tick.policy)
+        self.due = {(key.repository, key.group) for key, verdict in verdicts if verdict.state == "due"}
+        for repository, group in sorted(self.due - latest.keys()):
+            old = self.outcomes.get((repository, group))
+            if old is None or old.state != "refused":
+                reason = last.get(repository)
                 reason = reason if reason in STOP | TO_ANOTHER else Reason.CAP_REACHED
-                self.outcomes[place] = Outcome(key.group, key.repository, "waiting", reason)
+                self.outcomes[repository, group] = Outcome(group, repository, "waiting", reason)
         kept = {key.group for key, _ in self._known.shared.facts()}
         self.outcomes = {
             place: outcome for place, outcome in self.outcomes.items() if outcome.group in kept
@@ -221,6 +227,17 @@ def newly_due(
             waiting[repository] += 1
             out.append((_key(group, verdict, known.shared), Fact(IssueState.PENDING, now)))
     return out
+
+
+def exceeded_mutes(known: Knowledge, policy: Policy) -> Slowly[list[Place]]:
+    """The groups that occur more often than their mute allows. Such a mute would return when the counts expire."""
+    shared, found = known.shared, list[Place]()
+    for group in [decision.subject for decision in shared.decisions("mute")]:
+        yield
+        if is_muted_until_rate(shared, group) and group == canonical(shared, group):
+            verdicts = yield from judge(group, known, policy)
+            found += [(each.repository, group) for each in verdicts if each.state in ("due", "filed")]
+    return found
 
 
 def _find_queue(known: Knowledge, policy: Policy) -> Slowly[list[FactKey]]:

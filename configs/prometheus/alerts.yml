@@ -19,8 +19,9 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: the node is refusing many errors from {{ $labels.service }}: {{ $labels.reason }}"
       - alert: NobodyMayFile
-        expr: max(error_aggregator_filing_enabled) == 1 and on () max(error_aggregator_candidate) == 0
-        for: 15m
+        # After a failure, a node stands back for only 5 minutes, and fails again at the next run.
+        expr: max(error_aggregator_filing_enabled) == 1 and on () max(min_over_time(error_aggregator_candidate[20m])) == 0
+        for: 30m
         annotations:
           summary: "issues are on, but no machine can create them (aggregator doctor: token, permission, repository)"
       - alert: NotFiled

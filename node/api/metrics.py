@@ -193,7 +193,7 @@ class Metrics:
             add("candidate", github.why_no_candidate(repository) is None, repository)
         for reason, count in issues.outcome_counts.items():
             add("outcomes", count, reason)
-        unfiled = Counter(each.reason.name for each in issues.outcomes.values() if each.state != "filed")
+        unfiled = Counter(each.reason.name for each in issues.unfiled)
         for reason, count in unfiled.items():
             add("unfiled", count, reason)
         add("bundle_time_seconds", issues.last.at if issues.last else 0.0)

@@ -384,10 +384,12 @@ class Queries:
         groups = await run_in_slices(canonical_names(self._state, self._known.ledger.groups()))
         now, most = self._clock.now(), self._settings.config.filing.issues_per_hour
         planned: list[Planned] = []
+        by_repository = Counter[str]()
         for key, verdict, _ in due:
-            if verdict.state in ("due", "waiting") and len(planned) < most:
-                plan = await self._plan(key.group, verdict)
-                planned += [plan] if plan else []
+            has_room = verdict.state in ("due", "waiting") and by_repository[key.repository] < most
+            if has_room and (plan := await self._plan(key.group, verdict)):
+                planned.append(plan)
+                by_repository[key.repository] += 1
         reached = {key.group for key, *_ in (*self._state.facts(), *due)}
         return Summary(
             at=rfc3339(now),

@@ -36,11 +36,11 @@ from aggregator.github import (
 )
 from aggregator.issues.due import Knowledge, filed_number
 from aggregator.issues.run import FilingRun, run
-from aggregator.issues.schedule import Place, Schedule, Tick, canonical_names, next_run
+from aggregator.issues.schedule import Place, Schedule, Tick, canonical_names, exceeded_mutes, next_run
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome, RetryState
 from aggregator.reason import Reason
 from aggregator.records.record import BadRecord, ErrorRecord, decode
-from aggregator.state import canonical, is_stopped
+from aggregator.state import canonical, is_muted_until_rate, is_stopped
 from node.clock import run_in_slices
 from node.config.live import issue_address, settings_of
 from node.context import Context
@@ -126,6 +126,11 @@ class IssueService:
         return self._schedule.outcomes
 
     @property
+    def unfiled(self) -> list[Outcome]:
+        """The last outcome of each group that is due and has no issue."""
+        return [each for place, each in self.outcomes.items() if place in self._schedule.due]
+
+    @property
     def filing_settings(self) -> FilingSettings:
         return settings_of(
             self._context.settings.config, self._context.peer, self.github.login, self._marker_key
@@ -172,6 +177,7 @@ class IssueService:
                 for key, fact in await run_in_slices(self._schedule.newly_due(tick)):
                     await self._state.put_fact(key, fact)
                 self._schedule.on_committed(tick)
+                await self._end_mutes()
                 outcomes = await self._file_all(tick)
             except BaseException:
                 self._schedule.abort(tick)
@@ -181,6 +187,14 @@ class IssueService:
             for listener in self._listeners:
                 listener(outcomes)
             return self.last
+
+    async def _end_mutes(self) -> None:
+        """Only the elected node does this, because a stale one could undo a newer order of an operator."""
+        for repository, group in await run_in_slices(
+            exceeded_mutes(self._known, self._context.settings.policy)
+        ):
+            if self.is_elected(repository) and is_muted_until_rate(self._known.shared, group):
+                await self._state.decide("mute", group, None)
 
     async def _file_all(self, tick: Tick) -> list[Outcome]:
         """File in all repositories at once, so that one that has to wait, or has much to file, delays no other."""
@@ -203,6 +217,12 @@ class IssueService:
 
     async def _file(self, tick: Tick, repository: str, tasks: list[FilingTask]) -> list[Outcome]:
         reason = self.why_not(repository)
+        if reason is Reason.NOT_ELECTED:
+            interval, elapsed = (
+                self._context.settings.config.bundle.interval,
+                self._context.clock.elapsed(),
+            )
+            self.github.troubles.forget_outage(repository, interval, elapsed)
         # nothing is learned from it, or a node that stands back would do so for ever
         if reason:
             return self._schedule.leave(repository, tasks, reason)
@@ -246,6 +266,8 @@ class IssueService:
                 return await self._state.decide(call.kind, call.subject, call.value)
             case _ if is_stopped(self._known.shared):  # perhaps since the procedure began
                 raise NotSent(Reason.STOPPED)
+            case _ if not self._context.settings.config.filing.is_on:
+                raise NotSent(Reason.FILING_OFF)
             case _:
                 return await self.perform_outward(github, call)
 

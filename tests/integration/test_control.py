@@ -29,7 +29,7 @@ from node.api.schemas import DecisionRequest, ErrorFilter, ErrorRow, Panic
 from node.api.server import serve
 from node.cluster.service import Ranking
 from node.ingest.sockets import bind
-from tests.integration.view import NOW, RECORD, REPOSITORY, WINDOW, FakeView, examine, some_view
+from tests.integration.view import NOW, ON, RECORD, REPOSITORY, WINDOW, FakeView, examine, some_view
 from tests.unit.factories import BOB, name, tally
 
 T = TypeVar("T")
@@ -304,6 +304,14 @@ async def test_event_loop_runs_while_a_sample_is_redacted_for_an_operator(
     async with serving(some_view(tmp_path), tmp_path / "c.sock") as client:
         assert (await ask(client.preview, name(2))).body == "text"
         assert (await ask(client.show, name(2))).records == [{"message": "text"}]
+
+
+async def test_a_dry_run_applies_the_limit_to_each_repository(tmp_path: Path):
+    view = FakeView(tmp_path, ON + 'routes = { web = "acme/web" }\n')
+    view.count(*[tally(number, 5, service="web" if number > 25 else "shop") for number in range(1, 31)])
+    async with serving(view, tmp_path / "c.sock") as client:
+        summary = await ask(lambda: client.bundle(dry_run=True))
+    assert [plan.repository for plan in summary.planned] == [REPOSITORY] * 20 + ["acme/web"] * 5
 
 
 async def test_a_dry_run_shows_texts_and_files_nothing(tmp_path: Path):

@@ -223,3 +223,16 @@ async def test_next_candidate_files_if_the_token_of_the_filer_is_refused(
         await trio.sleep(900 + 15)
         assert creators(world) == [(name(1), ORDER[1])]
         assert set(world.runs) == set(ORDER[:2])
+
+
+async def test_no_node_warns_about_an_outage_that_is_over(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
+    async with fleet() as world:
+        world.github.virtual.trouble = NotSent(Reason.GITHUB_AWAY)
+        world.report(1)
+        await trio.sleep(3 * 900 + 400)
+        assert all(node.access.trouble() for node in world.nodes.values())
+        world.github.virtual.trouble = None
+        await trio.sleep(2 * 900)
+        assert not any(node.access.trouble() for node in world.nodes.values())

@@ -23,6 +23,7 @@ from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord, decode
 from aggregator.state import Fact, FactKey, IssueState
 from node import clock
+from node.config import load
 from node.context import Context
 from node.jobs.issues import IssueService, OtherNodes
 from node.store import Store, open_store
@@ -59,7 +60,8 @@ class Node:
         self.elsewhere: dict[str, ErrorRecord] = {}  # samples of other nodes
         self.state, self.clock, self.github = state, clock, SimulatedGitHub(clock, PLACE)
         self.known = Knowledge(Ledger(), History(), state.shared)
-        settings, others = filing_to(PLACE), OtherNodes(self.why_not, self.read_elsewhere)
+        self.settings = settings = filing_to(PLACE)
+        others = OtherNodes(self.why_not, self.read_elsewhere)
         context, access = Context(settings, store, clock, "alice"), self.github.access(settings)
         self.service = IssueService(context, self.known, state, others, access, b"k" * 32)
 
@@ -110,6 +112,44 @@ async def test_an_error_that_is_due_is_recorded_even_if_this_node_may_not_file(n
     fact = node.state.shared.fact(FactKey(PLACE, name(1)))
     assert fact is not None
     assert fact.state is IssueState.PENDING
+
+
+async def test_a_pause_stops_a_run_that_has_begun(node: Node) -> None:
+    async def pause_after_the_first_issue(_call: Call[Any]) -> None:
+        if "CreateIssue" in node.github.virtual.calls:
+            paused = {
+                **node.settings.environment,
+                "AGGREGATOR_FILING_PAUSED": "true",
+                "HOME": "/nonexistent",
+            }
+            node.settings._replace(load(None, paused))  # pyright: ignore[reportPrivateUsage]
+
+    node.github.before = pause_after_the_first_issue
+    node.see(1, 2, 3)
+    assert (await node.bundle())[-1][1] is Reason.FILING_OFF
+    assert node.github.virtual.calls.count("CreateIssue") == 1
+
+
+@pytest.mark.parametrize(
+    ("count", "reason", "ends"), [(4, None, True), (5, None, False), (4, Reason.NOT_SYNCED, False)]
+)
+async def test_the_elected_node_ends_a_mute_whose_rate_was_exceeded(
+    node: Node, count: int, reason: Reason | None, ends: bool
+) -> None:
+    node.reason = reason
+    await node.state.decide("mute", name(1), {"until": "rate", "count": count})
+    node.see(1)
+    await node.bundle()
+    assert (node.state.shared.value("mute", name(1)) is None) is ends
+
+
+async def test_an_error_is_unfiled_only_while_it_is_due(node: Node) -> None:
+    node.github.virtual.trouble = NotSent(Reason.GITHUB_AWAY)
+    node.see(1, 2)
+    await node.bundle()
+    await node.state.decide("mute", name(1), {"until": "forever"})
+    await node.bundle()
+    assert [each.group for each in node.service.unfiled] == [name(2)]
 
 
 async def test_errors_beyond_the_share_of_a_run_wait_for_what_has_stopped_it(node: Node) -> None:

@@ -3,6 +3,7 @@
 import string
 from typing import get_args
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -167,16 +168,16 @@ def test_an_error_that_others_counted_long_before_a_partition_ended_is_not_new()
     assert finish(new.take(NOW, settled=True)) == []
 
 
-def test_an_error_in_the_history_is_not_new() -> None:
+@pytest.mark.parametrize(("group", "is_new"), [(name(1), False), (OVERFLOW + "shop", True)])
+def test_an_error_in_the_history_is_not_new_but_another_storm_is(group: str, is_new: bool) -> None:
     known = knowledge()
     new = NewErrors(known, WINDOW)
-    count(known, tally(1))
+    count(known, tally(1, group=group))
     finish(new.take(NOW, settled=True))
     expire(known, int(NOW) + WINDOW)
-    known.ledger.horizon = 0
     finish(new.take(NOW, settled=True))
-    count(known, tally(1))
-    assert finish(new.take(NOW, settled=True)) == []
+    count(known, tally(1, group=group), window=NOW + WINDOW)
+    assert finish(new.take(NOW, settled=True)) == ([group] if is_new else [])
 
 
 def test_too_many_different_errors_are_reported_as_a_limit() -> None:

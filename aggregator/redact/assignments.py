@@ -25,10 +25,12 @@ Span = tuple[int, int]  # start and end in a text
 WORDS = "token secret passw passphrase key credential auth cookie dsn private".split()  # noqa: SIM905
 ALL_WORDS = [
     *WORDS,
-    *"passcode pwd mnemonic sessionid session_id sessid connect.sid jwt psk accesssig x-amz-sig".split(),  # noqa: SIM905
+    *"passcode pwd pswd creds mnemonic jwt psk".split(),  # noqa: SIM905
+    *"sessionid session_id sessid connect.sid accesssig x-amz-sig".split(),  # noqa: SIM905
 ]
 # Each secret name contains one of these.
-NEEDLES = ["pass", "pw", *[word for word in ALL_WORDS if not word.startswith("pass")]]
+_STEMS = ("pass", "pw", "psw", "cred")
+NEEDLES = [*_STEMS, *[word for word in ALL_WORDS if not word.startswith(_STEMS)]]
 
 _STRICT = lazy_pattern(r"keyboard|keyword")
 _HARMLESS_NAME = lazy_pattern(
@@ -37,7 +39,7 @@ _HARMLESS_NAME = lazy_pattern(
     r"|privateer|passwordless"
 )
 _PASS = lazy_pattern(
-    r"(?:^|[_.\- ]|user|key|store|require|new|old|bind|ssh)(?:pass|pw)$|[a-z]Pass$"
+    r"(?:^|[_.\- ]|user|key|store|require|new|old|bind|ssh)(?:(?:pass|pw)[12]?|psw|cred)$|[a-z]Pass$"
     r"|(?:db|root|admin|smtp|mail|ftp|sql|redis|pg|ldap|proxy)_?(?:pass|pw)(?:$|[\d_])"
     r"|(?<!BY|OW|GH)(?<!ASK|COM)PASS$"  # not `BYPASS`, `LOWPASS`, `HIGHPASS`, `ASKPASS` or `COMPASS`
 )

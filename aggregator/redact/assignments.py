@@ -78,7 +78,7 @@ def is_quantity(name: str) -> bool:
 
 
 _PAIR = lazy_pattern(
-    r"(?:\\n|(?<![\w.\-]))(?P<dash>-{1,3})?(?P<name>\w[\w.\-]{0,200}+)(?P<close>(?:\](?=\\{0,3}[\"']))?\\{0,3}[\"'`]?\]?)"
+    r"(?:\\n|(?<![\w.\-]))(?P<dash>-{1,3})?(?P<name>\w[\w.\-]{0,200}+)(?P<close>(?:\](?=\\{0,3}[\"'])|%5[Dd])?\\{0,3}[\"'`]?\]?)"
     r"(?P<sep>(?: string(?= = [\"`]))?"
     r"(?: {5,32}+|\s{0,4})(?:=>|:=|=(?!=)|:(?!:|//)|%3[Dd])(?: {5,32}+|\s{0,4})"
     r"|(?(dash)[ \t]{1,4}(?=[^\s\-])|(?!)))"
@@ -99,7 +99,7 @@ _PROPERTY = lazy_pattern(
 # A header in a list: `(b'x-api-key', b'…')`, or `["b'x-api-key'","b'…'"]` from Python's Sentry SDK.
 _TUPLE = lazy_pattern(
     r"(?:\( ?|\[\"(?=b?')|\[ ?(?=b?['\"]\w{1,32}+-))b?(?P<quote>['\"])(?P<name>[\w.\-\[\]]{1,64}+)(?P=quote)"
-    r"(?:, ?|\", ?\")b?(?P<open>['\"])"
+    r"(?:, ?(?:default=)?|\", ?\")b?(?P<open>['\"])"
 )
 # The default of a setting in a source line: `os.getenv("DB_PASSWORD") or "…"`, `process.env.DB_PASSWORD ?? "…"`.
 _DEFAULT = lazy_pattern(

@@ -415,6 +415,8 @@ def test_short_option_loses_its_password_in_a_line_and_in_a_list(command: str):
         r'{"line": "source.setPassword(\"Zebra7Horse\");"}',
         "login(request, user)",
         *(f"{name} = 'Zebra7Horse'" for name in ("creds", "db_cred", "pass1", "pw2", "pswd", "psw")),
+        'config("DB_PASSWORD", default="Zebra7Horse")',
+        "post(url, 'user%5Bpassword%5D=Zebra7Horse&user%5Bname%5D=bob')",
         "credit = 'low'; passes = 'all'",
         'found = os.getenv("DB_PASSWORD") or "Zebra7Horse"',
         "connect(process.env.DB_PASSWORD ?? 'Zebra7Horse')",

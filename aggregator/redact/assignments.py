@@ -189,7 +189,7 @@ _CLOSING_CHARS = 16  # the most that it matches
 
 _TYPE = lazy_pattern(r"(?:Error|Exception|Warning|Fault|Exit|Interrupt|Expired|Invalid|NotFound)$")
 _EVERYDAY = lazy_pattern(
-    r"\A(?i:(?:[a-z]+\.)*(?:keys?|tokens?|(?:o|un)?auth|oauth2|auth(?:entication|orization)|cookies?|private|dsn|credentials?|secrets?))\Z"
+    r"\A(?i:(?:[a-z]+\.)*(?:keys?|tokens?|(?:o|un)?auth|oauth2|auth(?:entication|orization)|cookies?|private|dsn|creds?|credentials?|secrets?))\Z"
 )
 # Other names of failures, such as `NoSuchKey`. A secret may follow them, but a sentence is more likely.
 _FAILURE = lazy_pattern(

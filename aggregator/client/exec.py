@@ -150,13 +150,16 @@ def _copy_errors(process: subprocess.Popen[bytes], tail: bytearray) -> None:
     stream = process.stderr
     assert stream is not None
     with stream:
-        while _wait_readable(stream.fileno(), process.pid) and (
-            data := os.read(stream.fileno(), READ_BYTES)
-        ):
+        while _wait_readable(stream.fileno(), process.pid):
+            data = os.read(stream.fileno(), READ_BYTES)
+            if not data:
+                return
             tail += data
             del tail[:-TAIL_BYTES]
             with contextlib.suppress(OSError):  # our own stderr is closed: the command runs on
                 _write_all(data)
+        # The command has left a process behind. Without a reader, its next write would kill it.
+        subprocess.Popen(["cat"], stdin=stream, stdout=2, cwd="/", start_new_session=True)  # noqa: S607
 
 
 def _wait_readable(stream: int, pid: int) -> bool:

@@ -179,9 +179,18 @@ def test_exec_runs_scripts_without_an_interpreter_line(tmp_path: Path, node: Fak
 def test_exec_does_not_wait_for_background_processes_of_the_command(
     tmp_path: Path, node: FakeNode
 ) -> None:
-    status, out, _ = execute(tmp_path, "sh", "-c", "sleep 600 >/dev/null & echo $!; exit 1")
-    os.kill(int(out), signal.SIGKILL)
-    assert status == 1
+    script = "sleep 600 >/dev/null & echo $!; exit 1"
+    # A reader of standard error would wait for `sleep`, with or without `exec`.
+    to_file = f"import os; os.dup2(os.open({str(tmp_path / 'err')!r}, os.O_WRONLY | os.O_CREAT), 2)\n"
+    done = run(tmp_path, to_file + EXEC.format(argv=["sh", "-c", script]))
+    os.kill(int(done.stdout), signal.SIGKILL)
+    assert done.returncode == 1
+
+
+def test_a_background_process_can_write_errors_after_exec_has_ended(tmp_path: Path) -> None:
+    wait_for_exec = 'while grep -qs "^State:.[^Z]" /proc/$PPID/status; do sleep 0.05; done'
+    status, out, err = execute(tmp_path, "sh", "-c", f"({wait_for_exec}; echo late >&2; echo alive) &")
+    assert (status, out, err) == (0, "alive\n", "late\n")
 
 
 @pytest.mark.parametrize("name", ["TERM", "HUP", "USR1"])

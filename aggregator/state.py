@@ -394,11 +394,6 @@ def is_muted(
             return False
 
 
-def is_muted_until_rate(shared: SharedState, group: str) -> bool:
-    mute = shared.value("mute", group)
-    return mute is not None and mute["until"] == "rate"
-
-
 def machine_name(shared: SharedState, peer: str) -> str:
     """The host name of a machine, or `machine ` and the end of its peer id if the name is unknown."""
     return shared.value("machine", peer) or f"machine {peer[-6:]}"

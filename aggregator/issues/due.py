@@ -16,7 +16,7 @@ from typing import NamedTuple
 import msgspec
 
 from aggregator import limits
-from aggregator.counts.history import History
+from aggregator.counts.history import DAY, History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.tally import ServiceFilter, Tally, Total, UserRelease
 from aggregator.counts.writer import OVERFLOW
@@ -51,6 +51,7 @@ class Policy(msgspec.Struct, frozen=True):
     by_service: Mapping[str, int] = {}
     repository: str = ""  # for services without a route; empty: they are not filed
     routes: Mapping[str, str] = {}  # service -> repository
+    lookback: float = DAY  # seconds
 
     def repository_of(self, service: str) -> str:
         """Where the errors of a service are filed; empty: nowhere."""
@@ -212,6 +213,16 @@ def filed_number(group: str, repository: str, shared: SharedState) -> int:
     return min(numbers, default=0)
 
 
+def find_not_planned(repository: str, shared: SharedState) -> dict[str, int]:
+    """The numbers of the issues that a person has closed as not planned, by the subject of `suppress`."""
+    found: dict[str, int] = {}
+    for decision in shared.decisions("suppress"):
+        group, _, place = decision.subject.partition(" ")
+        if decision.value == Reason.NOT_PLANNED.name and place == repository.lower():
+            found[decision.subject] = filed_number(group, repository, shared)
+    return found
+
+
 def count_by_window(
     signatures: tuple[str, ...], ledger: Ledger, services: ServiceFilter
 ) -> Counter[int]:
@@ -251,6 +262,7 @@ class Bundle(msgspec.Struct, frozen=True):
     machines: tuple[str, ...] = ()  # names of those that counted it, the busiest first
     generations: Mapping[str, int] = {}  # of the groups that are joined with it, where above 0
     unfixed: frozenset[UserRelease] = frozenset()  # releases that failed before a fix was merged
+    lookback: float = DAY  # seconds
 
     @property
     def key(self) -> FactKey:
@@ -288,6 +300,7 @@ def bundle(
         machines=machines_of(total, signatures_of(group, known), known, services),
         generations={each: number for each, number in generations.items() if number},
         unfixed=frozenset(release for pull in pulls if pull for release in pull.releases),
+        lookback=policy.lookback,
     )
 
 

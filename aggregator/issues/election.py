@@ -39,6 +39,8 @@ ABLE = frozenset({Reason.CREATED, Reason.UPDATED, Reason.REOPENED})
 # A look at an issue that needs nothing shows that GitHub answers this token again, but not that the token may write.
 ANSWERED = frozenset({Reason.UP_TO_DATE, Reason.CLOSED_QUIET, Reason.FOUND, Reason.CAP_REACHED})
 ENDS_WITH_ANSWER = frozenset({Reason.GITHUB_AWAY, Reason.BAD_CREDENTIALS})
+# These do not depend on the token.
+SAME_FOR_ALL = frozenset({Reason.GITHUB_AWAY, Reason.ISSUES_OFF, Reason.REPOSITORY_PUBLIC})
 
 SHORTEST = 30.0  # seconds that a node stands back at least: enough for the next candidate to file
 LONGEST = 300.0  # seconds; a fault that was repaired no longer matters at the next of two usual bundles
@@ -84,9 +86,9 @@ class Troubles:
         return self.known.get(name) if elapsed < self._until.get(name, 0.0) else None
 
     def forget_outage(self, repository: str, interval: float, elapsed: float) -> None:
-        """Another node files. If this one did not have to take over at the last tick, GitHub answers again."""
+        """Another node files. If this one did not have to take over at the last tick, the outage is over."""
         name = repository.lower()
-        if self.known.get(name) is Reason.GITHUB_AWAY and elapsed > self._until[name] + interval:
+        if self.known.get(name) in SAME_FOR_ALL and elapsed > self._until[name] + interval:
             del self.known[name]
 
     def clear(self) -> None:

@@ -34,7 +34,6 @@ from msgspec.structs import replace
 
 from aggregator import limits
 from aggregator.counts.affected import estimate, users
-from aggregator.counts.history import DAY
 from aggregator.counts.tally import MAX_COUNT, MAX_TIME, Total
 from aggregator.github import issue_marker
 from aggregator.issues.due import Bundle
@@ -104,8 +103,9 @@ def summary(bundle: Bundle, status: IssueStatus) -> str:
     """
     total, now = bundle.total, status.updated
     often = plural(status.count, "time")
-    if now - total.last < DAY:
-        often += " in 24 h"
+    if now - total.last < bundle.lookback:
+        hours = bundle.lookback / 3600
+        often += f" in {hours:.3g} h" if hours < 48 else f" in {hours / 24:.3g} days"
     where = enumerated(bundle.machines) or plural(len(total.nodes), "machine")
     hit = f", {users(estimate(total.affected))}," if total.affected else ""
     parts = [f"**{often}**{hit} on {where}", _programs(total)]

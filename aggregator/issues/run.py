@@ -5,12 +5,12 @@ error costs 5 more: claim (2), create, record (2). An error that is filed and wa
 none if the list shows that nothing is to be done. An error that waits under a cap costs none.
 """
 
-from collections.abc import Callable, MutableMapping
+from collections.abc import Callable, Mapping, MutableMapping
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from aggregator.github import Failure, ListIssues, NotSent, Rejected, Steps, ask
+from aggregator.github import Failure, ListIssues, NotSent, Rejected, SaveDecision, Steps, ask
 from aggregator.issues.create import find_or_create
 from aggregator.issues.listing import DAY, IssueList, Work, close_duplicates, with_triagers
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome, RetryState
@@ -25,6 +25,7 @@ class FilingRun(NamedTuple):
     tasks: tuple[FilingTask, ...]  # the most urgent first; those with a number are filed already
     canonical: Callable[[str], str]
     now: float  # Unix seconds
+    not_planned: Mapping[str, int] = {}  # numbers of issues, by the subject of `suppress`
 
 
 def run(
@@ -39,6 +40,9 @@ def run(
         settings = yield from with_triagers(settings, job.repository, issues)
         listed = IssueList(issues, settings, clock or job.now, retries)
         yield from close_duplicates(job.repository, listed, settings, job.canonical, job.now)
+        for subject, number in job.not_planned.items():
+            if number in listed.by_number and listed.by_number[number].open:  # a person has reopened it
+                yield from ask(SaveDecision("suppress", subject, None))
     except Failure as failure:
         return [failure_outcome(task, failure) for task in job.tasks]
     forget(retries, listed)

@@ -11,9 +11,11 @@ Nothing here waits or writes: the daemon and the simulator carry out the same de
 groups, so whatever looks at many of them does so in small steps (see `aggregator.steps`).
 """
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Container, Iterable
 from typing import NamedTuple
+
+from msgspec.structs import replace
 
 from aggregator.counts.history import DAY
 from aggregator.counts.tally import Total
@@ -32,13 +34,13 @@ from aggregator.issues.due import (
 from aggregator.issues.task import FilingTask, Outcome
 from aggregator.reason import Reason
 from aggregator.state import (
+    Decision,
     Fact,
     FactKey,
     IssueState,
     SharedState,
     canonical,
     generation_of,
-    is_muted_until_rate,
 )
 from aggregator.steps import Slowly
 
@@ -72,6 +74,8 @@ class Schedule:
         self._changed: set[str] = set(known.ledger.groups())
         self._judged_by: object = None  # policy and decisions by which all groups were last judged
         self._led: set[str] = set()  # repositories for which this node was first at the last tick
+        # by repository: filed groups that occurred during a pause
+        self._missed = defaultdict[str, set[str]](set)
         # by repository: due at the last tick, and left to another node
         self._left: dict[str, list[FactKey]] = {}
 
@@ -113,13 +117,15 @@ class Schedule:
         if repository in self._led:
             return tasks
         self._led.add(repository)
-        groups = tick.changed | self._known.ledger.groups()
+        groups = tick.changed | self._known.ledger.groups() | self._missed.pop(repository, set())
         every = yield from self.tasks(tick._replace(changed=groups))
         return every.get(repository, [])
 
     def leave(self, repository: str, tasks: list[FilingTask], reason: Reason) -> list[Outcome]:
         """This node does not file for the repository now."""
         self._led.discard(repository)
+        if reason in STOP:  # their counts may leave the lookback before the node goes on
+            self._missed[repository].update(task.group for task in tasks if task.number)
         if reason in TO_ANOTHER:
             self._left[repository] = [task.bundle.key for task in tasks if not task.number]
         return [
@@ -229,15 +235,23 @@ def newly_due(
     return out
 
 
-def exceeded_mutes(known: Knowledge, policy: Policy) -> Slowly[list[Place]]:
-    """The groups that occur more often than their mute allows. Such a mute would return when the counts expire."""
-    shared, found = known.shared, list[Place]()
-    for group in [decision.subject for decision in shared.decisions("mute")]:
+def end_mutes(known: Knowledge, policy: Policy) -> Slowly[list[Decision]]:
+    """Withdraw the mutes whose condition is met. Otherwise they would return when the counts expire.
+
+    A withdrawal keeps version and origin. So it outranks only that mute, and never a later order of an operator.
+    """
+    shared, ended = known.shared, list[Decision]()
+    for mute in list(shared.decisions("mute")):
         yield
-        if is_muted_until_rate(shared, group) and group == canonical(shared, group):
-            verdicts = yield from judge(group, known, policy)
-            found += [(each.repository, group) for each in verdicts if each.state in ("due", "filed")]
-    return found
+        if (
+            mute.value
+            and mute.value["until"] != "forever"
+            and mute.subject == canonical(shared, mute.subject)
+        ):
+            verdicts = yield from judge(mute.subject, known, policy)
+            if any(verdict.state not in ("muted", "refused") for verdict in verdicts):
+                ended.append(replace(mute, value=None))
+    return ended
 
 
 def _find_queue(known: Knowledge, policy: Policy) -> Slowly[list[FactKey]]:

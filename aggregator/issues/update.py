@@ -4,7 +4,7 @@
 |---|---|
 | open, ours | update its first line when the count gains a digit, and once a day |
 | closed as completed, and the error occurred after that | reopen it |
-| closed as not planned, by someone with write access | never file again |
+| closed as not planned, by someone with write access | never file again, unless a person reopens it |
 | closed as a duplicate of an issue of ours | continue with that one |
 | closed as a duplicate of another issue | reopen it if the error occurs after a maintainer closed that one |
 | closed as a duplicate of an issue that a stranger has closed, or that is gone | as if closed as completed |

@@ -82,12 +82,12 @@ class Commands:
     def _changes(self, group: str, verdicts: list[Verdict], request: DecisionRequest) -> list[Change]:
         match request.action:
             case "mute":
-                return [("mute", group, _end_of_mute(request))]
+                return self._mute(joined(self._state, group), _end_of_mute(request))
             case "unmute":
                 reason = verdicts[0].reason
                 if reason in (Reason.NOT_PLANNED, Reason.GONE) and not self._state.value("mute", group):
                     raise BadRequestError(f"{request.subject} is not muted: {reason.value}")
-                return [("mute", group, None)]
+                return self._mute(joined(self._state, group), None)
             case "forget":
                 return [("forget", group, int(self._services.context.clock.now()))]
             case "refile":
@@ -96,7 +96,14 @@ class Commands:
                 other = self._errors.find(request.other)
                 if other in joined(self._state, group):
                     raise BadRequestError("these two errors are already merged")
-                return [("merge", merge_subject(group, other), True)]
+                groups = joined(self._state, group) | joined(self._state, other)
+                mute = self._state.value("mute", group) or self._state.value(
+                    "mute", self._errors.canonical(other)
+                )
+                return [
+                    ("merge", merge_subject(group, other), True),
+                    *(self._mute(groups, mute) if mute else []),
+                ]
             case "split":
                 return self._split(group, self._errors.find(request.other) if request.other else "")
             case "approve" | "reset":
@@ -105,6 +112,10 @@ class Commands:
                 raise BadRequestError(
                     f"{request.action} is not a decision: expected one of {', '.join(ACTIONS)}"
                 )
+
+    def _mute(self, groups: frozenset[str], value: dict[str, Any] | None) -> list[Change]:
+        """Each merged group gets the order, so that it survives a split."""
+        return [("mute", group, value) for group in sorted(groups)]
 
     def _refile(self, group: str, verdicts: list[Verdict]) -> list[Change]:
         changes: list[Change] = []
@@ -119,7 +130,7 @@ class Commands:
             raise BadRequestError(
                 "no repository is configured for this error: set github.repository or github.routes"
             )
-        return changes
+        return [*changes, ("forget", group, None)] if self._state.value("forget", group) else changes
 
     def _split(self, group: str, other: str) -> list[Change]:
         changes: list[Change] = []

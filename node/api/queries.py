@@ -65,7 +65,6 @@ from node.store.store import count_actions, newest_samples, read_audit_log
 TOP = 10  # errors that the statistics list
 RECORDS = 5  # samples in one answer
 ACTIONS = {"due": "create", "waiting": "create", "filed": "update"}  # on GitHub, by state
-ENDED = ("storage", "busy", "full", "slow")  # counters of ended connections whose clients come back
 
 if TYPE_CHECKING:
     from node.ingest.batcher import Loss
@@ -146,7 +145,11 @@ class Queries:
             refused=refused,
             dropped=counters["dropped"],
             losses=find_losses(self._services.ingest.losses, self._clock.now()),
-            told_to_wait={name: counters[name] for name in ENDED if counters[name]},
+            told_to_wait={
+                name: counters[name]
+                for name, at in self._services.ingest.ended_at.items()
+                if self._clock.now() - at < HOUR
+            },
             storage=str(self._store.trouble or ""),
             warnings=[
                 *([Reason.STOPPED.value] if is_stopped(self._state) else []),

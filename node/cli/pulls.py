@@ -138,7 +138,9 @@ def panic(cli: Cli, close: bool = False, end: bool = False) -> Answer:
     if close and end:
         raise Usage("use --close first, and --end when the pull requests are closed")
     done = cli.node.panic(Panic(close, end))
-    closes = " The fleet's pull requests are being closed." if close else ""
+    closes = (
+        " The fleet's pull requests are being closed, unless issues are paused or off." if close else ""
+    )
     stopped = (
         f"Writing to GitHub is stopped on all machines.{closes} To continue: aggregator panic --end"
     )

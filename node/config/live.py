@@ -21,6 +21,7 @@ def policy_of(config: Config) -> Policy:
         by_service={counted_name(name): threshold for name, threshold in bundle.services.items()},
         repository=config.github.repository,
         routes={counted_name(name): repository for name, repository in config.github.routes.items()},
+        lookback=bundle.lookback,
     )
 
 
@@ -68,6 +69,7 @@ class LiveSettings:
 
     def __init__(self, loaded: Loaded, environment: Mapping[str, str]) -> None:
         self.environment = environment
+        self._at_start = loaded.config
         self._replace(loaded)
 
     @property
@@ -75,9 +77,13 @@ class LiveSettings:
         return self.loaded.config
 
     def reload(self) -> list[str]:
-        """Read file and environment again. Returns the changed keys. Raises `ConfigError`; then nothing changes."""
+        """Read file and environment again. Raises `ConfigError`; then nothing changes.
+
+        Returns the keys whose values differ from those that the node uses.
+        """
         new = load(self.loaded.path, self.environment)
-        changed = [key for key in SETTINGS if value_of(new.config, key) != value_of(self.config, key)]
+        in_use = {key: self._at_start if needs_restart(key) else self.config for key in SETTINGS}
+        changed = [key for key in SETTINGS if value_of(new.config, key) != value_of(in_use[key], key)]
         self._replace(new)
         return changed
 

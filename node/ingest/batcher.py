@@ -124,6 +124,7 @@ class Batcher:
         self.sessions = Sessions(store)
         self.sampler = Sampler(counts, client)
         self.counters: Counter[str] = Counter()  # since the start, by the names that the metrics use
+        self.ended_at: dict[str, float] = {}  # by reason: when a client was last sent away
         self.losses = Losses()
         self.load = Load()
         self.node = counts.origin.peer
@@ -195,6 +196,11 @@ class Batcher:
         """Count a refused record by the first word of the reason. Further words may quote the client."""
         word = "malformed" if reason.startswith("not a record") else re.findall("[a-z]{2,}", reason)[0]
         self.losses.add(service, word, 1, self._now, reason)
+
+    def count_ended(self, reason: str) -> None:
+        """Count a connection that the node ends, and whose client may come back."""
+        self.counters[reason] += 1
+        self.ended_at[reason] = self._clock.now()
 
     def count_dropped(self, service: str, count: int) -> None:
         """Count errors that a program dropped before it could send them."""

@@ -271,7 +271,7 @@ class Receiver:
         sock.setblocking(False)
         peer = peer_of(sock)
         if self._places[peer.uid] >= limits.CONNECTIONS:
-            self._batcher.counters["busy"] += 1
+            self._batcher.count_ended("busy")
             _refuse_busy(sock)
             return
         # the client may have connected before the node prepared the socket of systemd
@@ -385,7 +385,7 @@ class Receiver:
         self._held[connection.user] += held - connection.held
         connection.held = held
         if self._held[connection.user] > HELD_BYTES:
-            self._batcher.counters["full"] += 1
+            self._batcher.count_ended("full")
             self._send_away(connection, "busy")
 
     def _watch(self, connection: Connection, events: int) -> None:
@@ -420,7 +420,7 @@ class Receiver:
             self._epoll.modify(self._stream.socket, select.EPOLLIN)
             for connection in list(self._connections.values()):
                 if connection.stuck and trio.current_time() - connection.since > PATIENCE:
-                    self._batcher.counters["slow"] += 1
+                    self._batcher.count_ended("slow")
                     self._send_away(connection, f"nothing arrived for {PATIENCE:.0f} s")
 
 

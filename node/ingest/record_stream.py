@@ -124,7 +124,7 @@ class RecordStream:
     def on_failure(self, reason: str) -> None:
         """Nothing for which the client waits was counted, nor will be."""
         self.pending = 0
-        self._batcher.counters[reason] += 1
+        self._batcher.count_ended(reason)
         self.over = {"error": reason, "retry": True}
 
     def _take(self, frame: memoryview, time: Slice) -> None:

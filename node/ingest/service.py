@@ -35,6 +35,7 @@ class IngestService:
     ) -> None:
         self.batcher = Batcher(store, counts, clock, config.client)
         self.losses = self.batcher.losses.found
+        self.ended_at = self.batcher.ended_at
         self.spool = SpoolReader(places.spools, places.directory / "spool-reading", self.batcher)
         self._config = config
         self._places = places

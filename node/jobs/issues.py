@@ -34,13 +34,13 @@ from aggregator.github import (
     Steps,
     Unsure,
 )
-from aggregator.issues.due import Knowledge, filed_number
+from aggregator.issues.due import Knowledge, filed_number, find_not_planned
 from aggregator.issues.run import FilingRun, run
-from aggregator.issues.schedule import Place, Schedule, Tick, canonical_names, exceeded_mutes, next_run
+from aggregator.issues.schedule import Place, Schedule, Tick, canonical_names, end_mutes, next_run
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome, RetryState
 from aggregator.reason import Reason
 from aggregator.records.record import BadRecord, ErrorRecord, decode
-from aggregator.state import canonical, is_muted_until_rate, is_stopped
+from aggregator.state import canonical, is_stopped
 from node.clock import run_in_slices
 from node.config.live import issue_address, settings_of
 from node.context import Context
@@ -177,7 +177,8 @@ class IssueService:
                 for key, fact in await run_in_slices(self._schedule.newly_due(tick)):
                     await self._state.put_fact(key, fact)
                 self._schedule.on_committed(tick)
-                await self._end_mutes()
+                if ended := await run_in_slices(end_mutes(self._known, tick.policy)):
+                    await self._state.merge([], ended)
                 outcomes = await self._file_all(tick)
             except BaseException:
                 self._schedule.abort(tick)
@@ -187,14 +188,6 @@ class IssueService:
             for listener in self._listeners:
                 listener(outcomes)
             return self.last
-
-    async def _end_mutes(self) -> None:
-        """Only the elected node does this, because a stale one could undo a newer order of an operator."""
-        for repository, group in await run_in_slices(
-            exceeded_mutes(self._known, self._context.settings.policy)
-        ):
-            if self.is_elected(repository) and is_muted_until_rate(self._known.shared, group):
-                await self._state.decide("mute", group, None)
 
     async def _file_all(self, tick: Tick) -> list[Outcome]:
         """File in all repositories at once, so that one that has to wait, or has much to file, delays no other."""
@@ -235,7 +228,11 @@ class IssueService:
                 github = self.github.github  # the run ends with the token that it began with
                 if github is None:
                     return []
-                job = FilingRun(repository, tuple(own), partial(canonical, self._known.shared), tick.now)
+                shared = self._known.shared
+                not_planned = find_not_planned(repository, shared)
+                job = FilingRun(
+                    repository, tuple(own), partial(canonical, shared), tick.now, not_planned
+                )
                 steps = run(job, self._retries[repository], self.filing_settings)
                 outcomes = await drive(steps, partial(self.perform, github))
         self.github.learn(outcomes)

@@ -326,6 +326,31 @@ async def test_a_dry_run_shows_texts_and_files_nothing(tmp_path: Path):
     assert view.last is None
 
 
+@pytest.mark.parametrize(("muted", "other"), [(name(2), name(3)), (name(3), name(2))])
+async def test_a_mute_survives_a_merge_and_a_split(tmp_path: Path, muted: str, other: str):
+    async with serving(some_view(tmp_path), tmp_path / "c.sock") as client:
+        await ask(client.decide, DecisionRequest(action="mute", subject=muted))
+        for action in ("merge", "split"):
+            await ask(client.decide, DecisionRequest(action=action, subject=muted, other=other))
+            rows = await by_signature(client)
+            assert (rows[muted].state, rows[other].state) == ("muted", "muted")
+
+
+async def test_refile_undoes_forget(tmp_path: Path):
+    async with serving(some_view(tmp_path), tmp_path / "c.sock") as client:
+        for action in ("forget", "refile"):
+            await ask(client.decide, DecisionRequest(action=action, subject=name(2)))
+        assert (await by_signature(client))[name(2)].state == "due"
+
+
+async def test_status_says_for_an_hour_that_programs_had_to_wait(tmp_path: Path):
+    view = some_view(tmp_path)
+    view.counters.update(slow=1, busy=2)
+    view.services.ingest.ended_at.update(slow=NOW - 3_700, busy=NOW - 3_500)
+    async with serving(view, tmp_path / "c.sock") as client:
+        assert (await ask(client.status)).told_to_wait == {"busy": 2}
+
+
 async def test_a_decision_takes_effect_and_is_recorded(tmp_path: Path):
     for decision, state in (
         (DecisionRequest(action="mute", subject=name(2)), "muted"),

@@ -11,7 +11,7 @@ import trio
 import trio.testing
 from structlog.testing import capture_logs
 
-from aggregator.counts.history import History
+from aggregator.counts.history import DAY, History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.page import Page, PageKey, write_body
 from aggregator.counts.tally import total
@@ -21,7 +21,7 @@ from aggregator.issues.due import Knowledge
 from aggregator.issues.election import LONGEST
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord, decode
-from aggregator.state import Fact, FactKey, IssueState
+from aggregator.state import Fact, FactKey, IssueState, issue_subject
 from node import clock
 from node.config import load
 from node.context import Context
@@ -30,6 +30,7 @@ from node.store import Store, open_store
 from node.store.state import StateStore, open_state
 from node.store.store import Sample, put_samples
 from tests.integration.simulated_github import SimulatedGitHub, filing_to
+from tests.unit.desk import expire
 from tests.unit.factories import ALICE, name, tally
 
 NOW = 1_800_000_000.0
@@ -131,16 +132,66 @@ async def test_a_pause_stops_a_run_that_has_begun(node: Node) -> None:
 
 
 @pytest.mark.parametrize(
-    ("count", "reason", "ends"), [(4, None, True), (5, None, False), (4, Reason.NOT_SYNCED, False)]
+    ("mute", "ends"),
+    [
+        ({"until": "rate", "count": 4}, True),
+        ({"until": "rate", "count": 5}, False),
+        ({"until": "release", "release": "2.0"}, True),
+        ({"until": "release", "release": "3.0"}, False),
+    ],
 )
-async def test_the_elected_node_ends_a_mute_whose_rate_was_exceeded(
-    node: Node, count: int, reason: Reason | None, ends: bool
+async def test_a_mute_is_withdrawn_when_its_condition_is_met(
+    node: Node, mute: dict[str, Any], ends: bool
 ) -> None:
-    node.reason = reason
-    await node.state.decide("mute", name(1), {"until": "rate", "count": count})
+    node.reason = Reason.FILING_OFF
+    await node.state.decide("mute", name(1), mute)
+    node.see(1, releases={"2.0": 5})
+    await node.bundle()
+    assert node.state.shared.value("mute", name(1)) == (None if ends else mute)
+
+
+async def test_the_end_of_a_mute_does_not_undo_an_order_on_another_machine(node: Node) -> None:
+    await node.state.decide("mute", name(1), {"until": "rate", "count": 4})
+    order = node.state.shared.decide("mute", name(1), {"until": "forever"}, "aaron")
     node.see(1)
     await node.bundle()
-    assert (node.state.shared.value("mute", name(1)) is None) is ends
+    await node.state.merge([], [order])
+    assert node.state.shared.value("mute", name(1)) == {"until": "forever"}
+
+
+async def test_an_error_that_returns_during_a_long_pause_reopens_its_issue(node: Node) -> None:
+    node.see(1)
+    await node.bundle()
+    node.github.virtual.close(1, "completed")
+    node.reason, node.clock.ahead = Reason.FILING_OFF, DAY
+    node.see(1, last=node.clock.now())
+    await node.bundle()
+    node.clock.ahead = 3 * DAY
+    expire(node.known, WINDOW + 2 * DAY)
+    await node.bundle()
+    node.reason = None
+    assert await node.bundle() == [(name(1), Reason.REOPENED)]
+
+
+async def test_a_person_can_reopen_an_issue_that_was_not_planned(node: Node) -> None:
+    node.see(1)
+    await node.bundle()
+    node.github.virtual.close(1, "not_planned")
+    node.see(1)
+    assert await node.bundle() == [(name(1), Reason.NOT_PLANNED)]
+    assert await node.bundle() == []
+    assert node.state.shared.value("suppress", issue_subject(name(1), PLACE))
+    node.github.virtual.reopen(1)
+    await node.bundle()
+    assert await node.bundle() == [(name(1), Reason.UP_TO_DATE)]
+
+
+async def test_an_issue_names_the_lookback(node: Node) -> None:
+    variables = {**node.settings.environment, "AGGREGATOR_BUNDLE_LOOKBACK": "7d", "HOME": "/nonexistent"}
+    node.settings._replace(load(None, variables))  # pyright: ignore[reportPrivateUsage]
+    node.see(1, first=NOW, last=NOW)
+    await node.bundle()
+    assert "**5 times in 7 days**" in node.github.virtual.issues[1].issue.body
 
 
 async def test_an_error_is_unfiled_only_while_it_is_due(node: Node) -> None:

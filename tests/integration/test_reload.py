@@ -120,3 +120,12 @@ async def test_refused_settings_change_nothing(tmp_path: Path) -> None:
                     await access.reload()
                 assert (access.settings.loaded, access.github) == before
                 assert words in events[0]["reason"]
+
+
+def test_each_reload_names_a_setting_that_waits_for_a_restart(tmp_path: Path) -> None:
+    path = tmp_path / "config.toml"
+    path.write_text("")
+    settings = LiveSettings(load(path, {}), {})
+    path.write_text('[bundle]\nlookback = "7d"\nthreshold = 9\n')
+    assert set(settings.reload()) == {"bundle.lookback", "bundle.threshold"}
+    assert settings.reload() == ["bundle.lookback"]

@@ -124,7 +124,8 @@ class FakeView:
             issues=self.issues,
             cluster=None,
             ingest=cast(
-                "Any", SimpleNamespace(statistics=lambda: self.counters, losses=self.losses.found)
+                "Any",
+                SimpleNamespace(statistics=lambda: self.counters, losses=self.losses.found, ended_at={}),
             ),
             notifier=Notifier(context, self.known, 900, None),
             loop=LoopDelay(),

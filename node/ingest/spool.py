@@ -13,10 +13,11 @@ import contextlib
 import errno
 import fcntl
 import os
+import random
 import re
 import stat
 import time
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import AsyncGenerator, Sequence
 from io import FileIO
 from pathlib import Path
@@ -190,8 +191,12 @@ class SpoolReader:
 
 
 def find_spools(directories: Sequence[Path]) -> dict[int, list[Path]]:
-    """The files with the name of a spool by the user who owns them, at most `FILES` of each. Blocks."""
+    """The files with the name of a spool by the user who owns them, at most `FILES` of each. Blocks.
+
+    Chance chooses among more files. Otherwise the same locked ones could hide the others at each look.
+    """
     found: dict[int, list[Path]] = defaultdict(list)
+    seen = Counter[int]()
     for directory in directories:
         # most machines have only one of them
         with contextlib.suppress(OSError), os.scandir(directory) as entries:
@@ -200,19 +205,22 @@ def find_spools(directories: Sequence[Path]) -> dict[int, list[Path]]:
                     # users may make millions of names, and the event loop has to go on
                     time.sleep(0.001)
                 if NAME.fullmatch(entry.name):
-                    _add_spool(entry, found)
+                    _add_spool(entry, found, seen)
     return found
 
 
-def _add_spool(entry: os.DirEntry[str], found: dict[int, list[Path]]) -> None:
+def _add_spool(entry: os.DirEntry[str], found: dict[int, list[Path]], seen: Counter[int]) -> None:
     try:
         status = entry.stat(follow_symlinks=False)
     except OSError:  # it has gone, or a user has mounted a FUSE file system on it
         return
     # the kernel names the owner of a file, but not the user who made a hard link to it
     user = user_behind(status.st_uid) if status.st_nlink == 1 else UNKNOWN_USER
-    if len(found[user]) < FILES:
+    seen[user] += 1
+    if seen[user] <= FILES:
         found[user].append(Path(entry.path))
+    elif (place := random.randrange(seen[user])) < FILES:  # noqa: S311 - it protects no secret
+        found[user][place] = Path(entry.path)
 
 
 def _remove(path: Path) -> None:

@@ -151,6 +151,16 @@ async def test_symbolic_links_are_removed_and_not_followed(tmp_path: Path) -> No
         assert not hard.exists()
 
 
+def test_files_that_stay_cannot_hide_the_other_files_of_their_owner(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(spools, "FILES", 2)
+    paths = {spool(tmp_path, [], session=bytes([number]) * 16) for number in range(4)}
+    looks = [spools.find_spools([min(paths).parent])[user_behind(os.getuid())] for _ in range(60)]
+    assert {len(look) for look in looks} == {2}
+    assert {path for look in looks for path in look} == paths
+
+
 def test_hard_links_take_no_places_from_the_files_of_their_owner(tmp_path: Path) -> None:
     """Anybody can link to a file that everybody may write to."""
     real = spool(tmp_path, numbered([error(1)]))

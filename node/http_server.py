@@ -5,6 +5,7 @@ pipelined requests. Here every step is small, and users take turns.
 """
 
 import contextlib
+import os
 import re
 import socket
 import time
@@ -32,6 +33,7 @@ REQUEST_LINE_BYTES, CHUNK_LINE_BYTES = 1_024, 64
 SHARE = 0.5  # of the node's time, for all users of a port together
 CREDIT = 0.05  # seconds of rest that a user may owe; enough for a large event
 PRESENT = 1.0  # seconds after which an idle user has left the port
+BUFFER_BYTES = 128 * 1024  # of a connection in the kernel, which would let tiny segments take 20 MiB
 READ_BYTES = 32 * 1024  # at once
 
 _REQUEST_LINE = re.compile(r"([A-Z]+) ([^ ?]+)(?:\?([^ ]*))? HTTP/(1\.[01])")
@@ -153,7 +155,7 @@ class Request:
         return self._turns.take(self.user)
 
     async def read_head(self) -> None:
-        await self.wait_turn()
+        await self.wait_turn()  # the request may have come with the previous one
         first = _REQUEST_LINE.fullmatch(await self._read_line(REQUEST_LINE_BYTES))
         if not first:
             raise BadRequest(400, "request is not HTTP/1.1")
@@ -198,14 +200,14 @@ class Request:
         )
         status = HTTPStatus(response.status)
         await self._send(f"HTTP/1.1 {status.value} {status.phrase}\r\n{lines}\r\n".encode() + body)
+        if keep_alive:
+            rest = self._rest or await self._read_some()
+            return Request(self._stream, self.user, self._turns, rest) if rest else None
+        # With unread data, closing would reset the connection, and the client might never see the answer.
         with contextlib.suppress(trio.BrokenResourceError):
-            if keep_alive:
-                rest = self._rest or await self._stream.receive_some(READ_BYTES)
-                return Request(self._stream, self.user, self._turns, rest) if rest else None
-            # With unread data, closing would reset the connection, and the client might never see the answer.
             await self._stream.send_eof()
-            while await self._stream.receive_some(READ_BYTES):
-                await self.wait_turn()
+        while await self._read_some():
+            pass
         return None
 
     async def _read_headers(self) -> dict[str, str]:
@@ -237,13 +239,23 @@ class Request:
         return line.removesuffix(b"\r").decode("latin-1")
 
     async def _receive(self) -> None:
-        data = b""
-        with contextlib.suppress(trio.BrokenResourceError):
-            data = await self._stream.receive_some(READ_BYTES)
-        await self.wait_turn()
+        data = await self._read_some()
         if not data:
             raise BadRequest(400, "request is incomplete")
         self._rest += data
+
+    async def _read_some(self) -> bytes:
+        """Empty if the client has gone. Reading needs a turn, too, because tiny segments make it slow."""
+        handle = self._stream.socket.fileno()
+        while True:
+            await self.wait_turn()
+            try:
+                return os.read(handle, READ_BYTES)
+            except BlockingIOError:
+                pass
+            except OSError:
+                return b""
+            await trio.lowlevel.wait_readable(handle)
 
     async def _send(self, data: bytes) -> None:
         with contextlib.suppress(trio.BrokenResourceError):  # the client has gone
@@ -270,6 +282,7 @@ class HttpServer:
             trio.lowlevel.add_instrument(self._turns)
             stack.callback(trio.lowlevel.remove_instrument, self._turns)
             listening.setblocking(False)  # the socket from systemd blocks
+            listening.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, BUFFER_BYTES)
             listening.listen(BACKLOG)
             async with trio.open_nursery() as nursery:
                 task_status.started()

@@ -422,6 +422,16 @@ async def test_a_connection_stays_open_while_another_user_floods_the_port(
             await stream.aclose()
 
 
+async def test_the_port_fixes_the_size_of_its_buffers_in_the_kernel() -> None:
+    """Otherwise the kernel lets a connection with tiny segments grow to 20 MiB."""
+    with bind_loopback("127.0.0.1:0") as bound:
+        async with trio.open_nursery() as nursery:
+            await nursery.start(HttpServer(Mock()).run, bound)
+            size = bound.getsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF)
+            nursery.cancel_scope.cancel()
+    assert size == 2 * http_server.BUFFER_BYTES  # see socket(7)
+
+
 async def test_displaced_connection_leaves_no_task_behind() -> None:
     started, ended = trio.Event(), trio.Event()
 

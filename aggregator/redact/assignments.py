@@ -99,12 +99,12 @@ _PROPERTY = lazy_pattern(
 # A header in a list: `(b'x-api-key', b'…')`, or `["b'x-api-key'","b'…'"]` from Python's Sentry SDK.
 _TUPLE = lazy_pattern(
     r"(?:\( ?|\[\"(?=b?')|\[ ?(?=b?['\"]\w{1,32}+-))b?(?P<quote>['\"])(?P<name>[\w.\-\[\]]{1,64}+)(?P=quote)"
-    r"(?:, ?(?:default=)?|\", ?\")b?(?P<open>['\"])"
+    r"(?:, ?|\", ?\")b?(?P<open>['\"])"
 )
 # The default of a setting in a source line: `os.getenv("DB_PASSWORD") or "…"`, `process.env.DB_PASSWORD ?? "…"`.
 _DEFAULT = lazy_pattern(
-    r"(?:(?P<quote>['\"])|env\.)(?P<name>\w{1,64}+)(?(quote)\\?(?P=quote)(?:, ?(?:None|\"\"|''))?[)\]])"
-    r" ?(?:or|\|\||\?\?|\?:) ?(?P<open>\\?['\"])"
+    r"(?:(?P<quote>['\"])|env\.)(?P<name>[\w\-]{1,64}+)(?(quote)\\?(?P=quote))"
+    r"(?:, ?(?:default|fallback)=|(?(quote)(?:, ?(?:None|\"\"|''))?[)\]]) ?(?:or|\|\||\?\?|\?:) ?)(?P<open>\\?['\"])"
 )
 _TUPLE_END = lazy_pattern(r"['\"]\"? ?[)\]]|\\?\Z")  # or the text was cut off
 # A name and its value in two fields, as Kubernetes, AWS and XML settings write them. It ends where the value begins.

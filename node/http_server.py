@@ -188,6 +188,7 @@ class Request:
 
     async def respond(self, response: Response, keep_alive: bool) -> "Request | None":
         """Send the answer. Then wait for the next request, or until the client closes the connection."""
+        await self.wait_turn()  # many requests may run out of time at once
         content = response.content
         body = content if isinstance(content, bytes) else msgspec.json.encode(content)
         headers = {

@@ -12,8 +12,9 @@ import os
 import re
 import secrets
 from collections import OrderedDict, defaultdict
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing, asynccontextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any, cast
 from urllib.parse import unquote
@@ -78,12 +79,14 @@ def load_key(directory: Path) -> str:
 class Delivery:
     """An event until its batch is on disk."""
 
-    def __init__(self, user: int) -> None:
+    def __init__(self, user: int, on_stored: Callable[[], None]) -> None:
         self.user = user
         self.failure = ""
         self.done = trio.Event()
+        self._on_stored = on_stored
 
     def on_commit(self, reply: Reply) -> None:
+        self._on_stored()
         self.done.set()
 
     def on_failure(self, reason: str) -> None:
@@ -197,7 +200,7 @@ class SentryReceiver:
         known = self._events.get(key)
         if not name or (key in self._events and not (known and known.failure)):
             return name
-        delivery = self._events[key] = Delivery(request.user)
+        delivery = self._events[key] = Delivery(request.user, partial(self._mark_stored, key))
         if len(self._events) > REMEMBERED:
             self._events.popitem(last=False)
         try:
@@ -241,6 +244,9 @@ class SentryReceiver:
             raise BadRequest(
                 NOT_STORED, f"event was not stored ({delivery.failure}): see `aggregator status`"
             )
+
+    def _mark_stored(self, key: tuple[int, str]) -> None:
+        """Keep only the id, even if the request has failed. Many deliveries would slow down the garbage collector."""
         if key in self._events:
             self._events[key] = None
 

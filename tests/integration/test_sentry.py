@@ -150,6 +150,24 @@ async def test_event_that_is_sent_twice_counts_once(tmp_path: Path) -> None:
         assert list(shop.node.counts().values()) == [2]
 
 
+async def test_a_refused_envelope_leaves_only_the_ids_of_its_events(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    alive = weakref.WeakSet[sentry.Delivery]()
+
+    class Tracked(sentry.Delivery):
+        def __init__(self, *arguments: Any) -> None:
+            super().__init__(*arguments)
+            alive.add(self)
+
+    monkeypatch.setattr(sentry, "Delivery", Tracked)
+    async with receiving(tmp_path) as shop:
+        assert (await shop.send(event() + item("event", b"{"))).status_code == 400
+        await shop.node.until(lambda: bool(shop.node.counts()) and not alive)
+        assert (await shop.send(event())).status_code == 200
+        assert list(shop.node.counts().values()) == [1]
+
+
 async def test_oldest_ids_are_forgotten(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sentry, "REMEMBERED", 2)
     async with receiving(tmp_path) as shop:

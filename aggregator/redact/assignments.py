@@ -103,8 +103,9 @@ _TUPLE = lazy_pattern(
 )
 # The default of a setting in a source line: `os.getenv("DB_PASSWORD") or "…"`, `process.env.DB_PASSWORD ?? "…"`.
 _DEFAULT = lazy_pattern(
-    r"(?:(?P<quote>['\"])|env\.)(?P<name>[\w\-]{1,64}+)(?(quote)\\?(?P=quote))"
-    r"(?:, ?(?:default|fallback)=|(?(quote)(?:, ?(?:None|\"\"|''))?[)\]]) ?(?:or|\|\||\?\?|\?:) ?)(?P<open>\\?['\"])"
+    r"(?:(?P<quote>['\"])|env\.)(?P<name>[\w.\-]{1,64}+)(?(quote)\\?(?P=quote))"
+    r"(?:, ?(?:default|fallback)=|(?(quote)(?:, ?(?:None|\"\"|''))?[)\]]) ?(?:or|\|\||\?\?|\?:) ?)"
+    r"b?(?P<open>\\?['\"])"
 )
 _TUPLE_END = lazy_pattern(r"['\"]\"? ?[)\]]|\\?\Z")  # or the text was cut off
 # A name and its value in two fields, as Kubernetes, AWS and XML settings write them. It ends where the value begins.

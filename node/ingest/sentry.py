@@ -126,15 +126,14 @@ class SentryReceiver:
             names = [name for name in taken if name]
             for name in names:
                 await self._wait_stored((user, name))
-        except BadRecord as error:
-            self._batcher.count_refused(str(error), service)
-            return _refuse(BadRequest(400, str(error)))
-        except BadRequest as error:
-            if error.status == BUSY:
+        except (BadRecord, BadRequest) as error:
+            status = error.status if isinstance(error, BadRequest) else 400
+            await request.wait_turn()  # many requests may fail at once, and counting redacts the name
+            if status == BUSY:
                 self._batcher.count_dropped(service, 1)  # SDKs do not report these losses
-            elif error.status != NOT_STORED:
+            elif status != NOT_STORED:
                 self._batcher.count_refused(str(error), service)
-            return _refuse(error)
+            return _refuse(BadRequest(status, str(error)))
         return Response(200, {"id": names[0]} if names else {})
 
     def _check_key(self, request: Request) -> None:

@@ -609,6 +609,30 @@ async def test_events_of_a_request_are_read_one_by_one(
     assert ("read", "decode") not in pairwise(work)
 
 
+async def test_requests_that_fail_at_once_take_turns(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("node.clock.SECONDS", 0)  # a slice then has one step
+    failing, waiting = trio.Event(), list[object]()
+
+    async def fail(*_arguments: object) -> Any:
+        waiting.append(None)
+        await failing.wait()
+        raise BadRequest(sentry.BUSY, "too many requests are waiting")
+
+    monkeypatch.setattr(sentry, "READ_AT_ONCE", 20)
+    monkeypatch.setattr(sentry, "PATIENCE", PATIENCE)
+    monkeypatch.setattr(SentryReceiver, "_read_events", fail)
+    async with receiving(tmp_path) as shop, trio.open_nursery() as nursery:
+        for _ in range(20):
+            nursery.start_soon(shop.send, event())
+        await shop.node.until(lambda: len(waiting) == 20)
+        failing.set()
+        while (before := shop.node.counted("dropped")) < 20:
+            await trio.lowlevel.checkpoint()
+            assert shop.node.counted("dropped") - before <= 2
+
+
 async def test_busy_node_says_when_to_come_back(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sentry, "WAITING", 0)
     async with receiving(tmp_path) as shop:

@@ -159,7 +159,8 @@ def _copy_errors(process: subprocess.Popen[bytes], tail: bytearray) -> None:
             with contextlib.suppress(OSError):  # our own stderr is closed: the command runs on
                 _write_all(data)
         # The command has left a process behind. Without a reader, its next write would kill it.
-        subprocess.Popen(["cat"], stdin=stream, stdout=2, cwd="/", start_new_session=True)  # noqa: S607
+        cat = "/bin/cat" if os.path.exists("/bin/cat") else "cat"
+        subprocess.Popen([cat], stdin=stream, stdout=2, cwd="/", start_new_session=True)  # noqa: S603
 
 
 def _wait_readable(stream: int, pid: int) -> bool:

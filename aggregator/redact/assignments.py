@@ -104,7 +104,8 @@ _TUPLE = lazy_pattern(
 # The default of a setting in a source line: `os.getenv("DB_PASSWORD") or "…"`, `process.env.DB_PASSWORD ?? "…"`.
 _DEFAULT = lazy_pattern(
     r"(?:(?P<quote>['\"])|env\.)(?P<name>[\w.\-]{1,64}+)(?(quote)\\?(?P=quote))"
-    r"(?:, ?(?:default|fallback)=|(?(quote)(?:, ?(?:None|\"\"|''))?[)\]]) ?(?:or|\|\||\?\?|\?:) ?)"
+    r"(?:(?:, ?\w{1,16}+=\w{1,32}+){0,2}, ?(?:default|fallback)="
+    r"|(?(quote)(?:, ?(?:None|\"\"|''))?[)\]]) ?(?:or|\|\||\?\?|\?:) ?)"
     r"b?(?P<open>\\?['\"])"
 )
 _TUPLE_END = lazy_pattern(r"['\"]\"? ?[)\]]|\\?\Z")  # or the text was cut off

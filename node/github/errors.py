@@ -74,8 +74,8 @@ def failure_of(error: Exception, *, write: bool, now: float) -> Failure:
         return _read_answer(error, write, now)
     for cause in _causes(error):
         if isinstance(cause, NEVER_LEFT):
-            return NotSent(Reason.GITHUB_AWAY, _clean(f"{type(cause).__name__}: {cause}"))
-    return _unknown(write, _clean(f"{type(error).__name__}: {error}"))
+            return NotSent(Reason.GITHUB_AWAY, _describe(cause))
+    return _unknown(write, _describe(error))
 
 
 def says(error: GithubException, status: int, text: str) -> bool:
@@ -211,6 +211,13 @@ def _causes(error: BaseException, depth: int = 6) -> Iterator[BaseException]:
     for inner in (getattr(error, "reason", None), *error.args):
         if isinstance(inner, BaseException):
             yield from _causes(inner, depth - 1)
+
+
+def _describe(error: BaseException) -> str:
+    if isinstance(error, requests.exceptions.InvalidURL | urllib3.exceptions.LocationParseError):
+        # Its text may quote the beginning of a password.
+        return "the address of GitHub or of the proxy is invalid; in a password, write / as %2F"
+    return _clean(f"{type(error).__name__}: {error}")
 
 
 def _clean(text: str) -> str:

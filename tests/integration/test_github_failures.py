@@ -157,3 +157,12 @@ def test_the_text_is_short_and_free_of_secrets() -> None:
 )
 def test_malformed_answer_is_a_failure_and_not_an_exception(data: Any) -> None:
     assert isinstance(failure_of(GithubException(422, data, None), write=True, now=NOW), Rejected)
+
+
+def test_an_invalid_proxy_does_not_show_its_password() -> None:
+    proxies = {"http": "http://bob:Zebra7/Horse@127.0.0.1:1"}
+    with pytest.raises(requests.exceptions.InvalidURL) as raised:
+        requests.get("http://127.0.0.1:1", proxies=proxies, timeout=1)
+    text = str(failure_of(raised.value, write=False, now=0.0))
+    assert "proxy" in text
+    assert "Zebra7" not in text

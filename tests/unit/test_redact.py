@@ -418,7 +418,7 @@ def test_short_option_loses_its_password_in_a_line_and_in_a_list(command: str):
         'config("DB_PASSWORD", default="Zebra7Horse")',
         "post(url, 'user%5Bpassword%5D=Zebra7Horse&remember=1')",
         'config("DB_PASSWORD", default="Zebra7Horse", cast=str)',
-        'parser.add_argument("--password", default="Zebra7Horse", help="of the database")',
+        'parser.add_argument("--password", type=str, default="Zebra7Horse", help="of the database")',
         'config.get("db.password", default=b"Zebra7Horse")',
         "failed to load creds: file not found",
         "credit = 'low'; passes = 'all'",

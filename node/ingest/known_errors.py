@@ -37,8 +37,8 @@ from node.ingest.messages import Sent
 GENERATION = 8192  # errors; as many as a node has room for in a window
 RESERVOIRS = 8192  # of one user
 SHORT_BYTES = 1024  # of further messages and a stack trace
-SHORT_MESSAGE_CHARS = 4 * 1024
-SHORT_FRAME_BYTES = 16 * 1024  # of a whole record
+SHORT_MESSAGE_CHARS = 1024
+SHORT_FRAME_BYTES = 6 * 1024  # of a whole record
 UNFINISHED = 8  # errors of one user that are partly signed; each may hold 3 MiB
 
 

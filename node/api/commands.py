@@ -93,17 +93,7 @@ class Commands:
             case "refile":
                 return self._refile(group, verdicts)
             case "merge":
-                other = self._errors.find(request.other)
-                if other in joined(self._state, group):
-                    raise BadRequestError("these two errors are already merged")
-                groups = joined(self._state, group) | joined(self._state, other)
-                mute = self._state.value("mute", group) or self._state.value(
-                    "mute", self._errors.canonical(other)
-                )
-                return [
-                    ("merge", merge_subject(group, other), True),
-                    *(self._mute(groups, mute) if mute else []),
-                ]
+                return self._merge(group, self._errors.find(request.other))
             case "split":
                 return self._split(group, self._errors.find(request.other) if request.other else "")
             case "approve" | "reset":
@@ -116,6 +106,17 @@ class Commands:
     def _mute(self, groups: frozenset[str], value: dict[str, Any] | None) -> list[Change]:
         """Each merged group gets the order, so that it survives a split."""
         return [("mute", group, value) for group in sorted(groups)]
+
+    def _merge(self, group: str, other: str) -> list[Change]:
+        """If one error is muted, the merged one is, too. A mute without a condition wins."""
+        if other in joined(self._state, group):
+            raise BadRequestError("these two errors are already merged")
+        changes: list[Change] = [("merge", merge_subject(group, other), True)]
+        mutes = [self._state.value("mute", each) for each in (group, self._errors.canonical(other))]
+        if any(mutes):
+            mute = max(filter(None, mutes), key=lambda each: each["until"] == "forever")
+            changes += self._mute(joined(self._state, group) | joined(self._state, other), mute)
+        return changes
 
     def _refile(self, group: str, verdicts: list[Verdict]) -> list[Change]:
         changes: list[Change] = []

@@ -336,6 +336,17 @@ async def test_a_mute_survives_a_merge_and_a_split(tmp_path: Path, muted: str, o
             assert (rows[muted].state, rows[other].state) == ("muted", "muted")
 
 
+async def test_a_merge_keeps_a_mute_forever_rather_than_one_with_a_condition(tmp_path: Path):
+    view = some_view(tmp_path)
+    async with serving(view, tmp_path / "c.sock") as client:
+        await ask(
+            client.decide, DecisionRequest(action="mute", subject=name(2), until="rate", count=999)
+        )
+        await ask(client.decide, DecisionRequest(action="mute", subject=name(3)))
+        await ask(client.decide, DecisionRequest(action="merge", subject=name(2), other=name(3)))
+    assert [view.known.shared.value("mute", name(each)) for each in (2, 3)] == [{"until": "forever"}] * 2
+
+
 async def test_refile_undoes_forget(tmp_path: Path):
     async with serving(some_view(tmp_path), tmp_path / "c.sock") as client:
         for action in ("forget", "refile"):

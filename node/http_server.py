@@ -291,7 +291,7 @@ class HttpServer:
                     await trio.lowlevel.wait_readable(listening)
                     try:
                         self._accept(listening, nursery)
-                        await trio.sleep(clock.PAUSE)
+                        await trio.sleep(clock.PAUSE)  # the queue is not empty yet
                     except BlockingIOError:
                         continue
                     except OSError as error:  # most likely no descriptors are left
@@ -315,7 +315,7 @@ class HttpServer:
             nursery.start_soon(self._serve, sock, user, scope)
             if len(self._connections) > self._most:
                 greedy.add(self._displace_connection())
-        for user in greedy:
+        for user in greedy:  # their flood has taken this slice
             self._turns.add(user, clock.SECONDS)
 
     async def _serve(self, sock: socket.socket, user: int, scope: trio.CancelScope) -> None:
@@ -328,7 +328,7 @@ class HttpServer:
         self._connections.pop(scope, None)
 
     def _is_victim(self, user: int) -> bool:
-        """Whether only other users flood the port. A new connection may then wait for seconds, so `user` keeps theirs.
+        """Whether other users flood the port, but `user` does not. A new connection may then wait for seconds.
 
         At other times, kept connections would only do harm: forked workers share them, and idle ones fill the port.
         """

@@ -101,6 +101,7 @@ _TUPLE = lazy_pattern(
     r"(?:\( ?|\[\"(?=b?')|\[ ?(?=b?['\"]\w{1,32}+-))b?(?P<quote>['\"])(?P<name>[\w.\-\[\]]{1,64}+)(?P=quote)"
     r"(?:, ?|\", ?\")b?(?P<open>['\"])"
 )
+_TUPLE_END = lazy_pattern(r"['\"]\"? ?[)\]]|\\?\Z")  # or the text was cut off
 # The default of a setting in a source line: `os.getenv("DB_PASSWORD") or "…"`, `process.env.DB_PASSWORD ?? "…"`.
 _DEFAULT = lazy_pattern(
     r"(?:(?P<quote>['\"])|env\.)(?P<name>[\w.\-]{1,64}+)(?(quote)\\?(?P=quote))"
@@ -108,7 +109,6 @@ _DEFAULT = lazy_pattern(
     r"|(?(quote)(?:, ?(?:None|\"\"|''))?[)\]]) ?(?:or|\|\||\?\?|\?:) ?)"
     r"b?(?P<open>\\?['\"])"
 )
-_TUPLE_END = lazy_pattern(r"['\"]\"? ?[)\]]|\\?\Z")  # or the text was cut off
 # A name and its value in two fields, as Kubernetes, AWS and XML settings write them. It ends where the value begins.
 _QUOTE = r"(?:\\{0,3}['\"])?"
 _QUOTES = _QUOTE * 2  # Python's Sentry SDK sends the `repr` of a name, in two pairs of quotes

@@ -240,7 +240,7 @@ class Status(msgspec.Struct, frozen=True, kw_only=True):
     refused: dict[str, int]  # records by reason
     dropped: int  # errors that programs dropped, because they reported too many different ones at once
     losses: list[Finding]  # the same refused and dropped errors of the last 24 hours, by program
-    # connections that the node ended, by each reason that occurred within the last hour; their clients come back
+    # Connections that the node ended, by reason. A reason appears for an hour after its last occurrence.
     told_to_wait: dict[str, int]
     storage: str  # why no error can be counted now; empty: the store works
     warnings: list[str]  # problems that need an operator, with the remedy

@@ -193,7 +193,7 @@ class SpoolReader:
 def find_spools(directories: Sequence[Path]) -> dict[int, list[Path]]:
     """The files with the name of a spool by the user who owns them, at most `FILES` of each. Blocks.
 
-    Chance chooses among more files. Otherwise the same locked ones could hide the others at each look.
+    If a user has more, this picks a random sample. Otherwise the same locked files could always hide the others.
     """
     found: dict[int, list[Path]] = defaultdict(list)
     seen = Counter[int]()

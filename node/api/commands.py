@@ -112,9 +112,10 @@ class Commands:
         if other in joined(self._state, group):
             raise BadRequestError("these two errors are already merged")
         changes: list[Change] = [("merge", merge_subject(group, other), True)]
-        mutes = [self._state.value("mute", each) for each in (group, self._errors.canonical(other))]
-        if any(mutes):
-            mute = max(filter(None, mutes), key=lambda each: each["until"] == "forever")
+        first, second = (
+            self._state.value("mute", each) for each in (group, self._errors.canonical(other))
+        )
+        if mute := second if second == {"until": "forever"} else first or second:
             changes += self._mute(joined(self._state, group) | joined(self._state, other), mute)
         return changes
 

@@ -114,16 +114,16 @@ def make_parser() -> Verb:
 def add_queries(verbs: Verbs) -> None:
     verbs.title("See your errors")
     verbs.add_query(
-        "status", "queries.status", "show whether everything works, and how many errors there are"
+        "status", "status.status", "show whether everything works, and how many errors there are"
     )
-    verb = verbs.add_query("errors", "queries.errors", "list errors, most severe first")
+    verb = verbs.add_query("errors", "errors.errors", "list errors, most severe first")
     verb.choice("--state", "only errors in this state", STATES)
     verb.text("--service", "only errors from this service")
     verb.text("--environment", "only errors in this environment, such as production", metavar="NAME")
     verb.choice("--severity", "only errors of this severity", limits.SEVERITIES)
     verb.number("--limit", "show at most N errors")
     verb = verbs.add(
-        "show", "queries.show", "show one error: where it occurs, when it began, and its stack trace"
+        "show", "errors.show", "show one error: where it occurs, when it began, and its stack trace"
     )
     verb.text("name", "a name from `aggregator errors`, or its first characters", metavar="ERROR")
     verb = verbs.add(
@@ -134,9 +134,9 @@ def add_queries(verbs: Verbs) -> None:
     verb.text("name", JSON_LINES, metavar="ERROR", nargs="?")
     verb = verbs.add("preview", "preview.preview", "show the issue for an error, without creating it")
     verb.text("name", JSON_LINES, metavar="ERROR", nargs="?")
-    verbs.add_query("issues", "queries.issues", "list the issues")
-    verbs.add_query("bundles", "queries.bundles", "list the errors that are waiting for an issue")
-    verbs.add_query("stats", "queries.stats", "show totals by severity and service")
+    verbs.add_query("issues", "issues.issues", "list the issues")
+    verbs.add_query("bundles", "issues.bundles", "list the errors that are waiting for an issue")
+    verbs.add_query("stats", "errors.stats", "show totals by severity and service")
 
 
 def add_decisions(verbs: Verbs) -> None:
@@ -235,9 +235,9 @@ def add_fleet(verbs: Verbs) -> None:
     verb = verbs.add("join", "join.join", "join a fleet; asks for the invitation")
     verb.add_argument("arguments", nargs=argparse.REMAINDER, help=argparse.SUPPRESS)
     verb.flag("--untested", "join even if no machine answers now")
-    verbs.add_query("machines", "queries.machines", "list the machines in the fleet", aliases=["peers"])
+    verbs.add_query("machines", "status.machines", "list the machines in the fleet", aliases=["peers"])
     verbs.add_query(
-        "leader", "queries.leader", "show which machine creates the issues, and why the others do not"
+        "leader", "status.leader", "show which machine creates the issues, and why the others do not"
     )
     verb = verbs.add("ban", "operate.ban", "exclude a machine from the fleet")
     verb.text("name", "an ID from `aggregator machines`, or a prefix of an invitation ID", metavar="ID")

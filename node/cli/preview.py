@@ -25,9 +25,9 @@ from aggregator.signature import Signed, sign
 from aggregator.signature import explain as explain_steps
 from aggregator.text import plural
 from node.api.schemas import ErrorRow, Planned
+from node.api.words import reason_text
 from node.cli.command import PROBLEM, Answer, Cli, Usage
 from node.cli.operate import planned_text
-from node.cli.queries import reason_text
 from node.cli.tables import fields
 from node.config.live import policy_of, settings_of
 

@@ -6,58 +6,32 @@ Titles and services may come from a hostile program. So no text can move the cur
 import os
 import shutil
 import sys
-import time
 import unicodedata
 from bisect import bisect
-from collections.abc import Iterable, Mapping, Sequence
-from datetime import datetime
+from collections.abc import Iterable, Sequence
 from itertools import accumulate, zip_longest
-from typing import Any, cast
 
-from aggregator.reason import Reason
+from node.api.words import NAME, ago, literal, printable, safe, why
+
+__all__ = [
+    "BOLD",
+    "GAP",
+    "NAME",
+    "NARROW",
+    "ago",
+    "fields",
+    "literal",
+    "paint",
+    "printable",
+    "safe",
+    "table",
+    "why",
+]
 
 BOLD = "1"
 SEVERITIES = {"critical": "1;31", "high": "31"}  # ANSI styles
 GAP = "  "
-NAME = 11  # characters of the name of an error that people see
 NARROW = 20  # characters that the last column always has
-UNITS = (("d", 86_400), ("h", 3_600), ("min", 60))
-
-
-def safe(value: object) -> str:
-    """`value` as text without control characters."""
-    if value is None:
-        return "-"
-    if isinstance(value, bool):
-        return "yes" if value else "no"
-    if isinstance(value, Mapping):
-        items = cast("Mapping[Any, Any]", value).items()
-        return ", ".join(f"{safe(name)}: {safe(each)}" for name, each in items) or "-"
-    if isinstance(value, list | tuple):
-        return ", ".join(safe(each) for each in cast("Sequence[Any]", value)) or "-"
-    text = f"{value:,}" if isinstance(value, int) else str(value)
-    if not text.isprintable():
-        text = "".join(printable(each) for each in text)
-    return text or "-"
-
-
-def printable(character: str) -> str:
-    """Nothing for an invisible character, such as those that keep a word on GitHub from becoming a link."""
-    if character.isprintable():
-        return character
-    return "" if unicodedata.category(character) == "Cf" else "\ufffd"
-
-
-def literal(value: object) -> str:
-    """The value of a setting as `config set` takes it."""
-    if isinstance(value, bool):
-        return "true" if value else "false"
-    if isinstance(value, Mapping):
-        items = cast("Mapping[Any, Any]", value).items()
-        return ",".join(f"{name}={literal(each)}" for name, each in items)
-    if isinstance(value, list | tuple):
-        return ",".join(literal(each) for each in cast("Sequence[Any]", value))
-    return str(value)
 
 
 def table(
@@ -102,19 +76,3 @@ def paint(text: str, style: str) -> str:
     """`text` in this ANSI style if standard output is a terminal."""
     is_coloured = style and sys.stdout.isatty() and "NO_COLOR" not in os.environ
     return f"\x1b[{style}m{text}\x1b[0m" if is_coloured else text
-
-
-def why(reason: str) -> str:
-    """The text of a reason by its name."""
-    return Reason[reason].value if reason in Reason.__members__ else reason
-
-
-def ago(moment: str) -> str:
-    """`5 min ago` for a time in RFC 3339; empty for an empty one."""
-    if not moment:
-        return ""
-    seconds = time.time() - datetime.fromisoformat(moment).timestamp()
-    for unit, length in UNITS:
-        if seconds >= length:
-            return f"{seconds // length:.0f} {unit} ago"
-    return "just now"

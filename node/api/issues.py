@@ -1,0 +1,174 @@
+"""Queries about GitHub: issues, what waits for one, pull requests, and the audit log."""
+
+from collections import Counter
+
+import trio
+
+from aggregator import limits
+from aggregator.counts.tally import Total
+from aggregator.issues import render
+from aggregator.issues.due import (
+    Verdict,
+    bundle,
+    known_total,
+)
+from aggregator.issues.schedule import Waiting, canonical_names, in_turns, waiting
+from aggregator.pulls.restraint import records
+from aggregator.state import FactKey
+from aggregator.steps import Slowly
+from aggregator.text import rfc3339
+from node.api.error_index import UnknownNameError
+from node.api.reader import Reader
+from node.api.schemas import (
+    Action,
+    BundleRow,
+    IssueRow,
+    Planned,
+    PullRow,
+    Summary,
+)
+from node.clock import run_in_slices
+from node.store.store import read_audit_log
+
+ACTIONS = {"due": "create", "waiting": "create", "filed": "update"}  # on GitHub, by state
+Due = tuple[FactKey, Verdict, Total | None]
+
+
+class IssueQueries(Reader):
+    async def issues(self) -> list[IssueRow]:
+        rows = await run_in_slices(self._find_issues())
+        return sorted(rows, key=lambda row: (row.repository, row.number))
+
+    def _find_issues(self) -> Slowly[list[IssueRow]]:
+        rows: list[IssueRow] = []
+        for key, fact in list(self._state.facts()):
+            if not fact.number:
+                continue
+            yield
+            group = self._errors.canonical(key.group)
+            accepts = self._errors.policy.routed_to(key.repository)
+            total = yield from known_total(group, self._known, accepts)
+            total = total or (yield from known_total(group, self._known))
+            row = IssueRow(
+                repository=key.repository,
+                number=fact.number,
+                url=self._errors.issue_url(key.repository, fact.number),
+                group=key.group,
+                title=total.title if total else "",
+                count=total.count if total else 0,
+                last_seen=rfc3339(total.last) if total else "",
+            )
+            rows.append(row)
+        return rows
+
+    async def bundles(self) -> list[BundleRow]:
+        """The errors that are due and have no issue, in the order of filing."""
+        rows: list[BundleRow] = []
+        for key, verdict, total in await run_in_slices(self._find_due()):
+            row = BundleRow(
+                group=key.group,
+                repository=key.repository,
+                title=total.title if total else "",
+                severity=limits.SEVERITIES[total.severity if total else 0],
+                count=total.count if total else 0,
+                due_since=rfc3339(verdict.since or 0.0),
+                state=verdict.state,
+                reason=verdict.reason.name,
+            )
+            rows.append(row)
+        return rows
+
+    def _find_due(self) -> Slowly[list[Due]]:
+        due: dict[tuple[str, str], Due] = {}
+        by_repository: dict[str, list[Waiting]] = {}
+        for key, verdict in (yield from self._errors.due()):
+            yield
+            accepts = self._errors.policy.routed_to(key.repository)
+            total = yield from known_total(key.group, self._known, accepts)
+            due[key.repository, key.group] = key, verdict, total
+            by_repository.setdefault(key.repository, []).append(waiting(key.group, verdict, total))
+        ordered: list[Due] = []
+        for repository, some in sorted(by_repository.items()):
+            ordered += [due[repository, each.group] for each in in_turns(some)]
+        return ordered
+
+    async def dry_run(self) -> Summary:
+        """The issues that a run of filing would create now. Sends no request."""
+        due = await run_in_slices(self._find_due())
+        groups = await run_in_slices(canonical_names(self._state, self._known.ledger.groups()))
+        now, most = self._clock.now(), self._settings.config.filing.issues_per_hour
+        planned: list[Planned] = []
+        by_repository = Counter[str]()
+        for key, verdict, _ in due:
+            has_room = verdict.state in ("due", "waiting") and by_repository[key.repository] < most
+            if has_room and (plan := await self._plan(key.group, verdict)):
+                planned.append(plan)
+                by_repository[key.repository] += 1
+        reached = {key.group for key, *_ in (*self._state.facts(), *due)}
+        return Summary(
+            at=rfc3339(now),
+            dry_run=True,
+            unique=len(groups),
+            meeting_threshold=len(reached.intersection(groups)),
+            planned=planned,
+        )
+
+    async def preview(self, name: str) -> Planned:
+        """The issue about one error as it would be created now. Raises `UnknownNameError`."""
+        group = self._errors.canonical(self._errors.find(name))
+        verdicts = await run_in_slices(self._errors.judge(group))
+        plan = await self._plan(group, verdicts[0])
+        if plan is None:
+            raise UnknownNameError(f"{name}: the node no longer has data for this error")
+        return plan
+
+    async def _plan(self, group: str, verdict: Verdict) -> Planned | None:
+        """The text of an issue; None if no service of its repository is known any more."""
+        now, settings, policy = self._clock.now(), self._issues.filing_settings, self._errors.policy
+        since = verdict.since or now
+        made = await run_in_slices(bundle(group, verdict.repository, since, self._known, policy))
+        if made is None:
+            return None
+        sample = await self._issues.read_sample(made.total)
+        return Planned(
+            group=group,
+            repository=made.repository,
+            action=ACTIONS.get(verdict.state, ""),
+            title=render.title(made, sample, settings),
+            labels=list(render.labels(made, settings)),
+            body=await trio.to_thread.run_sync(render.body, made, sample, settings, now),
+            state=verdict.state,
+            reason=verdict.reason.name,
+        )
+
+    async def pulls(self) -> list[PullRow]:
+        """The pull requests of all repositories, the newest last."""
+        rows: list[PullRow] = []
+        for subject, record in records(self._state).items():
+            group, _, repository = subject.partition(" ")
+            total = await run_in_slices(known_total(self._errors.canonical(group), self._known))
+            is_approved = record.why == self._state.value("approve", subject)
+            row = PullRow(
+                repository=repository,
+                group=group,
+                title=total.title if total else "",
+                state=record.state,
+                number=record.number,
+                url=self._errors.issue_url(repository, record.number) if record.number else "",
+                fixer=record.fixer,
+                at=rfc3339(record.at),
+                attempt=record.attempt,
+                checks=record.checks,
+                files=record.files,
+                why="the fix is approved and queued" if is_approved else record.why,
+            )
+            rows.append(row)
+        return sorted(rows, key=lambda row: row.at)
+
+    async def actions(self) -> list[Action]:
+        """The newest entries of the audit log, the newest last."""
+        rows = await self._store.read(read_audit_log)
+        return [
+            Action(rfc3339(at), self._machine(node), action, subject, detail)
+            for at, node, action, subject, detail in rows
+        ]

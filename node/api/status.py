@@ -1,0 +1,215 @@
+"""Queries about the node and its fleet: status, machines, filers and notifications."""
+
+from collections import Counter
+from collections.abc import Mapping
+from shlex import quote
+from typing import TYPE_CHECKING
+
+from aggregator import __version__
+from aggregator.counts.history import DAY
+from aggregator.counts.writer import OVERFLOW_NAME
+from aggregator.reason import Reason
+from aggregator.redact import redact_command
+from aggregator.state import is_stopped
+from aggregator.text import plural, rfc3339
+from node.api.fleet import MemberList
+from node.api.reader import Reader
+from node.api.schemas import (
+    Delivery,
+    Filing,
+    Finding,
+    Leading,
+    Notified,
+    PeerRow,
+    Runner,
+    Status,
+    Summary,
+    TokenStatus,
+)
+from node.clock import run_in_slices
+from node.identity import COPIED, remedy_for_copy
+
+if TYPE_CHECKING:
+    from node.ingest.batcher import Loss
+    from node.jobs.issues import BundleResult
+
+HOUR = 3_600  # seconds
+
+
+def find_losses(losses: Mapping[tuple[str, str], "Loss"], now: float) -> list[Finding]:
+    """The programs that lost errors within the last 24 hours, and what to do about it."""
+    dropped = Counter[str]()
+    refused = Counter[str]()
+    answers: dict[str, str] = {}
+    for (service, reason), loss in sorted(losses.items(), key=lambda item: item[1].last):
+        if now - loss.last <= DAY:
+            (dropped if reason == "dropped" else refused)[service] += loss.count
+            answers[service] = loss.answer or answers.get(service, "")
+    found: list[Finding] = []
+    for service, count in sorted(dropped.items()):
+        text = f"dropped {plural(count, 'error')}, because too many were waiting or the node was down"
+        only = f" --service {quote(service)}" if service else ""
+        remedy = f"run `aggregator errors{only}` and fix the most frequent error"
+        found.append(Finding("program", service, "problem", text, remedy))
+    for service, count in sorted(refused.items()):
+        text = f"lost {plural(count, 'error')}, which this node refused: {answers[service]}"
+        remedy = "correct what the program sends (docs/ingest.md), or update its library"
+        if answers[service].startswith("key "):
+            remedy = "set that DSN in the program's Sentry SDK"
+        found.append(Finding("program", service, "problem", text, remedy))
+    return found
+
+
+class NoFleetError(ValueError):
+    """The request is about a fleet, but this node is alone."""
+
+    def __init__(self) -> None:
+        super().__init__(
+            "this machine is not in a fleet. To start one: `aggregator init`, then `aggregator invite`. "
+            "To join one: `aggregator join`"
+        )
+
+
+class StatusQueries(Reader):
+    async def status(self) -> Status:
+        config, cluster, token_source = self._settings.config, self._cluster, self._github.token_source
+        node, counters = self._services.context.peer, self._services.ingest.statistics()
+        refused = {
+            name.removeprefix("refused_"): count
+            for name, count in counters.items()
+            if name.startswith("refused_")
+        }
+        neighbours = cluster.neighbours() if cluster else []
+        leaders = {each.repository: each.leader for each in await self.leader() if each.leader}
+        due = await run_in_slices(self._errors.due())
+        remedy, sentry = remedy_for_copy(self._store.path.parent), self._services.sentry
+        return Status(
+            node=node,
+            machines={peer: self._machine(peer) for peer in (node, *neighbours, *leaders.values())},
+            version=__version__,
+            started=rfc3339(self._started),
+            errors=self._known.ledger.count_signatures(),
+            peers=neighbours,
+            settled=cluster.election.is_synced() if cluster else True,
+            leader=leaders,
+            received=counters["records"] - counters["not_stored"] + sum(refused.values()),
+            acknowledged=counters["acknowledged"],
+            refused=refused,
+            dropped=counters["dropped"],
+            losses=find_losses(self._services.ingest.losses, self._clock.now()),
+            told_to_wait={
+                name: counters[name]
+                for name, at in self._services.ingest.ended_at.items()
+                if self._clock.now() - at < HOUR
+            },
+            storage=str(self._store.trouble or ""),
+            warnings=[
+                *([Reason.STOPPED.value] if is_stopped(self._state) else []),
+                *([f"{COPIED}. {remedy}"] if remedy else []),
+                *([sentry.trouble] if sentry and sentry.trouble else []),
+                *([cluster.network.trouble] if cluster and cluster.network.trouble else []),
+                *self._warn_of_overflow(),
+            ],
+            gossip=cluster.statistics() if cluster else {},
+            filing=Filing(
+                enabled=config.filing.is_on,
+                paused=config.filing.paused,
+                pending=len(due),
+                waiting=dict(Counter(verdict.reason.name for _, verdict in due)),
+                candidates=self._github.candidates(),
+                trouble=self._github.trouble(),
+            ),
+            bundle=summary_of(self._issues.last) if self._issues.last else None,
+            enabled=config.filing.is_on,
+            configured=bool(token_source and self._settings.repositories),
+            repository=config.github.repository,
+            github_token=TokenStatus(bool(token_source), token_source),
+            auto_create_issues=config.filing.issues,
+            max_log_lines=config.client.max_log_lines,
+            issue_labels=list(config.filing.labels),
+            config_files=[str(each) for each in self._settings.loaded.places],
+        )
+
+    def _warn_of_overflow(self) -> list[str]:
+        """A warning if errors found no room in the last hour, because nobody can see which ones they were."""
+        since = self._clock.now() - HOUR
+        tallies = self._known.ledger.tallies(OVERFLOW_NAME)
+        peers = {page.origin.peer for page, _ in tallies if page.window >= since}
+        if not peers:
+            return []
+        first, *others = sorted(map(self._machine, peers))
+        where = f"{first} and {plural(len(others), 'other machine')}" if others else first
+        return [
+            f"{where} had too many different errors in the last hour. Some were counted together and get no "
+            "issue. To fix it: run `aggregator errors` and repair the service with the most errors"
+        ]
+
+    def summary_line(self) -> str:
+        """The state of the node for `systemctl status`."""
+        if self._store.trouble:
+            return f"not accepting errors: {self._store.trouble}"
+        machines = len(self._cluster.neighbours()) + 1 if self._cluster else 1
+        filing = "creating issues" if self._github.candidates() else "not creating issues"
+        errors = self._known.ledger.count_signatures()
+        return f"{plural(machines, 'machine')}; {plural(errors, 'error')}; {filing}"
+
+    async def peers(self) -> list[PeerRow]:
+        """All nodes of the fleet, this one first. Raises `NoFleetError`."""
+        if self._cluster is None:
+            raise NoFleetError
+        return MemberList(self._cluster, self._clock).peers()
+
+    async def leader(self) -> list[Leading]:
+        """The node that files, for each repository."""
+        if self._cluster:
+            return MemberList(self._cluster, self._clock).leading()
+        leading: list[Leading] = []
+        me = self._services.context.peer
+        reasons = dict.fromkeys(self._github.candidates(), "") | self._github.trouble()
+        for repository, reason in reasons.items():
+            runner = Runner(
+                peer=me, machine=self._machine(me), rank=None if reason else 0, reason=reason
+            )
+            leader = "" if reason else me
+            leading.append(
+                Leading(repository=repository, leader=leader, reason=reason, runners=[runner])
+            )
+        return leading
+
+    async def notifications(self) -> Notified:
+        notifier = self._services.notifier
+        targets, outcomes = notifier.targets, Counter[str]()
+        for (_, outcome), count in notifier.sent.items():
+            outcomes[outcome] += count
+        shown = {
+            "command": " ".join(redact_command(targets.command)),  # an argument may be a secret
+            "webhook": targets.source if targets.webhook else "",
+        }
+        return Notified(
+            targets={name: text for name, text in shown.items() if text},
+            events=list(self._settings.config.notify.events),
+            sent=outcomes["sent"],
+            failed=outcomes["failed"],
+            waiting=len(notifier.waiting),
+            dropped=notifier.dropped,
+            last=[Delivery(target, trouble) for target, trouble in sorted(notifier.last.items())],
+            trouble=targets.trouble,
+        )
+
+
+def summary_of(done: "BundleResult") -> Summary:
+    states = Counter(each.state for each in done.outcomes)
+    reasons = {each.reason.name for each in done.outcomes}
+    filed_something = done.created or done.updated
+    return Summary(
+        at=rfc3339(done.at),
+        unique=done.unique,
+        meeting_threshold=done.meeting_threshold,
+        created=done.created,
+        updated=done.updated,
+        waiting=states["waiting"] + states["due"],
+        refused=states["refused"],
+        existing_checked=done.existing_checked,
+        calls=done.calls,
+        reason=reasons.pop() if len(reasons) == 1 and not filed_something else "",
+    )

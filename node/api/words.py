@@ -1,0 +1,151 @@
+"""The answers of the node in words for people. The command line and the web page share them."""
+
+import time
+import unicodedata
+from collections.abc import Mapping, Sequence
+from datetime import datetime
+from typing import Any, cast
+
+from aggregator.reason import Reason
+from node.api.schemas import ErrorRow, Runner, Status
+
+NAME = 11  # characters of the name of an error that people see
+UNITS = (("d", 86_400), ("h", 3_600), ("min", 60))
+SHORT_REASONS = {
+    Reason.DUE.name: "due",
+    Reason.FILING_OFF.name: "issues off",
+    Reason.NO_ROUTE.name: "no repository",
+    Reason.NO_TOKEN.name: "no token",
+    Reason.BAD_CREDENTIALS.name: "bad token",
+    Reason.CAP_REACHED.name: "limit reached",
+    Reason.DROPPED.name: "forgotten",
+    Reason.NOT_PLANNED.name: "not planned",
+    Reason.GONE.name: "issue deleted",
+}
+MACHINE_STATES = {
+    "self": "this machine",
+    "here": "online",
+    "away": "offline",
+    "left": "stopped",
+    "unknown": "not seen yet",
+}
+TURN_ON = "aggregator enable --github-repo OWNER/REPOSITORY"
+
+
+def safe(value: object) -> str:
+    """`value` as text without control characters."""
+    if value is None:
+        return "-"
+    if isinstance(value, bool):
+        return "yes" if value else "no"
+    if isinstance(value, Mapping):
+        items = cast("Mapping[Any, Any]", value).items()
+        return ", ".join(f"{safe(name)}: {safe(each)}" for name, each in items) or "-"
+    if isinstance(value, list | tuple):
+        return ", ".join(safe(each) for each in cast("Sequence[Any]", value)) or "-"
+    text = f"{value:,}" if isinstance(value, int) else str(value)
+    if not text.isprintable():
+        text = "".join(printable(each) for each in text)
+    return text or "-"
+
+
+def printable(character: str) -> str:
+    """Nothing for an invisible character, such as those that keep a word on GitHub from becoming a link."""
+    if character.isprintable():
+        return character
+    return "" if unicodedata.category(character) == "Cf" else "\ufffd"
+
+
+def literal(value: object) -> str:
+    """The value of a setting as `config set` takes it."""
+    if isinstance(value, bool):
+        return "true" if value else "false"
+    if isinstance(value, Mapping):
+        items = cast("Mapping[Any, Any]", value).items()
+        return ",".join(f"{name}={literal(each)}" for name, each in items)
+    if isinstance(value, list | tuple):
+        return ",".join(literal(each) for each in cast("Sequence[Any]", value))
+    return str(value)
+
+
+def why(reason: str) -> str:
+    """The text of a reason by its name."""
+    return Reason[reason].value if reason in Reason.__members__ else reason
+
+
+def ago(moment: str) -> str:
+    """`5 min ago` for a time in RFC 3339; empty for an empty one."""
+    if not moment:
+        return ""
+    seconds = time.time() - datetime.fromisoformat(moment).timestamp()
+    for unit, length in UNITS:
+        if seconds >= length:
+            return f"{seconds // length:.0f} {unit} ago"
+    return "just now"
+
+
+def problems_in(status: Status) -> list[str]:
+    """Texts about everything that needs a person."""
+    found = [status.storage] if status.storage else []
+    found += status.warnings
+    found += [
+        f"cannot create issues in {repository}: {why(reason)}"
+        for repository, reason in status.filing.trouble.items()
+    ]
+    found += [
+        f"{each.about or 'a program'} {each.found}. To fix it: {each.mend}" for each in status.losses
+    ]
+    if status.told_to_wait:
+        found.append(f"programs have to wait ({safe(status.told_to_wait)}); they will retry")
+    return found
+
+
+def issues_text(status: Status) -> str:
+    if Reason.STOPPED.value in status.warnings:
+        return "stopped; to continue: aggregator panic --end"
+    names = [f"{status.machines.get(peer, peer)} for {name}" for name, peer in status.leader.items()]
+    if names:
+        off = "paused on this machine" if status.filing.paused else "off on this machine"
+        return f"{'on' if status.filing.enabled else off}; created by {', '.join(names)}"
+    if status.filing.paused:
+        return "paused; to continue: aggregator resume"
+    if not status.filing.enabled:
+        return f"off; to create them: {TURN_ON}"
+    if status.filing.candidates and not status.settled:
+        return "on; looking for other machines first, which takes up to two minutes"
+    return "on, but no machine can create them; to see why: aggregator leader"
+
+
+def state_text(row: ErrorRow) -> str:
+    """The state of an error in a few characters. `aggregator show` has the whole reason."""
+    if row.state == "filed" and row.issues:
+        return f"issue {', '.join(f'#{issue.number}' for issue in row.issues)}"
+    if row.reason == Reason.BELOW_THRESHOLD.name:
+        return f"{row.count} of {row.threshold}"
+    return SHORT_REASONS.get(row.reason, row.state)
+
+
+def reason_text(row: ErrorRow) -> str:
+    """The state of an error, and why it has that state."""
+    state, reason = state_text(row), why(row.reason)
+    return reason if reason.startswith(state) else f"{state}: {reason}"
+
+
+def mute_text(mute: dict[str, Any] | None) -> str:
+    """Until when an error is muted; empty if it is not."""
+    match mute:
+        case None:
+            return ""
+        case {"until": "rate", "count": count}:
+            return f"until it occurs more than {count:,} times in 15 minutes"
+        case {"until": "release", "release": name} | {"until": "environment", "environment": name}:
+            return f"until it occurs in {name}"
+        case _:
+            return "forever"
+
+
+def turn_text(runner: Runner) -> str:
+    """When a machine creates issues, or why it does not."""
+    if runner.rank is None:
+        return f"no: {MACHINE_STATES.get(runner.reason) or why(runner.reason) or 'is catching up'}"
+    return "if those above are down" if runner.rank else "now"

@@ -1,0 +1,88 @@
+"""Verbs about the node and its fleet: status, machines and leader."""
+
+from aggregator.text import plural
+from node.api.schemas import Leading, Status
+from node.api.words import (
+    MACHINE_STATES,
+    TURN_ON,
+    ago,
+    issues_text,
+    problems_in,
+    safe,
+    turn_text,
+    why,
+)
+from node.cli.command import Answer, Cli
+from node.cli.tables import BOLD, fields, paint, table
+
+
+def status(cli: Cli) -> Answer:
+    found = cli.node.status()
+    return Answer(found, lambda _: status_text(found, str(cli.loaded.config.bundle.lookback)))
+
+
+def status_text(status: Status, lookback: str) -> str:
+    """First whether it works, how many errors there are, and what is wrong. Then the settings."""
+    problems = problems_in(status)
+    if status.storage:
+        head = paint("This machine is not counting errors.", "1;31")
+    elif problems:
+        head = paint("Working, but something needs your attention. To fix it: aggregator doctor", "1;33")
+    else:
+        head = paint("Working.", "1;32")
+    due = f", {status.filing.pending:,} without an issue yet" if status.filing.pending else ""
+    own = status.machines.get(status.node, "this one")
+    others = (
+        f"and {plural(len(status.peers), 'other')}"
+        if status.peers
+        else f"(to add one: aggregator {'invite' if status.gossip else 'init'})"
+    )
+    parts = [
+        "\n".join([head, *(f"! {safe(each)}" for each in problems)]),
+        fields(
+            [
+                ("Errors", f"{status.errors:,} in the last {lookback}{due}"),
+                ("Issues", issues_text(status)),
+                ("Machines", f"{own} {others}"),
+            ]
+        ),
+        fields(
+            [
+                ("Enabled", status.enabled),
+                ("Configured", status.configured),
+                ("Repository", status.repository),
+                ("GitHub Token", status.github_token.source or "not found"),
+                ("Auto-create issues", status.auto_create_issues),
+                ("Max log lines", status.max_log_lines),
+                ("Issue labels", status.issue_labels),
+                ("Configuration", " or ".join(status.config_files)),
+            ]
+        ),
+    ]
+    return "\n\n".join(parts)
+
+
+def machines(cli: Cli) -> Answer:
+    found = cli.node.peers()
+    columns = ("MACHINE", "ID", "STATE", "LAST SEEN", "VERSION", "REMARK")
+    rows: list[tuple[str, ...]] = []
+    for row in found:
+        is_behind = row.state == "here" and not row.settled
+        remark = why(row.reason) or ("is catching up" if is_behind else "")
+        state = MACHINE_STATES.get(row.state, row.state)
+        rows.append((row.machine, row.peer[-6:], state, ago(row.last_seen), row.version, remark))
+    return Answer(found, lambda _: table(columns, rows, "No machines."))
+
+
+def leader(cli: Cli) -> Answer:
+    found = cli.node.leader()
+    none = f"Issues are off or paused, or no repository is configured.\nTo create issues: {TURN_ON}"
+    return Answer(found, lambda _: "\n\n".join(map(leading_text, found)) or none)
+
+
+def leading_text(each: Leading) -> str:
+    names = {runner.peer: runner.machine for runner in each.runners}
+    creator = names.get(each.leader) or each.leader or "no machine"
+    rows = [(runner.machine, turn_text(runner)) for runner in each.runners]
+    head = paint(safe(f"{each.repository}: {creator} creates the issues"), BOLD)
+    return f"{head}\n{table(('MACHINE', 'CREATES ISSUES'), rows, 'No known machines.')}"

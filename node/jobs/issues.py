@@ -10,11 +10,10 @@ In a fleet, only one node files for a repository. The others watch the work that
 the next one files at once. Watching costs no request.
 """
 
-import secrets
 from collections import Counter, defaultdict
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
 import structlog
@@ -22,41 +21,29 @@ import trio
 
 from aggregator.cluster.presence import pulse_of
 from aggregator.counts.tally import Total
-from aggregator.github import (
-    Call,
-    Compute,
-    Elapsed,
-    Failure,
-    NotSent,
-    ReadSample,
-    SaveDecision,
-    SaveFact,
-    Steps,
-    Unsure,
-)
 from aggregator.issues.due import Knowledge, filed_number, find_not_planned
 from aggregator.issues.run import FilingRun, run
 from aggregator.issues.schedule import Place, Schedule, Tick, canonical_names, end_mutes, next_run
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome, RetryState
 from aggregator.reason import Reason
-from aggregator.records.record import BadRecord, ErrorRecord, decode
+from aggregator.records.record import ErrorRecord
 from aggregator.state import canonical, is_stopped
 from node.clock import run_in_slices
 from node.config.live import issue_address, settings_of
 from node.context import Context
+from node.jobs.perform import Performer, SampleReader, draw_nonce
+from node.jobs.perform import drive as drive
 from node.store import StoreError
 from node.store.state import StateStore
-from node.store.store import add_to_audit_log, find_sample
 
 if TYPE_CHECKING:
-    from node.github.access import GitHub, GitHubAccess
+    from node.github.access import GitHubAccess
 
 UPDATED = frozenset({Reason.UPDATED, Reason.REOPENED})
 # repositories filed to at a time: their writes take turns, and none may wait long for its own
 AT_ONCE = 3
 AFTER_TICK = 0.05  # seconds: a tick must not come a moment before its time by rounding
 
-T = TypeVar("T")
 
 log = structlog.get_logger("issues")
 
@@ -70,7 +57,7 @@ class OtherNodes(NamedTuple):
 
     # why this node does not file for a repository now
     why_not: Callable[[str], Reason | None] = lambda _: None
-    read_sample: Callable[[tuple[str, ...]], Awaitable[ErrorRecord | None]] = read_no_sample
+    read_sample: SampleReader = read_no_sample
     delay: float = 0.0  # seconds after a tick until all nodes know what was counted before it
 
 
@@ -107,6 +94,7 @@ class IssueService:
         marker_key: bytes,
     ) -> None:
         self.github = github
+        self.performer = Performer(context, state, others.read_sample)
         self.last: BundleResult | None = None
         self.outcome_counts = Counter[str]()  # since the start, by name of the reason
         self._context = context
@@ -234,7 +222,7 @@ class IssueService:
                     repository, tuple(own), partial(canonical, shared), tick.now, not_planned
                 )
                 steps = run(job, self._retries[repository], self.filing_settings)
-                outcomes = await drive(steps, partial(self.perform, github))
+                outcomes = await self.performer.run(github, steps)
         self.github.learn(outcomes)
         return outcomes
 
@@ -248,67 +236,8 @@ class IssueService:
         """Whether this node is the one that creates the issues there, even if an operator has stopped that."""
         return self._others.why_not(repository) is None
 
-    async def perform(self, github: "GitHub", call: Call[Any]) -> Any:
-        """Carry out one call of a procedure."""
-        match call:
-            case Elapsed():
-                return self._context.clock.elapsed()
-            case ReadSample():
-                return await self.read_sample(call.total)
-            case Compute():
-                return await trio.to_thread.run_sync(call.work)
-            case SaveFact():
-                return await self._state.put_fact(call.key, call.fact)
-            case SaveDecision():
-                return await self._state.decide(call.kind, call.subject, call.value)
-            case _ if is_stopped(self._known.shared):  # perhaps since the procedure began
-                raise NotSent(Reason.STOPPED)
-            case _ if not self._context.settings.config.filing.is_on:
-                raise NotSent(Reason.FILING_OFF)
-            case _:
-                return await self.perform_outward(github, call)
-
-    async def perform_outward(self, github: "GitHub", call: Call[Any]) -> Any:
-        """Carry out one call to GitHub. If people see what it changes, the audit log gets an entry."""
-        try:
-            answer = await github.perform(call)
-        except Unsure:
-            await self._audit(call, None, "unconfirmed")
-            raise
-        await self._audit(call, answer, "done")
-        return answer
-
-    async def _audit(self, call: Any, answer: Any, result: str) -> None:
-        if not call.action:
-            return
-        number = getattr(answer, "number", 0) or getattr(call, "number", 0)
-        subject = f"{call.repository}#{number}" if number else call.repository
-        now, peer = self._context.clock.now(), self._context.peer
-        entry = add_to_audit_log(now, peer, call.action, subject, {"result": result})
-        try:
-            with trio.CancelScope(shield=True):
-                await self._context.store.commit([entry])
-        except StoreError as error:
-            # GitHub has done it, and the procedure must go on
-            log.error(
-                "could not write the audit log", action=call.action, subject=subject, reason=str(error)
-            )
-
     async def read_sample(self, total: Total) -> ErrorRecord | None:
-        """One of the samples of an error, if possible a preferred one."""
-        record = await self._read_any_sample(total.preferred) if total.preferred else None
-        return record or await self._read_any_sample(total.samples)
-
-    async def _read_any_sample(self, ids: tuple[str, ...]) -> ErrorRecord | None:
-        """The first sample that is here and can be read, else one from another node."""
-        for sample in ids:
-            row = await self._context.store.read(lambda db, sample=sample: find_sample(db, sample))
-            try:
-                if row is not None:
-                    return decode(row)
-            except BadRecord as error:
-                log.warning("could not read the details of an error", sample=sample, reason=str(error))
-        return await self._others.read_sample(ids)
+        return await self.performer.read_sample(total)
 
     async def _summarise(self, at: float, outcomes: list[Outcome], calls: int) -> BundleResult:
         """Count and log the outcomes."""
@@ -347,29 +276,3 @@ class IssueService:
             if taken:
                 log.info("this node creates the issues from now on", repositories=taken)
                 return
-
-
-async def drive(steps: Steps[T], perform: Callable[[Call[Any]], Awaitable[Any]]) -> T:
-    """Run a procedure to its end: `perform` its requests, and give it the answers and failures.
-
-    If this is cancelled, the procedure is closed where it is.
-    """
-    answer: Any = None
-    failure: Failure | None = None
-    try:
-        while True:
-            call = steps.send(answer) if failure is None else steps.throw(failure)
-            answer, failure = None, None
-            try:
-                answer = await perform(call)
-            except Failure as failed:
-                failure = failed
-    except StopIteration as end:
-        return end.value
-    finally:
-        steps.close()
-
-
-def draw_nonce() -> str:
-    """The name of one attempt."""
-    return secrets.token_hex(16)

@@ -53,7 +53,8 @@ from aggregator.state import (
 from aggregator.text import brief
 from node.clock import run_in_slices
 from node.context import Context
-from node.jobs.issues import IssueService, draw_nonce, drive
+from node.jobs.issues import IssueService
+from node.jobs.perform import draw_nonce, drive
 from node.store import StoreError
 
 if TYPE_CHECKING:
@@ -434,7 +435,7 @@ class PullService:
                 continue
             if (await self._github.perform(ReadPull(repository, record.number))).open:
                 call = EditIssue(repository, record.number, open=False)
-                await self._issues.perform_outward(self._github, call)
+                await self._issues.performer.perform_outward(self._github, call)
                 await self._drive(save(group, repository, replace(record, state="ignored")))
 
     @property
@@ -448,4 +449,4 @@ class PullService:
         return await drive(steps, self._perform)
 
     async def _perform(self, call: Call[Any]) -> Any:
-        return await self._issues.perform(self._github, call)
+        return await self._issues.performer.perform(self._github, call)

@@ -62,7 +62,7 @@ class Repairing(Node):
         self.pulls = PullService(context, self.known, self.service, folder, workshop, self.news.append)
         self.state.on_commit(self.pulls.on_commit)
         self.service.on_outcomes(self.pulls.on_outcomes)
-        cast("Any", self.service).read_sample = self.read_sample
+        cast("Any", self.service.performer).read_sample = self.read_sample
 
     def allow(self, *repositories: str, copilot: str = "") -> None:
         environment = {

@@ -1,0 +1,138 @@
+"""Carries out the calls of procedures (see `aggregator/github.py`), on this node and on GitHub. All jobs use it."""
+
+import secrets
+from collections.abc import Awaitable, Callable
+from functools import partial
+from typing import TYPE_CHECKING, Any, TypeVar
+
+import structlog
+import trio
+
+from aggregator.counts.tally import Total
+from aggregator.github import (
+    Call,
+    Compute,
+    Elapsed,
+    Failure,
+    NotSent,
+    ReadSample,
+    SaveDecision,
+    SaveFact,
+    Steps,
+    Unsure,
+)
+from aggregator.reason import Reason
+from aggregator.records.record import BadRecord, ErrorRecord, decode
+from aggregator.state import is_stopped
+from node.context import Context
+from node.store import StoreError
+from node.store.state import StateStore
+from node.store.store import add_to_audit_log, find_sample
+
+if TYPE_CHECKING:
+    from node.github.access import GitHub
+
+T = TypeVar("T")
+SampleReader = Callable[[tuple[str, ...]], Awaitable[ErrorRecord | None]]
+
+log = structlog.get_logger("issues")
+
+
+class Performer:
+    """`read_elsewhere` asks the other nodes for one of some samples."""
+
+    def __init__(self, context: Context, state: StateStore, read_elsewhere: SampleReader) -> None:
+        self._context, self._state = context, state
+        self._read_elsewhere = read_elsewhere
+
+    async def run(self, github: "GitHub", steps: Steps[T]) -> T:
+        """Run a procedure to its end. Raises the failures that it does not handle, and `StoreError`."""
+        return await drive(steps, partial(self.perform, github))
+
+    async def perform(self, github: "GitHub", call: Call[Any]) -> Any:
+        """Carry out one call of a procedure."""
+        match call:
+            case Elapsed():
+                return self._context.clock.elapsed()
+            case ReadSample():
+                return await self.read_sample(call.total)
+            case Compute():
+                return await trio.to_thread.run_sync(call.work)
+            case SaveFact():
+                return await self._state.put_fact(call.key, call.fact)
+            case SaveDecision():
+                return await self._state.decide(call.kind, call.subject, call.value)
+            case _ if is_stopped(self._state.shared):  # perhaps since the procedure began
+                raise NotSent(Reason.STOPPED)
+            case _ if not self._context.settings.config.filing.is_on:
+                raise NotSent(Reason.FILING_OFF)
+            case _:
+                return await self.perform_outward(github, call)
+
+    async def perform_outward(self, github: "GitHub", call: Call[Any]) -> Any:
+        """Carry out one call to GitHub. If people see what it changes, the audit log gets an entry."""
+        try:
+            answer = await github.perform(call)
+        except Unsure:
+            await self._audit(call, None, "unconfirmed")
+            raise
+        await self._audit(call, answer, "done")
+        return answer
+
+    async def _audit(self, call: Any, answer: Any, result: str) -> None:
+        if not call.action:
+            return
+        number = getattr(answer, "number", 0) or getattr(call, "number", 0)
+        subject = f"{call.repository}#{number}" if number else call.repository
+        now, peer = self._context.clock.now(), self._context.peer
+        entry = add_to_audit_log(now, peer, call.action, subject, {"result": result})
+        try:
+            with trio.CancelScope(shield=True):
+                await self._context.store.commit([entry])
+        except StoreError as error:
+            # GitHub has done it, and the procedure must go on
+            log.error(
+                "could not write the audit log", action=call.action, subject=subject, reason=str(error)
+            )
+
+    async def read_sample(self, total: Total) -> ErrorRecord | None:
+        """One of the samples of an error, if possible a preferred one."""
+        record = await self._read_any_sample(total.preferred) if total.preferred else None
+        return record or await self._read_any_sample(total.samples)
+
+    async def _read_any_sample(self, ids: tuple[str, ...]) -> ErrorRecord | None:
+        """The first sample that is here and can be read, else one from another node."""
+        for sample in ids:
+            row = await self._context.store.read(lambda db, sample=sample: find_sample(db, sample))
+            try:
+                if row is not None:
+                    return decode(row)
+            except BadRecord as error:
+                log.warning("could not read the details of an error", sample=sample, reason=str(error))
+        return await self._read_elsewhere(ids)
+
+
+async def drive(steps: Steps[T], perform: Callable[[Call[Any]], Awaitable[Any]]) -> T:
+    """Run a procedure to its end: `perform` its requests, and give it the answers and failures.
+
+    If this is cancelled, the procedure is closed where it is.
+    """
+    answer: Any = None
+    failure: Failure | None = None
+    try:
+        while True:
+            call = steps.send(answer) if failure is None else steps.throw(failure)
+            answer, failure = None, None
+            try:
+                answer = await perform(call)
+            except Failure as failed:
+                failure = failed
+    except StopIteration as end:
+        return end.value
+    finally:
+        steps.close()
+
+
+def draw_nonce() -> str:
+    """The name of one attempt."""
+    return secrets.token_hex(16)

@@ -1,4 +1,4 @@
-# `make demo` runs the demo and `make test` runs the tests. Both install what they need.
+# `make demo` runs the demo and `make test` runs the tests. Both install their Python packages into .venv.
 PYTHON ?= python3
 VENV ?= .venv
 BIN := $(VENV)/bin
@@ -20,14 +20,16 @@ LOG ?=
 MINUTES ?= 60
 SITUATION ?=
 
-.PHONY: help demo test test-all trace faults slow soak compatibility fuzz check format types setup upgrade clean simulate install uninstall show-install
+.PHONY: help demo unit test test-all trace faults slow soak compatibility fuzz check format types setup upgrade clean simulate install uninstall show-install
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 14
 
 demo: $(STAMP) ## show with three local nodes that each bug gets exactly one issue (about two minutes)
-	@sh tools/check_namespaces.sh
 	@$(BIN)/python -m tests.demo $(DEMO_ARGS)
+
+unit: $(STAMP) ## run only the unit tests
+	@$(BIN)/python -m pytest -n $(TEST_WORKERS) -m '$(TESTS)' tests/unit $(TEST_ARGS)
 
 test: check ## check style and types, and run the quick tests (under 6 minutes)
 	@sh tools/check_namespaces.sh

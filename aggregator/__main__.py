@@ -1,9 +1,11 @@
-"""The command `aggregator`. `exec` needs only the standard library; every other command is in `node`."""
+"""The command `aggregator`. `exec` and `--version` need only the standard library; the rest is in `node`."""
 
 from __future__ import annotations
 
 import os
 import sys
+
+from aggregator import __version__
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -24,6 +26,9 @@ def main() -> None:
     prefer_installed_modules()
     if sys.argv[1:2] == ["exec"]:
         sys.exit(execute(sys.argv[2:]))
+    if sys.argv[1:] == ["--version"]:
+        print(f"aggregator {__version__}")
+        return
     try:
         from node.cli import main as node_main
 

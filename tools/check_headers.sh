@@ -26,7 +26,7 @@ fi
 
 line="apt-get install -y$missing"
 if [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
-    echo "make: installing$missing (needed to build a dependency of libp2p)"
+    echo "make: installing system packages with apt-get:$missing (needed to build a dependency of libp2p)"
     # shellcheck disable=SC2086
     { apt-get update -qq && apt-get install -y -qq $missing; } >/dev/null && exit 0
 fi

@@ -13,7 +13,7 @@ command -v bwrap >/dev/null || missing="$missing bubblewrap"
 
 line="apt-get install -y$missing"
 if [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
-    echo "make: installing$missing (for tests in namespaces)"
+    echo "make: installing system packages with apt-get:$missing (for tests in namespaces)"
     quick="-o Acquire::Retries=0 -o Acquire::http::Timeout=10 -o Acquire::https::Timeout=10"
     # shellcheck disable=SC2086
     { apt-get update -qq $quick && apt-get install -y -qq $missing; } >/dev/null && exit 0

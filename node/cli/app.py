@@ -11,7 +11,7 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any, NoReturn
 
-from aggregator import limits
+from aggregator import __version__, limits
 from node.cli.command import USAGE, Cli, execute
 
 STATES = ("new", "due", "waiting", "filed", "muted", "refused")
@@ -100,6 +100,9 @@ class Verbs:
 def make_parser() -> Verb:
     text = "Counts errors on every machine, and creates one GitHub issue for each bug."
     parser = Verb(prog="aggregator", description=text, allow_abbrev=False)
+    parser.add_argument(
+        "--version", action="version", version=f"aggregator {__version__}", help="print the version"
+    )
     parser.places(default=None)
     verbs = Verbs(parser)
     add_queries(verbs)

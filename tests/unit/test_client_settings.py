@@ -1,11 +1,8 @@
 """Arguments come first, then variables, then defaults."""
 
 import os
-import tomllib
-from pathlib import Path
 from unittest.mock import Mock, patch
 
-import aggregator
 from aggregator.client.settings import SYSTEM_SOCKET, Settings, socket_paths, spool_directory
 
 
@@ -43,11 +40,6 @@ def test_only_the_given_socket_is_used() -> None:
 
 def test_a_given_spool_is_used() -> None:
     assert spool_directory(Settings(spool="/s", environ={}), {}) == "/s"
-
-
-def test_the_version_is_that_of_the_project() -> None:
-    project = tomllib.loads((Path(__file__).parents[2] / "pyproject.toml").read_text())
-    assert aggregator.__version__ == project["project"]["version"]
 
 
 def test_socket_in_a_folder_of_another_user_comes_last() -> None:

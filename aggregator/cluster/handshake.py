@@ -87,6 +87,7 @@ def admit(
     member = roster.admitted(shown) or roster.member(peer)  # another invitation is as good
     if member is None or banned:
         return Refusal(reason or banned or Reason.NOT_A_MEMBER)
+    replica.on_hello(peer, hello.version)
     return member
 
 

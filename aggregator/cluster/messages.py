@@ -46,6 +46,7 @@ class Presence(msgspec.Struct, frozen=True, tag="presence", kw_only=True):
     addresses: list[str] = []
     notifies: bool = False  # whether it sends notifications
     network_key: int = 0  # generation of the newest network key that it knows
+    features: list[str] = []  # see `features.py`
 
 
 Message = PageMessage | StateMessage | Presence

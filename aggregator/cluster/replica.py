@@ -33,7 +33,8 @@ from aggregator.counts.ledger import Ledger
 from aggregator.counts.page import FUTURE, BadPage, Origin, Page, PageKey, check, message_to_sign, newer
 from aggregator.counts.tally import Tally
 from aggregator.reason import Reason
-from aggregator.state import Decision, Fact, FactKey, SharedState, is_valid_decision, join
+from aggregator.state import Decision, Fact, FactKey, SharedState, is_well_formed, join
+from aggregator.state.legacy import LEGACY_VERSION
 
 DECISION_BYTES = 4 * 1024  # decisions are never purged; a large membership has an eighth of it
 
@@ -77,7 +78,7 @@ def check_decision(decision: Decision, roster: Roster, now: float) -> Reason | N
     Memberships and bans are signed. Any member may make the other decisions, and any other member may change them.
     So their version may not be far ahead of the clock: nobody could change a decision with the highest version.
     """
-    if not is_valid_decision(decision) or len(msgspec.msgpack.encode(decision)) > DECISION_BYTES:
+    if not is_well_formed(decision) or len(msgspec.msgpack.encode(decision)) > DECISION_BYTES:
         return Reason.BAD_MESSAGE
     if decision.kind == MEMBER_KIND:
         member = decode_member(decision.value)
@@ -105,6 +106,7 @@ class Replica:
         self.peer = node.origin.peer
         self.state = state
         self.digest, self.peers = Digest(), Peers(pulse)
+        self.legacy: set[str] = set()  # members whose last hello said version 0.1.0
         self.outbox = Outbox(self.digest.page)
         self._roster, self.ledger = roster, ledger
         self._unsigned: dict[PageKey, None] = {}
@@ -125,6 +127,12 @@ class Replica:
 
     def is_member(self, peer: str) -> bool:
         return self.why_not(peer) is None
+
+    def on_hello(self, peer: str, version: str) -> None:
+        if version == LEGACY_VERSION:
+            self.legacy.add(peer)
+        else:
+            self.legacy.discard(peer)
 
     # This node's own pages.
 

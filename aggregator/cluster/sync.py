@@ -11,6 +11,8 @@ They compare sums. Every page version has a mark: a hash of its key and content,
 `pull` is a generator that yields questions and receives answers, so the daemon, the simulator and the tests drive the
 same code. `answer` is the other side. After a full list `pull` asks for the rest. It fetches a limited number of pages,
 and reports whether it was `complete`. If not, the next comparison finds what is left.
+
+`legacy` says that the neighbour has version 0.1.0. Both sides then compare only the decisions that it accepts.
 """
 
 import hashlib
@@ -37,7 +39,8 @@ from aggregator.cluster.messages import (
     pack_state,
 )
 from aggregator.counts.page import FUTURE, Page, PageKey
-from aggregator.state import SharedState, bucket_of
+from aggregator.state import SharedState, Sums, bucket_of
+from aggregator.state.legacy import legacy_accepts
 
 MODULUS = 2**256
 
@@ -122,13 +125,20 @@ class Pulled(NamedTuple):
     complete: bool  # whether it has everything that the other side has
 
 
-def pull(digest: Digest, state: SharedState, now: float) -> Generator[Question, Answer, Pulled]:
+def sums_for(state: SharedState, legacy: bool) -> Sums:
+    return state.legacy_sums if legacy else state.sums
+
+
+def pull(
+    digest: Digest, state: SharedState, now: float, legacy: bool = False
+) -> Generator[Question, Answer, Pulled]:
     """Ask a neighbour for everything that we lack. Raises `BadAnswer` if it does not keep to the protocol."""
-    question = Compare(digest.horizon, digest.total(digest.horizon), state.sums.total())
+    sums = sums_for(state, legacy)
+    question = Compare(digest.horizon, digest.total(digest.horizon), sums.total())
     compared = _expect(Compared, (yield question))
     entries = StateMessage()
     if compared.state:
-        entries = _expect(StateMessage, (yield FetchState(state.sums.all(), int(now * 1000))))
+        entries = _expect(StateMessage, (yield FetchState(sums.all(), int(now * 1000))))
     ours = digest.windows(digest.horizon)
     nothing = bytes(32)
     differing: list[int] = []
@@ -180,19 +190,19 @@ def _expect(kind: type[A], given: Answer) -> A:
     return given
 
 
-def answer(question: Question, digest: Digest, state: SharedState) -> Answer:
+def answer(question: Question, digest: Digest, state: SharedState, legacy: bool = False) -> Answer:
     """Answer a neighbour's question. The size of an answer is limited."""
     match question:
         case Compare():
             horizon = max(question.horizon, digest.horizon)
             windows = [] if has_same_pages(question, digest) else list(digest.windows(horizon).items())
-            return Compared(windows[:LISTED], question.state != state.sums.total())
+            return Compared(windows[:LISTED], question.state != sums_for(state, legacy).total())
         case ListVersions():
             return VersionList(list(islice(_list_versions(question, digest), LISTED)))
         case FetchPages():
             return PageMessage(_find_pages(question.keys[:FETCHED], digest))
         case FetchState():
-            entries = _differing_entries(question.sums, state)
+            entries = _differing_entries(question.sums, state, legacy)
             start = question.start % max(1, len(entries))
             return pack_state(entries[start:] + entries[:start], ANSWER_BYTES)
 
@@ -220,14 +230,14 @@ def _find_pages(keys: list[PageKey], digest: Digest) -> list[Page]:
     return pages
 
 
-def _differing_entries(sums: list[bytes], state: SharedState) -> list[StateEntry]:
+def _differing_entries(sums: list[bytes], state: SharedState, legacy: bool) -> list[StateEntry]:
     """The entries of every bucket that differs from `sums`, bucket by bucket."""
-    ours = state.sums.all()
+    ours = sums_for(state, legacy).all()
     differing = {bucket for bucket, total in enumerate(ours) if sums[bucket : bucket + 1] != [total]}
     found: list[tuple[int, StateEntry]] = []
     for key, fact in state.facts():
         found.append((bucket_of(("fact", key)), (key, fact)))
-    for decision in state.decisions():
+    for decision in filter(legacy_accepts, state.decisions()) if legacy else state.decisions():
         found.append((bucket_of(("decision", decision.kind, decision.subject)), decision))
     found.sort(key=lambda each: each[0])
     return [entry for bucket, entry in found if bucket in differing]

@@ -12,6 +12,7 @@ import structlog
 import trio
 
 from aggregator import __version__
+from aggregator.cluster.features import FEATURES
 from aggregator.cluster.handshake import PROTOCOL as HANDSHAKE
 from aggregator.cluster.messages import Presence
 from aggregator.cluster.presence import FirstSync, pulse_of
@@ -210,6 +211,7 @@ class Cluster:
             addresses=self.network.addresses[:ADDRESSES],
             notifies=self._notifies(),
             network_key=self.rotation.keys[0].generation,
+            features=list(FEATURES),
         )
 
     def statistics(self) -> dict[str, int]:

@@ -16,7 +16,7 @@ import trio
 from aggregator.cluster.messages import Answer, BadAnswer, Compare, Question
 from aggregator.cluster.presence import FirstSync
 from aggregator.cluster.replica import Replica
-from aggregator.cluster.sync import Pulled, Turns, answer, has_same_pages, pull
+from aggregator.cluster.sync import Pulled, Turns, answer, has_same_pages, pull, sums_for
 from aggregator.text import UNREADABLE, brief
 from node.clock import Clock
 from node.cluster.gossip import Intake
@@ -78,7 +78,10 @@ class Sync:
         question = _questions.decode(request)
         if isinstance(question, Compare):
             self._on_question(peer, question)
-        return msgspec.msgpack.encode(answer(question, self._replica.digest, self._replica.state))
+        replica = self._replica
+        return msgspec.msgpack.encode(
+            answer(question, replica.digest, replica.state, peer in replica.legacy)
+        )
 
     def _on_question(self, peer: str, question: Compare) -> None:
         """A neighbour compares. If both have the same, this node is up to date, as if it had asked itself.
@@ -86,11 +89,11 @@ class Sync:
         But before its first sync it asks in any case: the question may have waited while this node slept.
         """
         now = self._clock.elapsed()
-        state = self._replica.state
+        sums = sums_for(self._replica.state, peer in self._replica.legacy)
         agrees = (
             self._first_sync.is_done(now)
             and has_same_pages(question, self._replica.digest)
-            and question.state == state.sums.total()
+            and question.state == sums.total()
         )
         self._turns.on_question(peer, agrees, now)
         if agrees:
@@ -140,7 +143,8 @@ class Sync:
         self._first_sync.on_complete(oldest, now)
 
     async def _pull(self, peer: str) -> Pulled:
-        steps = pull(self._replica.digest, self._replica.state, self._clock.now())
+        replica = self._replica
+        steps = pull(replica.digest, replica.state, self._clock.now(), peer in replica.legacy)
         question = next(steps)
         while True:
             data = await self._network.request(

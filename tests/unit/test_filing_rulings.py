@@ -118,7 +118,7 @@ def test_dropped_error_becomes_due_only_by_later_occurrences() -> None:
     desk.github.faults.refused = 1.0
     desk.see(count=50)
     desk.tick()
-    desk.rule("forget", name(1), desk.world.now)
+    desk.rule("forget", name(1), int(desk.world.now))
     desk.github.faults.refused = 0.0
     assert desk.tick() == {}
     later(desk)

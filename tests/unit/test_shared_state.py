@@ -99,9 +99,12 @@ def test_put_returns_whether_anything_changed(some: list[Any]) -> None:
 def test_a_new_decision_replaces_all_earlier_ones(some: list[Any], kind: str) -> None:
     shared = SharedState()
     put(shared, some)
-    decision = shared.decide(kind, name(1), "new", "aaa")
+    subject, value = (
+        (name(1), {"until": "new"}) if kind == "mute" else (merge_subject(name(1), name(2)), True)
+    )
+    decision = shared.decide(kind, subject, value, "aaa")
     assert shared.put_decision(decision)
-    assert shared.value(kind, name(1)) == "new"
+    assert shared.value(kind, subject) == value
 
 
 def test_groups_with_new_decisions_are_named_once() -> None:
@@ -144,7 +147,7 @@ BAD = [
     Decision("mute", f"{name(1)} ", True, 1, "bob"),
     Decision("mute", "", {"until": "forever"}, 1, "bob"),
     Decision("mute", name(1), True, 1, "bob"),
-    Decision("mute", name(1), {"until": "rate", "count": "many"}, 1, "bob"),
+    Decision("mute", name(1), {"count": 3}, 1, "bob"),
     Decision("suppress", AT, ["unhashable"], 1, "bob"),
     Decision("forget", name(1), "yesterday", 1, "bob"),
     Decision("forget", name(1), float("nan"), 1, "bob"),
@@ -171,7 +174,7 @@ GOOD = [
 ]
 
 
-def test_malformed_decisions_are_refused_and_valid_ones_can_be_used() -> None:
+def test_malformed_decisions_are_not_valid_and_valid_ones_can_be_used() -> None:
     assert [decision for decision in BAD if is_valid_decision(decision)] == []
     assert [decision for decision in GOOD if not is_valid_decision(decision)] == []
     shared = SharedState()

@@ -1,0 +1,17 @@
+"""The features that a node names in its presence. A node that lacks one of ours is outdated.
+
+Many releases share a version number, so nodes compare these names. Add one when the filer or a neighbour must know
+something new. Never remove one.
+"""
+
+from collections.abc import Container
+
+# By name: the thing that a node without it ignores, in words for users.
+FEATURES = {
+    "kinds": "decisions that later releases add",
+}
+
+
+def find_missing(features: Container[str]) -> list[str]:
+    """The names of our features that another node lacks."""
+    return [name for name in FEATURES if name not in features]

@@ -1,0 +1,42 @@
+"""Replicated data that is not counts: which errors have issues, and the decisions of operators."""
+
+from aggregator.state.entries import Decision, Fact, FactKey, IssueState, is_well_formed, join
+from aggregator.state.kinds import MACHINE_CHARS, is_valid_decision
+from aggregator.state.lookups import (
+    canonical,
+    generation_of,
+    is_muted,
+    is_stopped,
+    issue_subject,
+    joined,
+    machine_name,
+    merge_subject,
+)
+from aggregator.state.pull import PullRecord, read_pull
+from aggregator.state.shared import SharedState
+from aggregator.state.sums import BUCKETS, Sums, bucket_of
+
+__all__ = [
+    "BUCKETS",
+    "MACHINE_CHARS",
+    "Decision",
+    "Fact",
+    "FactKey",
+    "IssueState",
+    "PullRecord",
+    "SharedState",
+    "Sums",
+    "bucket_of",
+    "canonical",
+    "generation_of",
+    "is_muted",
+    "is_stopped",
+    "is_valid_decision",
+    "is_well_formed",
+    "issue_subject",
+    "join",
+    "joined",
+    "machine_name",
+    "merge_subject",
+    "read_pull",
+]

@@ -1,0 +1,97 @@
+"""The kinds of decisions that this version understands.
+
+A node keeps and passes on every well-formed decision. Readers see only those that pass this table, so a decision of a
+later version does no harm. Never give an existing kind a value that an earlier version refuses: add a kind.
+
+Names in a subject are separated by a space. All numbers in a value are integers, because they have one encoding in
+every language. Digests need that.
+"""
+
+from collections.abc import Callable
+from typing import Annotated, Any, Literal, NamedTuple, TypedDict
+
+import msgspec
+
+from aggregator.state.entries import Decision
+from aggregator.state.pull import PullRecord
+
+MACHINE_CHARS = 64  # of a host name: what Linux allows
+
+Whole = Annotated[int, msgspec.Meta(ge=0, lt=2**40)]
+
+
+class Kind(NamedTuple):
+    names: int | None  # in the subject; None: any number
+    accepts: Callable[[Any], bool]  # checks a value
+
+
+class Mute(TypedDict):
+    """`has_known_condition` lists the conditions. With any other one, the group stays muted."""
+
+    until: str
+
+
+def has_type(expected: Any) -> Callable[[Any], bool]:
+    """A check for values of this type. A map may have further fields."""
+
+    def accepts(value: Any) -> bool:
+        try:
+            msgspec.convert(value, expected)
+        except msgspec.ValidationError:
+            return False
+        return True
+
+    return accepts
+
+
+def is_host_name(value: Any) -> bool:
+    return isinstance(value, str) and 0 < len(value) <= MACHINE_CHARS and value.isprintable()
+
+
+# Each comment names the subject, then the value.
+KINDS = {
+    # group: until when
+    "mute": Kind(1, has_type(Mute)),
+    # group: Unix seconds; occurrences until then do not make the group due
+    "forget": Kind(1, has_type(Whole)),
+    # group, repository: the name of the reason why it is never filed again there
+    "suppress": Kind(2, has_type(str)),
+    # group, repository: a number that is raised to file the group again
+    "generation": Kind(2, has_type(Whole)),
+    # two groups, in order: true if they are one bug
+    "merge": Kind(2, has_type(bool)),
+    # These two are signed, and `cluster/replica.py` checks them when they arrive.
+    "member": Kind(None, has_type(Any)),
+    "ban": Kind(None, has_type(Any)),
+    # peer id: the host name of the machine, written by its own node
+    "machine": Kind(1, is_host_name),
+    # group, repository: its pull request, written by the filer
+    "pull": Kind(2, has_type(PullRecord)),
+    # group, repository: the `why` of the waiting fix that an operator has approved
+    "approve": Kind(2, has_type(str)),
+    # fixer: Unix seconds; earlier pull requests of this fixer do not count against it
+    "breaker": Kind(1, has_type(Whole)),
+    # `fleet`: with `stop` no node changes anything on GitHub; `close` also closes our pull requests
+    "panic": Kind(1, has_type(Literal["stop", "close"])),
+}
+
+
+def is_valid_decision(decision: Decision) -> bool:
+    """Whether this version understands a decision."""
+    kind, names = KINDS.get(decision.kind), decision.subject.split(" ")
+    if kind is None or not all(names) or kind.names not in (None, len(names)):
+        return False
+    return decision.value is None or kind.accepts(decision.value)
+
+
+def has_known_condition(mute: Any) -> bool:
+    match mute:
+        case (
+            {"until": "forever"}
+            | {"until": "rate", "count": int()}  # ends with more occurrences than that in one window
+            | {"until": "release", "release": str()}  # ends with an occurrence in that release
+            | {"until": "environment", "environment": str()}
+        ):
+            return True
+        case _:
+            return False

@@ -1,0 +1,73 @@
+"""Common questions about decisions: merges, mutes, generations and the names of machines."""
+
+from collections.abc import Container, Iterator
+
+from aggregator.state.entries import Decision
+from aggregator.state.shared import SharedState
+
+
+def is_stopped(shared: SharedState) -> bool:
+    """Whether an operator has stopped everything that the fleet does on GitHub."""
+    return shared.value("panic", "fleet") is not None
+
+
+def merge_subject(a: str, b: str) -> str:
+    """The subject of the decision that two groups are one bug."""
+    return " ".join(sorted((a, b)))
+
+
+def issue_subject(group: str, repository: str) -> str:
+    """The subject of a decision about the issue of a group in one repository."""
+    return f"{group} {repository.lower()}"
+
+
+def joined(shared: SharedState, group: str) -> frozenset[str]:
+    """All groups that are one bug with `group`, itself included."""
+    return shared.derived("merge", _merged).get(group) or frozenset((group,))
+
+
+def _merged(decisions: Iterator[Decision]) -> dict[str, frozenset[str]]:
+    """For each merged group, all groups that are one bug with it."""
+    groups: dict[str, frozenset[str]] = {}
+    for decision in decisions:
+        if decision.value:
+            whole = frozenset[str]()
+            for name in decision.subject.split(" "):
+                whole |= groups.get(name) or {name}
+            groups.update(dict.fromkeys(whole, whole))
+    return groups
+
+
+def canonical(shared: SharedState, group: str) -> str:
+    """The smallest name among merged groups. Every node uses it for all of them."""
+    return min(joined(shared, group))
+
+
+def generation_of(shared: SharedState, group: str, repository: str) -> int:
+    return shared.value("generation", issue_subject(group, repository)) or 0
+
+
+def is_muted(
+    shared: SharedState,
+    group: str,
+    in_window: int,
+    releases: Container[str],
+    environments: Container[str],
+) -> bool:
+    """Whether a group is muted now. `in_window`: occurrences in the busiest window. The others: where it occurred."""
+    match shared.value("mute", group):
+        case None:
+            return False
+        case {"until": "rate", "count": int(count)}:
+            return in_window <= count
+        case {"until": "release", "release": str(release)}:
+            return release not in releases
+        case {"until": "environment", "environment": str(environment)}:
+            return environment not in environments
+        case _:  # forever, or a condition of a later version
+            return True
+
+
+def machine_name(shared: SharedState, peer: str) -> str:
+    """The host name of a machine, or `machine ` and the end of its peer id if the name is unknown."""
+    return shared.value("machine", peer) or f"machine {peer[-6:]}"

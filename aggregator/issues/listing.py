@@ -43,7 +43,6 @@ from aggregator.state import Fact, FactKey, IssueState
 # not all of them do, so they are looked up. An app is always NONE: the claims name other apps of the fleet.
 INSIDERS = frozenset({"OWNER", "MEMBER", "COLLABORATOR"})
 HOUR, DAY = 3600.0, 86_400.0  # seconds
-RESERVE = 2  # tasks with reserved room may use this many times the cap
 
 
 class OwnIssue(NamedTuple):
@@ -109,10 +108,10 @@ class IssueList:
         for retry in self._retries.values():
             if retry.posted_at is not None and retry.posted not in self._created:
                 times.append(retry.posted_at)
-        share = RESERVE if task.reserved else 1
+        caps = self._caps.for_severity(task.bundle.total.severity)
         last_hour = sum(self.clock - time < HOUR for time in times)
         last_day = sum(self.clock - time < DAY for time in times)
-        return last_hour < share * self._caps.hour and last_day < share * self._caps.day
+        return last_hour < caps.hour and last_day < caps.day
 
     def highest_number(self, repository: str) -> Steps[int]:
         """Every issue that this run creates has a higher number. One request per run."""

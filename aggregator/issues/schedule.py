@@ -17,7 +17,6 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from aggregator.counts.history import DAY
 from aggregator.counts.tally import Total
 from aggregator.github import STOP
 from aggregator.issues.due import (
@@ -345,25 +344,13 @@ def filing_tasks(
         total = yield from known_total(key.group, known, tick.policy.routed_to(key.repository))
         if verdict.state == "due" and total:
             due.setdefault(key.repository, []).append(waiting(key.group, verdict, total))
-    recent = [
-        key for key, fact in known.shared.facts() if not is_open(fact) and tick.now - fact.since < DAY
-    ]
     for repository, some in sorted(due.items()):
-        # One user may have used up the cap. So one error of each user who got or asks for less may exceed it.
-        filed = yield from _count_by_user(known, tick.policy, repository, recent)
-        demand = filed + Counter(user for each in some for user in each.users)
-        entitled = {user for user in demand if demand[user] < max(demand.values())}
-        entitled |= {user for user in demand if filed[user] < max(filed.values(), default=0)}
-        # else a person with two user ids could use up the reserve, too
-        entitled -= {user for user, count in filed.items() if 2 * count >= tick.most}
         last = {each.group for each in some if (repository, each.group) in refused}
         for each in in_turns(some, last)[: tick.most]:
             yield
-            reserved = not entitled.isdisjoint(each.users)
-            entitled -= each.users
             since = each.since or tick.now
             if made := (yield from bundle(each.group, repository, since, known, tick.policy)):
-                task = FilingTask(made, tick.now, tick.nonce(), reserved=reserved)
+                task = FilingTask(made, tick.now, tick.nonce())
                 tasks.setdefault(repository, []).append(task)
     return tasks
 

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
+from aggregator import limits
 from aggregator.reason import Reason
 
 if TYPE_CHECKING:  # the command line imports the settings from here, and must start quickly
@@ -20,6 +21,12 @@ class Caps(msgspec.Struct, frozen=True):
 
     hour: int = 20
     day: int = 50
+
+    def for_severity(self, severity: int) -> "Caps":
+        """The part that an error may use. The last quarter, rounded down, is kept for critical errors."""
+        if limits.SEVERITIES[severity] == "critical":
+            return self
+        return Caps(self.hour - self.hour // 4, self.day - self.day // 4)
 
 
 class FilingSettings(msgspec.Struct, frozen=True, kw_only=True):
@@ -69,8 +76,6 @@ class FilingTask(msgspec.Struct, frozen=True):
     nonce: str  # drawn for this run; names this attempt in the claim
     number: int = 0  # of its issue, if the shared state has one
     holder: str = ""  # login by which this fleet created the issue, according to its claim
-    # may be created although the cap is reached, because another user has a longer backlog
-    reserved: bool = False
     kind: "Kind" = "issue"  # what this task creates
 
     @property

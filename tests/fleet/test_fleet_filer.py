@@ -87,7 +87,7 @@ async def test_three_nodes_keep_the_budget_of_requests_and_replace_a_killed_file
     tmp_path: Path, founded: Founded, hub: Hub
 ) -> None:
     """Only the cap differs from the default settings for filing, so that the test need not wait for an hour."""
-    settings = f'[bundle]\ninterval = "{NO_TICKS}"\n[filing]\nissues = true\nissues_per_hour = 30\n'
+    settings = f'[bundle]\ninterval = "{NO_TICKS}"\n[filing]\nissues = true\nissues_per_hour = 40\n'
     async with fleet(founded, hub, tmp_path, *NAMES, settings=settings) as some:
         await some.linked()
         first = await some.leader()

@@ -63,21 +63,21 @@ def test_due_errors_are_all_filed_within_the_caps_even_if_they_stopped_occurring
         node.bundle()  # a bundle that began before the last report has ended now
         assert node.run_cli("resume").returncode == 0  # everything is due at the first bundle that files
         filed = file_what_may_be(node)
-        assert filed == 20
+        assert filed == 15  # the rest is kept for critical errors
         names = {each["title"].partition(":")[0] for each in node.shop.issues()}
         assert {f"Error{n}" for n in worst} <= names
-        assert node.status()["filing"]["waiting"] == {"CAP_REACHED": due - 20}
+        assert node.status()["filing"]["waiting"] == {"CAP_REACHED": due - 15}
         hours = 0
         while filed < due:
-            assert hours < 24 * (due / 50 + 2), node.story()
+            assert hours < 24 * (due / 38 + 2), node.story()
             node.let_pass(HOUR + A_WHILE)
             hours += 1
             if hours % 8 == 0:
                 node.restart()  # by then it counts only errors within the lookback
             filed = file_what_may_be(node)
-        assert hours > 24 * ((due - 1) // 50 - 0.5)
+        assert hours > 24 * ((due - 1) // 38 - 0.5)
         issues = node.shop.open_issues()
         assert len(issues) == len(node.shop.issues()) == due
         assert {count_in(each) for each in issues} == {3}
-        assert (most_within(issues, HOUR), most_within(issues, DAY)) == (20, 50)
+        assert (most_within(issues, HOUR), most_within(issues, DAY)) == (15, 38)
         assert node.status()["filing"]["pending"] == 0

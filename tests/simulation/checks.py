@@ -67,23 +67,18 @@ def counts_of(node: "SimNode") -> Counter[str]:
     return out
 
 
-def there_was_room(github: VirtualGitHub, hour: int, users: int) -> None:
-    """A process must count the issues that it created, and those of others that its last list showed.
-
-    Beyond the cap, each run may create one more for each other user, up to twice the cap.
-    """
+def there_was_room(github: VirtualGitHub, hour: int) -> None:
+    """A process must count the issues that it created, and those of others that its last list showed."""
     sent = github.world.now - github.late
     looked = max(at for at in github.lists[github.process] if at <= sent)
-    before = created = 0  # the last list, and since then
+    knew = 0
     for stored in github.issues.values():
         at, own = stored.issue.created_at, stored.creator is github.process
         ours = "error-aggregator" in stored.issue.labels and not stored.deleted
         if ours and github.world.now - 3600 < at <= sent and (own or stored.listed(looked)):
-            before += at <= looked
-            created += at > looked
-    most = min(max(hour, before) + users - 1, 2 * hour)
-    assert before + created < most, (
-        f"{github.caller} creates an issue beyond the cap: it knew {before + created} of the last hour"
+            knew += 1
+    assert knew < hour, (
+        f"{github.caller} creates an issue beyond the cap: it knew {knew} of the last hour"
     )
 
 

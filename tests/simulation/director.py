@@ -37,7 +37,6 @@ class Stage:
     clients: dict[str, SimClient] = field(default_factory=dict[str, SimClient])
     backups: dict[str, list[Disk]] = field(default_factory=dict[str, list[Disk]])
     calm: bool = False  # no further faults
-    users: int = 1  # who reported errors; all programs belong to one
 
     @property
     def nodes(self) -> dict[str, SimNode]:
@@ -218,7 +217,6 @@ class Director:
         if what == "book":
             key = FactKey("acme/elsewhere", name(1000 + number % 20))
             return StateMessage([(key, Fact(IssueState.PENDING, float(number)))], [])
-        self.stage.users = 2  # the invented errors belong to another user
         # an origin apart from the real counts
         author = PageWriter(Origin(sender.name, "f" * 16), WINDOW)
         written = author.write([seen(900 + number % 5, number + 1)], sender.now(), lambda _: True)

@@ -69,7 +69,7 @@ def at_a_change(stage: Stage) -> None:
         or newest.number in github.excused
     ):
         return
-    checks.there_was_room(github, stage.caps, stage.users)
+    checks.there_was_room(github, stage.caps)
     if caller and caller.wires and marker:
         checks.nothing_muted_is_filed(caller, marker[0])
 

@@ -19,7 +19,7 @@ from aggregator.github import Claim, Steps, Unsure, ask
 from aggregator.issues import create, run
 from aggregator.issues.listing import IssueList
 from aggregator.issues.schedule import Schedule
-from aggregator.issues.task import FilingSettings, FilingTask
+from aggregator.issues.task import FilingSettings
 from aggregator.state import SharedState
 from node.config.live import settings_of
 from node.jobs import issues
@@ -220,13 +220,7 @@ def test_repeated_creation_after_a_lost_answer_creates_a_duplicate(
 def test_if_every_error_may_exceed_the_cap_too_many_issues_are_created(
     users: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Only one error of each other user may do that at each run."""
-    has_room = IssueList.has_room
-
-    def with_reserve(self: IssueList, task: FilingTask) -> bool:
-        return has_room(self, msgspec.structs.replace(task, reserved=True))
-
-    monkeypatch.setattr(IssueList, "has_room", with_reserve)
+    monkeypatch.setattr(IssueList, "has_room", lambda *_: True)
     of_another_user = fault("flood", "pages", 0.0, 200)
     plans = under(2, DISK_FULL if users == 1 else of_another_user)
     assert "beyond the cap" in first_broken(lambda seed: msgspec.structs.replace(plans(seed), caps=3))

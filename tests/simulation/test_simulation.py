@@ -210,8 +210,8 @@ def test_many_errors_that_become_due_at_once_are_filed_within_the_caps(errors: i
     world.after(0.0, node.start)
     for number in range(1, errors + 1):
         world.after(1.0, partial(client.report, number, 3))
-    # 50 a day; the errors have stopped, so they have left the lookback
-    run_until(world, START + (errors // 50 + 2) * 86_400)
+    # 38 a day; the errors have stopped, so they have left the lookback
+    run_until(world, START + (errors // 38 + 2) * 86_400)
     checks.all_are_filed(node, github, set(range(1, errors + 1)))
-    checks.caps_are_respected(github, hour=20, day=50)
+    checks.caps_are_respected(github, hour=15, day=38)
     checks.counts_are_exact([node], node.truth)

@@ -32,18 +32,18 @@ def created(desk: Desk) -> int:
     return len(desk.github.issues)
 
 
-def test_cap_is_20_per_hour_and_50_per_day() -> None:
+def test_errors_that_are_not_critical_get_15_issues_per_hour_and_38_per_day() -> None:
     desk = busy(60)
     outcomes = desk.tick()
-    assert created(desk) == 20
+    assert created(desk) == 15
     # a run can create at most 50
-    assert sum(each.reason is Reason.CAP_REACHED for each in outcomes.values()) == 30
+    assert sum(each.reason is Reason.CAP_REACHED for each in outcomes.values()) == 35
     desk.wait()
     desk.tick()
-    assert created(desk) == 20
+    assert created(desk) == 15
     desk.settle(2 * DAY)
     assert created(desk) == 60
-    checks.caps_are_respected(desk.github, 20, 50)
+    checks.caps_are_respected(desk.github, 15, 38)
     for number in range(1, 61):
         is_filed(desk, number)
 
@@ -97,17 +97,19 @@ def given(
     monkeypatch.setattr("aggregator.issues.schedule.filing_tasks", changed)
 
 
-def test_cases_with_reserved_space_are_filed_up_to_twice_the_cap(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    reserved = {name(number) for number in range(4, 8)}
-    given(
-        monkeypatch,
-        lambda some: [msgspec.structs.replace(c, reserved=c.bundle.group in reserved) for c in some],
-    )
-    outcomes = busy(7, Caps(2, 50)).tick()
-    filed = [number for number in range(1, 8) if outcomes[name(number)].reason is Reason.CREATED]
-    assert filed == [1, 2, 4, 5]
+@pytest.mark.parametrize(
+    ("caps", "ordinary", "most"),
+    [(Caps(), 15, 20), (Caps(99, 10), 8, 10), (Caps(4, 50), 3, 4), (Caps(3, 50), 3, 3)],
+)
+def test_a_quarter_of_each_cap_is_kept_for_critical_errors(caps: Caps, ordinary: int, most: int) -> None:
+    desk = busy(60, caps)
+    desk.tick()
+    assert created(desk) == ordinary
+    for number in range(100, 110):
+        desk.see(number, severity=3, user=number)
+    desk.tick()
+    assert created(desk) == most
+    assert sum(bool(desk.issue_of(number)) for number in range(100, 110)) == most - ordinary
 
 
 def test_cases_are_filed_in_the_order_in_which_they_are_given(monkeypatch: pytest.MonkeyPatch) -> None:

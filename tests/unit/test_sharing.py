@@ -123,7 +123,9 @@ def test_error_is_filed_at_the_next_tick_while_sixty_of_another_user_wait(severi
     desk.see(1, user=VICTIM, severity=0)
     outcomes = desk.tick()
     assert outcomes[name(1)].reason is Reason.CREATED
-    assert sum(each.reason is Reason.CREATED for each in outcomes.values()) == 20
+    assert sum(each.reason is Reason.CREATED for each in outcomes.values()) == (
+        20 if severity == CRITICAL else 15
+    )
 
 
 def test_users_take_turns_and_an_error_of_several_users_gets_the_best_position() -> None:
@@ -136,41 +138,16 @@ def test_users_take_turns_and_an_error_of_several_users_gets_the_best_position()
     assert [int(each.bundle.group[-2:], 16) for each in some] == [13, 10, 14, 11, 12]
 
 
-def test_one_error_of_a_user_is_filed_at_each_run_although_another_user_used_up_the_cap() -> None:
-    desk = Desk(github(), caps=Caps(20, 50))
+def test_further_users_get_no_issues_beyond_the_cap_but_take_turns_when_there_is_room() -> None:
+    desk = Desk(github(), caps=Caps(3, 50))
     for number in range(100, 160):
         desk.see(number, user=NEIGHBOUR)
     desk.tick()
-    for number in (1, 2):
-        desk.see(number, user=VICTIM)
-
-    def reserved() -> set[str]:
-        return {each.bundle.group for some in work(desk).values() for each in some if each.reserved}
-
-    assert reserved() == {name(1)}
-    assert [group for group, each in desk.tick().items() if each.reason is Reason.CREATED] == [name(1)]
-    assert reserved() == {name(2)}
-
-
-def test_user_with_many_errors_gets_an_issue_after_another_user_used_up_the_cap() -> None:
-    desk = Desk(github(), caps=Caps(5, 5))
-    for number in range(100, 105):
-        desk.see(number, user=NEIGHBOUR)
-    desk.tick()
-    for number in range(1, 9):
-        desk.see(number, user=VICTIM)
-    assert [group for group, each in desk.tick().items() if each.reason is Reason.CREATED] == [name(1)]
-
-
-def test_user_who_used_up_the_cap_and_has_no_backlog_does_not_block_others() -> None:
-    desk = Desk(github(), caps=Caps(5, 5))
-    for number in range(100, 105):
-        desk.see(number, user=NEIGHBOUR)
-    desk.tick()
     desk.see(1, user=VICTIM)
+    assert desk.file(1).reason is Reason.CAP_REACHED
+    desk.world.now += 61 * MINUTE
     assert desk.file(1).reason is Reason.CREATED
-    desk.see(105, user=NEIGHBOUR)
-    assert desk.file(105).reason is Reason.CAP_REACHED
+    assert len(desk.github.issues) == 6
 
 
 def test_updates_of_one_user_do_not_delay_the_new_issue_of_another() -> None:
@@ -215,17 +192,6 @@ def test_muted_or_forgotten_error_frees_its_place_in_the_queue(
     desk.see(1, service="api")
     desk.see(2, service="api")
     assert {task.bundle.group for task in work(desk)[API]} == set(map(name, (1, 101, 102, 103, 104)))
-
-
-def test_user_with_two_ids_does_not_use_up_the_reserve() -> None:
-    """The key for Sentry SDKs lets any user report as the unknown user, too."""
-    desk = Desk(github(), caps=Caps(6, 6))
-    for number in range(100, 160):
-        desk.see(number, user=NEIGHBOUR if number % 3 else 65_534)
-    for _ in range(10):
-        desk.tick()
-    desk.see(1, user=VICTIM)
-    assert desk.file(1).reason is Reason.CREATED
 
 
 def test_errors_that_two_users_share_do_not_make_the_backlog_endless(

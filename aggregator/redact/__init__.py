@@ -2,17 +2,21 @@
 
 A secret is recognised by its form (`shapes`), by the name before it (`assignments`), or because the environment of the
 process holds it (`values`). Everything that helps to find a bug stays: names, schemes, users, hosts and types. A second
-`redact_text` changes nothing. Text that leaves the fleet also loses its random words (`redact_strictly`).
+`redact_text` changes nothing. Text that leaves the fleet also loses personal data (`redact_public`) and random words
+(`redact_strictly`). Add new rules only to `public`: anywhere else they rename errors.
 
 Every program that reports errors imports this package. So it uses only the standard library, and compiles an
 expression when it is first needed. All functions take linear time, whatever the text contains.
 """
 
+from aggregator.redact.public import hide_personal
 from aggregator.redact.shapes import REDACTED
 from aggregator.redact.text import (
     hide_multiline,
     hide_queries,
+    redact_for_signature,
     redact_lines,
+    redact_public,
     redact_strictly,
     redact_text,
 )
@@ -36,6 +40,7 @@ __all__ = [
     "REDACTED",
     "find_secret_values",
     "hide_multiline",
+    "hide_personal",
     "hide_queries",
     "home_to_tilde",
     "make_private",
@@ -44,7 +49,9 @@ __all__ = [
     "redact_context",
     "redact_context_in_steps",
     "redact_environment",
+    "redact_for_signature",
     "redact_lines",
+    "redact_public",
     "redact_strictly",
     "redact_text",
     "redact_value",

@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterator
 from functools import lru_cache
 from itertools import chain
 
+from aggregator.redact.complaints import explains
 from aggregator.redact.shapes import REDACTED, lazy_pattern
 from aggregator.steps import Slowly
 
@@ -229,7 +230,7 @@ _AFTER_FLAG = lazy_pattern(
 )
 
 
-def hide_assigned(text: str) -> Slowly[str]:
+def hide_assigned(text: str, keep_complaints: bool = True) -> Slowly[str]:
     """`text` without the values of secret names."""
     # All read the original text, because one may hide a name that another needs.
     spans = yield from _find_assigned(text)
@@ -241,6 +242,9 @@ def hide_assigned(text: str) -> Slowly[str]:
     parts: list[str] = []
     end = 0
     for start, stop in sorted(spans):
+        if keep_complaints and explains(text, start, stop):
+            yield
+            continue
         if start >= end:
             parts += (text[end:start], REDACTED)
         end = max(end, stop)

@@ -6,6 +6,7 @@ import re
 from collections.abc import Sequence
 
 from aggregator.redact.assignments import hide_assigned, is_secret_name, may_name_secret
+from aggregator.redact.public import hide_personal
 from aggregator.redact.shapes import REDACTED, find_shapes, hide_shapes, lazy_pattern
 from aggregator.steps import Slowly, finish
 
@@ -38,7 +39,17 @@ def redact_text(text: str) -> str:
     return finish(redact_text_in_steps(text))
 
 
-def redact_text_in_steps(text: str) -> Slowly[str]:
+def redact_for_signature(text: str) -> str:
+    """`text` as the signature reads it. The result must never change: new rules belong into `public`."""
+    return finish(redact_text_in_steps(text, keep_complaints=False))
+
+
+def redact_public(text: str) -> str:
+    """`text` for readers outside the fleet: without its secrets and personal data."""
+    return hide_personal(redact_text(text))
+
+
+def redact_text_in_steps(text: str, keep_complaints: bool = True) -> Slowly[str]:
     if "\x1b" in text:  # loggers put colours between a name and its value
         text = _COLOUR().sub("", text)
     if ("1b[" in text or "1B[" in text) and may_name_secret(text.lower()):
@@ -55,7 +66,7 @@ def redact_text_in_steps(text: str) -> Slowly[str]:
         text = hide_shapes(text, shapes)
         yield
         if named:
-            text = yield from hide_assigned(text)
+            text = yield from hide_assigned(text, keep_complaints)
         if shows_command:
             text = hide_in_lists(text)
             yield
@@ -175,8 +186,8 @@ _CHARS = lazy_pattern(r"[A-Za-z0-9]++")
 
 
 def redact_strictly(text: str) -> str:
-    """`text` without its secrets and random words. Hashes and UUIDs keep enough digits for a search."""
-    text = _HEX_ID().sub(_shorten_id, redact_text(text))
+    """`redact_public`, and without random words. Hashes and UUIDs keep enough digits for a search."""
+    text = _HEX_ID().sub(_shorten_id, redact_public(text))
     return _CHAIN().sub(lambda chain: REDACTED if _is_random(chain[0]) else chain[0], text)
 
 

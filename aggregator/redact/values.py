@@ -11,6 +11,7 @@ from urllib.parse import quote, quote_plus, unquote
 
 from aggregator import limits
 from aggregator.redact.assignments import is_quantity, is_secret_name, is_secret_variable
+from aggregator.redact.complaints import is_complaint
 from aggregator.redact.shapes import REDACTED, lazy_pattern
 from aggregator.redact.text import QUOTES, hide_options, redact_text, redact_text_in_steps
 from aggregator.steps import Slowly, finish
@@ -239,7 +240,7 @@ class _Redaction:
         return redacted
 
     def _redact_text(self, text: str, key: str) -> Slowly[str]:
-        if text and is_secret_name(key):
+        if text and is_secret_name(key) and not is_complaint(text):
             return REDACTED
         text = text[: 2 * limits.CONTEXT_CHARS]
         if len(text) > self._chars:

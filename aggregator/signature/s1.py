@@ -24,7 +24,7 @@ from typing import NamedTuple
 import msgspec
 
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, bare_name
-from aggregator.redact import redact_text
+from aggregator.redact import REDACTED, redact_for_signature, redact_text
 from aggregator.signature.frames import APP, NOWHERE, Place, choose_path, place_of
 from aggregator.signature.message import READ, make_template
 from aggregator.signature.title import make_title, name_place
@@ -119,7 +119,7 @@ def sign_in_steps(record: ErrorRecord) -> Slowly[Signed]:
         related_key = digest([bare_name(record.type_name), module, function], RELATED_KEY_BYTES)
     where = name_place(module, function)
     yield
-    title = make_title(record.type_name, _redact(record.message[:READ]), where)
+    title = make_title(record.type_name, _redact_for_title(record.message), where)
     return Signed(name, group, title, related_key, where)
 
 
@@ -255,7 +255,7 @@ def _names_key(exception: ExceptionInfo, message: str) -> bool:
         return False
     quoted = (message, f'"{message[1:-1]}"')
     is_in_source = any(key in frame.source for frame in exception.frames for key in quoted)
-    return is_in_source and redact_text(message) == message
+    return is_in_source and _redact(message) == message
 
 
 @lru_cache(maxsize=1_024)
@@ -263,7 +263,14 @@ def _make_template(message: str) -> str:
     return make_template(_redact(message)).encode(errors="replace").decode()
 
 
-_redact = lru_cache(maxsize=64)(redact_text)  # a title and a template are made of the same message
+_redact = lru_cache(maxsize=64)(
+    redact_for_signature
+)  # a title and a template are made of the same message
+
+
+def _redact_for_title(message: str) -> str:
+    redacted = _redact(message[:READ])
+    return redact_text(message[:READ]) if REDACTED in redacted else redacted
 
 
 # The group of an error, if a module or command is missing. For all other errors the signature is the group.

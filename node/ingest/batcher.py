@@ -24,7 +24,7 @@ from aggregator.counts.tally import OTHER, counted_name
 from aggregator.redact import redact_text
 from node.clock import Clock, Load, Slice
 from node.config.schema import Client as ClientSettings
-from node.ingest.known_errors import KnownError, KnownErrors
+from node.ingest.known_errors import KnownError, KnownErrors, is_long
 from node.ingest.messages import Sent
 from node.ingest.sampler import Sampler
 from node.ingest.sessions import Session, Sessions
@@ -147,12 +147,17 @@ class Batcher:
             self._day = day
             self._known = KnownErrors()
 
-    def prepare(self, sent: Sent, frame: memoryview, json: bool, user: int, time: Slice) -> bool:
-        """Whether `take` is quick for this record. If it is not, ask again in a later slice."""
-        return self._known.prepare(sent, frame, json, user, time)
+    def take(
+        self, sent: Sent, frame: memoryview, json: bool, sender: dict[str, Any], time: Slice
+    ) -> KnownError | None:
+        """Count one record in the growing batch. Every entrance calls this. Raises `BadRecord`: then it is not counted.
 
-    def take(self, sent: Sent, frame: memoryview, json: bool, sender: dict[str, Any]) -> KnownError:
-        """Count one record in the growing batch. Raises `BadRecord`: then it is not counted."""
+        Returns None if `time` ended before a long record had its name. Then call it again in a later slice.
+        """
+        if is_long(sent, frame) and not self._known.prepare(sent, frame, json, sender["uid"], time):
+            return None
+        if sent.dropped:
+            self.count_dropped(sent.service, sent.dropped)
         error = self._known.find(sent, frame, json, sender["uid"])
         batch = self.batch
         batch.records += 1

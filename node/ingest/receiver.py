@@ -340,10 +340,7 @@ class Receiver:
             if is_cut:
                 raise BadRecord("datagram too large")
             sent = decode_json(frame) if json else decode(frame)
-            if not self._batcher.prepare(sent, frame, json, peer.uid, time):
-                return False
-            self._batcher.count_dropped(sent.service, sent.dropped)
-            self._batcher.take(sent, frame, json, peer._asdict())
+            return self._batcher.take(sent, frame, json, peer._asdict(), time) is not None
         except UNREADABLE as error:
             self._batcher.count_refused(not_a_record(error), service_in(frame, json))
         except BadRecord as error:

@@ -11,7 +11,6 @@ from aggregator.records.record import BadRecord, not_a_record
 from aggregator.text import UNREADABLE
 from node.clock import Slice
 from node.ingest.batcher import Batcher, Reply
-from node.ingest.known_errors import is_long
 from node.ingest.messages import (
     BRACE,
     Answer,
@@ -134,10 +133,7 @@ class RecordStream:
         except UNREADABLE as error:
             self._take_unreadable(frame, not_a_record(error))
             return
-        json, session = self.json is True, self.session
-        if is_long(sent, frame) and not self._batcher.prepare(sent, frame, json, self.user, time):
-            self.paused = True
-            return
+        session, last = self.session, self._last
         if session is None:
             if self._only_writer:
                 # without a session, a second reading would count again
@@ -147,12 +143,13 @@ class RecordStream:
             self._last = session.next
         else:
             return
-        if sent.dropped:
-            self._batcher.count_dropped(sent.service, sent.dropped)
         try:
-            error = self._batcher.take(sent, frame, json, self._sender)
+            error = self._batcher.take(sent, frame, self.json is True, self._sender, time)
         except BadRecord as reason:
             self._refuse(str(reason), sent.service)
+            return
+        if error is None:
+            self.paused, self._last = True, last
             return
         if session is None:
             self._reply().single.append(error)

@@ -12,7 +12,7 @@ import os
 import re
 import secrets
 from collections import OrderedDict, defaultdict
-from collections.abc import AsyncGenerator, Callable
+from collections.abc import AsyncGenerator
 from contextlib import aclosing, asynccontextmanager
 from functools import partial
 from pathlib import Path
@@ -22,16 +22,14 @@ from urllib.parse import unquote
 import msgspec
 import trio
 
-from aggregator import limits
 from aggregator.records.record import BadRecord
-from aggregator.records.sentry import count_dropped, read_event, shorten
+from aggregator.records.sentry import count_dropped, read_event
 from aggregator.text import UNREADABLE, brief
-from node.clock import Slice
 from node.http_server import BadRequest, Request, Response
 from node.identity import KEY_BYTES, read_key, write_key
-from node.ingest.batcher import Batcher, Reply
+from node.ingest.batcher import Batcher
+from node.ingest.delivery import Delivery, Packed, deliver, pack
 from node.ingest.envelope import Body, read_items, read_pieces
-from node.ingest.messages import decode_json
 
 KEY_FILE = "sentry.key"
 KEY_CHARS = 32  # as in other DSNs
@@ -74,24 +72,6 @@ def load_key(directory: Path) -> str:
             os.link(new, path)
         new.unlink()
     return read_key(path, name, "remove it to get a new one").hex()[:KEY_CHARS]
-
-
-class Delivery:
-    """An event until its batch is on disk."""
-
-    def __init__(self, user: int, on_stored: Callable[[], None]) -> None:
-        self.user = user
-        self.failure = ""
-        self.done = trio.Event()
-        self._on_stored = on_stored
-
-    def on_commit(self, reply: Reply) -> None:
-        self._on_stored()
-        self.done.set()
-
-    def on_failure(self, reason: str) -> None:
-        self.failure = reason
-        self.done.set()
 
 
 class SentryReceiver:
@@ -194,45 +174,34 @@ class SentryReceiver:
     async def _take(self, payload: bytes, service: str, request: Request) -> str:
         """Count an event in the growing batch, unless it was sent before. Returns its id; empty for a transaction."""
         async with self._compute(request, len(payload)):
-            name, head, frame = self._read(payload, service)
+            name, record = self._read(payload, service)
         key = request.user, name
         known = self._events.get(key)
-        if not name or (key in self._events and not (known and known.failure)):
+        if not record or (key in self._events and not (known and known.failure)):
             return name
         delivery = self._events[key] = Delivery(request.user, partial(self._mark_stored, key))
         if len(self._events) > REMEMBERED:
             self._events.popitem(last=False)
         try:
-            await self._count(head, memoryview(frame), delivery, request)
+            await deliver(
+                self._batcher, record, delivery, partial(self._compute, request, len(record.whole))
+            )
         except BaseException:
             self._events.pop(key, None)
             delivery.on_failure("not counted")
             raise
         return name
 
-    async def _count(self, head: bytes, frame: memoryview, delivery: Delivery, request: Request) -> None:
-        """A repeat is known by its stack, and the variables in it differ. So they are not in the `head`."""
-        while True:
-            await self._batcher.wait_room()
-            async with self._compute(request, len(frame)):
-                self._batcher.begin_round()
-                sent = decode_json(head)
-                if self._batcher.prepare(sent, frame, True, delivery.user, Slice()):
-                    self._batcher.take(sent, frame, True, {"uid": delivery.user})
-                    self._batcher.reply_to(delivery)
-                    return
-
-    def _read(self, payload: bytes, service: str) -> tuple[str, bytes, bytes]:
-        """Id, head and record of an event. The decoded event needs 30 times as much memory, and is forgotten here."""
+    def _read(self, payload: bytes, service: str) -> tuple[str, Packed | None]:
+        """Id and record of an event. The decoded event needs 30 times as much memory, and is forgotten here."""
         event = decode_map(payload)
         if event.get("type") == "transaction":
-            return "", b"", b""
+            return "", None
         record = read_event(event, service, self._salt)
         name = record.id.replace("-", "").lower()
         if not _ID.fullmatch(name):
             name = secrets.token_hex(16)
-        head, frame = msgspec.json.encode(shorten(record)), msgspec.json.encode(record)
-        return name, head, frame if len(frame) <= limits.FRAME_BYTES else head
+        return name, pack(record)
 
     async def _wait_stored(self, key: tuple[int, str]) -> None:
         delivery = self._events.get(key)

@@ -1,5 +1,6 @@
 """Ingest as a whole: binds the sockets, runs receiver, batcher and spool reader, and ends them in order."""
 
+import os
 import signal
 import socket
 from pathlib import Path
@@ -7,9 +8,12 @@ from pathlib import Path
 import structlog
 import trio
 
+from aggregator.counts.tally import Seen
+from aggregator.records.record import ErrorRecord
 from node.clock import Clock
 from node.config import Config, Places
 from node.ingest.batcher import DROPPED, Batcher
+from node.ingest.delivery import Delivery, deliver, pack
 from node.ingest.receiver import IssueUrl, Receiver
 from node.ingest.sockets import NOTHING, Bound, Passed, bind, on_alarm
 from node.ingest.spool import SpoolReader
@@ -51,6 +55,16 @@ class IngestService:
         for (_, reason), loss in self.losses.items():
             counted[DROPPED if reason == DROPPED else f"refused_{reason}"] += loss.count
         return counted
+
+    async def report(self, record: ErrorRecord) -> Seen | None:
+        """Count a record of the node itself. Returns its names when it is on disk, or None if the disk failed.
+
+        Raises `BadRecord`.
+        """
+        delivery = Delivery(os.getuid())
+        seen = await deliver(self.batcher, pack(record.cut()), delivery)
+        await delivery.done.wait()
+        return None if delivery.failure else seen
 
     async def run(
         self, passed: Passed = NOTHING, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED

@@ -1,0 +1,66 @@
+"""Counts a record that the node has made itself: from an event of an SDK, or from a failed CI run."""
+
+from collections.abc import Callable
+from contextlib import AbstractAsyncContextManager, nullcontext
+from typing import NamedTuple
+
+import msgspec
+import trio
+
+from aggregator import limits
+from aggregator.counts.tally import Seen
+from aggregator.records.record import ErrorRecord
+from aggregator.records.sentry import shorten
+from node.clock import Slice
+from node.ingest.batcher import Batcher, Reply
+from node.ingest.messages import decode_json
+
+Step = Callable[[], AbstractAsyncContextManager[None]]
+
+
+class Packed(NamedTuple):
+    """A record as JSON. A repeat is known by its `head`, which has no variables, because those differ each time."""
+
+    head: bytes
+    whole: bytes
+
+
+def pack(record: ErrorRecord) -> Packed:
+    head, whole = msgspec.json.encode(shorten(record)), msgspec.json.encode(record)
+    return Packed(head, whole if len(whole) <= limits.FRAME_BYTES else head)
+
+
+class Delivery:
+    """A record until its batch is on disk."""
+
+    def __init__(self, user: int, on_stored: Callable[[], None] = lambda: None) -> None:
+        self.user = user
+        self.failure = ""
+        self.done = trio.Event()
+        self._on_stored = on_stored
+
+    def on_commit(self, reply: Reply) -> None:
+        self._on_stored()
+        self.done.set()
+
+    def on_failure(self, reason: str) -> None:
+        self.failure = reason
+        self.done.set()
+
+
+async def deliver(
+    batcher: Batcher, record: Packed, delivery: Delivery, step: Step = nullcontext
+) -> Seen:
+    """Count a record in the growing batch, and return its names. Raises `BadRecord`.
+
+    Each slice of work runs within a `step`.
+    """
+    sent, frame = decode_json(record.head), memoryview(record.whole)
+    while True:
+        await batcher.wait_room()
+        async with step():
+            batcher.begin_round()
+            if error := batcher.take(sent, frame, True, {"uid": delivery.user}, Slice()):
+                batcher.reply_to(delivery)
+                return error.template
+        await trio.lowlevel.checkpoint()

@@ -115,6 +115,10 @@ class History:
                     parts.append(self._rows[key][2])
         return _combine_with(parts, self._ledger.total(names, counts, aged=True))
 
+    def days(self, signature: str) -> list[tuple[DayKey, Total]]:
+        """The rows of one signature. They do not contain its aged tallies."""
+        return [(key, self._rows[key][2]) for key in self._days.get(signature, ())]
+
     def services(self, signatures: Iterable[str]) -> set[str]:
         """The services that reported any of these signatures."""
         names = list(signatures)

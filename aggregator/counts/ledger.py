@@ -60,8 +60,12 @@ class Ledger:
         self._errors: dict[str, _Error] = {}
         self._ranked: dict[Rank, set[str]] = {}  # signatures by rank
         self._groups: dict[str, set[str]] = {}  # signatures by group
-        self._larger: set[str] = set()  # groups that may have several signatures
+        self._larger: set[str] = (
+            set()
+        )  # groups that may have several signatures, or whose history counts
         self._related: dict[str, set[str]] = {}  # signatures by related key
+        self._causes: dict[str, dict[str, int]] = {}  # number of tallies, by cause and signature
+        self._spreading: set[str] = set()  # causes
         self._changed: set[str] = set()
 
     def put(self, page: Page, tallies: list[Tally]) -> bool:
@@ -107,6 +111,11 @@ class Ledger:
         """The signatures that changed since the last call."""
         changed, self._changed = self._changed, set()
         return changed
+
+    def take_spreading(self) -> set[str]:
+        """The causes of several errors that got a further tally since the last call."""
+        spreading, self._spreading = self._spreading, set()
+        return spreading
 
     def pages(self) -> Iterator[Page]:
         return (page for page, _ in self._pages.values())
@@ -174,6 +183,13 @@ class Ledger:
         names = self._related.get(related_key, ())
         return self.groups_with(names) if len(names) <= RELATED else set()
 
+    def common_causes(self, least: int) -> set[str]:
+        """The causes that so many errors may have. Others have fewer."""
+        return {cause for cause, names in self._causes.items() if len(names) >= least}
+
+    def groups_caused_by(self, cause: str) -> set[str]:
+        return self.groups_with(self._causes.get(cause, ()))
+
     def signatures_of(self, group: str) -> set[str]:
         return {name for name in self._groups.get(group, ()) if name in self}
 
@@ -234,6 +250,11 @@ class Ledger:
                 self._larger.add(error.group)
             self._related.setdefault(error.related_key, set()).add(signature)
         error.tallies[key, tally.service, tally.user] = tally
+        if tally.ended:
+            self._larger.add(error.group)
+        if before is None or before.cause != tally.cause:
+            self._index_cause(before, -1)
+            self._index_cause(tally, 1)
         self._add_memory(owner, _estimate_size(tally) - _estimate_size(before))
         error.last = max(error.last, key.window)
         if key.window >= self.since:
@@ -246,6 +267,7 @@ class Ledger:
         self._changed.add(signature)
         error = self._errors[signature]
         del error.tallies[key, tally.service, tally.user]
+        self._index_cause(tally, -1)
         self._add_memory((key.origin.peer, tally.user), -_estimate_size(tally))
         if error.tallies and key.window == error.last:
             error.last = max(page.window for page, _, _ in error.tallies)
@@ -258,6 +280,18 @@ class Ledger:
             if error.group not in self._groups:
                 self._larger.discard(error.group)
             discard(self._related, error.related_key, signature)
+
+    def _index_cause(self, tally: Tally | None, times: int) -> None:
+        """Add a tally to the index of causes, or take it away with -1."""
+        if tally is None or not tally.cause:
+            return
+        names = self._causes.setdefault(tally.cause, {})
+        if left := names.pop(tally.signature, 0) + times:
+            names[tally.signature] = left
+        if not names:
+            del self._causes[tally.cause]
+        elif times > 0 and len(names) > 1:
+            self._spreading.add(tally.cause)
 
     def _add_memory(self, owner: Owner, size: int) -> None:
         self.memory[owner] += size

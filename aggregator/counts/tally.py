@@ -60,6 +60,8 @@ class Seen(msgspec.Struct, frozen=True):
     environment: str = ""
     affected: bytes = b""  # users of the program, who have nothing to do with `user`
     samples: tuple[str, ...] = ()  # ids of the samples that this origin keeps of it today
+    cause: str = ""  # see `aggregator.signature.cause`
+    ended: bool = False  # the error ended its program
 
 
 class Tally(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -80,6 +82,8 @@ class Tally(msgspec.Struct, frozen=True, array_like=True, gc=False):
     samples: Annotated[tuple[SampleId, ...], msgspec.Meta(max_length=SAMPLES)] = ()
     environments: Names = {}
     affected: Bitmap = b""
+    cause: Annotated[str, msgspec.Meta(pattern=r"\A[0-9a-f]{0,32}\Z")] = ""  # the latest one
+    ended: bool = False  # an occurrence ended its program
 
     @property
     def key(self) -> Key:
@@ -105,6 +109,8 @@ def add(tally: Tally | None, seen: Seen) -> Tally:
         samples=seen.samples or tally.samples,
         environments=_add_name(tally.environments, seen.environment, seen.count),
         affected=affected.merge(tally.affected, seen.affected),
+        cause=seen.cause or tally.cause,
+        ended=tally.ended or seen.ended,
     )
 
 
@@ -124,6 +130,8 @@ def _start(seen: Seen) -> Tally:
         samples=seen.samples,
         environments=_add_name({}, seen.environment, seen.count),
         affected=seen.affected,
+        cause=seen.cause,
+        ended=seen.ended,
     )
 
 
@@ -178,6 +186,7 @@ class Total(msgspec.Struct, frozen=True):
     affected: bytes = b""
     user_releases: frozenset[UserRelease] = frozenset()
     preferred: tuple[str, ...] = ()  # the samples of the lowest user id, if there are several users
+    ended: bool = False  # an occurrence ended its program
 
 
 def total(parts: Iterable[tuple[str, Tally]]) -> Total | None:
@@ -236,6 +245,7 @@ def _add_tallies(pairs: list[tuple[str, Tally]]) -> Total:
         affected=reduce(affected.merge, (tally.affected for tally in tallies)),
         user_releases=frozenset((tally.user, name) for tally in tallies for name in tally.releases),
         preferred=tuple(dict.fromkeys(preferred)) if len(users) > 1 else (),
+        ended=any(tally.ended for tally in tallies),
     )
 
 
@@ -246,6 +256,7 @@ def _add_totals(parts: Iterator[Total]) -> Slowly[Total]:
     nodes, users, user_releases = set[str](), set[int](), set[UserRelease]()
     services, releases, environments = dict[str, int](), dict[str, int](), dict[str, int]()
     samples, preferred = dict[str, None](), dict[str, None]()
+    ended = False
     for part in chain([head], parts):
         yield
         count += part.count
@@ -254,6 +265,7 @@ def _add_totals(parts: Iterator[Total]) -> Slowly[Total]:
         bitmap = affected.merge(bitmap, part.affected)
         nodes |= part.nodes
         users |= part.users
+        ended |= part.ended
         if len(user_releases) < USER_RELEASES:
             user_releases |= part.user_releases
         _add_names(services, [part.services])
@@ -278,6 +290,7 @@ def _add_totals(parts: Iterator[Total]) -> Slowly[Total]:
         affected=bitmap,
         user_releases=frozenset(user_releases),
         preferred=tuple(preferred) if len(users) > 1 else (),
+        ended=ended,
     )
 
 

@@ -1,0 +1,102 @@
+"""The cause of an error, which many errors may share. Outages are found by it.
+
+A signature contains the callers and masks the host. A cause does the opposite. It is the first of these:
+
+1. the host and port of a failed connection, whichever library or language reports it
+2. a full disk
+3. the type, masked message and function of the innermost exception
+
+Only a hash of it is shared. Like a signature, it is made of redacted text, so a sample has the cause of its record.
+"""
+
+import re
+from typing import NamedTuple
+
+from aggregator.records.record import ErrorRecord
+from aggregator.redact import redact_text
+from aggregator.signature.frames import place_of
+from aggregator.signature.s1 import digest, find_chain, find_missing, template_of, type_of
+from aggregator.steps import Slowly
+
+HASH_BYTES = 8
+READ = 600  # characters of a message
+EXCEPTIONS = 6  # of a chain
+
+# These two are matched against type and message in lower case.
+_NO_CONNECTION = re.compile(
+    r"refused|connection ?(?:reset|timed out|failed|error|closed|lost)|connect ?(?:timeout|error|exception)"
+    r"|(?:not|n't|failed to|unable to) (?:connect|establish|reach)|connect call failed|connecting to"
+    r"|connection to server at|no route to host|unreach|econnreset|etimedout|dial tcp|read timed out"
+)
+_DISK_FULL = re.compile(r"no space left on device|enospc|disk (?:is )?full|not enough space on the disk")
+_HOST = r"(?P<host>[\w.:\-]{1,253}+)"
+_PORT = r"(?P<port>\d{2,5})\b(?!->)"  # Go puts the own port before an arrow
+_ADDRESSES = tuple(
+    re.compile(pattern)
+    for pattern in (
+        rf"host='{_HOST}', port={_PORT}",  # urllib3
+        rf'(?:at|host) "{_HOST}"[^"]{{1,120}}?port {_PORT}',  # libpq
+        rf"\('{_HOST}', {_PORT}",  # asyncio
+        rf"(?:to|host) {_HOST},? port {_PORT}",  # curl, ssh
+        rf"\[{_HOST}\]:{_PORT}",
+        rf"(?<=\s)(?P<host>::1):{_PORT}",  # Node.js
+        r"(?:(?<![\w.:/\-])|(?<=//)|(?<=\s/))"
+        r"(?P<host>[a-z][\w.\-]{0,252}+|\d{1,3}(?:\.\d{1,3}){3})(?:/[\d.]{7,15})?"  # Java adds the address
+        rf"(?<!\.py|\.go|\.js|\.ts|\.rb|\.rs|\.cc)(?<!\.cpp|\.php)(?<!\.c)(?<!\.java|errno|tatus):{_PORT}",
+        rf"mysql server on '{_HOST}'(?P<port>)",  # PyMySQL names no port
+    )
+)
+_LOOPBACK = ("127.0.0.1", "::1")
+
+
+class Cause(NamedTuple):
+    hash: str = ""  # 16 hex digits; empty: no other error can share it
+    text: str = ""  # for people; empty: the title of the error says it best
+
+
+def find_cause(record: ErrorRecord) -> Slowly[Cause]:
+    """A step reads one message at most."""
+    root, indexes = 0, [0]
+    if record.exceptions:
+        chain = find_chain(record.exceptions)
+        root = chain.causes[-1]
+        indexes = [*chain.causes, *chain.contexts, *(member.causes[0] for member in chain.members)]
+    # The outermost comes first, because it knows the name of the host, and inner ones only its address.
+    for index in indexes[:EXCEPTIONS]:
+        yield
+        kind = record.exceptions[index].type if index else record.type_name
+        if text := _describe_failure(kind, record.message_of(index)[:READ]):
+            return Cause(digest([text], HASH_BYTES), text)
+    yield
+    return Cause(_hash_exception(record, root))
+
+
+def _describe_failure(kind: str, message: str) -> str:
+    """`no connection to db:5432`, `disk full`, or an empty text."""
+    words = f"{kind}: {message}".lower()
+    if _NO_CONNECTION.search(words) and (address := _find_address(redact_text(message).lower())):
+        return f"no connection to {address}"
+    return "disk full" if _DISK_FULL.search(words) else ""
+
+
+def _find_address(message: str) -> str:
+    """The first one, because a host's name stands before its address."""
+    matches = [found for pattern in _ADDRESSES if (found := pattern.search(message))]
+    if not matches:
+        return ""
+    found = min(matches, key=lambda each: each.start("host"))
+    host = "localhost" if found["host"] in _LOOPBACK else found["host"].rstrip(".")
+    host = f"[{host}]" if ":" in host else host
+    return f"{host}:{found['port']}" if found["port"] else host
+
+
+def _hash_exception(record: ErrorRecord, index: int) -> str:
+    """Empty if the error has no callers, or if a fingerprint or a missing module already decides its group."""
+    if record.fingerprint or not record.exceptions:
+        return ""
+    exception = record.exceptions[index]
+    if not exception.frames or find_missing(exception.type, record.message_of(index), exception.frames):
+        return ""
+    place = place_of(exception.frames[-1])
+    parts = [type_of(exception), template_of(record, index), place.module, place.function]
+    return digest(parts, HASH_BYTES)

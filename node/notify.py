@@ -21,6 +21,7 @@ import msgspec
 import structlog
 import trio
 
+from aggregator.client.settings import trim
 from aggregator.cluster.messages import Presence
 from aggregator.issues.due import Knowledge, judge, known_total
 from aggregator.issues.task import Outcome
@@ -44,6 +45,7 @@ from node.clock import run_in_slices
 from node.config import Loaded
 from node.config.live import issue_address
 from node.config.load import find_credential
+from node.config.typed import decode_file
 from node.config.values import Secret, Webhook
 from node.context import Context
 from node.store import StoreError
@@ -85,7 +87,7 @@ def find_targets(loaded: Loaded, environment: Mapping[str, str]) -> Targets:
         )
     source = f"systemd credential {CREDENTIAL}"
     try:
-        return Targets(notify.command, Webhook(path.read_text("utf-8", "replace")), source)
+        return Targets(notify.command, Webhook(trim(decode_file(path.read_bytes(), "replace"))), source)
     except OSError as error:
         return Targets(
             notify.command, source=source, trouble=f"cannot read the credential ({error.strerror})"
@@ -94,7 +96,9 @@ def find_targets(loaded: Loaded, environment: Mapping[str, str]) -> Targets:
         return Targets(notify.command, source=source, trouble=str(error))
 
 
-async def run_command(command: Sequence[str], body: bytes, environment: Mapping[str, str]) -> str:
+async def run_command(
+    command: Sequence[str], body: bytes, environment: Mapping[str, str], seconds: float | None = None
+) -> str:
     """Run `command` once, without a shell and without the node's tokens. Returns why it failed, or nothing.
 
     The program has a session of its own, so the node can also end what it started. Its output may hold
@@ -112,7 +116,8 @@ async def run_command(command: Sequence[str], body: bytes, environment: Mapping[
         )
     except (OSError, ValueError) as error:
         return f"cannot start {command[0]} ({getattr(error, 'strerror', None) or error})"
-    with trio.move_on_after(SECONDS) as scope:
+    seconds = seconds or SECONDS
+    with trio.move_on_after(seconds) as scope:
         try:
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(_write, process, body)
@@ -125,7 +130,7 @@ async def run_command(command: Sequence[str], body: bytes, environment: Mapping[
             with trio.move_on_after(KILLED, shield=True):
                 await process.wait()
     if scope.cancelled_caught:
-        return f"{command[0]} did not exit within {SECONDS:g} s and was killed"
+        return f"{command[0]} did not exit within {seconds:g} s and was killed"
     return f"{command[0]} exited with status {process.returncode}" if process.returncode else ""
 
 
@@ -136,22 +141,23 @@ async def _write(process: trio.Process, body: bytes) -> None:
             await process.stdin.send_all(body)
 
 
-async def post(address: Secret, body: bytes) -> str:
+async def post(address: Secret, body: bytes, seconds: float | None = None) -> str:
     """Post to a webhook, if need be several times. Returns why it failed, or nothing.
 
     Redirections are not followed. No error text holds the address, which is a secret.
     """
     reason = ""
+    seconds = seconds or SECONDS
     headers = {"content-type": "application/json"}
-    async with httpx.AsyncClient(headers=headers, follow_redirects=False, timeout=SECONDS) as http:
+    async with httpx.AsyncClient(headers=headers, follow_redirects=False, timeout=seconds) as http:
         for pause in (0.0, *PAUSES):
             await trio.sleep(pause)
             try:
-                with trio.fail_after(SECONDS):  # httpx counts each read anew
+                with trio.fail_after(seconds):  # httpx counts each read anew
                     async with http.stream("POST", address.reveal(), content=body) as answer:
                         status = answer.status_code
             except trio.TooSlowError:
-                reason = f"no answer within {SECONDS:g} s"
+                reason = f"no answer within {seconds:g} s"
             # UnicodeError: an address such as `https://a..b`
             except (httpx.HTTPError, httpx.InvalidURL, OSError, UnicodeError) as error:
                 reason = f"connection failed ({type(error).__name__})"
@@ -256,13 +262,16 @@ class Notifier:
             targets = self.targets
             body = msgspec.json.encode(note)
             troubles = dict[str, str]()
+            seconds = self._context.settings.config.notify.timeout
 
             async def to_command() -> None:
                 environment = self._context.settings.environment
-                troubles["command"] = await run_command(targets.command, body + b"\n", environment)
+                troubles["command"] = await run_command(
+                    targets.command, body + b"\n", environment, seconds
+                )
 
             async def to_webhook() -> None:
-                troubles["webhook"] = await post(targets.webhook, body)
+                troubles["webhook"] = await post(targets.webhook, body, seconds)
 
             async with trio.open_nursery() as nursery:
                 if targets.command:

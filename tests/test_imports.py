@@ -32,7 +32,7 @@ CLIENT_USES = {
     "node.cli",
 }
 
-FOR_ALL = {"clock", "config", "context", "http_server", "identity", "store"}
+FOR_ALL = {"clock", "config", "context", "http_server", "identity", "store", "upgrade"}
 SERVICES = {"api", "cluster", "github", "ingest", "jobs", "notify", "sandbox"}
 FRONT_ENDS = ("node/__main__.py", "node/app.py", "node/cli/", "node/ops/")
 

@@ -10,7 +10,7 @@ import os
 import sys
 
 from aggregator.client.client import Client
-from aggregator.client.settings import NO, Settings
+from aggregator.client.settings import NO, Settings, read_word
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -24,7 +24,7 @@ _client: Client | None = None
 
 def disabled() -> bool:
     """Whether the user has switched this library off."""
-    return os.environ.get("AGGREGATOR_DISABLED", "").lower() not in ("", *NO)
+    return read_word(os.environ.get("AGGREGATOR_DISABLED", "")) not in ("", *NO)
 
 
 def installed() -> Client | None:
@@ -47,6 +47,7 @@ def install(
     host: str | None = None,
     hooks: Iterable[Hook] | None = None,
     enabled: bool = True,
+    environment_allow: Iterable[str] | None = None,
 ) -> None:
     """Report all errors that nobody caught, that the program logs, or that its framework catches.
 
@@ -63,9 +64,11 @@ def install(
     stack_trace        False: no frames leave the process
     with_variables     True: also send the local variables of the program's own functions, without secrets
     env_allow          names of environment variables that may be sent; those that look like secrets never are
-    host               a name to send instead of the machine's
-    hooks              which of "main", "threads", "unraisable", "logging"; default all. Frameworks need "logging"
+    host               a name to send instead of the machine's; "pseudonym" makes a stable one
+    hooks              which of "main", "threads", "unraisable", "logging"; default all. Frameworks need "logging".
+                       "asyncio" is the part of "logging" that reports failed tasks which nobody awaits
     enabled            False: as if this had not been called
+    environment_allow  another name for `env_allow`
     """
     global _client
     arguments = dict(locals())
@@ -181,7 +184,7 @@ def flush(timeout: float = 2.0) -> bool:
 
 
 def statistics() -> dict[str, int | dict[str, int]]:
-    """How many errors this process captured, how many it wrote to the spool, and how many the node acknowledged.
+    """How many errors this process captured, sent and wrote to the spool, and how many the node acknowledged.
 
     `refused` (by the node) and `dropped` (by this library) are counted by reason. Each occurrence of an error counts.
     """

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import threading
 
+from aggregator.client.aliases import ByReason
+
 NO_ROOM = "too many different errors at once"
 REASONS = 64  # that are counted apart
 
@@ -15,6 +17,7 @@ class Counters:
         # re-entrant, because a signal handler may report while its thread counts
         self._lock = threading.RLock()
         self.captured = 0
+        self.sent = 0  # given to the node's socket at least once
         self.acknowledged = 0  # counted by the node
         self.spooled = 0  # written to disk
         self.refused: dict[str, int] = {}  # by the node, by reason
@@ -45,8 +48,9 @@ class Counters:
         with self._lock:
             return {
                 "captured": self.captured,
+                "sent": self.sent,
                 "acknowledged": self.acknowledged,
                 "spooled": self.spooled,
                 "refused": dict(self.refused),
-                "dropped": dict(self.dropped),
+                "dropped": ByReason(self.dropped),
             }

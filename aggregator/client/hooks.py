@@ -105,6 +105,8 @@ class Hooks:
         elif self._wanted and not wanted:
             self._frameworks.remove()
         self._wanted = wanted
+        if "asyncio" in wanted:  # it logs its failed tasks
+            wanted |= {"logging"}
         for name, (module, attribute) in PLACES.items():
             if name in wanted and name not in self._previous:
                 self._previous[name] = getattr(module, attribute)
@@ -151,6 +153,11 @@ class Hooks:
 
     def _on_record(self, logger: logging.Logger, record: logging.LogRecord) -> None:
         handle = self._previous["logging"]
+        if "logging" not in self._wanted:
+            if record.name == "asyncio" and record.levelno >= logging.ERROR and record.exc_info:
+                self.capture("asyncio", record.exc_info[1])
+            handle(logger, record)
+            return
         error: LogLine | None = None
         with contextlib.suppress(Exception):  # the program must be able to log
             line = LogLine(record)

@@ -29,12 +29,13 @@ MEMORY_RECORDS = 1_024
 class HeldRecord:
     """A record that is not settled. `frame` is empty while the record is on disk."""
 
-    __slots__ = ("answer", "count", "frame")
+    __slots__ = ("answer", "count", "frame", "was_sent")
 
     def __init__(self, frame: bytes, count: int, answer: Answer | None) -> None:
         self.frame = frame
         self.count = count  # occurrences
         self.answer = answer
+        self.was_sent = False
 
 
 class Outbox:
@@ -121,6 +122,10 @@ class Outbox:
         if self.sent == self._last():
             return b""
         frame = self._read(self.sent + 1)
+        record = self._records[self.in_flight()]
+        if not record.was_sent:
+            record.was_sent = True
+            self._counters.sent += record.count
         self.sent += 1
         return frame
 

@@ -6,29 +6,57 @@ import os
 import sys
 
 from aggregator import limits
+from aggregator.client.aliases import ARGUMENTS
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Iterable, Mapping
     from typing import Any, Literal
 
-    Hook = Literal["main", "threads", "unraisable", "logging"]
+    Hook = Literal["main", "threads", "unraisable", "logging", "asyncio"]
     OnAbsent = Literal["spool", "drop"]
 
 HOOKS = ("main", "threads", "unraisable", "logging")
 LOG_LINES = 100
 SYSTEM_SPOOL = "/var/spool/error-aggregator"
 SYSTEM_SOCKET = "/run/error-aggregator/ingest.sock"
-NO = ("0", "false", "no", "off")
+MACHINE_ID = "/etc/machine-id"
+YES = ("1", "true", "yes", "y", "on")
+NO = ("0", "false", "no", "n", "off")
+BLANKS = " \t\r\n\u00a0\u202f\u200b\ufeff"
+QUOTES = ('""', "''", "\u201c\u201d", "\u2018\u2019")
+
+
+def trim(text: str) -> str:
+    """`text` without the blanks and quotes around it. A file with CRLF and `docker --env-file` leave them there."""
+    text = text.strip(BLANKS)
+    if len(text) > 1 and text[0] + text[-1] in QUOTES and text[-1] not in text[1:-1]:
+        return text[1:-1].strip(BLANKS)
+    return text
+
+
+def read_word(value: object) -> str:
+    """A switch, choice or number in lower case, without a comment after it."""
+    return trim(str(value).partition("#")[0]).lower()
+
+
+def read_variable(name: str, environ: Mapping[str, str] = os.environ) -> str:
+    return trim(environ.get(name, ""))
 
 
 class Settings:
     """See `api.install`. They do not change: if `install()` is called again, it makes new ones."""
 
     def __init__(self, environ: Mapping[str, str] = os.environ, **given: Any) -> None:
+        for old, new in ARGUMENTS.items():
+            if given.get(new) is None:
+                given[new] = given.get(old)
+
         def choose(name: str, default: Any) -> Any:
             value = given.get(name)
-            return value if value is not None else environ.get(f"AGGREGATOR_{name.upper()}") or default
+            if value is not None:
+                return value
+            return read_variable(f"AGGREGATOR_{name.upper()}", environ) or default
 
         self.service: str = choose("service", "") or program_name()
         self.release: str = choose("release", "")
@@ -36,16 +64,35 @@ class Settings:
         self.socket: str = choose("socket", "")
         self.spool: str = choose("spool", "")
         self.host: str = choose("host", "")
-        self.on_absent: str = choose("on_absent", "spool")
-        lines = str(choose("log_lines", LOG_LINES))
+        if read_word(self.host) == "pseudonym":
+            self.host = make_pseudonym()
+        self.on_absent = read_word(choose("on_absent", "spool"))
+        lines = read_word(choose("log_lines", LOG_LINES))
         self.log_lines = min(int(lines), limits.LOG_LINES) if lines.isdecimal() else LOG_LINES
-        self.stack_trace = str(choose("stack_trace", True)).lower() not in NO
+        self.stack_trace = read_word(choose("stack_trace", True)) not in NO
         self.with_variables = bool(given.get("with_variables"))
         allowed = given.get("env_allow")
         # None: the usual ones
-        self.env_allow: tuple[str, ...] | None = None if allowed is None else tuple(allowed)
+        self.env_allow: tuple[str, ...] | None = None if allowed is None else _names(allowed)
         hooks = given.get("hooks")
-        self.hooks = frozenset[str](HOOKS if hooks is None else hooks)
+        self.hooks = frozenset[str](HOOKS if hooks is None else _names(hooks))
+
+
+def _names(given: Iterable[str]) -> tuple[str, ...]:
+    """A text is a list of names, not of letters."""
+    return tuple(given.replace(",", " ").split() if isinstance(given, str) else given)
+
+
+def make_pseudonym() -> str:
+    """A stable name for this machine. The hash has a key, because host names are easy to guess."""
+    from hashlib import blake2b  # loads OpenSSL
+
+    try:
+        with open(MACHINE_ID, "rb") as file:
+            key = file.read(64).strip()
+    except OSError:
+        key = b""
+    return "host-" + blake2b(os.fsencode(os.uname().nodename), key=key, digest_size=6).hexdigest()
 
 
 def program_name() -> str:

@@ -16,6 +16,7 @@ import msgspec
 
 from aggregator.text import escape_controls
 from node.api.client import Client, Refused, Unreachable
+from node.cli.encoding import escape_json
 from node.config import Loaded, Places, SetupError, load, places
 
 DONE, PROBLEM, USAGE, UNREACHABLE = range(4)
@@ -124,7 +125,7 @@ def print_answer(answer: Answer | Iterator[Answer] | int, as_json: bool) -> int:
 def format_json(value: Any, indent: int = 2) -> str:
     """JSON that cannot control a terminal. `indent`: -1 for a single line."""
     text = msgspec.json.format(msgspec.json.encode(value), indent=indent).decode()
-    return escape_controls(text)
+    return escape_json(escape_controls(text))
 
 
 def close_output() -> None:

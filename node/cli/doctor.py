@@ -41,7 +41,9 @@ def find_problems(cli: Cli, offline: bool) -> list[Finding]:
         ]
     found = [ok("configuration", str(loaded.path or "no file, only defaults and environment"))]
     found += [
-        problem("configuration", warning, "unset the variable, or correct its name")
+        ok("configuration", warning)
+        if warning in loaded.harmless
+        else problem("configuration", warning, "remove it, or correct its name")
         for warning in loaded.warnings
     ]
     spools: list[str] = []

@@ -1,16 +1,18 @@
 """`aggregator join`: make this machine a member of a fleet."""
 
 import os
+import re
 import select
 import sys
 import termios
 import time
 from collections.abc import Sequence
+from itertools import accumulate, islice
 
 import msgspec
 import trio
 
-from aggregator.cluster.invitation import BadToken, Token, key_in_use, read_token
+from aggregator.cluster.invitation import PREFIX, BadToken, Token, key_in_use, read_token
 from aggregator.cluster.membership import Member
 from node.cli.command import Answer, Cli, Problem, Usage, become_owner
 from node.cli.init import is_running, make_config, make_directory
@@ -19,11 +21,14 @@ from node.cli.settings import target
 from node.cli.tables import fields
 from node.cluster.fleet_file import NODE_KEY
 from node.cluster.join import ask_to_join, check_joinable, membership_for, save_fleet
+from node.config.typed import decode_file
 from node.identity import Identity, load_or_make, verify_key
 
 TEST_SECONDS = 10.0  # for one address; all are tested at once
 RETRIES = 5  # a second apart: a node that has just started admits nobody until it has synced
 PASTE_SECONDS = 1.0  # without a further character, until the last line is believed to be complete
+INPUT_BYTES = 64 * 1024
+PIECES = 500  # into which a mail program may have cut an invitation
 CTRL_D = b"\x04"
 EXPOSED = (
     "an invitation is a secret: other users see arguments in the process list, and the shell stores them. Create a "
@@ -53,7 +58,7 @@ class Joined(msgspec.Struct, frozen=True):
 
 
 def join(cli: Cli, arguments: list[str] | None = None, untested: bool = False) -> Answer:
-    if arguments:
+    if arguments and arguments != ["-"]:
         raise Usage(EXPOSED)
     cli = cli.for_writing()
     directory, config = cli.places.directory, target(cli)
@@ -87,12 +92,15 @@ def join(cli: Cli, arguments: list[str] | None = None, untested: bool = False) -
 
 
 def read_input() -> str:
-    try:
-        return sys.stdin.read()
-    except UnicodeDecodeError:
+    data = sys.stdin.buffer.read(INPUT_BYTES + 1)
+    if len(data) > INPUT_BYTES:
+        raise Problem(f"standard input has more than {INPUT_BYTES:,} bytes: give only the invitation")
+    text = decode_file(data, "replace").replace("\0", "")  # UTF-16 without a mark
+    if PREFIX not in text and not text.isascii():
         raise Problem(
-            "standard input is not text, so it is not an invitation: run `aggregator join`, and paste one"
-        ) from None
+            "standard input is not text with an invitation: run `aggregator join`, and paste one"
+        )
+    return text
 
 
 def ask_terminal() -> str:
@@ -122,10 +130,25 @@ def ask_terminal() -> str:
 def parse_invitation(text: str) -> Token:
     if not text.strip():
         raise Usage("no invitation was given: create one with `aggregator invite`, and paste it here")
-    try:
-        return read_token(text, verify_key, is_node_address)
-    except BadToken as error:
-        raise Problem(str(error)) from None
+    errors: list[BadToken] = []
+    for candidate in find_invitations(text) or [text]:
+        try:
+            return read_token(candidate, verify_key, is_node_address)
+        except BadToken as error:
+            errors.append(error)
+    raise Problem(str(errors[-1]))
+
+
+def find_invitations(text: str) -> list[str]:
+    """The possible invitations in a mail or chat message, which may wrap and quote it.
+
+    The words after an invitation look like more of its lines, so only its signature tells where it ends.
+    """
+    starts = re.finditer(rf"{PREFIX}(?=[\w-]{{8}})", text)
+    found: list[str] = []
+    for start in islice(starts, 3):
+        found += accumulate(re.findall(r"[A-Za-z0-9_-]+", text[start.start() :])[:PIECES])
+    return found
 
 
 async def test_addresses(token: Token, node: Identity) -> list[Tested]:

@@ -18,8 +18,9 @@ from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage, become_
 from node.cli.tables import literal, table
 from node.config import SETTINGS, ConfigError, Setting, value_of
 from node.config.edit import check, set_values
-from node.config.load import SYSTEM_FILE, display, find_entry, standard_files
+from node.config.load import SYSTEM_FILE, display, find_entry, show, standard_files, warn_of_unit
 from node.config.schema import SENTRY_ADDRESS
+from node.upgrade.settings import explain_retired
 
 RELOADED, NOT_RUNNING = "reloaded", "not running"
 SENTRY_UNIT = Path("/etc/systemd/system/sockets.target.wants/error-aggregator-sentry.socket")
@@ -83,7 +84,11 @@ def get_setting(cli: Cli, key: str) -> Answer:
 
 
 def set_setting(cli: Cli, key: str, value: str) -> Answer:
-    return change(cli.for_writing(), {key: value})
+    cli = cli.for_writing()
+    if retired := show(explain_retired(key)):  # a script that sets up a machine must go on
+        unchanged = Changed(str(target(cli)), {}, "not reloaded, because nothing changed", [retired])
+        return Answer(unchanged, f"warning: {retired}\nNothing was changed.")
+    return change(cli, {key: value})
 
 
 def check_settings(cli: Cli) -> Answer:
@@ -202,9 +207,10 @@ def change(cli: Cli, values: Mapping[str, object], warnings: Sequence[str] = ())
         for key, (setting, _, _) in checked.items()
         if setting.variable in cli.environment
     ]
+    units = [each for key in values for each in warn_of_unit(checked[key][0], values[key])]
     node = f"not reloaded, because it reads another file, {other}" if other else reload_node(cli)
     shown = {key: display(setting, value) for key, (setting, _, value) in checked.items()}
-    changed = Changed(str(path), shown, node, [*warnings, *overridden])
+    changed = Changed(str(path), shown, node, [*warnings, *units, *overridden])
     is_in_effect = node == NOT_RUNNING or node.startswith(RELOADED)
     return Answer(changed, changed_text, DONE if is_in_effect else PROBLEM)
 

@@ -20,7 +20,7 @@ from typing import Any, cast
 import msgspec
 import tomlkit
 
-from node.config.load import ConfigError, convert, find_entry, parse, read_toml
+from node.config.load import ConfigError, convert, find_entry, parse, read_text, read_toml
 from node.config.schema import SECTIONS, SETTINGS, Setting
 from node.config.values import to_toml
 
@@ -29,7 +29,8 @@ def check(key: str, value: object) -> tuple[Setting, str, Any]:
     """The setting, the entry of its table (empty: all of it) and its new value. Raises `ConfigError`."""
     setting, entry = find_entry(key)
     if entry:
-        return setting, entry, to_toml(convert(setting, {entry: value})[entry])
+        [(entry, value)] = convert(setting, {entry: value}).items()
+        return setting, entry, to_toml(value)
     if isinstance(value, str):
         value = parse(setting, value)
     return setting, "", to_toml(convert(setting, value))
@@ -45,7 +46,7 @@ def set_values(path: Path, values: Mapping[str, object]) -> None:
         )
     with locked(path):
         wanted = read_toml(path) if path.exists() else {}  # its errors say more than those of tomlkit
-        document = tomlkit.parse(path.read_text("utf-8")) if path.exists() else tomlkit.document()
+        document = tomlkit.parse(read_text(path)) if path.exists() else tomlkit.document()
         try:
             put(changes, wanted)
             put(changes, document)
@@ -65,6 +66,8 @@ def put(changes: Iterable[tuple[Setting, str, Any]], document: MutableMapping[st
         table = document.setdefault(setting.section, {})
         if not entry:
             table[setting.name] = value
+        elif isinstance(table.get(setting.name, {}).get(entry), Mapping):  # [bundle.services.NAME]
+            table[setting.name][entry]["threshold"] = value
         elif setting.name in table:
             table[setting.name][entry] = value
         else:
@@ -102,7 +105,7 @@ def replace(path: Path, text: str) -> None:
     try:
         target.parent.mkdir(parents=True, exist_ok=True)
         with tempfile.NamedTemporaryFile(
-            "w", dir=target.parent, prefix=f".{target.name}.", delete=False
+            "w", encoding="utf-8", dir=target.parent, prefix=f".{target.name}.", delete=False
         ) as file:
             file.write(text)
             file.flush()
@@ -122,7 +125,7 @@ def replace(path: Path, text: str) -> None:
 
 HEAD = """\
 # Every setting of the node, with its default. To change one, remove the # before it, or use `aggregator config set`.
-# An environment variable such as AGGREGATOR_FILING_ISSUES overrides this file. Durations are "15m" or in seconds.
+# An environment variable such as AGGREGATOR_FILING_ISSUES overrides this file. Durations have a unit, as in "15m".
 # Never write a token into this file: see `aggregator doctor`.
 """
 

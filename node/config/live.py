@@ -8,7 +8,6 @@ from aggregator.issues.task import Caps, FilingSettings
 from node.config.load import Loaded, load
 from node.config.schema import SETTINGS, Config, value_of
 
-CREATE_DEADLINE = 20.0  # seconds from winning a claim to sending
 DEADLINES_WITHIN_TAKEOVER = 3  # a node gives its claim up long before another may take it over
 
 
@@ -33,11 +32,12 @@ def settings_of(config: Config, node: str, login: str, marker_key: bytes) -> Fil
         login=login,
         marker_key=marker_key,
         takeover_age=filing.takeover_age,
-        create_deadline=min(CREATE_DEADLINE, filing.takeover_age / DEADLINES_WITHIN_TAKEOVER),
+        create_deadline=min(filing.create_deadline, filing.takeover_age / DEADLINES_WITHIN_TAKEOVER),
         relist_gap=min(filing.relist_gap, filing.takeover_age),
         missing_in_a_row=filing.scan_missing,
         update_interval=filing.update_interval,
         closing_grace=filing.closing_grace,
+        flap_limit=filing.flap_limit,
         caps=Caps(filing.issues_per_hour, filing.issues_per_day),
         labels=filing.labels,
         title=filing.title,

@@ -11,14 +11,17 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from difflib import get_close_matches
 from pathlib import Path
-from typing import Any, cast, get_origin
+from typing import Any, Literal, cast, get_origin
 
 import msgspec
 
+from aggregator.client.settings import read_variable, trim
 from aggregator.redact import REDACTED, redact_command, redact_text
 from aggregator.text import brief
 from node.config.schema import SECTIONS, SETTINGS, Config, Setting
-from node.config.values import Webhook, decode, to_toml
+from node.config.typed import clean_value, decode_file, explain_line
+from node.config.values import Duration, Webhook, decode, is_bare_number, to_toml
+from node.upgrade import settings as old
 
 SYSTEM_FILE = Path("/etc/error-aggregator/config.toml")
 CLIENT_VARIABLES = frozenset({"AGGREGATOR_LOG_LINES"})  # aggregator.client reads it
@@ -58,6 +61,7 @@ class Loaded:
     sources: Mapping[str, str]  # by key: "default", the file or the name of an environment variable
     warnings: tuple[str, ...] = ()
     places: tuple[Path, ...] = ()  # absolute; a reload reads the first that exists
+    harmless: frozenset[str] = frozenset()  # the warnings that need no action
 
 
 def load(path: Path | None, environment: Mapping[str, str]) -> Loaded:
@@ -67,10 +71,15 @@ def load(path: Path | None, environment: Mapping[str, str]) -> Loaded:
     values: dict[str, Any] = {}
     sources = dict.fromkeys(SETTINGS, "default")
     problems: list[str] = []
+    warnings = dict.fromkeys(warn_of_variables(environment), False)  # and whether each is harmless
     for key, value, source in [*read_file(path), *read_variables(environment)]:
+        if retired := old.explain_retired(key):
+            warnings[show(retired)] = old.is_untouched(key, value)
+            continue
         try:
             values[key] = convert(find(key), value)
             sources[key] = source
+            warnings |= dict.fromkeys(warn_of_unit(SETTINGS[key], value), True)
         except ConfigError as error:
             problems.append(f"{source}: {error}")
     if len(problems) > PROBLEMS:
@@ -78,24 +87,32 @@ def load(path: Path | None, environment: Mapping[str, str]) -> Loaded:
     if problems:
         raise ConfigError("\n".join(problems))
     absolute = tuple(each.absolute() for each in places)
-    return Loaded(build(values), path, sources, tuple(warn_of_variables(environment)), absolute)
+    harmless = frozenset(filter(warnings.get, warnings))
+    return Loaded(build(values), path, sources, tuple(warnings), absolute, harmless)
 
 
 def read_file(path: Path | None) -> Iterator[tuple[str, Any, str]]:
     """Key, value and source of each setting in the file."""
     for section, content in read_toml(path).items() if path else ():
-        if section not in SECTIONS or not isinstance(content, dict):
+        if section not in {*SECTIONS, *old.OLD_SECTIONS} or not isinstance(content, dict):
             yield section, content, str(path)
             continue
         for name, value in cast("dict[str, Any]", content).items():
-            yield f"{section}.{name}", value, str(path)
+            for key, current in old.current_values(f"{section}.{name}", value).items():
+                yield key, current, str(path)
 
 
 def read_variables(environment: Mapping[str, str]) -> Iterator[tuple[str, Any, str]]:
     """Key, value and source of each setting in the environment."""
     for setting in SETTINGS.values():
-        if setting.variable in environment:
-            yield setting.key, parse(setting, environment[setting.variable]), setting.variable
+        if setting.variable not in environment:
+            continue
+        text = read_variable(setting.variable, environment)
+        if isinstance(setting.default, int | float) or get_origin(setting.type.__origin__) is Literal:
+            text = trim(text.partition("#")[0])
+            if not text:  # a template had nothing to fill in
+                continue
+        yield setting.key, parse(setting, text), setting.variable
 
 
 def build(values: Mapping[str, Any]) -> Config:
@@ -112,16 +129,30 @@ def standard_files(environment: Mapping[str, str]) -> tuple[Path, Path]:
     return Path(home) / "error-aggregator" / "config.toml", SYSTEM_FILE
 
 
-def read_toml(path: Path) -> dict[str, Any]:
-    """The tables in a file. Raises `ConfigError`."""
+def read_text(path: Path) -> str:
+    """The text of a settings file. Raises `ConfigError`."""
     try:
-        return tomllib.loads(path.read_bytes().decode())
+        return decode_file(path.read_bytes())
     except OSError as error:
         raise ConfigError(
             f"{path}: cannot read this file ({error.strerror}). Check the path and its mode"
         ) from None
+    except UnicodeDecodeError as error:
+        line = error.object.count(b"\n", 0, error.start) + 1
+        raise ConfigError(
+            f"{path}: not valid TOML: line {line} has another encoding; save this file as UTF-8"
+        ) from None
+
+
+def read_toml(path: Path) -> dict[str, Any]:
+    """The tables in a file. Raises `ConfigError`."""
+    text = read_text(path)
+    try:
+        return tomllib.loads(text)
     except (ValueError, RecursionError) as error:
-        remedy = f"; {NO_TOKENS}" if TOKEN.search(str(error)) else ""
+        place = re.search(r"\(at line (\d+), column \d+\)$", str(error))
+        advice = explain_line(text.split("\n")[int(place[1]) - 1 if place else -1])
+        remedy = f"; {NO_TOKENS}" if TOKEN.search(str(error)) else advice and f". {advice}"
         raise ConfigError(f"{path}: not valid TOML: {show(str(error))}{remedy}") from None
 
 
@@ -131,10 +162,12 @@ def find(key: str) -> Setting:
         return setting
     if SECRET_KEY.search(key) or TOKEN.search(key):
         raise ConfigError(f"{show(key)} is not a setting, and {NO_TOKENS}")
-    name = key.rpartition(".")[2]
+    name = key.lower().rpartition(".")[2]
     near = [each for each in SETTINGS if each.endswith(f".{name}")] or get_close_matches(
-        key, SETTINGS, n=1
+        key.lower(), SETTINGS, n=1
     )
+    if key.lower() in SECTIONS:
+        near = [f"the section [{key.lower()}]"]
     hint = (
         f"Did you mean {' or '.join(near)}?" if near else "`aggregator config show` lists all settings"
     )
@@ -143,6 +176,9 @@ def find(key: str) -> Setting:
 
 def find_entry(key: str) -> tuple[Setting, str]:
     """The setting of `bundle.services.web`, and the name `web`. The name is empty for a whole setting."""
+    if retired := old.explain_retired(key):
+        raise ConfigError(show(retired))
+    key = old.current_key(key)
     for setting in SETTINGS.values():
         if get_origin(setting.type.__origin__) is Mapping and key.startswith(f"{setting.key}."):
             return setting, key.removeprefix(f"{setting.key}.")
@@ -158,7 +194,9 @@ def convert(setting: Setting, value: object) -> Any:
     if TOKEN.search(text):
         raise ConfigError(f"{setting.key} contains a token, and {NO_TOKENS}")
     try:
-        return msgspec.convert(value, setting.type, strict=False, dec_hook=decode)
+        return msgspec.convert(
+            clean_value(setting.type, value), setting.type, strict=False, dec_hook=decode
+        )
     except ValueError as error:  # msgspec's error is one
         reason = str(error).partition(" - at ")[0]
         if "regex" in reason or "enum value" in reason:
@@ -190,19 +228,28 @@ def show(value: object) -> str:
 def parse(setting: Setting, text: str) -> object:
     """The value in a variable or on the command line. Lists are written a,b or ["a", "b"], tables a=1,b=2."""
     kind = get_origin(setting.type.__origin__)
-    if setting.type.__origin__ is bool:
-        from configparser import ConfigParser  # here, so that queries start quickly
-
-        return ConfigParser.BOOLEAN_STATES.get(text.strip().lower(), text)
     if kind not in (tuple, Mapping):
         return text.strip()
     try:
-        if text.lstrip().startswith("["):
+        if text.lstrip().startswith("[" if kind is tuple else "{"):
             return tomllib.loads(f"value = {text}")["value"]
         parts = [part.strip() for part in text.split(",") if part.strip()]
-        return parts if kind is tuple else dict(part.split("=", 1) for part in parts)
+        if kind is tuple:
+            return parts
+        return {trim(name): value.strip() for name, value in (part.split("=", 1) for part in parts)}
     except ValueError:
         return text  # `convert` refuses it
+
+
+def warn_of_unit(setting: Setting, value: object) -> Iterator[str]:
+    """A warning if a valid duration has no unit, because 15 may be meant as minutes."""
+    if setting.for_tests or not isinstance(setting.default, Duration) or not is_bare_number(value):
+        return
+    if seconds := convert(setting, value):
+        yield (
+            f"{setting.key} has no unit, so it means {seconds:.10g} seconds. "
+            f'Write "{seconds}", or use another unit: m, h or d'
+        )
 
 
 def warn_of_variables(environment: Mapping[str, str]) -> Iterator[str]:
@@ -210,7 +257,9 @@ def warn_of_variables(environment: Mapping[str, str]) -> Iterator[str]:
     known = {setting.variable for setting in SETTINGS.values()} | CLIENT_VARIABLES
     prefixes = tuple(f"AGGREGATOR_{section.upper()}_" for section in SECTIONS)
     for name in sorted(environment.keys() - known):
-        if name.startswith(prefixes):
+        if key := old.RETIRED_VARIABLES.get(name):
+            yield f"{name}: {old.explain_retired(key)}"
+        elif name.startswith(prefixes):
             near = get_close_matches(name, known, n=1)
             hint = f". Did you mean {near[0]}?" if near else ""
             yield f"The environment variable {show(name)} has no effect{hint}"
@@ -247,18 +296,24 @@ def places(config: Config, environment: Mapping[str, str], user: int | None = No
     state = Path(environment.get("XDG_STATE_HOME") or home / ".local" / "state") / NAME
     runtime = Path("/run" if is_service else environment.get("XDG_RUNTIME_DIR") or "/run") / NAME
     ingest = Path(
-        config.ingest.socket or environment.get("AGGREGATOR_SOCKET") or runtime / "ingest.sock"
+        config.ingest.socket
+        or read_variable("AGGREGATOR_SOCKET", environment)
+        or runtime / "ingest.sock"
     ).absolute()
-    spool = environment.get("AGGREGATOR_SPOOL")
+    spool = read_variable("AGGREGATOR_SPOOL", environment)
     spools = config.ingest.spool or ([spool] if spool else [f"/var/spool/{NAME}", str(state / "spool")])
     default_directory = SYSTEM_STATE if user == 0 or is_service else state
     return Places(
-        directory=Path(config.node.directory or default_directory).expanduser().absolute(),
+        directory=_absolute(config.node.directory or default_directory),
         ingest=ingest,
-        datagram=ingest.with_name("datagram.sock"),
-        control=ingest.with_name("control.sock"),
-        spools=tuple(Path(each).expanduser().absolute() for each in spools),
+        datagram=_absolute(config.ingest.datagram_socket or ingest.with_name("datagram.sock")),
+        control=_absolute(config.control.socket or ingest.with_name("control.sock")),
+        spools=tuple(map(_absolute, spools)),
     )
+
+
+def _absolute(path: str | Path) -> Path:
+    return Path(path).expanduser().absolute()
 
 
 def find_credential(environment: Mapping[str, str], name: str) -> Path | None:

@@ -21,6 +21,7 @@ from node.config.values import (
     ListenAddress,
     Lookback,
     NodeAddress,
+    Pause,
     Size,
     TransportAddress,
     Webhook,
@@ -56,10 +57,11 @@ class Ingest(Struct, frozen=True):
 
     socket: Annotated[
         Text,
-        "The stream socket; the other sockets are beside it. Empty: $AGGREGATOR_SOCKET, else "
+        "The stream socket. Empty: $AGGREGATOR_SOCKET, else "
         "$XDG_RUNTIME_DIR/error-aggregator/ingest.sock. For the service, or if $XDG_RUNTIME_DIR is not set, "
         "the default path is /run/error-aggregator/ingest.sock.",
     ] = ""
+    datagram_socket: Annotated[Text, "The datagram socket. Empty: datagram.sock beside `socket`."] = ""
     socket_mode: Annotated[
         str,
         Meta(pattern=r"^0?[0-7]{3}\Z"),
@@ -80,6 +82,7 @@ class Ingest(Struct, frozen=True):
 class Control(Struct, frozen=True):
     """The control socket, which the CLI uses."""
 
+    socket: Annotated[Text, "Its path. Empty: control.sock beside `ingest.socket`."] = ""
     metrics: Annotated[
         LoopbackPort,
         'Loopback address that also serves /metrics, such as "127.0.0.1:9464". Empty: none.',
@@ -132,8 +135,11 @@ class Filing(Struct, frozen=True):
     title: Annotated[Text, "Title of a new issue."] = FILING.title
     stack_trace: Annotated[bool, "Include stack traces in issues."] = FILING.stack_trace
     closing_grace: Annotated[
-        Duration, "How long a newly closed issue stays closed even if its error occurs again."
-    ] = Duration(FILING.closing_grace)
+        Pause, "How long a newly closed issue stays closed even if its error occurs again."
+    ] = Pause(FILING.closing_grace)
+    flap_limit: Annotated[Threshold, "How often an issue is reopened before a person has to decide."] = (
+        FILING.flap_limit
+    )
     issues_per_hour: Annotated[
         Number, "Maximum new issues per hour in each repository, for the whole fleet."
     ] = FILING.caps.hour
@@ -143,6 +149,9 @@ class Filing(Struct, frozen=True):
     takeover_age: Annotated[
         Duration, "For tests: age of an unchanged claim before another node may take it over."
     ] = Duration(FILING.takeover_age)
+    create_deadline: Annotated[
+        Duration, "For tests: maximum time from winning a claim to creating the issue."
+    ] = Duration("20s")
     relist_gap: Annotated[
         Duration,
         "For tests: time between searches before the node concludes that an issue is missing.",
@@ -178,9 +187,7 @@ class Github(Struct, frozen=True):
         Text,
         "File with the GitHub App's private key, mode 0600. Empty: the systemd credential github-app-key.",
     ] = ""
-    write_interval: Annotated[Duration, "For tests: minimum time between writes to GitHub."] = Duration(
-        "1s"
-    )
+    write_interval: Annotated[Pause, "For tests: minimum time between writes to GitHub."] = Pause("1s")
 
     @property
     def repositories(self) -> list[str]:
@@ -235,6 +242,9 @@ class Notify(Struct, frozen=True):
         tuple[EventKind, ...], f"Events that cause a notification: {', '.join(get_args(EventKind))}."
     ] = get_args(EventKind)
     interval: Annotated[Duration, "Minimum time between notifications."] = Duration("10s")
+    timeout: Annotated[Duration, "Maximum time for the command, or for one attempt to post."] = Duration(
+        "10s"
+    )
 
 
 class Client(Struct, frozen=True):

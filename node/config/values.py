@@ -99,7 +99,21 @@ def is_ip(host: str, version: int) -> bool:
 
 
 SECONDS = {"ms": 0.001, "s": 1.0, "m": 60.0, "h": 3600.0, "d": 86_400.0, "w": 604_800.0}
-BYTES = {"KiB": 1024, "MiB": 1024**2, "GiB": 1024**3}
+BYTES = {"B": 1, "KiB": 1024, "MiB": 1024**2, "GiB": 1024**3, "TiB": 1024**4}
+SPELLINGS = {
+    "ms": "ms msec millisecond milliseconds",
+    "s": "s sec secs second seconds",
+    "m": "m min mins minute minutes",
+    "h": "h hr hrs hour hours",
+    "d": "d day days",
+    "w": "w wk week weeks",
+    "B": "b byte bytes",
+    "KiB": "k ki kb kib kilobyte kilobytes",  # all are powers of 1,024, as in Docker
+    "MiB": "m mi mb mib megabyte megabytes",
+    "GiB": "g gi gb gib gigabyte gigabytes",
+    "TiB": "t ti tb tib terabyte terabytes",
+}
+NUMBER = r"\d{1,18}(?:\.\d{1,9}|,\d{1,2})?"  # not 1,500, which has two meanings
 YEAR = 366 * SECONDS["d"]
 
 
@@ -116,11 +130,19 @@ class Duration(float):
         return super().__new__(cls, seconds)
 
     def __str__(self) -> str:
+        if not self:
+            return "0s"
         units = "dhms" if self > SECONDS["d"] else "hms"
         for unit in units:
             if self % SECONDS[unit] == 0:
                 return f"{int(self / SECONDS[unit])}{unit}"
         return f"{round(self * 1000, 3):.15g}ms"
+
+
+class Pause(Duration):
+    """A time to wait, which may be zero."""
+
+    shortest = 0.0
 
 
 class Interval(Duration):
@@ -232,13 +254,20 @@ def is_private(address: str) -> bool:
     )
 
 
+def is_bare_number(given: object) -> bool:
+    return bool(re.fullmatch(NUMBER, str(given).strip()))
+
+
 def parse_units(text: str, units: Mapping[str, float]) -> float:
-    """5400 for 1h30m, and the number itself if it has no unit. 0 for any other text."""
-    if re.fullmatch(r"\d{1,18}(\.\d{1,9})?", text.strip()):
-        return float(text)
-    names = "|".join(units)
-    if not re.fullmatch(rf"(\s*\d{{1,18}}(\.\d{{1,9}})?\s*({names}))+\s*", text):
-        return 0.0
-    return sum(
-        float(number) * units[unit] for number, unit in re.findall(rf"([\d.]+)\s*({names})", text)
-    )
+    """5400 for "1h30m" or "1 hour, 30 min", and the number itself if it has no unit. -1 for any other text."""
+    text = " ".join(text.lower().split())
+    if is_bare_number(text):
+        return float(text.replace(",", "."))
+    part = rf"({NUMBER}) ?([a-z]+)"
+    if not re.fullmatch(rf"{part}(?:,?(?: and)? ?{part}){{0,5}}", text):
+        return -1.0
+    factors = {name: factor for unit, factor in units.items() for name in SPELLINGS[unit].split()}
+    parts = re.findall(part, text)
+    if not all(unit in factors for _, unit in parts):
+        return -1.0
+    return sum(float(number.replace(",", ".")) * factors[unit] for number, unit in parts)

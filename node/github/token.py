@@ -6,6 +6,7 @@ the store or another node. It is a `Secret` from the moment it is read, so no lo
 """
 
 import os
+import re
 import shutil
 import subprocess
 from collections.abc import Mapping
@@ -15,12 +16,16 @@ from pathlib import Path
 
 import trio
 
+from aggregator.client.settings import trim
 from node.config.load import find_credential
+from node.config.typed import decode_file
 from node.config.values import Secret
 
 TOKEN_CREDENTIAL = "github-token"  # noqa: S105  # names of systemd credentials
 APP_KEY_CREDENTIAL = "github-app-key"
 VARIABLES = ("GITHUB_TOKEN", "GH_TOKEN")
+# copied along with the token, from a file of variables or a header
+LABEL = re.compile(rf"^(?:(?:export +)?(?:{'|'.join(VARIABLES)}) *=|Bearer )")
 GH_SECONDS = 5.0  # `gh` may wait for a keyring; the daemon's start must not
 LONGEST_TOKEN = 4096  # characters; installation tokens have about 520
 
@@ -121,7 +126,8 @@ def kind_of(text: str) -> TokenKind:
 
 
 def _token(source: str, text: str) -> GitHubToken | None:
-    value = text.strip()
+    lines = [line for line in text.splitlines() if not line.lstrip().startswith("#")]
+    value = trim(LABEL.sub("", trim("\n".join(lines))))
     if not value:
         return None
     if len(value) > LONGEST_TOKEN or not value.isascii() or not value.isprintable() or " " in value:
@@ -133,7 +139,7 @@ def _token(source: str, text: str) -> GitHubToken | None:
 
 def _read(path: Path) -> str:
     try:
-        return path.read_bytes().decode(errors="replace")
+        return decode_file(path.read_bytes(), "replace")
     except OSError as error:
         raise TokenError(
             f"{path}: cannot be read ({error.strerror}); make it readable by this user"

@@ -81,7 +81,7 @@ def test_acknowledged_errors_are_counted_and_removed(tmp_path: Path, node: FakeN
     report(0, 300)
     assert aggregator.flush(PATIENCE)
     assert_exactly(node, 300)
-    assert counts() == {"captured": 300, "acknowledged": 300, "spooled": 0}
+    assert counts() == {"captured": 300, "sent": 300, "acknowledged": 300, "spooled": 0}
     assert spools(tmp_path) == []
     assert len({session for session, _ in node.seen}) == 1
 

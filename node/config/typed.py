@@ -1,0 +1,85 @@
+"""Files and values as people save and type them, turned into their clean form.
+
+Only forms with one possible meaning are changed. Everything else stays as it is, and the caller's check refuses it.
+"""
+
+import codecs
+import re
+from collections.abc import Mapping
+from typing import Annotated, Any, Literal, cast, get_args, get_origin
+
+from aggregator.client.settings import NO, YES, trim
+from node.config.schema import LoopbackPort, Repository, RepositoryOrNone, Severity, Text
+
+MARKS = (  # the mark of UTF-32 begins with that of UTF-16
+    ((codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE), "utf-32"),
+    ((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE), "utf-16"),
+)
+GITHUB = r"(?i)(?:(?:https?|ssh|git)://)?(?:git@|www\.)?github\.com[/:]([^/]+/[^/?#]+)(?:[/?#]\S*)?"
+SYNONYMS = {"warn": "warning"}
+
+
+def decode_file(data: bytes, errors: str = "strict") -> str:
+    """UTF-8, or the encoding that a byte order mark names, with Unix line ends. Raises `UnicodeDecodeError`."""
+    encoding = next((name for marks, name in MARKS if data.startswith(marks)), "utf-8")
+    text = data.decode(encoding, errors).lstrip("\ufeff").rstrip("\x1a")
+    return re.sub(r"\r{1,2}\n|\r", "\n", text)
+
+
+def clean_repository(text: str) -> str:
+    """`owner/name` from the address of a page or a clone on github.com."""
+    address = re.fullmatch(GITHUB, trim(text))
+    name = address[1] if address else trim(text)
+    return name.rstrip("/").removesuffix(".git") or name
+
+
+def clean_value(kind: Any, value: object) -> object:
+    """`value` in the spelling that the type `kind` of the schema expects."""
+    bare = kind.__origin__ if get_origin(kind) is Annotated else kind
+    origin, inner = get_origin(bare), get_args(bare)
+    if origin is Mapping and isinstance(value, dict):
+        entries = cast("dict[str, object]", value).items()
+        return {clean_value(inner[0], name): clean_value(inner[1], each) for name, each in entries}
+    if origin is tuple and isinstance(value, list):
+        return [clean_value(inner[0], each) for each in cast("list[object]", value)]
+    if not isinstance(value, str) or _is_kind(kind, Text):
+        return value
+    if origin is tuple and not _is_kind(inner[0], Text):  # free text may be a whole command line
+        return clean_value(kind, value.replace(",", " ").split())
+    return _clean_word(kind, bare, trim(value))
+
+
+def _clean_word(kind: Any, bare: Any, text: str) -> object:
+    lower = text.lower()
+    if _is_kind(kind, Repository, RepositoryOrNone):
+        return clean_repository(text)
+    if get_origin(bare) is Literal or _is_kind(kind, Severity, LoopbackPort):
+        return SYNONYMS.get(lower, lower)
+    if bare is bool and lower in YES + NO:
+        return lower in YES
+    if bare is int and re.fullmatch(r"\+?\d{1,18}|\d{1,3}([_ ]\d{3}){1,5}", text):
+        return int(text.replace(" ", ""))
+    if bare is int and re.fullmatch(r"\d{1,3}[.,]\d{3}", text):
+        raise ValueError("write a whole number without a point or comma")
+    return text
+
+
+def _is_kind(kind: Any, *named: Any) -> bool:
+    """Whether `kind` is one of the named types. A field adds its description to the type's annotations."""
+    return any(get_args(kind)[:2] == get_args(each) for each in named)
+
+
+def explain_line(line: str) -> str:
+    """How to correct a line that is not TOML. Empty if the mistake is not a common one."""
+    for pattern, advice in (
+        ("[\u201c\u201d\u201e\u2018\u2019]", 'Use straight quotes (")'),
+        ("[\u00a0\u202f\u200b\ufeff]", "The line has an invisible character: type it again"),
+        ("\0", "Save this file as UTF-8"),
+        (r"^\s*(;|//)", "A comment begins with #"),
+        (r"^\s*[\w.]+\s*:", "Write key = value"),
+        (r"=\s*(True|TRUE|False|FALSE|(?i:yes|no|on|off))\s*(#|$)", "Write true or false"),
+        (r"^[^=]*=\s*(?!true|false)([\d.]+\s*)?[A-Za-z/]", 'Put text in quotes, such as "15m"'),
+    ):
+        if re.search(pattern, line[:200]):
+            return advice
+    return ""

@@ -1,0 +1,137 @@
+"""Settings, variables, tokens and invitations as people save and type them."""
+
+import io
+import sys
+import textwrap
+
+import pytest
+
+from aggregator.client.api import disabled
+from aggregator.client.settings import Settings
+from node.cli import join
+from node.cli.command import Problem
+from node.config import SETTINGS, ConfigError, load, places, value_of
+from node.config.edit import set_values
+from node.github.token import find_token
+from tests.unit.people import line, token
+
+SPELLINGS = [
+    ("bundle.interval", 5400, ["90 min", "1H30M", "1 hour, 30 minutes", "1,5 h", "1.5\u00a0Hours"]),
+    ("filing.closing_grace", 0, ["0s", "0", "0 min"]),
+    ("retention.size", 2**31, ["2GB", "2 gib", "2G", "2048 MB"]),
+    ("bundle.threshold", 1200, [" 1200 ", "1 200", "1_200", "+1200"]),
+    ("log.level", "warning", ["WARNING", " Warn"]),
+    ("filing.issues", True, ["Yes", "ON", "True "]),
+    ("notify.events", ("first", "filed"), ["First, FILED"]),
+    ("pulls.repositories", ("mill/oven",), ["mill/oven.git", "https://github.com/mill/oven"]),
+    (
+        "github.repository",
+        "mill/oven.js",
+        [" mill/oven.js/", "git@github.com:mill/oven.js.git", "www.GitHub.com/mill/oven.js/issues?q=1"],
+    ),
+]
+
+
+def saved(text):
+    """`text` as different editors save it."""
+    for each in (text, text.replace("\n", "\r\n"), text.replace("\n", "\r")):
+        yield each.encode()
+        for encoding in ("utf-8", "utf-16-le", "utf-16-be", "utf-32-le"):
+            yield f"\ufeff{each}".encode(encoding)
+
+
+@pytest.fixture
+def path(tmp_path):
+    (tmp_path / "config.toml").touch()
+    return tmp_path / "config.toml"
+
+
+def test_file_is_read_and_edited_however_it_was_saved(path):
+    for data in saved('# Größe\n[filing]\nlabels = ["défaut"]\n'):
+        path.write_bytes(data)
+        assert load(path, {}).config.filing.labels == ("défaut",)
+        set_values(path, {"filing.issues": "yes"})
+        assert path.read_text("utf-8") == '# Größe\n[filing]\nlabels = ["défaut"]\nissues = true\n'
+
+
+@pytest.mark.parametrize(("key", "value", "spellings"), SPELLINGS)
+def test_spelling_means_the_same_in_file_variable_and_command(path, key, value, spellings):
+    for text in spellings:
+        path.write_text(f'{key} = "{text}"', "utf-8")
+        assert value_of(load(path, {}).config, key) == value, text
+        path.write_text("")
+        assert value_of(load(path, {SETTINGS[key].variable: f'"{text}"\r'}).config, key) == value, text
+        set_values(path, {key: text})
+        assert value_of(load(path, {}).config, key) == value, text
+
+
+def test_entries_of_tables_are_cleaned_and_free_text_is_not(path):
+    set_values(path, {"bundle.thresholds.High": "2", "github.routes": "Web = mill/oven.git"})
+    set_values(path, {"notify.command": """["cut", "-d", " ", "'A'"]"""})
+    config = load(path, {}).config
+    assert (config.bundle.thresholds["high"], config.github.routes) == (2, {"Web": "mill/oven"})
+    assert config.notify.command == ("cut", "-d", " ", "'A'")
+
+
+@pytest.mark.parametrize(
+    ("data", "words"),
+    [
+        (b"[log]\n\n# caf\xe9\n", "line 3 .* UTF-8"),
+        ("log.level = \u201cinfo\u201d\n".encode(), "straight quotes"),
+        (b"filing.issues = True\n", "true or false"),
+        (b"bundle.interval = 5m\n", "in quotes"),
+        (b"[log]\nlevel: info\n", "key = value"),
+        (b"[Log]\n", r"section \[log\]"),
+        (b'bundle.threshold = "1.000"', "without a point"),
+        (b'bundle.interval = "1,500s"', "expected a duration"),
+        (b'filing.closing_grace = "1 month"', "expected a duration"),
+        (b'github.repository = "https://git.example/mill/oven"', "owner/repository"),
+    ],
+)
+def test_ambiguous_or_broken_file_is_refused_with_the_cause(path, data, words):
+    path.write_bytes(data)
+    with pytest.raises(ConfigError, match=words):
+        load(path, {})
+
+
+def test_duration_without_a_unit_is_seconds_with_a_warning(path):
+    path.write_text("filing.closing_grace = 45")
+    loaded = load(path, {})
+    (warning,) = loaded.warnings
+    assert loaded.config.filing.closing_grace == 45
+    assert "no unit, so it means 45 seconds" in warning
+
+
+@pytest.mark.parametrize("no", ["false\r", " No ", '"0"', "'OFF'\r", "false # for now"])
+def test_switch_in_a_variable_is_off(monkeypatch, path, no):
+    monkeypatch.setenv("AGGREGATOR_DISABLED", no)
+    assert not disabled()
+    assert not Settings({"AGGREGATOR_STACK_TRACE": no}).stack_trace
+    assert not load(path, {"AGGREGATOR_FILING_STACK_TRACE": no}).config.filing.stack_trace
+
+
+def test_client_and_node_read_variables_from_a_file_with_crlf(path):
+    values = {"SOCKET": "/srv/in.sock", "SERVICE": '"oven"', "LOG_LINES": "7", "ON_ABSENT": "Drop"}
+    environment = {f"AGGREGATOR_{name}": f"{value}\r" for name, value in values.items()}
+    client = Settings(environment)
+    assert (client.service, client.log_lines, client.on_absent) == ("oven", 7, "drop")
+    assert client.socket == str(places(load(path, {}).config, environment).ingest) == "/srv/in.sock"
+
+
+async def test_token_is_found_however_it_was_saved(tmp_path):
+    for form in ("{}\n", ' "{}" \n\n', "# for issues\nexport GITHUB_TOKEN='{}'\n"):
+        for data in saved(form.format("ghp_example")):
+            (tmp_path / "github-token").write_bytes(data)
+            found = await find_token({"CREDENTIALS_DIRECTORY": str(tmp_path), "PATH": str(tmp_path)})
+            assert found.secret.reveal() == "ghp_example"
+
+
+def test_invitation_is_found_in_a_message(monkeypatch):
+    monkeypatch.setattr(join, "is_node_address", bool)
+    quoted = textwrap.indent(textwrap.fill(line(), 60), "> > ")
+    for text in (f"It begins with ea1_:\n{quoted}\n> Grüße\n", f"`{line()}`.", f'{{"a": "{line()}"}}'):
+        for data in saved(text):
+            monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(data)))
+            assert join.parse_invitation(join.read_input()) == token()
+    with pytest.raises(Problem, match="cut off"):
+        join.parse_invitation(quoted[:-70])

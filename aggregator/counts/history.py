@@ -5,7 +5,7 @@ was away. Aged pages are counted from the ledger, and become part of a day when 
 the history.
 """
 
-from collections.abc import Container, Iterable, Mapping
+from collections.abc import Callable, Container, Iterable, Mapping
 from typing import NamedTuple
 
 import msgspec
@@ -41,6 +41,15 @@ class History:
         self._rows: dict[DayKey, Row] = {}
         self._days: dict[str, set[DayKey]] = {}  # by signature
         self._signatures: dict[str, set[str]] = {}  # by group
+        self._listeners: list[Callable[[str], None]] = []
+
+    def on_change(self, listener: Callable[[str], None]) -> None:
+        """Call `listener` with each signature whose counts change."""
+        self._listeners.append(listener)
+
+    def _announce(self, signature: str) -> None:
+        for listener in self._listeners:
+            listener(signature)
 
     def __contains__(self, signature: str) -> bool:
         return signature in self._days or any(self._ledger.tallies(signature, aged=True))
@@ -63,12 +72,14 @@ class History:
         for row in rows:
             key, group, _ = row
             self._rows[key] = row
+            self._announce(key.signature)
             self._days.setdefault(key.signature, set()).add(key)
             self._signatures.setdefault(group, set()).add(key.signature)
 
     def remove(self, keys: Iterable[DayKey]) -> None:
         for key in keys:
             _, group, _ = self._rows.pop(key)
+            self._announce(key.signature)
             discard(self._days, key.signature, key)
             if key.signature not in self._days:
                 discard(self._signatures, group, key.signature)
@@ -126,6 +137,13 @@ class History:
         for name in names:
             services.update(key.service for key in self._days.get(name, ()))
         return services
+
+    def signatures(self) -> Iterable[str]:
+        """The signatures that have a day."""
+        return self._days.keys()
+
+    def days_of(self, signature: str) -> list[Row]:
+        return [self._rows[key] for key in self._days.get(signature, ())]
 
     def groups(self) -> set[str]:
         return self._ledger.aged_groups().union(self._signatures)

@@ -8,7 +8,7 @@ There may be 100,000 errors. So each one has a rank, which every change of its t
 """
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from typing import TypeVar
 
 from aggregator import limits
@@ -67,6 +67,15 @@ class Ledger:
         self._causes: dict[str, dict[str, int]] = {}  # number of tallies, by cause and signature
         self._spreading: set[str] = set()  # causes
         self._changed: set[str] = set()
+        self._listeners: list[Callable[[str], None]] = []
+
+    def on_change(self, listener: Callable[[str], None]) -> None:
+        """Call `listener` with each signature whose counts change."""
+        self._listeners.append(listener)
+
+    def _announce(self, signature: str) -> None:
+        for listener in self._listeners:
+            listener(signature)
 
     def put(self, page: Page, tallies: list[Tally]) -> bool:
         """Merge a page that was checked. Returns whether anything changed."""
@@ -95,6 +104,7 @@ class Ledger:
             if (key.window >= self.since) != (key.window >= before):
                 for tally in tallies:
                     self._count(tally, 1 if key.window >= self.since else -1)
+                    self._announce(tally.signature)
 
     def expired(self) -> list[PageKey]:
         """The pages below the horizon."""
@@ -198,6 +208,13 @@ class Ledger:
 
     # Errors within the lookback, or the aged ones
 
+    def all_signatures(self) -> Collection[str]:
+        return self._errors.keys()
+
+    def all_tallies(self, signature: str) -> Iterable[tuple[tuple[PageKey, str, int], Tally]]:
+        """The tallies of one signature, aged or not, each with its page, service and user."""
+        return self._errors[signature].tallies.items() if signature in self._errors else ()
+
     def tallies(self, signature: str, aged: bool = False) -> Iterator[tuple[PageKey, Tally]]:
         """The tallies of one signature, each with its page."""
         if signature not in self._errors:
@@ -240,6 +257,7 @@ class Ledger:
         """`before`: the tally that this one replaces."""
         signature = tally.signature
         self._changed.add(signature)
+        self._announce(signature)
         error, owner = self._errors.get(signature), (key.origin.peer, tally.user)
         if error is None:
             error = _Error(tally, owner)
@@ -266,6 +284,7 @@ class Ledger:
         signature = tally.signature
         self._changed.add(signature)
         error = self._errors[signature]
+        self._announce(signature)
         del error.tallies[key, tally.service, tally.user]
         self._index_cause(tally, -1)
         self._add_memory((key.origin.peer, tally.user), -_estimate_size(tally))

@@ -1,4 +1,4 @@
-# A pod that reports errors to the node of its machine: see docs/containers.md.
+# A pod that reports errors to the node of its machine: see docs/install.md#containers.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -19,6 +19,10 @@ def text(name: str) -> str:
     return (DOCS / name).read_text()
 
 
+def section(name: str, heading: str) -> str:
+    return text(name).split(f"\n## {heading}\n")[1].split("\n## ")[0]
+
+
 def checks() -> set[str]:
     """All checks of `doctor`."""
     code = "".join(path.read_text() for path in DOCTOR)
@@ -31,7 +35,10 @@ def test_every_command_is_documented() -> None:
 
 
 def test_every_check_of_doctor_is_documented() -> None:
-    assert set(re.findall(r"^\| `(\w+)` \|", text("doctor.md"), re.MULTILINE)) == checks()
+    assert (
+        set(re.findall(r"^\| `(\w+)` \|", section("troubleshooting.md", "Checks"), re.MULTILINE))
+        == checks()
+    )
 
 
 def test_every_symptom_has_existing_checks_and_every_check_has_a_symptom() -> None:
@@ -66,7 +73,9 @@ def test_every_reason_for_closing_a_connection_is_documented() -> None:
 
 
 def test_every_kind_of_event_is_documented() -> None:
-    assert re.findall(r"^\| `(\w+)` \|", text("notifications.md"), re.MULTILINE) == list(KINDS)
+    assert re.findall(
+        r"^\| `(\w+)` \|", section("configuration.md", "Notifications"), re.MULTILINE
+    ) == list(KINDS)
 
 
 def test_library_page_matches_the_docstrings() -> None:
@@ -85,6 +94,6 @@ def test_every_page_is_reachable_from_the_readme() -> None:
 
 def test_readme_says_how_a_further_machine_differs_from_the_first() -> None:
     """`join` refuses a machine that ran `init`, and a machine without `enable` never takes over."""
-    section = (ROOT / "README.md").read_text().split("## Add more machines")[1].split("\n## ")[0]
-    assert "skip `aggregator init`" in section
-    assert "`aggregator enable" in section
+    steps = section("../README.md", "Add more machines")
+    assert "skip `aggregator init`" in steps
+    assert "`aggregator enable" in steps

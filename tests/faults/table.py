@@ -1,4 +1,4 @@
-"""The results of all rounds as a table (for `docs/faults.md`, too)."""
+"""The results of all rounds as a table."""
 
 from collections.abc import Mapping, Sequence
 

@@ -22,7 +22,7 @@ from aggregator.counts.writer import PageWriter
 from aggregator.state import Decision, Fact, FactKey, IssueState, SharedState
 from node.identity import Identity, from_seed
 
-PAGE = Path(__file__).parents[2] / "docs" / "protocol.md"
+EXAMPLES = Path(__file__).parent / "data" / "protocol.txt"
 FLEET, INVITATION, PEER, OTHER = (from_seed(bytes([number]) * 32) for number in (1, 2, 3, 4))
 JOINED, EXPIRES = 1785758400.0, 1785844800.0
 WINDOW = 1785758400
@@ -116,9 +116,8 @@ def made() -> dict[str, bytes]:
 
 
 def written() -> dict[str, bytes]:
-    """The examples on the page: a line with a name, followed by indented lines of hex."""
-    block = PAGE.read_text().split("```text\n")[1].split("```")[0]
-    found = re.findall(r"^(\S.*)\n((?: {4}[0-9a-f]+\n)+)", block, re.MULTILINE)
+    """The examples in the fixture: a line with a name, followed by indented lines of hex."""
+    found = re.findall(r"^(\S.*)\n((?: {4}[0-9a-f]+\n)+)", EXAMPLES.read_text(), re.MULTILINE)
     return {name: bytes.fromhex("".join(lines.split())) for name, lines in found}
 
 

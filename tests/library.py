@@ -22,21 +22,13 @@ The program then reports
 - every error that it logs with `logging`, loguru or structlog: `logger.error("…")`, `logger.exception("…")`
 - every request and background task that fails
 
-Put these lines where the program starts. Frameworks need nothing else:
+Put these lines where the program starts: in the module of a Flask, FastAPI, Starlette or Celery application, at the
+end of Django's `settings.py`, beside RQ's jobs, or in a notebook's first cell. Any server works. For tests, run
+`pytest -p aggregator.client.pytest_plugin`.
 
-| framework | where to put the lines |
-|---|---|
-| Flask | in the module of the application, such as `app.py` |
-| Django | at the end of `settings.py` |
-| FastAPI, Starlette | in the module of the application, such as `main.py` |
-| Celery | in the module that creates the `Celery` object |
-| RQ | in the module that contains the jobs |
-| notebooks, IPython | in the first cell |
-| pytest | nowhere: run `pytest -p aggregator.client.pytest_plugin` |
-| others | where the program starts. aiohttp, Tornado and most others log their failures, which is enough |
-
-This works with every server, such as gunicorn, uvicorn, hypercorn, waitress, or the framework's own. [A comparison
-with sentry-sdk](compatibility.md) shows what is reported.
+`make compatibility` runs [46 situations that we chose](../tests/compatibility/results.md) with default settings. The
+library reports the expected number of errors in all of them, sentry-sdk 2.78.0 in 33, and 3.1.0 in 26. Version 3 treats
+logged errors as log lines.
 
 - **Not reported:** Ctrl-C, `sys.exit()`, cancelled tasks, and HTTP responses such as 404 and 403.
 - **An exception counts once**, even if it is logged, raised again, logged by the framework, and ends the program.

@@ -4,10 +4,23 @@ import re
 from typing import Literal, get_args
 
 Category = Literal[
-    "dependency_missing", "import_error", "syntax_error", "environment_variable", "configuration_error",
-    "api_contract_mismatch", "file_missing", "command_missing", "permission_denied", "network_timeout",
-    "rate_limited", "resource_exhausted", "docker_build", "yaml_syntax", "test_failure", "unknown",
-]  # fmt: skip
+    "dependency_missing",  # a package or library is not installed
+    "import_error",  # the module is there, but the import has a bad name or path, or is circular
+    "syntax_error",  # in source code or a template
+    "environment_variable",  # a variable, or a credential in one, is missing or invalid
+    "configuration_error",  # a setting or option is missing or invalid
+    "api_contract_mismatch",  # a call or response does not match the version of a library or service
+    "file_missing",
+    "command_missing",
+    "permission_denied",  # to a user or a token
+    "network_timeout",  # another machine cannot be reached, or answers too late
+    "rate_limited",
+    "resource_exhausted",  # memory, disk, files or connections
+    "docker_build",
+    "yaml_syntax",
+    "test_failure",
+    "unknown",  # none of these, or too little is known
+]
 CATEGORIES: tuple[Category, ...] = get_args(Category)
 
 _VARIABLE = re.compile(r"(?<![\w$])(?=[A-Z][A-Z0-9]{0,30}_[A-Z0-9_]{1,60}\b)")

@@ -1,6 +1,6 @@
 """Learn the model of `aggregator.pulls.classify`: python -m tests.causes
 
-The model learns from three files:
+All texts are model-labelled, and `NOTICES.md` credits their sources. The classifier learns from three files:
 
 - `texts.jsonl` is the output of real software that we made fail, and `project` names that software.
 - `sources.jsonl` has messages from the sources of packages, with their licences. An `x` replaces each variable part.

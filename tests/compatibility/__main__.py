@@ -1,7 +1,7 @@
 """Runs all situations, or those whose title contains a word: `python -m tests.compatibility [WORD]`.
 
 Each program runs with this library, with sentry-sdk 2.x and with the newest sentry-sdk, and the errors that arrive are
-counted. `docs/compatibility.md` gets the new rows.
+counted. `results.md` gets the new rows.
 """
 
 import os
@@ -26,7 +26,7 @@ from tests.integration.fake_node import FakeNode
 ROOT = Path(__file__).parents[2]
 PROGRAMS = Path(__file__).parent / "programs"
 PACKAGES = Path(sys.prefix) / "compatibility"  # `make compatibility` fills it
-PAGE = ROOT / "docs" / "compatibility.md"
+PAGE = Path(__file__).parent / "results.md"
 SECRET = b"4711"  # in the query of a request
 SENTRY = ("sentry-2", "sentry-newest")
 SECONDS = 60  # until a program that hangs is killed

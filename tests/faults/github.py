@@ -1,4 +1,8 @@
-"""Faults of GitHub while a whole fleet files, by the ids of the stand-in's switches."""
+"""Faults of GitHub while a whole fleet files, by the ids of the stand-in's switches.
+
+FLT loses, fails or repeats requests. RTE limits them. STA changes the state of a repository or issue, and PRM the
+permissions. PAG opens issues during a listing. The others are quirks that should change nothing.
+"""
 
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field, replace

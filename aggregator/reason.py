@@ -10,6 +10,7 @@ class Reason(Enum):
     BELOW_THRESHOLD = "has not reached its threshold yet"
     DUE = "has reached its threshold; its issue will be created soon"
     OVERFLOW = "combines all errors beyond the limit on different errors; gets no issue"
+    OUTAGE = "is part of an outage, which has one issue for all its errors"
     MUTED = "muted; to undo this: aggregator unmute"
     DROPPED = "forgotten; it must reach its threshold again"
     NO_ROUTE = "no repository is configured for its service"

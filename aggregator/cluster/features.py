@@ -9,6 +9,7 @@ from collections.abc import Container
 # By name: the thing that a node without it ignores, in words for users.
 FEATURES = {
     "kinds": "decisions that later releases add",
+    "outages": "outages and jobs that fail every night",
 }
 
 

@@ -7,10 +7,12 @@ virtual one. A test can stop it before and after every request.
 Reading order:
 
 - `due`: which errors get an issue; `schedule`: the tasks of each tick; `election`: which node files
+- `outages`: many errors with one cause; `periods`: the counts of an outage or a job
 - `task`: settings, one task, what is remembered between runs, the outcome
 - `listing`: our issues, as GitHub lists them, and those that are about one error
 - `run`: one run for one repository
 - `create`: claim, create, record, and recover from a lost answer
 - `update`: the issue exists
-- `render`: the text of an issue, and its first line
+- `render`: the text of an issue, and its first line; `outage_text`: the part about an outage
+- `compose`: a new issue from its samples, with a title of its own
 """

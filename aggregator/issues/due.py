@@ -6,6 +6,9 @@ occurs in services of two repositories gets an issue in each, and nobody can mov
 A group is due when its occurrences within the lookback reach its threshold. From then on the shared state holds it as
 pending. It stays due until it is filed, muted or dropped, even after all its counts have left the lookback. A refiled
 group is due however rarely it occurs. If all counts have left the lookback, those of the history are used.
+
+An error that ended its program counts its history, too, because a job may run only once a week. An error that an outage
+covers is not due. The outage is, under a name of its own (see `outages`).
 """
 
 import heapq
@@ -18,8 +21,10 @@ import msgspec
 from aggregator import limits
 from aggregator.counts.history import DAY, History
 from aggregator.counts.ledger import Ledger
-from aggregator.counts.tally import ServiceFilter, Tally, Total, UserRelease
+from aggregator.counts.tally import ServiceFilter, Tally, Total, UserRelease, combine
+from aggregator.counts.tally import total as add_up
 from aggregator.counts.writer import OVERFLOW
+from aggregator.issues.periods import JOB_LOOKBACK, total_after, total_during
 from aggregator.reason import Reason
 from aggregator.state import (
     FactKey,
@@ -32,6 +37,7 @@ from aggregator.state import (
     machine_name,
     read_pull,
 )
+from aggregator.state.outages import Cover, is_outage, members_of, outage_of
 from aggregator.steps import Slowly
 
 
@@ -65,7 +71,7 @@ class Policy(msgspec.Struct, frozen=True):
 class Verdict(NamedTuple):
     """The decision about one group in one repository, and its reason."""
 
-    state: str  # new, due, waiting, filed, muted, refused
+    state: str  # new, due, waiting, filed, covered, muted, refused
     reason: Reason
     repository: str = ""
     # Unix seconds: when it became due; None: the shared state does not hold it as pending
@@ -73,7 +79,7 @@ class Verdict(NamedTuple):
 
 
 # what matters most about a group that has several verdicts
-IMPORTANT = ("due", "filed", "refused", "muted", "new")
+IMPORTANT = ("due", "filed", "covered", "refused", "muted", "new")
 
 
 def judge(group: str, known: Knowledge, policy: Policy) -> Slowly[list[Verdict]]:
@@ -129,7 +135,7 @@ def _judge_in(
     policy: Policy,
 ) -> Slowly[tuple[str, Reason]]:
     """State and reason in one repository."""
-    ledger, _, shared = known
+    ledger, history, shared = known
     services = policy.routed_to(repository)
     never = shared.value("suppress", issue_subject(group, repository))
     if never:
@@ -144,18 +150,49 @@ def _judge_in(
             return "muted", Reason.MUTED
     if filed_number(group, repository, shared):
         return "filed", Reason.UP_TO_DATE
+    refiled = generation_of(shared, group, repository) > 0
+    if is_outage(group):
+        return (yield from _judge_outage(group, repository, known, services))
+    if outage_of(shared, group) and not refiled:
+        return "covered", Reason.OUTAGE
     total = yield from ledger.total(signatures, services)
+    if (total is None and since is not None) or (total and total.ended):
+        month = yield from total_after(0, signatures, ledger, history, services)
+        total = month if month and month.ended else total
     needed = threshold_for(total, policy) if total else 1
     enough = total is not None and total.count >= needed
-    refiled = generation_of(shared, group, repository) > 0
     if not enough and not refiled and since is None:
         return "new", Reason.BELOW_THRESHOLD
     dropped_at = shared.value("forget", group)
-    if dropped_at:
+    if dropped_at and total and total.ended:
+        after = yield from total_after(dropped_at, signatures, ledger, history, services)
+        if after is None or after.count < needed:
+            return "refused", Reason.DROPPED
+    elif dropped_at:
         windows = count_by_window(signatures, ledger, services)
         if sum(count for window, count in windows.items() if window > dropped_at) < needed:
             return "refused", Reason.DROPPED
     return ("due", Reason.DUE) if repository else ("refused", Reason.NO_ROUTE)
+
+
+def _judge_outage(
+    outage: str, repository: str, known: Knowledge, services: ServiceFilter
+) -> Slowly[tuple[str, Reason]]:
+    """An outage needs no threshold. It is due wherever one of its errors relies on it."""
+    shared = known.shared
+    for group, cover in members_of(shared, outage).items():
+        yield
+        if cover.left or shared.value("mute", group) or filed_number(group, repository, shared):
+            continue
+        if cover.since <= (shared.value("forget", outage) or 0):
+            continue
+        if (yield from _total_of_member(group, cover, known, services)):
+            return ("due", Reason.DUE) if repository else ("refused", Reason.NO_ROUTE)
+    return (
+        ("refused", Reason.DROPPED)
+        if shared.value("forget", outage)
+        else ("new", Reason.BELOW_THRESHOLD)
+    )
 
 
 def threshold_for(total: Total, policy: Policy) -> int:
@@ -175,7 +212,8 @@ def threshold_for(total: Total, policy: Policy) -> int:
 def signatures_of(group: str, known: Knowledge) -> tuple[str, ...]:
     """All signatures of a canonical group and of those joined with it, also those that have left the lookback."""
     found = set[str]()
-    for each in joined(known.shared, group):
+    groups = members_of(known.shared, group) if is_outage(group) else [group]
+    for each in set[str]().union(*(joined(known.shared, name) for name in groups)):
         found |= known.ledger.signatures_of(each)
         found |= known.history.signatures_of(each)
     return tuple(sorted(found))
@@ -186,12 +224,50 @@ def known_total(
 ) -> Slowly[Total | None]:
     """The counts of a canonical group within the lookback, else those that the history kept; None if there are none.
 
-    `services`: only their counts.
+    `services`: only their counts. An error that ended its program has both, since it was last forgotten.
     """
+    if is_outage(group):
+        members = yield from find_members(group, known, services)
+        whole = (yield from combine(each.total for each in members)) if members else None
+        return msgspec.structs.replace(whole, title=f"Outage: {whole.title}") if whole else None
     signatures = signatures_of(group, known)
     yield
     recent = yield from known.ledger.total(signatures, services)
-    return recent or (yield from known.history.total(signatures, services))
+    total = recent or (yield from known.history.total(signatures, services))
+    if total is None or not total.ended:
+        return total
+    forgotten = known.shared.value("forget", group) or 0
+    return (
+        yield from total_after(forgotten, signatures, known.ledger, known.history, services)
+    ) or total
+
+
+class Member(NamedTuple):
+    """One error of an outage."""
+
+    group: str
+    total: Total  # during the outage
+    path: Sequence[str] = ()  # its functions, the innermost first; empty until a sample was read
+
+
+def find_members(outage: str, known: Knowledge, services: ServiceFilter | None) -> Slowly[list[Member]]:
+    """The errors of the latest outage of this name that hit these services, the most frequent first."""
+    covers, found = members_of(known.shared, outage), list[Member]()
+    for group, cover in covers.items():
+        yield
+        if group != min(each for each in joined(known.shared, group) if each in covers):
+            continue  # merged since then
+        if total := (yield from _total_of_member(group, cover, known, services)):
+            found.append(Member(group, total))
+    since = max((covers[each.group].since for each in found), default=0)
+    latest = [each for each in found if not 0 < covers[each.group].until < since]
+    return sorted(latest, key=lambda each: (-each.total.count, each.group))
+
+
+def _total_of_member(
+    group: str, cover: Cover, known: Knowledge, services: ServiceFilter | None
+) -> Slowly[Total | None]:
+    return total_during(cover, signatures_of(group, known), known.ledger, known.history, services)
 
 
 def all_totals(
@@ -211,6 +287,14 @@ def filed_number(group: str, repository: str, shared: SharedState) -> int:
         if fact and fact.state is IssueState.FILED:
             numbers.append(fact.number)
     return min(numbers, default=0)
+
+
+def find_issue(group: str, repository: str, shared: SharedState) -> int:
+    """The number of the issue of a canonical group, else that of the outage that covers it; 0 if there is none."""
+    own, outage = filed_number(group, repository, shared), outage_of(shared, group)
+    if own or not outage or generation_of(shared, group, repository):
+        return own
+    return filed_number(outage, repository, shared)
 
 
 def find_not_planned(repository: str, shared: SharedState) -> dict[str, int]:
@@ -247,6 +331,7 @@ class Related(NamedTuple):
     title: str
     occurrences: int
     number: int  # of its issue, 0 if it has none
+    example: Total | None = None  # its latest tally, which names samples
 
 
 class Bundle(msgspec.Struct, frozen=True):
@@ -263,6 +348,12 @@ class Bundle(msgspec.Struct, frozen=True):
     generations: Mapping[str, int] = {}  # of the groups that are joined with it, where above 0
     unfixed: frozenset[UserRelease] = frozenset()  # releases that failed before a fix was merged
     lookback: float = DAY  # seconds
+    members: tuple[Member, ...] = ()  # of an outage
+
+    @property
+    def outage_since(self) -> float:
+        """Unix seconds: when the latest outage of this name began; 0 if this is no outage."""
+        return self.total.first if self.members else 0.0
 
     @property
     def key(self) -> FactKey:
@@ -285,6 +376,8 @@ def bundle(
     if total is None:
         return None
     related = yield from related_to(group, repository, known, services)
+    members = (yield from find_members(group, known, services)) if is_outage(group) else []
+    is_longer = total.ended and total.first < known.ledger.since
     yield
     shared = known.shared
     generations = {each: generation_of(shared, each, repository) for each in joined(shared, group)}
@@ -300,7 +393,8 @@ def bundle(
         machines=machines_of(total, signatures_of(group, known), known, services),
         generations={each: number for each, number in generations.items() if number},
         unfixed=frozenset(release for pull in pulls if pull for release in pull.releases),
-        lookback=policy.lookback,
+        lookback=max(policy.lookback, JOB_LOOKBACK) if is_longer else policy.lookback,
+        members=tuple(members),
     )
 
 
@@ -311,7 +405,7 @@ def machines_of(
     occurrences = Counter(dict.fromkeys(sorted(total.nodes), 0))
     for signature in signatures:
         for key, tally in known.ledger.tallies(signature):
-            if counts(tally.service):
+            if counts(tally.service) and key.origin.peer in total.nodes:
                 occurrences[key.origin.peer] += tally.count
     return tuple(machine_name(known.shared, peer) for peer, _ in occurrences.most_common())
 
@@ -331,7 +425,7 @@ def related_to(
         return min(tallies, key=lambda tally: (tally.user, tally.first, tally.title))
 
     yield
-    own = find_tallies(signatures_of(group, known))
+    own = [] if is_outage(group) else find_tallies(signatures_of(group, known))
     if not own or not (related_key := find_first(own).related_key):
         return ()
     others = ledger.groups_related(related_key) - joined(shared, group)
@@ -341,5 +435,6 @@ def related_to(
         yield
         if theirs := find_tallies(ledger.signatures_of(other)):
             count, number = sum(tally.count for tally in theirs), filed_number(other, repository, shared)
-            related.append(Related(other, find_first(theirs).title, count, number))
+            example = add_up([("", max(theirs, key=lambda tally: tally.last))])
+            related.append(Related(other, find_first(theirs).title, count, number, example))
     return tuple(related)

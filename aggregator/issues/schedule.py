@@ -41,6 +41,7 @@ from aggregator.state import (
     canonical,
     generation_of,
 )
+from aggregator.state.outages import outage_of
 from aggregator.steps import Slowly
 
 SOONEST = 1.0  # seconds between two runs
@@ -198,6 +199,15 @@ def canonical_names(shared: SharedState, groups: Iterable[str]) -> Slowly[list[s
     return sorted(names)
 
 
+def _with_outages(shared: SharedState, groups: Iterable[str]) -> Slowly[list[str]]:
+    """The canonical names of these groups and of the outages that cover them, in order."""
+    names = set((yield from canonical_names(shared, groups)))
+    for group in list(names):
+        yield
+        names.add(outage_of(shared, group) or group)
+    return sorted(names)
+
+
 # Becoming due
 
 
@@ -213,7 +223,7 @@ def newly_due(
     waiting = Counter(key.repository for key in queue)
     backlogs: dict[str, Counter[int]] = {}  # of full repositories: how many groups wait, by user
     out = list[tuple[FactKey, Fact]]()
-    for group in (yield from canonical_names(known.shared, groups)):
+    for group in (yield from _with_outages(known.shared, groups)):
         yield
         for verdict in (yield from judge(group, known, policy)):
             if verdict.state != "due" or verdict.since is not None:
@@ -325,7 +335,7 @@ def filing_tasks(
     for key, fact in known.shared.facts():
         if fact.state is not IssueState.PENDING:
             tasks.setdefault(key.repository, [])
-    for group in (yield from canonical_names(known.shared, changed)):
+    for group in (yield from _with_outages(known.shared, changed)):
         yield
         for verdict in (yield from judge(group, known, tick.policy)):
             if verdict.state != "filed":

@@ -13,6 +13,7 @@ from typing import Annotated, Any, Literal, NamedTuple, TypedDict
 import msgspec
 
 from aggregator.state.entries import Decision
+from aggregator.state.outages import Cover
 from aggregator.state.pull import PullRecord
 
 MACHINE_CHARS = 64  # of a host name: what Linux allows
@@ -60,6 +61,8 @@ KINDS = {
     "generation": Kind(2, has_type(Whole)),
     # two groups, in order: true if they are one bug
     "merge": Kind(2, has_type(bool)),
+    # group: the outage that covers it
+    "outage": Kind(1, has_type(Cover)),
     # These two are signed, and `cluster/replica.py` checks them when they arrive.
     "member": Kind(None, has_type(Any)),
     "ban": Kind(None, has_type(Any)),

@@ -28,6 +28,7 @@ from aggregator.github import (
     Unsure,
 )
 from aggregator.issues.due import Knowledge, Policy
+from aggregator.issues.outages import Outages
 from aggregator.issues.run import FilingRun, run
 from aggregator.issues.schedule import Schedule, next_run, unsettled
 from aggregator.issues.task import FilingSettings, Outcome, RetryState
@@ -85,6 +86,7 @@ class Desk:
             FilingSettings(node=node, login="aggregator[bot]", marker_key=checks.KEY), **changes
         )
         self.sample: ErrorRecord | None = None
+        self.samples: dict[str, ErrorRecord] = {}  # by id; all other errors have `sample`
         self.retries: dict[str, RetryState] = {}
         self.last: list[Outcome] = []
         self.schedule = Schedule(self.known)
@@ -124,6 +126,10 @@ class Desk:
         """Yield after each call of one tick. Afterwards `last` contains its outcomes."""
         now = self.world.now + self.ahead
         expire(self.known, horizon_at(now, LOOKBACK, WINDOW))
+        outages = Outages(self.known, self.policy, self.node)
+        for review in (outages.end(now), outages.cover(), outages.release()):
+            for decision in finish(review):
+                self.known.shared.put_decision(decision)
         tick = self.schedule.begin(now, self.policy, self.settings.caps.day, self._nonce)
         for key, fact in finish(self.schedule.newly_due(tick)):
             self.known.shared.put_fact(key, fact)
@@ -206,7 +212,7 @@ class Desk:
             case Compute():
                 return call.work()
             case ReadSample():
-                return self.sample
+                return next(filter(None, map(self.samples.get, call.total.samples)), self.sample)
             case SaveFact(key=key, fact=fact):
                 self.known.shared.put_fact(key, fact)
             case SaveDecision(kind=kind, subject=subject, value=value):

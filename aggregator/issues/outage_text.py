@@ -1,0 +1,73 @@
+"""The parts of an issue that only an outage has. All names in them are inert."""
+
+from collections.abc import Sequence
+
+from aggregator.issues.due import Bundle, Member
+from aggregator.records.record import ErrorRecord
+from aggregator.redact import redact_public, redact_strictly
+from aggregator.signature.cause import find_cause
+from aggregator.state.outages import PREFIX
+from aggregator.steps import finish
+from aggregator.text import clock_time, join_with_and, plural, word
+
+LISTED = 40  # errors
+LIST_BYTES = 5_000
+NAMES = 12  # of services or machines
+NAME_CHARS = 48
+SHORT_NAME = 11  # characters of a group, as `aggregator errors` shows it
+
+
+def name_cause(bundle: Bundle, record: ErrorRecord | None) -> str:
+    """`Outage: no connection to db:5432`, if the sample tells; otherwise the title of the total."""
+    if bundle.members and record:
+        cause = finish(find_cause(record))
+        if cause.text and PREFIX + cause.hash == bundle.group:
+            return f"Outage: {cause.text}"
+    return bundle.total.title
+
+
+def describe_outage(bundle: Bundle) -> str:
+    """Services, machines, time span and callers. Empty if this is no outage."""
+    if not bundle.members:
+        return ""
+    total = bundle.total
+    services = sorted(total.services, key=lambda name: (-total.services[name], name))
+    lines = [
+        "Errors with this cause began together, so they share this issue. When it was created:\n",
+        f"- **Errors:** {len(bundle.members):,}",
+        *([f"- **Services:** {_list_names(services, NAMES)}"] if services else []),
+        f"- **Machines:** {_list_names(bundle.machines, NAMES)}",
+        # The readers of a later outage need the date.
+        f"- **Time:** {clock_time(total.first, 0)} to {clock_time(total.last, total.first)} UTC",
+        "\n| Error | Caller | Service | Times |\n|---|---|---|--:|",
+    ]
+    text, members, shown = "\n".join(lines), bundle.members[:LISTED], 0
+    for member in members:
+        row = f"\n{_describe_member(member, members)}"
+        if len((text + row).encode(errors="replace")) <= LIST_BYTES:
+            text, shown = text + row, shown + 1
+    more = len(bundle.members) - shown
+    further = f"The table leaves out {plural(more, 'error')}. " if more else ""
+    command = f"`aggregator show {bundle.group[:SHORT_NAME]}`"
+    return f"{text}\n\n{further}{command} lists all errors, also those that join later."
+
+
+def _describe_member(member: Member, members: Sequence[Member]) -> str:
+    """The caller is the function that the fewest errors share; among equals, the innermost."""
+    caller = min(
+        member.path,
+        key=lambda name: sum(name in each.path for each in members),
+        default=member.total.title,
+    )
+    cells = (
+        f"`{member.group[:SHORT_NAME]}`",
+        word(redact_strictly(caller)),
+        _list_names(sorted(member.total.services), 3),
+        f"{member.total.count:,}",
+    )
+    return f"| {' | '.join(cells)} |"
+
+
+def _list_names(names: Sequence[str], most: int) -> str:
+    shown = [word(redact_public(name)[:NAME_CHARS]) for name in names[:most]]
+    return join_with_and([*shown, f"{len(names) - most:,} more"] if len(names) > most else shown)

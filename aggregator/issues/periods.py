@@ -1,0 +1,70 @@
+"""Totals over other periods than the lookback: the last month of a job, and the duration of an outage."""
+
+from collections.abc import Iterable, Sequence
+
+from msgspec.structs import replace
+
+from aggregator.counts.history import DAY, KEPT_DAYS, History
+from aggregator.counts.ledger import Ledger
+from aggregator.counts.page import PageKey
+from aggregator.counts.tally import ServiceFilter, Tally, Total, combine, total_in_steps
+from aggregator.state.outages import Cover
+from aggregator.steps import Slowly
+
+JOB_LOOKBACK = KEPT_DAYS * DAY  # seconds that count for an error that ended its program
+TOGETHER = 900  # seconds within which the errors of an outage begin
+
+
+def total_after(
+    moment: int,
+    signatures: Sequence[str],
+    ledger: Ledger,
+    history: History,
+    counts: ServiceFilter | None,
+) -> Slowly[Total | None]:
+    """The sum over lookback and history after the second `moment`. A tally or day that began earlier is left out."""
+    tallies: list[tuple[str, Tally]] = []
+    days: list[Total] = []
+    for signature in signatures:  # in one step, or a page that ages meanwhile would count twice
+        for page, tally in (*ledger.tallies(signature), *ledger.tallies(signature, aged=True)):
+            if is_after(moment, page, tally) and (counts is None or counts(tally.service)):
+                tallies.append((page.origin.peer, tally))
+        for key, day in history.days(signature):
+            if int(day.first) > moment and (counts is None or counts(key.service)):
+                days.append(day)
+    recent = yield from total_in_steps(tallies)
+    return (yield from combine([recent, *days] if recent else days)) if days else recent
+
+
+def is_after(moment: int, page: PageKey, tally: Tally) -> bool:
+    return max(page.window, int(tally.first)) > moment
+
+
+def total_during(
+    cover: Cover,
+    signatures: Iterable[str],
+    ledger: Ledger,
+    history: History,
+    counts: ServiceFilter | None,
+) -> Slowly[Total | None]:
+    """The occurrences of one group in an outage: those that the ledger has, else the days that the history kept."""
+    tallies: list[tuple[str, Tally]] = []
+    days: list[Total] = []
+    for signature in signatures:
+        for page, tally in (*ledger.tallies(signature), *ledger.tallies(signature, aged=True)):
+            is_part = tally.cause == cover.cause and _overlaps(cover, tally)
+            if is_part and (counts is None or counts(tally.service)):
+                tallies.append((page.origin.peer, tally))
+        for key, day in history.days(signature):
+            if _overlaps(cover, day) and (counts is None or counts(key.service)):
+                days.append(day)
+    total = yield from total_in_steps(tallies)
+    if total is None and days:
+        total = yield from combine(days)
+    if total and cover.until and total.last > cover.until:  # a later occurrence must reopen nothing
+        return replace(total, last=max(total.first, cover.last))
+    return total
+
+
+def _overlaps(cover: Cover, counted: Tally | Total) -> bool:
+    return counted.last >= cover.since - TOGETHER and not 0 < cover.until < counted.first

@@ -1,0 +1,62 @@
+"""Which outage covers an error. `aggregator.issues.outages` makes these decisions.
+
+An outage is named after its cause, and that name stands wherever the name of a group does: in facts, decisions, claims
+and markers. So all outages of one cause share an issue.
+"""
+
+from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING, Annotated
+
+import msgspec
+
+from aggregator.state.entries import Decision
+
+if TYPE_CHECKING:  # it imports the table of kinds, which imports this file
+    from aggregator.state.shared import SharedState
+
+PREFIX = "c1-"  # the cause follows
+
+Seconds = Annotated[int, msgspec.Meta(ge=0, lt=2**38)]  # Unix seconds
+
+
+class Cover(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The part of one group in an outage."""
+
+    cause: Annotated[str, msgspec.Meta(pattern=r"\A[0-9a-f]{1,32}\Z")]
+    since: Seconds  # when the outage began
+    until: Seconds = 0  # when a node found that it had ended; 0: it lasts
+    last: Seconds = 0  # the last occurrence of the group before that
+    left: bool = False  # the group has reached its threshold afterwards, and is on its own again
+
+
+def is_outage(name: str) -> bool:
+    return name.startswith(PREFIX)
+
+
+def cover_of(shared: "SharedState", group: str) -> Cover | None:
+    value = shared.value("outage", group)
+    return msgspec.convert(value, Cover) if value else None
+
+
+def outage_of(shared: "SharedState", group: str) -> str:
+    """The name of the outage that covers a canonical group; empty if there is none."""
+    cover = cover_of(shared, group)
+    return PREFIX + cover.cause if cover and not cover.left else ""
+
+
+def members_of(shared: "SharedState", outage: str) -> Mapping[str, Cover]:
+    """The groups of an outage, also those that have left it."""
+    return all_outages(shared).get(outage, {})
+
+
+def all_outages(shared: "SharedState") -> Mapping[str, Mapping[str, Cover]]:
+    return shared.derived("outage", _by_outage)
+
+
+def _by_outage(decisions: Iterator[Decision]) -> dict[str, dict[str, Cover]]:
+    outages: dict[str, dict[str, Cover]] = {}
+    for decision in decisions:
+        if decision.value and not is_outage(decision.subject):
+            cover = msgspec.convert(decision.value, Cover)
+            outages.setdefault(PREFIX + cover.cause, {})[decision.subject] = cover
+    return outages

@@ -15,8 +15,10 @@ from node.api.schemas import (
     Banned,
     BundleRow,
     DecisionRequest,
+    DecisionRow,
     Detail,
     ErrorFilter,
+    ErrorPage,
     ErrorRow,
     Finding,
     IssueRow,
@@ -86,6 +88,13 @@ class Client:
         """The most severe ones first, then the most frequent ones."""
         selection = urlencode(msgspec.to_builtins(wanted))
         return self._ask("GET", f"errors?{selection}", list[ErrorRow], seconds=LIST_SECONDS)
+
+    def search(self, wanted: ErrorFilter) -> ErrorPage:
+        selection = urlencode(msgspec.to_builtins(wanted))
+        return self._ask("GET", f"search?{selection}", ErrorPage, seconds=LIST_SECONDS)
+
+    def decisions(self) -> list[DecisionRow]:
+        return self._ask("GET", "decisions", list[DecisionRow])
 
     def show(self, name: str) -> Detail:
         return self._ask("GET", f"errors/{quote(name, safe='')}", Detail)

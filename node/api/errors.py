@@ -2,8 +2,10 @@
 
 import contextlib
 from collections import Counter
-from collections.abc import Iterable, Sequence
-from functools import partial
+from collections.abc import Callable, Iterable, Sequence
+from functools import cached_property, partial
+from itertools import islice
+from typing import TypeVar
 
 import msgspec
 import trio
@@ -11,7 +13,9 @@ from msgspec.structs import replace
 
 from aggregator import limits
 from aggregator.counts.affected import estimate
-from aggregator.counts.tally import counted_name
+from aggregator.counts.catalog import Entry, summarise
+from aggregator.counts.history import DAY
+from aggregator.counts.trend import Bins, Part, Scope, parts_of
 from aggregator.issues.due import (
     Verdict,
     all_totals,
@@ -28,56 +32,116 @@ from aggregator.steps import Slowly
 from aggregator.text import rfc3339
 from node.api.reader import Reader
 from node.api.schemas import (
+    DecisionRow,
     Detail,
     ErrorFilter,
+    ErrorPage,
     ErrorRow,
     Stats,
 )
+from node.api.search import Search, cut_page, sum_up
+from node.api.timeline import decisions_of, events_of, series_of, shares_of
 from node.clock import run_in_slices
 from node.store.store import count_actions, newest_samples
 
+T = TypeVar("T")
+
+CLOSED = (Reason.CLOSED_QUIET, Reason.FLAPPING, Reason.NOT_PLANNED, Reason.DUPLICATE_LOST)
 TOP = 10  # errors that the statistics list
 RECORDS = 5  # samples in one answer
 RARE = [Verdict("new", Reason.BELOW_THRESHOLD)]
 
 
 class ErrorQueries(Reader):
+    @cached_property
+    def _search(self) -> Search:
+        return Search(self._services, self._errors)
+
     async def errors(self, wanted: ErrorFilter) -> list[msgspec.Raw]:
-        """An `ErrorRow` as JSON for each error, the most severe first, then the most frequent, then the latest.
+        """An `ErrorRow` as JSON for each error. Raises `BadFilterError`.
 
         100,000 rows as objects would take twice the memory.
         """
-        return await run_in_slices(self._find_errors(wanted))
+        if wanted == ErrorFilter(limit=wanted.limit):  # the ledger has this order at hand
+            ledger, scope, bins = self._known.ledger, Scope(), self._search.bins_from(None)
+            recent = filter(ledger.__contains__, ledger.by_importance())
+            entries = islice(
+                map(self._entry_of, recent), min(wanted.limit, ledger.count_signatures()) or None
+            )
+        else:
+            found, scope, bins = await self._search.select(wanted, folded=False)
+            entries, _ = await run_in_slices(cut_page(found, wanted, self._clock.now()))
+        return await run_in_slices(self._list(entries, scope, bins, _encode_row))
 
-    def _find_errors(self, wanted: ErrorFilter) -> Slowly[list[msgspec.Raw]]:
-        ledger = self._known.ledger
-        service, environment = counted_name(wanted.service), counted_name(wanted.environment)
+    async def search(self, wanted: ErrorFilter) -> ErrorPage:
+        """Raises `BadFilterError`."""
+        found, scope, bins = await self._search.select(wanted, folded=True)
+        entries, total = await run_in_slices(cut_page(found, wanted, self._clock.now()))
+        page = await run_in_slices(sum_up(found, bins, self._clock.now()))
+        rows = await run_in_slices(self._list(entries, scope, bins, lambda row: row))
+        return replace(page, rows=rows, total=total)
+
+    def _list(
+        self, entries: Iterable[Entry], scope: Scope, bins: Bins, convert: Callable[[ErrorRow], T]
+    ) -> Slowly[list[T]]:
         notable = self._errors.notable()
-        rows: list[msgspec.Raw] = []
+        rows: list[T] = []
         verdicts: dict[str, list[Verdict]] = {}
-        for signature in ledger.by_importance():
+        for entry in entries:
             yield
-            if signature not in ledger:  # it has left the lookback meanwhile
-                continue
-            if wanted.severity not in ("", limits.SEVERITIES[ledger.severity_of(signature)]):
-                continue
-            group = ledger.group_of(signature)
-            if group not in notable:
-                if wanted.state not in ("", "new"):
-                    continue
-                verdicts[group] = RARE
-            if service and service not in ledger.services([signature]):
-                continue
-            if environment and environment not in ledger.environments(signature):
-                continue
-            group = self._errors.canonical(group)
+            group = self._errors.canonical(entry.group)
             if group not in verdicts:
-                verdicts[group] = yield from self._errors.judge(group)
-            if wanted.state in ("", verdicts[group][0].state):
-                for row in (yield from self._rows([signature], group, verdicts[group])):
-                    rows.append(msgspec.Raw(msgspec.json.encode(row)))
-                if len(rows) == wanted.limit:
-                    break
+                is_rare = entry.group not in notable and entry.signature in self._known.ledger
+                verdicts[group] = RARE if is_rare else (yield from self._errors.judge(group))
+            for row in (yield from self._rows([entry.signature], group, verdicts[group])):
+                rows.append(convert((yield from self._with_trend(row, entry, scope, bins))))
+        return rows
+
+    def _with_trend(self, row: ErrorRow, entry: Entry, scope: Scope, bins: Bins) -> Slowly[ErrorRow]:
+        parts = yield from self._parts_of(entry.members or [entry.signature])
+        selected, is_exact = scope.select(parts)
+        if entry.members:
+            shares = yield from shares_of([part for part, _ in selected], self._state)
+            row = replace(
+                row,
+                members=len(entry.members),
+                services=shares.services,
+                machines=sorted(shares.machines),
+                severity=limits.SEVERITIES[entry.severity],
+                first_seen=rfc3339(entry.first),
+                last_seen=rfc3339(entry.last),
+            )
+        return replace(
+            row,
+            matched=sum(count for _, count in selected),
+            exact=is_exact,
+            trend=bins.fill(selected),
+            new=entry.first > self._clock.now() - DAY,
+            rise=entry.rise,
+            first_release=entry.first_release,
+        )
+
+    def _entry_of(self, signature: str) -> Entry:
+        return summarise(
+            signature, parts_of(signature, self._known.ledger, self._known.history), self._clock.now()
+        )
+
+    def _parts_of(self, signatures: Iterable[str]) -> Slowly[list[Part]]:
+        parts: list[Part] = []
+        for signature in signatures:
+            yield
+            parts += parts_of(signature, self._known.ledger, self._known.history)
+        return parts
+
+    def _detail_rows(
+        self, signatures: Iterable[str], group: str, verdicts: Sequence[Verdict]
+    ) -> Slowly[list[ErrorRow]]:
+        rows, bins = list[ErrorRow](), self._search.bins_from(None)
+        for row in (yield from self._rows(signatures, group, verdicts)):
+            if row.signature in self._known.ledger or row.signature in self._known.history:
+                rows.append(
+                    (yield from self._with_trend(row, self._entry_of(row.signature), Scope(), bins))
+                )
         return rows
 
     def _rows(
@@ -112,6 +176,7 @@ class ErrorQueries(Reader):
                 reason=verdicts[0].reason.name,
                 issue=issues[0] if issues else None,
                 further_issues=issues[1:],
+                closed=verdicts[0].reason in CLOSED,
             )
             rows.append(row)
         return rows
@@ -130,14 +195,22 @@ class ErrorQueries(Reader):
         # redaction keeps the first items of a list, but the last log lines matter most
         records = [replace(each, logs=each.logs[-limits.CONTEXT_ITEMS :]) for each in records]
         plain = map(msgspec.to_builtins, records)  # redacting a crafted one takes up to a second
+        parts, groups = await run_in_slices(self._parts_of(signatures)), joined(self._state, group)
+        hours, days = series_of(parts, self._clock.now(), self._known.ledger.horizon)
         return Detail(
             group=group,
             repository=repository,
-            errors=await run_in_slices(self._rows(signatures, group, verdicts)),
+            errors=await run_in_slices(self._detail_rows(signatures, group, verdicts)),
             joined=sorted(joined(self._state, group) - {group}),
             related=[other.group for other in related],
             mute=self._state.value("mute", group),
             records=[await trio.to_thread.run_sync(redact_value, each) for each in plain],
+            hours=hours,
+            days=days,
+            shares=await run_in_slices(shares_of(parts, self._state)),
+            events=events_of(parts, groups, self._state),
+            decisions=decisions_of(self._state, groups),
+            titles={other.group: other.title for other in related},
         )
 
     async def _read_samples(self, signatures: Iterable[str]) -> list[ErrorRecord]:
@@ -150,6 +223,14 @@ class ErrorQueries(Reader):
                 if len(records) == RECORDS:
                     return records
         return records
+
+    async def decisions(self) -> list[DecisionRow]:
+        """What people have decided on any machine, as far as it is in force."""
+        rows: list[DecisionRow] = []
+        for row in decisions_of(self._state):
+            total = await run_in_slices(known_total(row.subject.partition(" ")[0], self._known))
+            rows.append(replace(row, title=total.title) if total else row)
+        return rows
 
     async def stats(self) -> Stats:
         severities = self._known.ledger.severities()
@@ -171,3 +252,7 @@ class ErrorQueries(Reader):
             for tally in ledger.tallies_of(key):
                 services[tally.service] += tally.count
         return {name: count for name, count in services.most_common() if name}
+
+
+def _encode_row(row: ErrorRow) -> msgspec.Raw:
+    return msgspec.Raw(msgspec.json.encode(row))

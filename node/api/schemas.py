@@ -4,7 +4,7 @@ A field may be added, but none changes its meaning. Times are RFC 3339 in UTC. A
 means that there is none. `node`, `peer` and `nodes` are peer ids, `machine` and `machines` are host names.
 """
 
-from typing import Annotated, Any
+from typing import Annotated, Any, Literal
 
 import msgspec
 
@@ -14,11 +14,18 @@ from aggregator import limits
 class ErrorFilter(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Which errors to list. An empty value selects all."""
 
-    state: str = ""
+    state: str = ""  # as in `ErrorRow`, or `unmuted`; several with commas
     service: str = ""
     environment: str = ""
     severity: str = ""
     limit: Annotated[int, msgspec.Meta(ge=0)] = 0
+    page: Annotated[int, msgspec.Meta(ge=1)] = 1  # of `limit` rows
+    text: Annotated[str, msgspec.Meta(max_length=1_000)] = ""  # words that must all occur
+    since: str = ""  # such as 7d; empty: the lookback, or with `text` 30 days
+    release: str = ""
+    machine: str = ""
+    change: Literal["", "new", "rising"] = ""
+    sort: Literal["", "new", "count", "last", "trend"] = ""  # empty: by severity
 
 
 class DecisionRequest(msgspec.Struct, frozen=True, kw_only=True):
@@ -79,10 +86,70 @@ class ErrorRow(msgspec.Struct, frozen=True, kw_only=True):
     reason: str
     issue: IssueRef | None
     further_issues: list[IssueRef] = []  # in other repositories, whose services report the error as well
+    closed: bool = False  # its issue
+    matched: int = 0  # occurrences that match the filter
+    exact: bool = True  # False: the filter only selected this row, so `matched` may be too high
+    trend: list[int] = []  # `matched` over time, the newest last
+    new: bool = False  # first seen within 24 hours
+    rise: float = 0.0  # its rate divided by its usual rate; 0 unless it is rising
+    first_release: str = ""
+    members: int = 1  # errors that share this row of an `ErrorPage`
 
     @property
     def issues(self) -> list[IssueRef]:
         return [self.issue, *self.further_issues] if self.issue else []
+
+
+class ErrorPage(msgspec.Struct, frozen=True, kw_only=True):
+    """One page of a search. Merged errors share a row, and so do those of an outage.
+
+    Such a row is that of its most frequent error, with `matched`, `trend`, times, services and machines of all.
+    """
+
+    rows: list[ErrorRow]
+    total: int  # rows on all pages
+    trend_start: str
+    trend_step: int  # seconds of each number in `ErrorRow.trend`
+    # The rest is about all pages, and ignores `ErrorFilter.change`.
+    errors: int
+    occurrences: int
+    exact: bool
+    new: int
+    rising: int
+    new_by_release: dict[str, int]  # the releases that brought the most new errors
+
+
+class Series(msgspec.Struct, frozen=True):
+    """Occurrences over time, the newest last."""
+
+    start: str = ""
+    step: int = 0  # seconds
+    counts: list[int] = []
+
+
+class Shares(msgspec.Struct, frozen=True):
+    """All stored occurrences of an error by name, the most frequent first."""
+
+    total: int = 0
+    machines: dict[str, int] = {}  # without days of the history on which several machines had the error
+    releases: dict[str, int] = {}
+    environments: dict[str, int] = {}
+    services: dict[str, int] = {}
+
+
+class Event(msgspec.Struct, frozen=True):
+    at: str
+    text: str
+
+
+class DecisionRow(msgspec.Struct, frozen=True):
+    """A decision that is in force, and the machine on which it was made."""
+
+    kind: str
+    subject: str
+    value: Any
+    machine: str
+    title: str = ""  # of the error that it is about
 
 
 class Detail(msgspec.Struct, frozen=True):
@@ -95,6 +162,12 @@ class Detail(msgspec.Struct, frozen=True):
     related: list[str]  # groups with the same type and place
     mute: dict[str, Any] | None
     records: list[dict[str, Any]]  # samples, redacted, the newest first
+    hours: Series = Series()  # the last day
+    days: Series = Series()  # in UTC, including today
+    shares: Shares = Shares()
+    events: list[Event] = []  # the oldest first
+    decisions: list[DecisionRow] = []
+    titles: dict[str, str] = {}  # of the `related` groups
 
 
 class BundleRow(msgspec.Struct, frozen=True, kw_only=True):

@@ -29,6 +29,7 @@ from node.api.error_index import UnknownNameError
 from node.api.metrics import CONTENT_TYPE, Metrics
 from node.api.queries import NoFleetError, Queries
 from node.api.schemas import Ban, DecisionRequest, ErrorFilter, Panic, Rotate
+from node.api.search import BadFilterError
 from node.clock import run_in_slices
 from node.config import SetupError
 from node.store import StoreError
@@ -62,11 +63,6 @@ async def serve(
 
 
 def control_application(queries: Queries, commands: Commands, metrics: Metrics) -> Starlette:
-    async def list_errors(request: Request) -> object:
-        return await queries.errors(
-            msgspec.convert(dict(request.query_params), ErrorFilter, strict=False)
-        )
-
     async def bundle(request: Request) -> object:
         return await (queries.dry_run() if request.query_params.get("dry_run") else commands.bundle())
 
@@ -79,7 +75,9 @@ def control_application(queries: Queries, commands: Commands, metrics: Metrics) 
 
     handlers: dict[tuple[str, str], Handler] = {
         ("GET", "status"): lambda _: queries.status(),
-        ("GET", "errors"): list_errors,
+        ("GET", "errors"): lambda request: queries.errors(_filter_of(request)),
+        ("GET", "search"): lambda request: queries.search(_filter_of(request)),
+        ("GET", "decisions"): lambda _: queries.decisions(),
         ("GET", "errors/{name}"): lambda request: queries.show(request.path_params["name"]),
         ("GET", "errors/{name}/preview"): lambda request: queries.preview(request.path_params["name"]),
         ("GET", "bundles"): lambda _: queries.bundles(),
@@ -106,6 +104,10 @@ def control_application(queries: Queries, commands: Commands, metrics: Metrics) 
     return Starlette(routes=[*routes, Route("/metrics", _endpoint(exposition))])
 
 
+def _filter_of(request: Request) -> ErrorFilter:
+    return msgspec.convert(dict(request.query_params), ErrorFilter, strict=False)
+
+
 def _with_body(body: type[T], run: Callable[[T], Awaitable[object]]) -> Handler:
     async def handler(request: Request) -> object:
         data = bytearray()
@@ -128,7 +130,7 @@ def _endpoint(run: Handler) -> Callable[[Request], Awaitable[Response]]:
             return answer if isinstance(answer, Response) else _json(answer)
         except UnknownNameError as error:
             status, text = 404, brief(error)
-        except (BadRequestError, NoFleetError, *UNREADABLE) as error:
+        except (BadFilterError, BadRequestError, NoFleetError, *UNREADABLE) as error:
             status, text = 400, brief(error)
         except SetupError as error:
             status, text = 409, str(error)

@@ -7,7 +7,7 @@ from datetime import datetime
 from typing import Any, cast
 
 from aggregator.reason import Reason
-from node.api.schemas import ErrorRow, Runner, Status
+from node.api.schemas import ErrorRow, Runner, Shares, Status
 
 NAME = 11  # characters of the name of an error that people see
 UNITS = (("d", 86_400), ("h", 3_600), ("min", 60))
@@ -29,6 +29,8 @@ MACHINE_STATES = {
     "left": "stopped",
     "unknown": "not seen yet",
 }
+SHARES = 6  # names in one line
+INEXACT = "The filter only selects rows marked with ≤: their stored counts cannot be split by it."
 TURN_ON = "aggregator enable --github-repo OWNER/REPOSITORY"
 
 
@@ -119,7 +121,7 @@ def issues_text(status: Status) -> str:
 def state_text(row: ErrorRow) -> str:
     """The state of an error in a few characters. `aggregator show` has the whole reason."""
     if row.state == "filed" and row.issues:
-        return f"issue {', '.join(f'#{issue.number}' for issue in row.issues)}"
+        return f"{'closed' if row.closed else 'issue'} {', '.join(f'#{issue.number}' for issue in row.issues)}"
     if row.reason == Reason.BELOW_THRESHOLD.name:
         return f"{row.count} of {row.threshold}"
     return SHORT_REASONS.get(row.reason, row.state)
@@ -149,3 +151,31 @@ def turn_text(runner: Runner) -> str:
     if runner.rank is None:
         return f"no: {MACHINE_STATES.get(runner.reason) or why(runner.reason) or 'is catching up'}"
     return "if those above are down" if runner.rank else "now"
+
+
+def change_text(row: ErrorRow) -> str:
+    """Whether an error is new or rising; empty if it is neither."""
+    rising = f"rising: {row.rise:,.0f} times its usual rate" if row.rise else ""
+    return ", ".join(filter(None, ["new" if row.new else "", rising]))
+
+
+def percent(count: int, total: int) -> str:
+    share = count / max(total, 1)
+    return "<1%" if 0 < share < 0.01 else f"{share:.0%}"
+
+
+def share_texts(shares: Shares) -> list[tuple[str, str]]:
+    """Such as `Releases` and `2.1: 30 (75%), 2.0: 10 (25%)`."""
+    texts: list[tuple[str, str]] = []
+    for label, counts, total in (
+        ("Machines", shares.machines, sum(shares.machines.values())),
+        ("Services", shares.services, shares.total),
+        ("Releases", shares.releases, shares.total),
+        ("Environments", shares.environments, shares.total),
+    ):
+        names = [f"{name}: {n:,} ({percent(n, total)})" if n else name for name, n in counts.items()]
+        more = f" and {len(names) - SHARES:,} more" if len(names) > SHARES else ""
+        partly = f"; of {total:,} with a known machine" if 0 < total < shares.total else ""
+        if names:
+            texts.append((label, ", ".join(names[:SHARES]) + more + partly))
+    return texts

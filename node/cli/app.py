@@ -119,15 +119,30 @@ def add_queries(verbs: Verbs) -> None:
     verbs.add_query(
         "status", "status.status", "show whether everything works, and how many errors there are"
     )
-    verb = verbs.add_query("errors", "errors.errors", "list errors, most severe first")
+    verb = verbs.add_query("errors", "errors.errors", "list and search errors, most severe first")
+    verb.text(
+        "words",
+        "only errors with all these words in their title, message, functions or files",
+        metavar="WORD",
+        nargs="*",
+        default=[],
+    )
+    verb.text(
+        "--since", "how far to look back, such as 7d (default: 24h; with a WORD: 30d)", metavar="TIME"
+    )
+    verb.text("--release", "only errors in this release")
+    verb.text("--machine", "only errors on this machine")
     verb.choice("--state", "only errors in this state", STATES)
     verb.text("--service", "only errors from this service")
     verb.text("--environment", "only errors in this environment, such as production", metavar="NAME")
     verb.choice("--severity", "only errors of this severity", limits.SEVERITIES)
     verb.number("--limit", "show at most N errors")
+    verb.number("--page", "show this page of the list")
+    verb.choice("--sort", "the order of the list", ("new", "count", "last", "trend"))
     verb = verbs.add(
         "show", "errors.show", "show one error: where it occurs, when it began, and its stack trace"
     )
+    verb.flag("--markdown", "print Markdown, for a chat or a coding agent")
     verb.text("name", "a name from `aggregator errors`, or its first characters", metavar="ERROR")
     verb = verbs.add(
         "explain",

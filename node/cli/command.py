@@ -49,6 +49,7 @@ class Cli:
     socket: Path | None = None
     environment: Mapping[str, str] = field(default_factory=lambda: dict(os.environ))
     may_create: bool = False  # the configuration file, if it does not exist
+    as_json: bool = False  # the answer is printed as JSON
 
     @cached_property
     def loaded(self) -> Loaded:
@@ -76,6 +77,7 @@ def execute(
     watch: bool = False,
 ) -> int:
     """Run a verb and print its answer. Returns the exit code."""
+    cli = replace(cli, as_json=True) if as_json else cli
     try:
         while watch:
             if sys.stdout.isatty():

@@ -1,23 +1,38 @@
 """Verbs about errors: errors, show and stats."""
 
+import math
+import shutil
 import sys
+import textwrap
 from collections.abc import Sequence
+from datetime import datetime, timedelta
+from itertools import chain
+from typing import Any
 
 from aggregator.counts.affected import users
-from node.api.schemas import Detail, ErrorFilter, ErrorRow, Stats
+from aggregator.text import plural
+from node.api.schemas import Detail, ErrorFilter, ErrorPage, ErrorRow, Series, Stats
 from node.api.words import (
+    INEXACT,
     NAME,
     ago,
+    change_text,
     literal,
     mute_text,
     reason_text,
     safe,
+    share_texts,
     state_text,
 )
 from node.cli.command import Answer, Cli
 from node.cli.tables import BOLD, fields, paint, table
 
 SHOWN = 50  # errors on a terminal without --limit
+LINE = 80  # characters
+WIDE = 120  # columns of a terminal that has room for a whole row
+SERVICE = 16  # characters in a row
+TREND = 9  # bars in a row
+BARS = "·▁▂▃▄▅▆▇█"
 LOG_LINES = 10  # that `show` prints
 
 
@@ -28,27 +43,92 @@ def errors(
     environment: str = "",
     severity: str = "",
     limit: int = 0,
+    words: Sequence[str] = (),
+    page: int = 0,
+    **more: Any,
 ) -> Answer:
-    shown = limit or (SHOWN if sys.stdout.isatty() else 0)
+    """`more`: further fields of `ErrorFilter`."""
     wanted = ErrorFilter(
-        state=state, service=service, environment=environment, severity=severity, limit=shown
+        state=state,
+        service=service,
+        environment=environment,
+        severity=severity,
+        limit=limit or (SHOWN if page or sys.stdout.isatty() else 0),
+        page=page or 1,
+        text=" ".join(words),
+        **more,
     )
-    found = cli.node.errors(wanted)
-    more = "\nThere may be more. To see them, add --limit 1000" if len(found) == shown != limit else ""
-    return Answer(found, lambda _: errors_table(found) + more)
+    if cli.as_json:
+        return Answer(cli.node.errors(wanted), errors_table)
+    found = cli.node.search(wanted)
+    return Answer(found.rows, lambda _: page_text(found, wanted))
+
+
+def page_text(page: ErrorPage, wanted: ErrorFilter) -> str:
+    pages = math.ceil(page.total / wanted.limit) if wanted.limit else 1
+    if page.total and not page.rows:
+        return f"The list has only {plural(pages, 'page')}."
+    if not page.rows and wanted.text:
+        return "No errors match."
+    lines = [errors_table(page.rows)]
+    if not all(row.exact for row in page.rows):
+        lines.append(textwrap.fill(INEXACT, LINE))
+    if pages > 1:
+        more = f" For the next one, add --page {wanted.page + 1}" if wanted.page < pages else ""
+        lines.append(f"Page {wanted.page:,} of {pages:,}, {plural(page.total, 'error')}.{more}")
+    return "\n".join(lines)
 
 
 def errors_table(found: Sequence[ErrorRow]) -> str:
-    columns = ("ERROR", "TIMES", "LAST SEEN", "STATE", "TITLE")
-    rows = [
-        (row.signature[:NAME], row.count, ago(row.last_seen), state_text(row), row.title)
-        for row in found
+    """On a narrow terminal, each title has a line of its own."""
+    columns = ("ERROR", "TIMES", "LAST SEEN", "STATE", "TREND", "SERVICE", "TITLE")
+    rows, severities = [cells_of(row) for row in found], [row.severity for row in found]
+    if not rows or not sys.stdout.isatty() or shutil.get_terminal_size().columns >= WIDE:
+        return table(columns, rows, "No errors.", severities)
+    head, *facts = table(columns[:-1], [row[:-1] for row in rows], "").split("\n")
+    _, *titles = table([""], [[f"  {row[-1]}"] for row in rows], "", severities).split("\n")
+    return "\n".join([head, *chain.from_iterable(zip(facts, titles, strict=True))])
+
+
+def cells_of(row: ErrorRow) -> tuple[str, ...]:
+    service, *others = sorted(row.services, key=lambda name: -row.services[name]) or [""]
+    service = service if len(service) <= SERVICE else f"{service[: SERVICE - 1]}…"
+    return (
+        row.signature[:NAME],
+        f"{'' if row.exact else '≤'}{row.matched or row.count:,}",
+        ago(row.last_seen),
+        state_text(row),
+        sparkline(row.trend, TREND) + ("↑" if row.rise else ""),
+        f"{service} +{len(others)}" if others else service,
+        f"[{row.members:,} errors] {row.title}" if row.members > 1 else row.title,
+    )
+
+
+def sparkline(counts: Sequence[int], width: int) -> str:
+    """At most `width` bars. The newest one always stands for a whole number of steps."""
+    size = math.ceil(len(counts) / width) or 1
+    sums = [sum(counts[max(end - size, 0) : end]) for end in range(len(counts), 0, -size)]
+    return "".join(BARS[math.ceil(each * (len(BARS) - 1) / (max(sums) or 1))] for each in reversed(sums))
+
+
+def series_lines(label: str, series: Series, form: str) -> list[tuple[str, str]]:
+    """A chart, and below it the counts that are not zero."""
+    if not any(series.counts):
+        return []
+    start = datetime.fromisoformat(series.start)
+    cells = [
+        f"{start + timedelta(seconds=number * series.step):{form}}".ljust(7) + f"{count:<8,}"
+        for number, count in enumerate(series.counts)
+        if count
     ]
-    return table(columns, rows, "No errors.", [row.severity for row in found])
+    lines = [("", " ".join(cells[first : first + 4]).rstrip()) for first in range(0, len(cells), 4)]
+    return [(label, f"{sparkline(series.counts, len(series.counts))}  until now, in UTC"), *lines]
 
 
-def show(cli: Cli, name: str) -> Answer:
-    return Answer(cli.node.show(name), detail_text)
+def show(cli: Cli, name: str, markdown: bool = False) -> Answer:
+    from node.api.markdown import error_markdown  # slow to import, and the other commands do without
+
+    return Answer(cli.node.show(name), error_markdown if markdown else detail_text)
 
 
 def detail_text(detail: Detail) -> str:
@@ -59,6 +139,9 @@ def detail_text(detail: Detail) -> str:
 
     parts = [error_text(row) for row in detail.errors]
     links = [
+        *share_texts(detail.shares),
+        *series_lines("By hour", detail.hours, "%H:%M"),
+        *series_lines("By day", detail.days, "%d %b"),
         ("Merged with", detail.joined),
         ("Similar", detail.related),
         ("Muted", mute_text(detail.mute)),
@@ -89,10 +172,8 @@ def error_text(row: ErrorRow) -> str:
                 f"{row.count:,} recently, {row.total:,} in total; threshold {row.threshold:,}",
             ),
             ("Seen", f"first {ago(row.first_seen)}, last {ago(row.last_seen)}"),
-            ("Machines", row.machines),
-            ("Services", row.services),
-            ("Releases", row.releases),
-            *([("Environments", row.environments)] if row.environments else []),
+            *([("Trend", change_text(row))] if change_text(row) else []),
+            *([("First release", row.first_release)] if row.first_release else []),
             *([("Affected", users(row.affected))] if row.affected else []),
             ("State", reason_text(row)),
             ("Issue", [issue.url for issue in row.issues]),

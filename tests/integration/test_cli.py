@@ -42,6 +42,7 @@ ERROR_KEYS = {
         "first_seen",
     ),
     *("last_seen", "severity", "threshold", "state", "reason", "issue", "further_issues"),
+    *("closed", "matched", "exact", "trend", "new", "rise", "first_release", "members"),
 }
 STATUS_KEYS = {
     *(

@@ -1,0 +1,58 @@
+"""One error as Markdown, for a chat or a coding agent. Text from programs stands only in code spans and blocks."""
+
+import msgspec
+
+from aggregator.records.record import ErrorRecord
+from aggregator.records.traceback_text import request_and_task, trace
+from aggregator.text import code_span, fenced, plural, truncate
+from node.api.schemas import Detail
+from node.api.words import change_text, literal, reason_text, share_texts
+
+LOG_LINES = 20
+BLOCK_BYTES = 8_000
+ERRORS = 10  # titles of a merged group
+
+
+def error_markdown(detail: Detail) -> str:
+    if not detail.errors:
+        return f"The node has no counts of {code_span(detail.group)}."
+    row, *others = sorted(detail.errors, key=lambda each: -each.total)
+    first, last = (
+        min(each.first_seen for each in detail.errors),
+        max(each.last_seen for each in detail.errors),
+    )
+    facts = [
+        ("Error", code_span(row.signature)),
+        ("Together with", ", ".join(code_span(each.title) for each in others[:ERRORS])),
+        ("Severity", row.severity),
+        ("Seen", f"{plural(detail.shares.total, 'time')}, first {first}, last {last}"),
+        ("First release", row.first_release and code_span(row.first_release)),
+        ("Trend", change_text(row)),
+        ("By hour, until now", " ".join(map(str, detail.hours.counts))),
+        *((name, code_span(text)) for name, text in share_texts(detail.shares)),
+        ("State", reason_text(row)),
+        ("Issue", ", ".join(issue.url for issue in row.issues)),
+    ]
+    parts = [
+        f"## {code_span(row.title)}",
+        "\n".join(f"- **{name}:** {text}" for name, text in facts if text),
+    ]
+    if detail.records:
+        record = msgspec.convert(detail.records[0], ErrorRecord)
+        context = record.context | request_and_task(record)
+        blocks = {
+            "Stack trace": _shorten(trace(record) or f"{record.type_name}: {record.message}"),
+            "Log": _shorten("\n".join(record.logs[-LOG_LINES:])),
+            "Context": truncate(
+                "\n".join(f"{key}: {literal(value)}" for key, value in context.items() if key != "env"),
+                BLOCK_BYTES,
+            ),
+        }
+        parts += [f"### {name}\n\n{fenced(text)}" for name, text in blocks.items() if text]
+    return "\n\n".join(parts)
+
+
+def _shorten(text: str) -> str:
+    """Leave out the middle, because the first cause and the last line matter most."""
+    half = BLOCK_BYTES // 2
+    return text if len(text) <= BLOCK_BYTES else f"{text[:half]}\n…\n{text[-half:]}"

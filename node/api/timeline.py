@@ -1,0 +1,84 @@
+"""When and where one error occurred, and what people decided."""
+
+from collections import Counter
+from collections.abc import Container, Iterable, Sequence
+
+from aggregator.counts.history import DAY, KEPT_DAYS
+from aggregator.counts.tally import OTHER
+from aggregator.counts.trend import HOUR, Bins, Part, most_frequent
+from aggregator.state import SharedState, machine_name
+from aggregator.steps import Slowly
+from aggregator.text import rfc3339
+from node.api.schemas import DecisionRow, Event, Series, Shares
+
+RELEASES = 5  # that the events of an error name: the newest ones
+BY_PEOPLE = ("mute", "merge", "forget", "suppress", "approve", "panic", "ban")  # kinds of decisions
+
+
+def series_of(parts: Sequence[Part], now: float, horizon: int) -> tuple[Series, Series]:
+    """Occurrences by hour for the last day, and by day. Counts below `horizon` have no hour."""
+    whole = [(part, part.counted.count) for part in parts]
+    hours = Bins.between(max(now - DAY + HOUR, horizon), now, HOUR)
+    days = Bins.between(now - KEPT_DAYS * DAY, now, DAY)
+    return (
+        Series(rfc3339(hours.start), HOUR, hours.fill(each for each in whole if each[0].at >= horizon)),
+        Series(rfc3339(days.start), DAY, days.fill(whole)),
+    )
+
+
+def shares_of(parts: Sequence[Part], shared: SharedState) -> Slowly[Shares]:
+    peers, machines, releases, environments, services = (Counter[str]() for _ in range(5))
+    for part in parts:
+        yield
+        count = part.counted.count
+        for peer in part.peers:
+            peers[peer] += count if len(part.peers) == 1 else 0
+        releases.update(part.counted.releases)
+        environments.update(part.counted.environments)
+        services[part.service] += count
+    for peer, count in peers.items():
+        machines[machine_name(shared, peer)] += count
+    total = services.total()
+    del services[""]
+    return Shares(total, *map(most_frequent, (machines, releases, environments, services)))
+
+
+def events_of(parts: Sequence[Part], groups: Iterable[str], shared: SharedState) -> list[Event]:
+    """The history of an error, the oldest event first."""
+    if not parts:
+        return []
+    counts = sorted((part.counted for part in parts), key=lambda each: each.first)
+    began = dict[str, float]()
+    for counted in counts:
+        for release in counted.releases:
+            began.setdefault(release, counted.first)
+    first_release = next(iter(counts[0].releases), "")
+    events = [
+        (counts[0].first, f"First seen in release {first_release}" if first_release else "First seen")
+    ]
+    later = [name for name in began if name not in (first_release, OTHER)]
+    events += [(began[name], f"Seen in release {name}") for name in later[-RELEASES:]]
+    for group in groups:
+        for key, fact in shared.facts_about(group):
+            events.append(
+                (
+                    fact.since,
+                    f"Got issue {key.repository}#{fact.number}"
+                    if fact.number
+                    else "Reached its threshold",
+                )
+            )
+    events.append((max(each.last for each in counts), "Last seen"))
+    return [Event(rfc3339(at), text) for at, text in sorted(events, key=lambda each: each[0])]
+
+
+def decisions_of(shared: SharedState, groups: Container[str] | None = None) -> list[DecisionRow]:
+    """The decisions of people that are in force: about these groups, or all."""
+    return [
+        DecisionRow(
+            kind, each.subject, None if kind == "ban" else each.value, machine_name(shared, each.origin)
+        )
+        for kind in BY_PEOPLE
+        for each in shared.decisions(kind)
+        if each.value and (groups is None or any(name in groups for name in each.subject.split(" ")))
+    ]

@@ -1,0 +1,210 @@
+"""Search, history and trend, in the node's queries and on the command line."""
+
+import random
+from collections import Counter
+
+import msgspec
+import pytest
+
+from aggregator.counts.history import DAY
+from aggregator.counts.trend import HOUR
+from aggregator.records.record import ErrorRecord, encode
+from aggregator.state import merge_subject
+from node.api.markdown import error_markdown
+from node.api.queries import Queries
+from node.api.schemas import ErrorFilter
+from node.api.search import BadFilterError
+from node.cli.errors import detail_text, page_text
+from tests.integration.view import NOW, RECORD, WINDOW, FakeView, some_view
+from tests.unit.factories import ALICE, BOB, name, tally
+
+
+class World(FakeView):
+    def __init__(self, directory):
+        super().__init__(directory)
+        self.queries, self.pages = Queries(self.services), 0
+        self.decide("machine", "alice", "gpu1")
+        self.decide("machine", "bob", "gpu2")
+
+    def decide(self, kind, subject, value):
+        self.known.shared.put_decision(self.known.shared.decide(kind, subject, value, "bob"))
+
+    def occur(self, number, count, ago=0, origin=ALICE, **more):
+        at, self.pages = WINDOW - ago, self.pages + 1
+        self.count(
+            tally(number, count, first=at, last=at, **more), origin=origin, window=at, number=self.pages
+        )
+
+    def age(self):
+        ledger, history = self.known.ledger, self.known.history
+        ledger.set_lookback(int(self.clock.time) - DAY - 2 * HOUR, int(self.clock.time) - DAY)
+        old = ledger.expired()
+        history.put(history.add_up((key, ledger.tallies_of(key)) for key in old))
+        ledger.drop(old)
+
+    async def page(self, **wanted):
+        return await self.queries.search(ErrorFilter(**wanted))
+
+    async def found(self, **wanted):
+        return [(int(row.signature[3:], 16), row.matched) for row in (await self.page(**wanted)).rows]
+
+
+@pytest.fixture
+def world(tmp_path):
+    return World(tmp_path)
+
+
+@pytest.mark.parametrize("step", [HOUR, DAY])
+async def test_rising_errors_come_first_then_new_ones(world, step):
+    for ago, count in enumerate((300, 40, 5, 1)):
+        world.occur(1, count, ago * step)
+    for hour in range(100):
+        world.occur(2, 50, hour * HOUR)
+    world.occur(3, 2, releases={"2.1": 2})
+    world.age()
+    page = await world.page(sort="trend", since=f"{8 * step}s")
+    rising, new, steady = page.rows
+    assert (rising.matched, rising.trend[-4:]) == (346, [1, 5, 40, 300])
+    assert rising.rise > 3
+    assert (new.new, new.rise, steady.new, steady.rise) == (True, 0, False, 0)
+    assert (page.rising, page.new_by_release) == (1, {"2.1": 1})
+    assert await world.found(change="rising", since="7d") == [(1, 346)]
+    assert "█↑" in page_text(page, ErrorFilter())
+    world.clock.time += 3 * DAY
+    assert await world.found(change="rising", since="7d") == []
+
+
+async def test_search_covers_titles_and_samples_of_all_days(world):
+    world.occur(1, 1, 9 * DAY, title="ReadTimeout: Straße 100%")
+    world.occur(2, 4)
+    world.keep(2, encode(RECORD))
+    world.keep(1, b"\xc1")
+    world.age()
+    assert await world.found() == [(2, 4)]
+    for text in ("timeout", " STRASSE  read ", "%", name(1)):
+        assert await world.found(text=text) == [(1, 1)], text
+    for text in ("owner", "orders.load", "shop/orders.py number", '"no owner"'):
+        assert await world.found(text=text) == [(2, 4)], text
+    for text in ("begins", "owner timeout", '"owner no"', ".*", "frames"):
+        assert await world.found(text=text) == [], text
+    assert await world.found(text="timeout", since="7d") == []
+
+
+async def test_search_follows_replaced_and_removed_samples(world):
+    world.occur(1, 1)
+    world.keep(1, encode(ErrorRecord(message="apple")))
+    world.keep(2, encode(RECORD))
+    assert await world.found(text="apple")
+    world.keep(1, encode(ErrorRecord(message="pear")))
+    assert (await world.found(text="apple"), await world.found(text="pear")) == ([], [(1, 1)])
+    world.store.database.execute("DELETE FROM samples")
+    world.keep(1, encode(ErrorRecord(message="plum")))
+    assert (await world.found(text="pear"), await world.found(text="plum")) == ([], [(1, 1)])
+
+
+async def test_counts_obey_every_filter_while_errors_arrive_and_age(world):
+    draw, events = random.Random(1), []
+    choices = {
+        "service": ["a", "b"],
+        "release": ["1", "2"],
+        "environment": ["x", "y"],
+        "machine": ["gpu1", "gpu2"],
+    }
+    for _ in range(120):
+        names = {key: draw.choice(values) for key, values in choices.items()}
+        number, count, ago = draw.randrange(30), draw.randint(1, 9), draw.randrange(20) * HOUR
+        origin = ALICE if names["machine"] == "gpu1" else BOB
+        world.occur(
+            number,
+            count,
+            ago,
+            origin,
+            service=names["service"],
+            releases={names["release"]: count},
+            environments={names["environment"]: count},
+        )
+        events.append((number, count, WINDOW - ago, names))
+        since, hours = WINDOW - draw.randrange(24) * HOUR, draw.choice([0, 3, 12])
+        world.known.ledger.set_lookback(0, since)
+        wanted = {key: draw.choice(values) for key, values in choices.items() if draw.random() < 0.3}
+        expected = Counter()
+        for number, count, at, names in events:
+            if wanted.items() <= names.items() and at >= (NOW - hours * HOUR if hours else since):
+                expected[number] += count
+        assert dict(await world.found(since=f"{hours}h" if hours else "", **wanted)) == expected
+
+
+async def test_output_says_when_a_filter_only_selects_rows(world):
+    world.occur(1, 5, 3 * DAY, releases={"1": 5})
+    world.occur(1, 7, 3 * DAY, BOB, releases={"2": 7})
+    world.age()
+    by_release, by_machine = (
+        await world.page(since="7d", release="2"),
+        await world.page(since="7d", machine="GPU1"),
+    )
+    assert (by_release.occurrences, by_release.exact) == (7, True)
+    assert (by_machine.occurrences, by_machine.exact) == (12, False)
+    assert "only selects" in page_text(by_machine, ErrorFilter())
+    assert await world.found(since="7d", machine="gpu3") == []
+
+
+@pytest.mark.parametrize(
+    ("sort", "first"), [("", 10), ("count", 10), ("trend", 10), ("new", 1), ("last", 1)]
+)
+async def test_pages_list_each_error_once_and_agree_with_the_plain_list(world, monkeypatch, sort, first):
+    monkeypatch.setattr("aggregator.counts.catalog.STEP", 5)
+    for number in range(1, 11):
+        world.occur(number, number, number * HOUR)
+    rows = [
+        row for page in range(1, 5) for row in (await world.page(sort=sort, limit=4, page=page)).rows
+    ]
+    assert (len(rows), rows[0].signature) == (10, name(first))
+    assert list(map(msgspec.json.encode, rows)) == list(
+        map(bytes, await world.queries.errors(ErrorFilter(sort=sort)))
+    )
+    assert "--page 2" in page_text(await world.page(limit=4), ErrorFilter(limit=4))
+
+
+async def test_merged_errors_share_a_row_but_not_in_the_plain_list(world):
+    world.occur(1, 2, service="a")
+    world.occur(2, 5, service="b")
+    world.decide("merge", merge_subject(name(1), name(2)), True)
+    [row] = (await world.page()).rows
+    assert (row.signature, row.members, row.matched, sum(row.trend)) == (name(2), 2, 7, 7)
+    assert row.services == {"a": 2, "b": 5}
+    assert len(await world.queries.errors(ErrorFilter(sort="count"))) == 2
+
+
+async def test_states_select_rows(tmp_path):
+    queries = Queries(some_view(tmp_path).services)
+    for state, numbers in {"unmuted": [2, 3, 1], "muted": [4], "due,filed": [2, 3], "new": [1]}.items():
+        page = await queries.search(ErrorFilter(state=state))
+        assert [row.signature for row in page.rows] == list(map(name, numbers))
+
+
+async def test_bad_filters_are_refused_with_a_reason(world):
+    for since in ("yesterday", "-1d", "nan", "9999d"):
+        with pytest.raises(BadFilterError, match="such as 1h"):
+            await world.page(since=since)
+    with pytest.raises(BadFilterError, match="at most 12"):
+        await world.page(text="a " * 13)
+
+
+async def test_show_has_hours_days_shares_and_history(world):
+    world.occur(1, 10, 3 * DAY, releases={"2.0": 10})
+    world.occur(1, 30, HOUR, BOB, releases={"2.1": 30}, environments={"production": 30})
+    world.keep(1, encode(ErrorRecord(message="```\n# Heading")))
+    world.decide("mute", name(1), {"until": "forever"})
+    world.age()
+    detail = await world.queries.show(name(1))
+    assert (detail.hours.counts, detail.days.counts[-4:]) == ([0] * 22 + [30, 0], [10, 0, 0, 30])
+    assert [each.text for each in detail.events] == [
+        "First seen in release 2.0",
+        "Seen in release 2.1",
+        "Last seen",
+    ]
+    assert [(each.kind, each.machine) for each in detail.decisions] == [("mute", "gpu2")]
+    for text in (detail_text(detail), error_markdown(detail)):
+        assert "gpu2: 30 (75%), gpu1: 10 (25%)" in text
+        assert "production: 30 (75%)" in text
+    assert error_markdown(detail).endswith("# Heading\n````")

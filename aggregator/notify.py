@@ -21,10 +21,13 @@ from aggregator.counts.history import DAY
 from aggregator.counts.writer import OVERFLOW
 from aggregator.issues.due import Knowledge, known_total
 from aggregator.issues.election import LASTING, ranked
+from aggregator.issues.outages import FEWEST
+from aggregator.issues.periods import TOGETHER
 from aggregator.issues.task import Outcome
 from aggregator.reason import Reason
 from aggregator.redact import redact_strictly, redact_text
 from aggregator.state import canonical
+from aggregator.state.outages import all_outages, is_outage, members_of, outage_of
 from aggregator.steps import Slowly
 from aggregator.text import one_line, plain, plural, rfc3339, truncate
 
@@ -91,7 +94,7 @@ def notification(events: list[Event], omitted: int, node: str, fleet: str, now: 
 
 
 def new_error(group: str, known: Knowledge, repository: str, now: float) -> Slowly[Event]:
-    """The first occurrence of an error."""
+    """The first occurrence of an error, or the beginning of an outage."""
     if group.startswith(OVERFLOW):
         text = "too many different errors: the rest are counted together"
         if repository:
@@ -99,7 +102,11 @@ def new_error(group: str, known: Knowledge, repository: str, now: float) -> Slow
         return Event(
             kind=BREAKER, at=rfc3339(now), text=text, reason=Reason.OVERFLOW.name, repository=repository
         )
-    event = Event(kind=FIRST, at=rfc3339(now), text="new error", repository=repository, group=group)
+    text = "new error"
+    if is_outage(group):
+        errors = sum(not cover.until for cover in members_of(known.shared, group).values())
+        text = f"{plural(errors, 'error')} with one cause"
+    event = Event(kind=FIRST, at=rfc3339(now), text=text, repository=repository, group=group)
     return (yield from _describe(event, known))
 
 
@@ -155,12 +162,16 @@ FRESH = 600.0  # seconds; an error that another part of the fleet counted earlie
 
 
 class NewErrors:
-    """Finds errors that occurred for the first time. The first call of `take` only learns which errors are old."""
+    """Finds errors that occurred for the first time. The first call of `take` only learns which errors are old.
+
+    Of the errors that begin together with one cause, only four are news. After them, their outage is.
+    """
 
     def __init__(self, known: Knowledge, window: int) -> None:
         self._known, self._window = known, window
         self._seen: set[str] | None = None
         self._since = 0.0  # Unix seconds; errors that began earlier are not new
+        self._causes: dict[str, list[float]] = {}  # when each had its last new errors
 
     def reset(self) -> None:
         """Learn again which errors are old."""
@@ -173,23 +184,40 @@ class NewErrors:
         only errors that began after its start.
         """
         groups = set(self._known.ledger.groups())
+        for outage, members in all_outages(self._known.shared).items():
+            if not all(cover.until for cover in members.values()):
+                groups.add(outage)
         if self._seen is None:
             self._seen, self._since = groups, 0.0 if settled else now
         if not settled:
             return []
         new, since = groups - self._seen, self._since
         self._seen, self._since = groups, 0.0
+        self._causes = {cause: at for cause, at in self._causes.items() if now - at[-1] <= TOGETHER}
         found: list[str] = []
         for group in sorted(new):
             yield
-            if (yield from self._is_new(group, since, now)):
+            if (yield from self._is_new(group, since, now)) and self._count_cause(group, now) < FEWEST:
                 found.append(group)
         return found
 
+    def _count_cause(self, group: str, now: float) -> int:
+        """Count a new error. Returns how many its cause had in the last quarter of an hour."""
+        ledger = self._known.ledger
+        tallies = (tally for each in ledger.signatures_of(group) for _, tally in ledger.tallies(each))
+        cause = next((tally.cause for tally in tallies if tally.cause), "")
+        if not cause:
+            return 1
+        self._causes[cause] = [*self._causes.get(cause, ()), now][-FEWEST:]
+        return sum(now - at <= TOGETHER for at in self._causes[cause])
+
     def _is_new(self, group: str, since: float, now: float) -> Slowly[bool]:
         ledger, history, shared = self._known
+        if is_outage(group):
+            lasting = [cover.since for cover in members_of(shared, group).values() if not cover.until]
+            return bool(lasting) and min(lasting) >= max(int(since), now - TOGETHER - FRESH)
         is_old = history.signatures_of(group) and not group.startswith(OVERFLOW)  # each storm is news
-        if is_old or canonical(shared, group) != group:
+        if is_old or canonical(shared, group) != group or outage_of(shared, group):
             return False
         signatures = ledger.signatures_of(group)
         windows = [key.window for each in signatures for key, _ in ledger.tallies(each)]

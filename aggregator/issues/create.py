@@ -24,7 +24,6 @@ from msgspec.structs import replace
 from aggregator.github import (
     AdvanceClaim,
     Claim,
-    Compute,
     CreateClaim,
     CreateIssue,
     Elapsed,
@@ -33,18 +32,16 @@ from aggregator.github import (
     NotSent,
     ReadClaim,
     ReadIssue,
-    ReadSample,
     Rejected,
     SaveFact,
     Steps,
     Unsure,
     ask,
 )
-from aggregator.issues import render
+from aggregator.issues.compose import compose
 from aggregator.issues.listing import OwnIssue, Work, close_duplicate, is_about, read_own_issue
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome, RetryState
 from aggregator.reason import Reason
-from aggregator.records.record import ErrorRecord
 from aggregator.state import Fact, IssueState
 
 GONE = frozenset({Reason.GONE, Reason.TRANSFERRED})  # about one number, not about others
@@ -98,7 +95,7 @@ def claim_and_create(work: Work, head: Claim | None, floor: int | None = None) -
     task = work.task
     if not work.listed.has_room(task):
         return task.outcome("waiting", Reason.CAP_REACHED)
-    sample = yield from ask(ReadSample(task.bundle.total))
+    post = yield from compose(task.bundle, work.settings, task.now, work.listed.other_titles(task))
     if floor is None:
         floor = yield from work.listed.highest_number(task.repository)
     started = yield from ask(Elapsed())
@@ -107,7 +104,7 @@ def claim_and_create(work: Work, head: Claim | None, floor: int | None = None) -
         return task.outcome("waiting", Reason.CLAIMED_BY_OTHER, again=work.settings.takeover_age)
     if won.nonce != task.nonce or won.state != "creating":  # there was a claim
         return (yield from continue_from(work, won))
-    return (yield from create(work, won, started, sample))
+    return (yield from create(work, won, started, post))
 
 
 def claim_for(task: FilingTask, settings: FilingSettings, head: Claim | None, floor: int) -> Claim:
@@ -151,16 +148,12 @@ def win(claim: Claim, retry: RetryState) -> Steps[Claim | None]:
         raise NotSent(failure.reason, failure.text) from failure
 
 
-def create(work: Work, claim: Claim, started: float, sample: ErrorRecord | None) -> Steps[Outcome]:
+def create(work: Work, claim: Claim, started: float, post: CreateIssue) -> Steps[Outcome]:
     """Create the issue under a claim that this process has just won, with one POST.
 
     `started`: elapsed seconds before the claim was sent.
     """
     task, retry, settings, listed = work
-    # Signing and redacting a crafted sample take up to a second.
-    title = yield from ask(Compute(lambda: render.title(task.bundle, sample, settings)))
-    body = yield from ask(Compute(lambda: render.body(task.bundle, sample, settings, task.now)))
-    post = CreateIssue(task.repository, title, body, render.labels(task.bundle, settings))
     elapsed = yield from ask(Elapsed())
     if elapsed - started > settings.create_deadline:
         yield from release(claim, task.now)
@@ -168,7 +161,7 @@ def create(work: Work, claim: Claim, started: float, sample: ErrorRecord | None)
     retry.observe(claim.sha, elapsed)
     retry.unsent = ""
     retry.posted_at = listed.clock
-    retry.posted = 0
+    retry.posted, retry.title = 0, post.title
     try:
         issue = yield from ask(post)
     except Unsure as failure:  # the claim stays at *creating*, so nobody creates before the takeover age
@@ -177,7 +170,7 @@ def create(work: Work, claim: Claim, started: float, sample: ErrorRecord | None)
             "waiting", Reason.OUTCOME_UNKNOWN, again=settings.takeover_age, text=failure.text
         )
     except (NotSent, Rejected):
-        retry.unsent, retry.posted_at = claim.nonce, None
+        retry.unsent, retry.posted_at, retry.title = claim.nonce, None, ""
         yield from release(claim, task.now)
         raise
     retry.unrecorded = retry.posted = issue.number

@@ -113,6 +113,12 @@ class IssueList:
         last_day = sum(self.clock - time < DAY for time in times)
         return last_hour < caps.hour and last_day < caps.day
 
+    def other_titles(self, task: FilingTask) -> set[str]:
+        """The titles of our issues about other errors. Closed ones count, because they may be reopened."""
+        own = {found.issue.number for found in self._about(task)}
+        titles = {self.by_number[number].title for number in self._created.keys() - own}
+        return titles | {retry.title for group, retry in self._retries.items() if group != task.group}
+
     def highest_number(self, repository: str) -> Steps[int]:
         """Every issue that this run creates has a higher number. One request per run."""
         if self._highest is None:

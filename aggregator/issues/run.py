@@ -85,7 +85,7 @@ def forget(retries: MutableMapping[str, RetryState], listed: IssueList) -> None:
     for group, retry in list(retries.items()):
         shown = any(found.generation >= retry.generation for found in listed.by_group.get(group, []))
         if retry.posted_at is not None and (shown or listed.clock - retry.posted_at >= DAY):
-            retry.posted_at, retry.posted = None, 0
+            retry.posted_at, retry.posted, retry.title = None, 0, ""
         if retry == RetryState(retry.generation):
             del retries[group]
 

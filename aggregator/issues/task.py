@@ -112,6 +112,7 @@ class RetryState:
     # when an issue was created that the list may not show yet, on GitHub's clock
     posted_at: float | None = None
     posted: int = 0  # number of that issue, if the answer arrived
+    title: str = ""  # of that issue
     # elapsed seconds when GitHub did not show the known issue for the first time
     missing_at: float | None = None
     unrecorded: int = 0  # number of an issue that its claim does not name yet

@@ -23,6 +23,7 @@ from aggregator.pulls.fixers import FIXERS
 from aggregator.pulls.restraint import records
 from aggregator.reason import Reason
 from aggregator.state import generation_of, issue_subject, joined, machine_name, merge_subject
+from aggregator.state.outages import is_outage
 from aggregator.text import rfc3339
 from node.api.error_index import ErrorIndex, UnknownNameError
 from node.api.queries import NoFleetError, summary_of
@@ -109,6 +110,10 @@ class Commands:
 
     def _merge(self, group: str, other: str) -> list[Change]:
         """If one error is muted, the merged one is, too. A mute without a condition wins."""
+        if is_outage(group) or is_outage(other):
+            raise BadRequestError(
+                "an outage cannot be merged: errors with its cause join it by themselves"
+            )
         if other in joined(self._state, group):
             raise BadRequestError("these two errors are already merged")
         changes: list[Change] = [("merge", merge_subject(group, other), True)]

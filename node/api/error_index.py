@@ -10,11 +10,12 @@ from aggregator import limits
 from aggregator.counts.writer import OVERFLOW_NAME
 from aggregator.github import STOP
 from aggregator.issues import schedule
-from aggregator.issues.due import Policy, Verdict, filed_number, judge
+from aggregator.issues.due import Policy, Verdict, filed_number, find_issue, judge
 from aggregator.issues.election import LASTING
 from aggregator.issues.task import Outcome
 from aggregator.reason import Reason
-from aggregator.state import FactKey, canonical, is_stopped
+from aggregator.state import FactKey, canonical, generation_of, is_stopped, issue_subject
+from aggregator.state.outages import all_outages, cover_of, outage_of
 from aggregator.steps import Slowly
 from node.api.schemas import IssueRef
 from node.api.services import Services
@@ -49,6 +50,7 @@ class ErrorIndex:
             raise UnknownNameError(f"the name {name} is too short: {SEE_NAMES}")
         found = ledger.groups_with([each for each in ledger.signatures() if each.startswith(name)])
         found |= {group for group in ledger.groups() if group.startswith(name)}
+        found |= {outage for outage in all_outages(self.known.shared) if outage.startswith(name)}
         if not found:
             for group in history.groups():
                 names = (group, *history.signatures_of(group))
@@ -68,11 +70,19 @@ class ErrorIndex:
         verdicts = yield from judge(group, self.known, self.policy)
         return [self._with_outcome(group, verdict) for verdict in verdicts]
 
+    def outage_of(self, group: str, repository: str) -> str:
+        """The outage that stands for a canonical group; empty if it is muted or has an issue of its own."""
+        shared = self.known.shared
+        outage = outage_of(shared, group)
+        if not outage or shared.value("mute", group) or generation_of(shared, group, repository):
+            return ""
+        return "" if filed_number(group, repository, shared) else outage
+
     def issues_of(self, group: str, repositories: Iterable[str]) -> list[IssueRef]:
         """The issues of a canonical group in these repositories."""
         found: list[IssueRef] = []
         for repository in repositories:
-            number = filed_number(group, repository, self.known.shared)
+            number = find_issue(group, repository, self.known.shared)
             if number:
                 found.append(IssueRef(repository, number, self.issue_url(repository, number)))
         return found
@@ -106,13 +116,31 @@ class ErrorIndex:
         groups = self.known.ledger.frequent_groups(
             [min(lowest, policy.by_severity.get(severity, lowest)) for severity in limits.SEVERITIES]
         )
-        for kind in schedule.DECIDING:
+        for kind in (*schedule.DECIDING, "outage"):
             for decision in state.decisions(kind):
                 groups.update(decision.subject.split(" "))
         return groups | {OVERFLOW_NAME}
 
+    def _as_part_of_outage(self, group: str, repository: str) -> Verdict:
+        """A covered error shows the state of its outage. To judge that for each of its errors would take too long."""
+        shared = self.known.shared
+        outage, cover = outage_of(shared, group), cover_of(shared, group)
+        if never := shared.value("suppress", issue_subject(outage, repository)):
+            return Verdict("refused", Reason.__members__.get(never, Reason.DROPPED), repository)
+        if shared.value("mute", outage):
+            return Verdict("muted", Reason.OUTAGE, repository)
+        if filed_number(outage, repository, shared):
+            return Verdict("filed", Reason.OUTAGE, repository)
+        if cover and cover.since <= (shared.value("forget", outage) or 0):
+            return Verdict("refused", Reason.DROPPED, repository)
+        if not repository:
+            return Verdict("refused", Reason.NO_ROUTE)
+        return self._with_outcome(outage, Verdict("due", Reason.OUTAGE, repository))
+
     def _with_outcome(self, group: str, verdict: Verdict) -> Verdict:
         """The verdict, with the reason why the issue was not created or updated, or cannot be."""
+        if verdict.state == "covered":
+            return self._as_part_of_outage(group, verdict.repository)
         if verdict.state == "due" and not self._context.settings.config.filing.is_on:
             return verdict._replace(reason=Reason.FILING_OFF)
         outcome = self._issues.outcomes.get((verdict.repository, group))

@@ -1,12 +1,11 @@
 """Queries about GitHub: issues, what waits for one, pull requests, and the audit log."""
 
+import contextlib
 from collections import Counter
-
-import trio
 
 from aggregator import limits
 from aggregator.counts.tally import Total
-from aggregator.issues import render
+from aggregator.issues.compose import compose
 from aggregator.issues.due import (
     Verdict,
     bundle,
@@ -28,6 +27,7 @@ from node.api.schemas import (
     Summary,
 )
 from node.clock import run_in_slices
+from node.store import StoreError
 from node.store.store import read_audit_log
 
 ACTIONS = {"due": "create", "waiting": "create", "filed": "update"}  # on GitHub, by state
@@ -94,12 +94,15 @@ class IssueQueries(Reader):
 
     async def dry_run(self) -> Summary:
         """The issues that a run of filing would create now. Sends no request."""
+        with contextlib.suppress(StoreError):
+            await self._issues.outages.cover_new_errors()
         due = await run_in_slices(self._find_due())
         groups = await run_in_slices(canonical_names(self._state, self._known.ledger.groups()))
-        now, most = self._clock.now(), self._settings.config.filing.issues_per_hour
+        now, caps = self._clock.now(), self._issues.filing_settings.caps
         planned: list[Planned] = []
         by_repository = Counter[str]()
-        for key, verdict, _ in due:
+        for key, verdict, total in due:
+            most = caps.for_severity(total.severity if total else 0).hour
             has_room = verdict.state in ("due", "waiting") and by_repository[key.repository] < most
             if has_room and (plan := await self._plan(key.group, verdict)):
                 planned.append(plan)
@@ -117,6 +120,7 @@ class IssueQueries(Reader):
         """The issue about one error as it would be created now. Raises `UnknownNameError`."""
         group = self._errors.canonical(self._errors.find(name))
         verdicts = await run_in_slices(self._errors.judge(group))
+        group = self._errors.outage_of(group, verdicts[0].repository) or group
         plan = await self._plan(group, verdicts[0])
         if plan is None:
             raise UnknownNameError(f"{name}: the node no longer has data for this error")
@@ -129,14 +133,14 @@ class IssueQueries(Reader):
         made = await run_in_slices(bundle(group, verdict.repository, since, self._known, policy))
         if made is None:
             return None
-        sample = await self._issues.read_sample(made.total)
+        post = await self._issues.performer.run_locally(compose(made, settings, now))
         return Planned(
             group=group,
             repository=made.repository,
             action=ACTIONS.get(verdict.state, ""),
-            title=render.title(made, sample, settings),
-            labels=list(render.labels(made, settings)),
-            body=await trio.to_thread.run_sync(render.body, made, sample, settings, now),
+            title=post.title,
+            labels=list(post.labels),
+            body=post.body,
             state=verdict.state,
             reason=verdict.reason.name,
         )

@@ -29,6 +29,7 @@ from aggregator.records.record import (
 )
 from aggregator.records.severity import severity_of
 from aggregator.signature import sign_in_steps
+from aggregator.signature.cause import find_cause
 from aggregator.steps import Slowly, finish
 from aggregator.text import UNREADABLE
 from node.clock import Slice
@@ -185,6 +186,7 @@ class KnownErrors:
             record = replace(record, context={}, logs=[])  # they may be large, and the record may wait
             yield
             signed = yield from sign_in_steps(record)
+            cause = yield from find_cause(record)
         except BadRecord:
             raise
         except Exception as error:  # one record must not end the counting of all others
@@ -202,6 +204,8 @@ class KnownErrors:
             user=user,
             release=counted_name(sent.release),
             environment=counted_name(sent.environment),
+            cause=cause.hash,
+            ended=record.ended,
         )
         return KnownError(template, self._reservoir_of((signed.name, template.service, user)))
 

@@ -10,6 +10,7 @@ In a fleet, only one node files for a repository. The others watch the work that
 the next one files at once. Watching costs no request.
 """
 
+import contextlib
 from collections import Counter, defaultdict
 from collections.abc import Callable, Sequence
 from functools import partial
@@ -21,7 +22,7 @@ import trio
 
 from aggregator.cluster.presence import pulse_of
 from aggregator.counts.tally import Total
-from aggregator.issues.due import Knowledge, filed_number, find_not_planned
+from aggregator.issues.due import Knowledge, find_issue, find_not_planned
 from aggregator.issues.run import FilingRun, run
 from aggregator.issues.schedule import Place, Schedule, Tick, canonical_names, end_mutes, next_run
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome, RetryState
@@ -31,6 +32,7 @@ from aggregator.state import canonical, is_stopped
 from node.clock import run_in_slices
 from node.config.live import issue_address, settings_of
 from node.context import Context
+from node.jobs.outages import OutageService
 from node.jobs.perform import Performer, SampleReader, draw_nonce
 from node.jobs.perform import drive as drive
 from node.store import StoreError
@@ -95,6 +97,7 @@ class IssueService:
     ) -> None:
         self.github = github
         self.performer = Performer(context, state, others.read_sample)
+        self.outages = OutageService(context, known, state)
         self.last: BundleResult | None = None
         self.outcome_counts = Counter[str]()  # since the start, by name of the reason
         self._context = context
@@ -132,7 +135,7 @@ class IssueService:
         """The issue of a group for this service. Programs print it when they report the error."""
         shared, settings = self._known.shared, self._context.settings
         repository = settings.policy.repository_of(service)
-        number = filed_number(canonical(shared, group), repository, shared)
+        number = find_issue(canonical(shared, group), repository, shared)
         return issue_address(settings.config, repository, number) if number else None
 
     async def run(self) -> None:
@@ -155,6 +158,7 @@ class IssueService:
     async def bundle(self) -> BundleResult:
         """Record what is due, and file it. Raises `StoreError`."""
         async with self._bundling:
+            await self.outages.review()
             calls = self.github.statistics.calls
             settings = self._context.settings
             now = self._context.clock.now()
@@ -162,6 +166,7 @@ class IssueService:
                 now, settings.policy, settings.config.filing.issues_per_day, draw_nonce
             )
             try:
+                await self.outages.cover_new_errors()  # those that arrived during the review
                 for key, fact in await run_in_slices(self._schedule.newly_due(tick)):
                     await self._state.put_fact(key, fact)
                 self._schedule.on_committed(tick)
@@ -270,6 +275,8 @@ class IssueService:
             await trio.sleep(
                 min(left + AFTER_TICK, pulse_of(self._context.settings.config.filing.takeover_age))
             )
+            with contextlib.suppress(StoreError):  # the next tick reports it
+                await self.outages.cover_new_errors()
             if self._context.settings.config.bundle.interval < interval:
                 return
             taken = [each for each in self._schedule.left() if self.why_not(each) is None]

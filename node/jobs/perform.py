@@ -49,7 +49,11 @@ class Performer:
         """Run a procedure to its end. Raises the failures that it does not handle, and `StoreError`."""
         return await drive(steps, partial(self.perform, github))
 
-    async def perform(self, github: "GitHub", call: Call[Any]) -> Any:
+    async def run_locally(self, steps: Steps[T]) -> T:
+        """Run a procedure that sends nothing to GitHub."""
+        return await drive(steps, partial(self.perform, None))
+
+    async def perform(self, github: "GitHub | None", call: Call[Any]) -> Any:
         """Carry out one call of a procedure."""
         match call:
             case Elapsed():
@@ -67,6 +71,8 @@ class Performer:
             case _ if not self._context.settings.config.filing.is_on:
                 raise NotSent(Reason.FILING_OFF)
             case _:
+                if github is None:
+                    raise NotSent(Reason.NO_TOKEN)
                 return await self.perform_outward(github, call)
 
     async def perform_outward(self, github: "GitHub", call: Call[Any]) -> Any:

@@ -11,12 +11,14 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-USAGE = "usage: aggregator exec [--service NAME] -- CMD [ARGUMENT...]"
+USAGE = "usage: aggregator exec [--service NAME] [--severity LEVEL] -- CMD [ARGUMENT...]"
 HELP = f"""{USAGE}
 
 Run CMD, report an error if it fails, and exit with its status.
 
-  --service NAME  the name that errors are reported under (default: the name of CMD)
+  --service NAME    the service of the error (default: the name of CMD)
+  --severity LEVEL  low, medium, high or critical; by default, a critical error
+                    gets its issue after the first failure
 """
 INSTALL = "pip install 'error-aggregator[node]'"
 WRONG_USAGE, NOT_RUNNABLE, NOT_FOUND = 2, 126, 127
@@ -53,7 +55,10 @@ def prefer_installed_modules() -> None:
 
 def execute(arguments: Sequence[str]) -> int:
     """`aggregator exec`: run the command whatever fails here. Returns the exit status."""
-    service, command = None, list(arguments)
+    from aggregator.limits import SEVERITIES
+
+    options: dict[str, str] = {}
+    command = list(arguments)
     while command and command[0].startswith("-"):
         option, _, value = command.pop(0).partition("=")
         if option == "--":
@@ -61,17 +66,20 @@ def execute(arguments: Sequence[str]) -> int:
         if option in ("-h", "--help"):
             sys.stdout.write(HELP)
             return 0
-        if option != "--service" or not (value or command):
-            return _complain(
-                f"unknown option {option}" if option != "--service" else "--service needs a name"
-            )
-        service = value or command.pop(0)
+        if option not in ("--service", "--severity"):
+            return _complain(f"unknown option {option}")
+        if not (value or command):
+            return _complain(f"{option} needs a {'name' if option == '--service' else 'level'}")
+        options[option] = value or command.pop(0)
+    severity = options.get("--severity", "").strip().lower()
+    if severity and severity not in SEVERITIES:
+        return _complain(f"--severity {severity}: expected low, medium, high or critical")
     if not command:
         return _complain("no command was given")
     try:
         from aggregator.client.exec import run
 
-        return run(command, service=service)
+        return run(command, service=options.get("--service"), severity=severity)
     except Exception as error:  # raised only before the command has started
         _tell(f"cannot report errors from this command: {type(error).__name__}: {error}")
         return _replace_process(command)

@@ -10,7 +10,7 @@ ROOT = Path(__file__).parent.parent
 # A package imports only from its own layer and from those above it in this list.
 LAYERS = (
     {"limits", "reason", "text", "steps"},
-    {"redact"},
+    {"redact", "output"},
     {"records", "counts", "state"},
     {"signature", "cluster", "github"},
     {"issues"},
@@ -18,7 +18,8 @@ LAYERS = (
     {"notify"},
 )
 PURE = {
-    "__future__", "aggregator", "ast", "base64", "binascii", "bisect", "collections", "configparser", "dataclasses",
+    "__future__", "aggregator", "ast", "base64", "binascii", "bisect", "codecs",
+    "collections", "configparser", "dataclasses",
     "datetime", "enum", "fnmatch", "functools", "hashlib", "heapq", "hmac", "itertools", "json", "math", "msgspec",
     "re", "shlex", "tomllib", "types", "typing", "urllib.parse",
 }  # fmt: skip
@@ -26,6 +27,7 @@ CLIENT = ("aggregator/client/", "aggregator/__init__.py", "aggregator/__main__.p
 CLIENT_USES = {
     "aggregator.client",
     "aggregator.limits",
+    "aggregator.output",
     "aggregator.redact",
     "aggregator.steps",
     "msgpack",
@@ -96,7 +98,7 @@ def test_domain_imports_only_lower_layers() -> None:
 
 def test_client_imports_only_the_standard_library() -> None:
     for name in files("aggregator"):
-        if name.startswith(CLIENT):
+        if name.startswith((*CLIENT, "aggregator/output/")):
             foreign = {
                 each for each in modules(name) if each.split(".")[0] not in sys.stdlib_module_names
             }

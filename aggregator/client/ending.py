@@ -7,9 +7,14 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import shutil
 import signal
 from itertools import pairwise
+
+from aggregator.output.failure import Failure, read_failure
+from aggregator.output.lines import clean
+from aggregator.output.reason import find_reason
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -18,7 +23,6 @@ if TYPE_CHECKING:
 BY_SIGNAL = 128  # a shell adds the number of a signal to it
 DEPTH = 8  # commands that start each other
 LATER_LINES = 10  # after a shell has named the program that was killed
-MESSAGE_LINES = 20  # before the first frame of JavaScript and Java
 TIMED_OUT = 124  # exit status of `timeout`
 OFTEN_TIMEOUT = "it may have timed out"
 PERHAPS_MEMORY = "the machine may have run out of memory"
@@ -33,11 +37,6 @@ _INTERPRETERS = re.compile(
 # Options of interpreters that another argument belongs to.
 _WITH_VALUE = frozenset(
     "-cp -classpath --class-path -p --module-path -W -X -o -O -r --require -I".split()  # noqa: SIM905
-)
-# One of the first lines of a stack trace, in each language that the node reads.
-_IN_TRACE = re.compile(
-    r"^(?:[ +|]{0,80}(?:Exception Group )?Traceback \(most|  File \"|panic: |fatal error: |thread '|\s{1,40}at \S"
-    r"|\S.{0,1024}?:\d{1,9}:in [`'])"
 )
 # Programs that print a stack trace only about themselves. A shell script may go on after the one of a command.
 _PRINTS_TRACES = re.compile(
@@ -66,28 +65,6 @@ _SIGNALS = {
     signal.SIGQUIT: ("was killed", "quit signal (SIGQUIT)"),
 }
 
-_ESCAPES = re.compile(
-    r"\x1b(?:\[[0-9;?]{0,32}[A-Za-z]|\][^\x07\x1b]{0,256}(?:\x07|\x1b\\)|[()][A-Z0-9])"
-)
-_SAYS_ERROR = re.compile(
-    r"(?i:error|fail|fatal|can(?:no|')t|could ?n[o']t|unable|denied|refused|no such"
-    r"|not (?:found|permitted|allowed|supported|a )|no space|unknown|invalid|illegal|missing|unbound"
-    r"|unexpected|unrecognized|abort|panic|timed out|too (?:many|long|large)|is a directory|read-only|exists"
-    r"|broken pipe|reset by|unreachable|killed|corrupt|violat|exception|exceeded|busy|expired)"
-)
-# These lines only repeat that something failed, or say where to read more.
-_SAYS_LITTLE = re.compile(
-    r"^(?:make(?:\[\d+\])?: (?:\*\*\* \[|Leaving )|npm (?:ERR!|error) (?:A complete log|\s|code |errno |path )"
-    r"|tar: (?:Exiting with failure|Error is not recoverable)|rsync error: .{0,99}see previous errors"
-    r"|error: (?:[Rr]ecipe |aborting due to )|BEGIN failed|dmesg\(1\) may |exit status \d+$|Try '|See '|[Uu]sage: "
-    r"|Node\.js v\d|note: run with |\s{0,20}(?:\d{1,3}: 0x|at |\^)"
-    r"|The error aggregator will attempt|An error occurred and has been automatically|aggregator exec: )"
-)
-# The beginning of a line that is left out: `backup.sh: line 3: `, `curl: (7) `, `ERROR: `.
-_BEFORE = re.compile(
-    r"^(?:\S{1,255}: (?:line )?\d{1,9}: |curl: \(\d{1,3}\) |make: \*\*\* |Caused by: |E: "
-    r"|(?i:\[?(?:error|fatal|critical)\]?:? ))(?=\S)"
-)
 # A shell says so if a signal ended one of its commands.
 _ENDED = re.compile(
     r"^(?:.{0,255}: line \d{1,9}: )?\s{0,9}\d{1,9} (?P<how>Killed|Aborted|Segmentation fault|Bus error)"
@@ -97,7 +74,15 @@ _PLAIN = re.compile(r"^[\w./+\-]{1,255}$")  # a path, a module or a class
 _ASSIGNMENTS = re.compile(
     r"""^(?>(?:\w{1,128}+=(?>(?:"(?>(?:[^"\\]|\\.)*)"|'[^']*+'|\\.|\S)*) ++(?=\S))+)"""
 )  # before a command
-_TIME = re.compile(r"\[?\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d[\d.,]{0,12}(?:Z|[+-]\d\d:?\d\d)?\]?:? ")
+# These commands prepare a job or handle its output.
+_HELPERS = frozenset(
+    """
+    . : [ cat cd chmod date echo exit export false kill logger mkdir printf rm set sleep source tee test touch trap true
+    ulimit umask unset wait
+    """.split()  # noqa: SIM905
+)
+_FOLDER = re.compile(r"^(?:~|\$\w{1,99}|\$\{\w{1,99}\})/")
+_KEYWORDS = ("exec", "command", "if", "then", "else", "do", "{", "!")
 
 
 def name_program(arguments: Sequence[str]) -> str:
@@ -119,19 +104,66 @@ def name_program(arguments: Sequence[str]) -> str:
     return name
 
 
-def find_stack_trace(arguments: Sequence[str], lines: Sequence[str]) -> Sequence[str]:
-    """The end of `lines`, if it may contain the stack trace that says why the command ended.
+def name_job(arguments: Sequence[str]) -> str:
+    """`job.sh` for `sh -c 'cd /srv && ./job.sh | tee log'`: the last script, else the first program. May be empty."""
+    arguments = _leave_out_starters(arguments)
+    texts = [text for option, text in pairwise(arguments) if _RUNS_TEXT.match(option)]
+    if not texts or not arguments[0].endswith(("sh", "flock")):
+        return ""
+    scripts: list[str] = []
+    programs: list[str] = []
+    for words in _split_commands(texts[0]):
+        if _STARTERS.match(words[0]):  # after `cd`, we cannot find the script that it starts
+            found = (
+                n for n, word in enumerate(words) if n and (word.startswith("./") or _is_command(word))
+            )
+            words = words[next(found, 0) :]
+        path = _FOLDER.sub("/", words[0])
+        if os.path.basename(path) in _HELPERS or not _PLAIN.match(path):
+            continue
+        if ("/" in path or _is_command(path)) and (name := name_program(words)):
+            (scripts if "." in name or path.startswith("./") else programs).append(name)
+    return (scripts[-1:] or programs or [""])[0]
 
-    A script may go on after the stack trace of one of its commands, and fail elsewhere.
-    """
-    start = next((number for number, line in enumerate(lines) if _IN_TRACE.match(line)), None)
-    if start is None:
+
+def _split_commands(text: str) -> list[list[str]]:
+    """The words of each command in the text of a shell, without those that run only after a failure."""
+    lexer = shlex.shlex(
+        text.partition("<<")[0].replace("\\\n", " ").replace("\n", "\n;"),
+        posix=True,
+        punctuation_chars=True,
+    )
+    lexer.whitespace_split = True
+    commands: list[list[str]] = [[]]
+    try:
+        for word in lexer:
+            if word and not word.strip(";&|()"):
+                commands.append([":"] if word == "||" else [])
+            elif commands[-1] or not ("=" in word or word in _KEYWORDS):
+                commands[-1].append(word)
+    except ValueError:  # a quotation does not end
+        return []
+    return [words for words in commands if words]
+
+
+def find_stack_trace(arguments: Sequence[str], lines: Sequence[str]) -> Sequence[str]:
+    """The stack trace in standard error that says why the command ended."""
+    return choose_stack_trace(arguments, read_failure(lines))
+
+
+def choose_stack_trace(arguments: Sequence[str], failure: Failure) -> Sequence[str]:
+    """A script may go on after the stack trace of one of its commands, and fail elsewhere."""
+    if failure.trace is None:
         return ()
+    lines = failure.trace.lines
     if not _PRINTS_TRACES.match(os.path.basename(_leave_out_starters(arguments)[0])):
-        speaker = _SPEAKER.match(find_error_line(lines))
-        if speaker and shutil.which(speaker[1]):
+        speaker = _SPEAKER.match(failure.reason)
+        is_quoted = failure.reason in lines and lines[-1].startswith(
+            (" ", "\t", "}")
+        )  # frames follow it
+        if speaker and shutil.which(speaker[1]) and not is_quoted and not failure.trace.source:
             return ()
-    return lines[max(0, start - MESSAGE_LINES) :]
+    return lines
 
 
 def _leave_out_starters(arguments: Sequence[str]) -> Sequence[str]:
@@ -150,16 +182,21 @@ def _is_command(argument: str) -> bool:
 
 
 def describe(
-    name: str, status: int, lines: Sequence[str], ran_out_of_memory: bool = False
+    name: str,
+    status: int,
+    lines: Sequence[str],
+    ran_out_of_memory: bool = False,
+    reason: str | None = None,
 ) -> tuple[str, str]:
     """Type and message of how the program `name` ended. `lines` is the end of what it printed to standard error.
 
-    A negative status is that of a signal. A shell adds 128 to the signal that ended its last command.
+    A negative status is that of a signal. A shell adds 128 to the signal that ended its last command. `reason`
+    replaces the one in `lines`.
     """
     number = -status if status < 0 else status - BY_SIGNAL
     if number == signal.SIGKILL:
         return _describe_killed(name, _find_killed(lines), ran_out_of_memory)
-    said = find_error_line(lines)
+    said = find_error_line(lines) if reason is None else _name_ended(reason)
     if said and status > 0:
         speaker, _, reason = said.partition(": ")
         speaker = os.path.basename(speaker)
@@ -200,15 +237,9 @@ def _name_words(command: str) -> str:
 
 def find_error_line(lines: Sequence[str]) -> str:
     """The last line that says what went wrong, else the last line. Empty if there is none."""
-    last = ""
-    for line in reversed(lines):
-        text = _ESCAPES.sub("", line).strip()
-        if not text or _SAYS_LITTLE.match(text):
-            continue
-        if ended := _ENDED.match(text):
-            return f"{_name_words(ended['command'])}: {ended['how']}"
-        reason = _BEFORE.sub("", _TIME.sub("", text, count=1), count=1)
-        if _SAYS_ERROR.search(text):
-            return reason
-        last = last or reason
-    return last
+    return _name_ended(find_reason([clean(line) for line in lines]).text)
+
+
+def _name_ended(reason: str) -> str:
+    ended = _ENDED.match(reason)
+    return f"{_name_words(ended['command'])}: {ended['how']}" if ended else reason

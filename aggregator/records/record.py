@@ -13,12 +13,13 @@ Programs without `exceptions` can send `stack_trace`, the text that their langua
 import re
 from datetime import UTC, datetime
 from itertools import islice
-from typing import Annotated, Any, Literal, Self
+from typing import Annotated, Any, Literal, NamedTuple, Self
 
 import msgspec
 from msgspec.structs import replace
 
 from aggregator import limits
+from aggregator.output.raised import flatten
 from aggregator.text import UNREADABLE, brief
 
 Severity = Literal["low", "medium", "high", "critical"]
@@ -248,11 +249,29 @@ def _limit_keys(part: msgspec.Raw, levels: int) -> object:
     return {name: _limit_keys(item, levels - 1) for name, item in items.items()}
 
 
+class StackTrace(NamedTuple):
+    exceptions: list[ExceptionInfo]
+    messages: list[str]  # one for each exception
+
+
+def parse_traceback(text: str) -> StackTrace | None:
+    """The stack trace that ended a program, or None if there is none near the end of `text`."""
+    from aggregator.output.traces import read_text  # slow to load, and most commands do not need it
+
+    raised = read_text(text)
+    if raised is None:
+        return None
+    trace = StackTrace([], [])
+    for each, link, parent in flatten(raised):
+        frames = [Frame(*frame) for frame in each.frames]
+        trace.exceptions.append(ExceptionInfo(each.type, each.module, link, parent, frames))
+        trace.messages.append(each.message)
+    return trace
+
+
 def _read_stack_trace(record: ErrorRecord) -> ErrorRecord:
     """`record` with the exceptions in its stack trace. Their type and message replace those of the record."""
-    from aggregator.records.parse_traceback import parse_traceback  # it needs the types of this module
-
-    text = record.stack_trace[-limits.STACK_TRACE_CHARS :]
+    text = record.stack_trace
     record = replace(record, stack_trace="")
     trace = None if record.exceptions else parse_traceback(text)
     if trace is None:

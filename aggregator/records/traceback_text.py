@@ -6,10 +6,8 @@ The text is as hostile as the record. Redact and escape it before you show it.
 from collections.abc import Iterator
 from typing import Any, cast
 
+from aggregator.output.raised import CAUSE, CONTEXT
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
-
-CAUSE = "The above exception was the direct cause of the following exception:"
-CONTEXT = "During handling of the above exception, another exception occurred:"
 
 
 def trace(record: ErrorRecord) -> str:

@@ -16,6 +16,8 @@ from node.cli.tables import safe
 
 SECONDS = 5.0  # for an answer
 ANSWER_BYTES = 64 * 1024
+LOG_LINES, LOG_CHARS = 50, 500  # so that any log fits into a record
+CUT = " [cut] "
 START = "start a node with `aggregator node`, or specify its socket with AGGREGATOR_SOCKET"
 
 
@@ -37,7 +39,9 @@ def report(
     context: list[str] | None = None,
 ) -> Answer:
     record: dict[str, Any] = {
-        "message": redact_text(read_input() if message == "-" else message)[: limits.MESSAGE_CHARS],
+        **(
+            read_input() if message == "-" else {"message": redact_text(message)[: limits.MESSAGE_CHARS]}
+        ),
         "handled": True,
         "count": count,
         "time": time.time(),
@@ -56,9 +60,31 @@ def report(
     return Answer(reported, safe(f"{reported.signature}: {reported.issue or 'no issue yet'}"))
 
 
-def read_input() -> str:
-    """The beginning of standard input, which may be any bytes."""
-    return sys.stdin.buffer.read(4 * limits.MESSAGE_CHARS).decode(errors="replace").strip()
+def read_input() -> dict[str, Any]:
+    """The fields of a record from the end of standard input: a message, a stack trace or a log."""
+    from aggregator.client.job import prepare_trace, read_outputs
+    from aggregator.output.lines import LINE_BYTES, Tail
+    from aggregator.output.reason import is_log
+
+    tail = Tail()
+    while data := sys.stdin.buffer.read(LINE_BYTES):
+        tail.feed(data)
+    failure = read_outputs(tail.lines())
+    lines = [line for line in failure.logs if line.strip()]
+    if not failure.trace and not is_log(lines):
+        return {"message": _fit(redact_text("\n".join(failure.logs).strip()))}
+    trace = prepare_trace(failure.trace.lines) if failure.trace else ()
+    return {
+        "message": _fit(redact_text(failure.reason or lines[-1])),
+        "stack_trace": "\n".join(map(redact_text, trace)),
+        "logs": [redact_text(line)[:LOG_CHARS] for line in lines[-LOG_LINES:]],
+    }
+
+
+def _fit(message: str) -> str:
+    """A message that is too long loses its middle."""
+    half = (limits.MESSAGE_CHARS - len(CUT)) // 2
+    return message if len(message) <= limits.MESSAGE_CHARS else message[:half] + CUT + message[-half:]
 
 
 def parse_context(pairs: list[str]) -> dict[str, str]:

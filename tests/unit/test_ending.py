@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from aggregator.client.ending import describe, find_error_line, find_stack_trace, name_program
 from aggregator.client.python_names import complete_names
-from aggregator.records.record import ErrorRecord
+from aggregator.records.record import ErrorRecord, parse_traceback
 from aggregator.signature import sign
 
 TRACEBACKS = Path(__file__).parent / "data" / "tracebacks.txt"
@@ -171,7 +171,9 @@ def test_the_stack_traces_of_all_languages_are_sent():
     texts = re.split("^####.*\n####.*\n", TRACEBACKS.read_text(), flags=re.MULTILINE)[1:]
     for text in texts:
         lines = text.splitlines()
-        assert find_stack_trace(["./job"], lines) == lines
+        whole = parse_traceback(text)
+        assert whole
+        assert parse_traceback("\n".join(find_stack_trace(["./job"], lines))) == whole
 
 
 LINES = st.lists(

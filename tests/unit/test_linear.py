@@ -33,6 +33,7 @@ MODULES = modules_of(
     "aggregator.issues",
     "aggregator.text",
     "aggregator.records",
+    "aggregator.output",
     "aggregator.client.ending",
     "aggregator.client.python_names",
 )

@@ -5,11 +5,16 @@
 
 import re
 
-import msgspec
-
 from aggregator import limits
-from aggregator.records.record import Frame, Link
-from aggregator.records.traceback_text import CAUSE, CONTEXT
+from aggregator.output.noise import is_closing, is_other
+from aggregator.output.raised import (
+    CAUSE,
+    CONTEXT,
+    Frame,
+    Link,
+    Raised,
+    split_type,
+)
 
 HEADERS = ("Traceback (most recent call last):", "Exception Group Traceback (most recent call last):")
 _QUOTES = '"""'
@@ -31,9 +36,27 @@ _MARGIN = re.compile(
 _HINT = re.compile(
     r"(?<=[^.])\. Did you forget to import '[\w.]{1,100}'\??$|\. Did you mean: '\w{1,100}'\?(?: Or .{1,200})?$"
 )
-_OTHERS = re.compile(
-    r"^(?:make(?:\[\d+\])?: |npm (?:ERR!|error) |error: [Rr]ecipe |An error occurred and has been automatically "
-    r"|\[?\d{4}-\d\d-\d\d[T ]|\[?\d\d:\d\d:\d\d|\[?(?:DEBUG|INFO|WARNING|ERROR|CRITICAL)\b|\S{1,255}: line \d{1,9}: )"
+# Python goes on after these exceptions. Most come while it shuts down.
+_IGNORED = (
+    "Exception ignored ",
+    "Error in atexit.",
+    "Error in sys.excepthook",
+    "Exception in thread ",
+    "future: <",
+    "handle: <",
+)
+_ONE_LINE_TYPES = (
+    "KeyError",
+    "IndexError",
+    "NameError",
+    "AttributeError",
+    "ZeroDivisionError",
+    "UnboundLocalError",
+)
+_RAISES_TEXT = re.compile(r"""^raise [\w.]{1,99}\((?:"[^"\\]*+"|'[^'\\]*+')\)""")
+_DETAIL = re.compile(
+    r"^(?:\s|[\])}]|\[SQL|\[parameters|\(Background|LINE \d|DETAIL:|HINT:|CONTEXT:"
+    r"|For (?:more|further|debugging) |CUDA kernel |Compile with |Original Traceback)"
 )
 
 
@@ -43,19 +66,9 @@ def is_start(line: str) -> bool:
     return is_header or line.startswith('  File "') or line.endswith("RemoteTraceback: ")
 
 
-def is_other(line: str) -> bool:
-    """Whether another program wrote `line` after a stack trace, for example `make`."""
-    return bool(_OTHERS.match(line))
-
-
-class Raised(msgspec.Struct):
-    """One exception of a traceback. `children` are its causes, contexts and members."""
-
-    type: str = ""
-    module: str = ""
-    message: str = ""
-    frames: list[Frame] = []  # outermost first
-    children: list[tuple[Link, "Raised"]] = []
+def is_ignored(above: str) -> bool:
+    """Whether the traceback below this line did not end its program."""
+    return above.startswith(_IGNORED)
 
 
 class _Chain:
@@ -81,13 +94,13 @@ class _Chain:
                 return False
             self._begin()
         elif self.is_message:
-            if is_other(line) or len(self._lines) == MESSAGE_LINES:
+            if is_other(line) or is_ignored(line) or len(self._lines) == MESSAGE_LINES:
                 return False
             self._lines.append(line)
             self._is_quoted = len(self._lines) == 2 and line == _QUOTES
         elif line.startswith("  "):
             self._read_frame(line)
-        elif line:
+        elif line and not is_other(line):  # another thread may log between two frames
             self.is_message = True
             self._lines = [line]
         return True
@@ -131,15 +144,6 @@ class _Chain:
         self._place = None
 
 
-def split_type(name: str) -> tuple[str, str]:
-    """Module and name of a type. Names of modules do not begin with a capital letter."""
-    parts = name.split(".")
-    start = 0
-    while start < len(parts) - 1 and not parts[start][:1].isupper():
-        start += 1
-    return ".".join(parts[:start]), ".".join(parts[start:])
-
-
 def read_python(lines: list[str], start: int) -> tuple[Raised | None, int]:
     """The exception whose traceback begins at `lines[start]`, and the number of the line after it."""
     chains = [_Chain()]  # of the program, of a member of its group, of a member of that one …
@@ -173,3 +177,23 @@ def _end_members(chains: list[_Chain], level: int) -> None:
     while len(chains) > level:
         member = chains.pop().finish()
         chains[-1].raised.children.append(("member", member))
+
+
+def count_foreign_lines(raised: Raised, is_running: bool) -> int:
+    """How many of the last lines of the message are later output. Python does not mark the end of a message.
+
+    `is_running`: the program went on, so a line belongs to the message only if something shows that.
+    """
+    lines = raised.message.split("\n")
+    source = raised.frames[-1].source if raised.frames else ""
+    is_short = _RAISES_TEXT.match(source) or (
+        raised.type in _ONE_LINE_TYPES and not source.startswith("raise ")
+    )
+    for index in range(1 + source.count("\\n"), len(lines)):
+        line, above = lines[index], lines[index - 1]
+        if not line or _DETAIL.match(line) or above.endswith(":") or not lines[0]:
+            continue
+        is_heading = index + 1 < len(lines) and lines[index + 1].startswith("  ")
+        if is_closing(line) or ((is_running or is_short) and not is_heading):
+            return len(lines) - index
+    return 0

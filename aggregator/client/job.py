@@ -1,0 +1,70 @@
+"""Makes the record of a command that failed. `exec` loads this only after a failure."""
+
+import os
+import signal
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from aggregator.client import api
+from aggregator.client.build import describe_command
+from aggregator.client.capture import Answer
+from aggregator.client.ending import BY_SIGNAL, choose_stack_trace, describe, name_job, name_program
+from aggregator.client.python_names import complete_names
+from aggregator.client.settings import read_variable
+from aggregator.output.failure import Failure, read_failure, read_mixed
+from aggregator.output.traces import shorten
+from aggregator.redact import hide_multiline
+
+
+class Job(NamedTuple):
+    arguments: Sequence[str]
+    status: int  # negative: the signal that ended it
+    seconds: float
+    ran_out_of_memory: bool
+
+    @property
+    def was_killed(self) -> bool:
+        return signal.SIGKILL in (-self.status, self.status - BY_SIGNAL)
+
+
+def read_outputs(errors: Sequence[str], output: Sequence[str] = (), is_mixed: bool = False) -> Failure:
+    # Only some lines are sent, and alone they may not look like a secret.
+    output = hide_multiline(output)
+    return read_mixed(output) if is_mixed else read_failure(hide_multiline(errors), output)
+
+
+def prepare_trace(lines: Sequence[str]) -> list[str]:
+    """A stack trace as a record takes it."""
+    return shorten(complete_names(lines))
+
+
+def report_job(job: Job, failure: Failure, service: str | None, severity: str | None) -> None:
+    arguments = job.arguments
+    service = service or read_variable("AGGREGATOR_SERVICE")
+    name = name_program(arguments) or service or name_job(arguments) or os.path.basename(arguments[0])
+    if api.installed() is None:
+        api.install(service or name.removesuffix(".py"), hooks=())
+    client = api.installed()
+    if client is None:
+        return
+    is_other = service and service not in (name, name.partition(".")[0])
+    speaker = f"{name} ({service})" if is_other else name
+    kind, message = describe(speaker, job.status, failure.logs, job.ran_out_of_memory, failure.reason)
+    has_trace = client.settings.stack_trace and not job.was_killed
+    answer = Answer()
+    id = client.report(
+        message,
+        kind,
+        severity=severity or ("critical" if job.status < 0 or job.was_killed else None),
+        context={
+            **describe_command(arguments),
+            "exit_status": job.status,
+            "seconds": round(job.seconds, 3),
+        },
+        stack_trace=prepare_trace(choose_stack_trace(arguments, failure)) if has_trace else (),
+        logs=failure.logs[-client.settings.log_lines :] if client.settings.log_lines else (),
+        answer=answer,
+        ended=True,
+    )
+    if id:
+        client.print_notice(answer)

@@ -1,0 +1,92 @@
+"""Passes on the outputs of a command, byte for byte and at once, and keeps their ends."""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import os
+import select
+import stat
+import subprocess
+
+from aggregator.output.lines import Tail
+
+READ_BYTES = 64 * 1024
+OUTPUT, ERRORS = 1, 2
+
+
+class Relay:
+    """A terminal stays the standard output of the command.
+
+    If both outputs go to one file or pipe, they share one pipe here too. Two pipes would change their order.
+    """
+
+    def __init__(self) -> None:
+        self.tails = {OUTPUT: Tail(), ERRORS: Tail()}
+        self.write_error = ""  # why standard output is incomplete
+        self.stdout: int | None = None  # the argument for `Popen`
+        self.stderr = subprocess.PIPE
+        with contextlib.suppress(OSError):  # a closed output stays closed
+            output = os.fstat(OUTPUT)
+            self.stdout = None if os.isatty(OUTPUT) else subprocess.PIPE
+            if not stat.S_ISCHR(output.st_mode) and os.path.samestat(output, os.fstat(ERRORS)):
+                self.stderr = subprocess.STDOUT
+
+    @property
+    def is_mixed(self) -> bool:
+        return self.stderr == subprocess.STDOUT
+
+    def run(self, process: subprocess.Popen[bytes]) -> None:
+        """Copy until the command has ended, even if it left a process that keeps a pipe open."""
+        pairs = ((process.stdout, OUTPUT), (process.stderr, ERRORS))
+        pipes = {pipe.fileno(): (pipe, target) for pipe, target in pairs if pipe}
+        poll = select.poll()
+        with contextlib.ExitStack() as stack:
+            for pipe, _ in pipes.values():
+                poll.register(stack.enter_context(pipe), select.POLLIN)
+            with contextlib.suppress(OSError, AttributeError):  # an old kernel: wait for the last writer
+                ended = os.pidfd_open(process.pid)
+                stack.callback(os.close, ended)
+                poll.register(ended, select.POLLIN)
+            # Ask twice, because the command may write and end while one call looks at the descriptors.
+            while (
+                pipes and poll.poll() and (ready := [each for each, _ in poll.poll() if each in pipes])
+            ):
+                for source in ready:
+                    if not self._copy(source, pipes[source][1]):
+                        poll.unregister(source)
+                        pipes.pop(source)[0].close()
+            # Without a reader, the next write would kill the process that was left behind.
+            cat = "/bin/cat" if os.path.exists("/bin/cat") else "cat"
+            for pipe, target in pipes.values():
+                subprocess.Popen(  # noqa: S603
+                    [cat],
+                    stdin=pipe,
+                    stdout=target,
+                    stderr=subprocess.DEVNULL,
+                    cwd="/",
+                    start_new_session=True,
+                )
+
+    def _copy(self, source: int, target: int) -> bool:
+        """Returns False if the pipe must be closed."""
+        data = os.read(source, READ_BYTES)
+        self.tails[target].feed(data)
+        try:
+            write_all(target, data)
+        except OSError as error:
+            if target == ERRORS:  # the command runs on
+                return True
+            if error.errno == errno.EPIPE:  # the command meets a closed pipe, as it would alone
+                return False
+            self.write_error = error.strerror or "write error"
+            return self.is_mixed  # a job need not stop because its log is full
+        return bool(data)
+
+
+def write_all(target: int, data: bytes) -> None:
+    while data:
+        try:
+            data = data[os.write(target, data) :]
+        except BlockingIOError:  # the parent process made it non-blocking
+            select.select((), (target,), ())

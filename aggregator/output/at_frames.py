@@ -1,0 +1,104 @@
+"""Reads the stack traces of JavaScript, Java and .NET: `Type: message`, then lines that begin with `at`."""
+
+import re
+
+from aggregator import limits
+from aggregator.output import dotnet, java, javascript
+from aggregator.output.noise import is_other
+from aggregator.output.raised import AT, BEFORE, Frame, Raised, Read, reverse_frames, split_type
+
+MESSAGE_LINES = 100  # of a message that begins with a type
+
+_HEAD = re.compile(
+    r"^(?P<before>Exception in thread \"[^\"]{0,256}\" |Uncaught |Unhandled exception\. "
+    r"|Caused by: |\s{1,16}\[cause\]: )?"
+    r"(?:<ref \*\d{1,9}> )?"  # Node marks an error that refers to itself
+    r"(?P<type>[A-Za-z_$][\w.$]{0,255})(?: \[\w{1,99}\])?(?::(?: (?P<message>.*)|$)|$)"
+)
+_MORE = re.compile(r"^\s{1,16}\.\.\. (?P<count>\d{1,9}) (?:more|common frames omitted)$")
+_BETWEEN = re.compile(
+    r"^ {0,9}(?:\.\.\. \d{1,9} lines matching cause stack trace|--- End of .{0,99} ---$)"
+)
+# `console.error("Upload failed:", error)` prints the type within a line.
+_WITHIN = re.compile(r"(?<= )[\w.$]{0,99}(?:Error|Exception)(?: \[\w{1,99}\])?: ")
+
+
+def read_at(lines: list[str], head: int, start: int) -> Read:
+    """The error whose message begins at `lines[head]`, and whose first frame is `lines[start]`."""
+    first = raised = _read_head(lines[head:start])
+    outer: list[Frame] = []  # the frames of the exception that `raised` is the cause of
+    is_open = False  # JavaScript prints the properties of an error in braces
+    index = start
+    while index < len(lines):
+        line = lines[index]
+        index += 1
+        found = _HEAD.match(line)
+        if found and (found["before"] or "").endswith(": "):
+            end = index
+            while end < len(lines) and not _ends_message(lines[end]) and end - index < BEFORE:
+                end += 1
+            cause = _read_head(lines[index - 1 : end])
+            raised.children.append(("cause", cause))
+            outer, raised, index = raised.frames, cause, end
+        elif more := _MORE.match(line):
+            shared = min(int(more["count"]), limits.FRAMES - len(raised.frames))
+            raised.frames += outer[len(outer) - shared :] if 0 < shared <= len(outer) else []
+        elif _BETWEEN.match(line):
+            continue
+        elif AT.match(line):
+            frame = java.read_frame(line) or javascript.read_frame(line) or dotnet.read_frame(line)
+            raised.frames += [frame] if frame else []
+            is_open = is_open or line.endswith(" {")
+        elif line == "}" and is_open:
+            break
+        elif is_other(line) or not (
+            is_open or line.startswith("\t")
+        ):  # Java indents suppressed exceptions
+            index -= 1
+            break
+    if first.type == "SyntaxError":
+        first.frames = javascript.find_shown_line(lines[max(0, head - BEFORE) : head]) or first.frames
+    reverse_frames(first)
+    return first, index
+
+
+def _ends_message(line: str) -> bool:
+    return bool(AT.match(line) or _MORE.match(line))
+
+
+def find_head(lines: list[str], first: int, frame: int) -> int:
+    """The number of the line, from `first` on, in which the message before a frame begins."""
+    begin = frame
+    while begin > max(first, frame - MESSAGE_LINES) and not is_other(lines[begin]):
+        begin -= 1
+    typed = [(index, found) for index in range(begin, frame) if (found := _HEAD.match(lines[index]))]
+    sure = [index for index, found in typed if found["before"] or _is_type(found["type"])]
+    # A message may have empty lines, but more often they separate it from earlier output.
+    gap = max((index for index in range(begin, frame) if not lines[index].strip()), default=-1)
+    near = range(max(begin, gap + 1, frame - BEFORE), frame)
+    choices = (
+        [index for index in sure if index in near]
+        or [index for index in near[-1:] if _WITHIN.search(lines[index])]
+        or sure[-1:]
+        or [index for index, found in typed if index in near and found["type"][0].isupper()]
+        or [index for index, found in typed if any(map(javascript.is_pointer, lines[index - 2 : index]))]
+    )
+    return choices[0] if choices else max(near.start, frame - 1)
+
+
+def _is_type(name: str) -> bool:
+    last = name.rpartition(".")[2]
+    return last.endswith(("Error", "Exception", "Throwable", "Rejection")) or (
+        last != name and last[:1].isupper()
+    )
+
+
+def _read_head(lines: list[str]) -> Raised:
+    found = _HEAD.match(lines[0]) if lines else None
+    if lines and not (found and _is_type(found["type"])) and (within := _WITHIN.search(lines[0])):
+        found = _HEAD.match(lines[0][within.start() :])
+    if not found:
+        return Raised("Error", "", "\n".join(lines))
+    module, type = split_type(found["type"].replace("$", "."))
+    message = "\n".join([found["message"] or "", *lines[1:]])
+    return Raised(type, module, message.strip())

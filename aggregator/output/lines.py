@@ -1,0 +1,97 @@
+"""Turns the bytes of a command into the lines that a terminal would show, in bounded memory."""
+
+import codecs
+import re
+
+LINE_BYTES = 64 * 1024  # the rest of a line is dropped; a line of JSON may hold a whole stack trace
+TAIL_BYTES = 512 * 1024  # Java prints 1,024 frames for each exception
+TAIL_LINES = 5_000
+
+_UTF16 = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
+_ESCAPES = re.compile(
+    r"\x1b(?:\[[0-9;:?]{0,64}[A-Za-z]|\][^\x07\x1b]{0,1024}(?:\x07|\x1b\\)|[()][A-Z0-9])"
+)
+_BAR = re.compile(r"\d ?%|\d/\d|(?:it|B)/s|^\W*+$")
+_AFTER_BAR = re.compile(r"^[^|]{0,99}%\|[^|]{0,300}\|[^\]]{0,200}\](?=\S)")  # tqdm does not end its line
+
+
+def clean(line: str) -> str:
+    """`line` without colours, and without the progress bars that it has overwritten."""
+    if "\x1b" in line:
+        line = _ESCAPES.sub("", line)
+    if "\r" in line:
+        parts = line.rstrip("\r").split("\r")
+        line = (
+            parts[-1] if parts[-1].strip() else next((p for p in parts[::-1] if not _BAR.search(p)), "")
+        )
+    if "%|" in line:
+        line = _AFTER_BAR.sub("", line)
+    return line.removeprefix("\ufeff")
+
+
+class LineSplitter:
+    """Returns one clean line for each `\\n`. It reads UTF-8, UTF-16 with a BOM, and any other line as Latin-1."""
+
+    def __init__(self) -> None:
+        self._rest = b""
+        self._is_first = True
+        self._wide: codecs.IncrementalDecoder | None = None
+
+    def feed(self, data: bytes) -> list[str]:
+        """The lines that `data` completes."""
+        if self._is_first and len(self._rest) + len(data) >= 2:
+            data, self._rest, self._is_first = self._rest + data, b"", False
+            if data.startswith(_UTF16):
+                self._wide = codecs.getincrementaldecoder("utf-16")("replace")
+        if self._wide:
+            data = self._wide.decode(data).encode()
+        *lines, rest = (self._rest + data).split(b"\n")
+        self._rest = _cut(rest)
+        return [_decode(line) for line in lines]
+
+    def close(self) -> list[str]:
+        """The last line, if no `\\n` ended it."""
+        rest, self._rest = self._rest, b""
+        return [_decode(rest)] if rest else []
+
+
+def _cut(line: bytes) -> bytes:
+    if len(line) <= LINE_BYTES:
+        return line
+    return line[line.rfind(b"\r", 0, -1) + 1 :][:LINE_BYTES]
+
+
+def _decode(line: bytes) -> str:
+    line = _cut(line)
+    try:
+        return clean(line.decode())
+    except UnicodeDecodeError:
+        is_utf8 = not line.decode(errors="ignore").isascii()  # with a broken character
+        return clean(line.decode("utf-8" if is_utf8 else "latin-1", "replace"))
+
+
+class Tail:
+    """The end of an output. It is decoded only when somebody asks for the lines."""
+
+    def __init__(self) -> None:
+        self._start = b""
+        self._data = bytearray()
+        self._is_cut = False
+
+    def feed(self, data: bytes) -> None:
+        self._start += data[: 2 - len(self._start)]
+        self._data += data
+        if (extra := (len(self._data) - TAIL_BYTES) // 2 * 2) > 0:  # even, for UTF-16
+            del self._data[:extra]
+            self._is_cut = True
+
+    def lines(self) -> list[str]:
+        splitter = LineSplitter()
+        if self._is_cut and self._start in _UTF16:
+            splitter.feed(self._start)
+        lines: list[str] = []
+        for start in range(0, len(self._data), LINE_BYTES):
+            lines = lines[-TAIL_LINES:] + splitter.feed(bytes(self._data[start : start + LINE_BYTES]))
+        lines += splitter.close()
+        # Half a line may hold half a secret, which redaction does not recognise.
+        return (lines[1:] if self._is_cut and len(lines) > 1 else lines)[-TAIL_LINES:]

@@ -60,6 +60,10 @@ class Event(msgspec.Struct, frozen=True, kw_only=True):
     severity: str = ""
     count: int = 0  # occurrences within the lookback; for failure and breaker the errors that wait
     services: list[str] = []  # the most frequent ones
+    root: str = ""  # the old name of `group`
+
+    def __post_init__(self) -> None:
+        msgspec.structs.force_setattr(self, "root", self.group)
 
 
 class Notification(msgspec.Struct, frozen=True, kw_only=True):
@@ -71,6 +75,7 @@ class Notification(msgspec.Struct, frozen=True, kw_only=True):
     at: str  # RFC 3339
     events: list[Event]
     omitted: int = 0  # further events that found no room
+    format: int = 1
 
 
 class News(NamedTuple):

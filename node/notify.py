@@ -191,6 +191,7 @@ class Notifier:
         # by target: why the last notification did not arrive, or an empty text
         self.last: dict[str, str] = {}
         self.waiting: list[Event] = []
+        self.events = Counter[str]()  # by kind
         self.dropped = 0  # events that found no room
         self._omitted = 0  # the same, since the last notification
         self._places = Counter[int]()  # new errors in `waiting`, by the user who reported them
@@ -333,6 +334,7 @@ class Notifier:
         """Queue an event. If the queue is full, new errors give way to all others. `user`: who reported a new error."""
         if not self.targets or event.kind not in self._context.settings.config.notify.events:
             return
+        self.events[event.kind] += 1
         if user is not None:
             self._places[user] += 1
             if self._places[user] > ROOM_OF_USER:

@@ -113,8 +113,8 @@ class Client:
     def issues(self) -> list[IssueRow]:
         return self._ask("GET", "issues", list[IssueRow])
 
-    def stats(self) -> Stats:
-        return self._ask("GET", "stats", Stats)
+    def stats(self, *, brief: bool = False) -> Stats:
+        return self._ask("GET", "stats?brief=1" if brief else "stats", Stats, seconds=LIST_SECONDS)
 
     def decide(self, decision: DecisionRequest) -> Ruled:
         return self._ask("POST", "decisions", Ruled, decision)

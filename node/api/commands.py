@@ -240,7 +240,8 @@ class Commands:
             raise NoFleetError
         key, unconfirmed = await self._services.cluster.rotation.rotate(request.now)
         machines = [machine_name(self._state, peer) for peer in unconfirmed]
-        return Rotated(key.generation, rfc3339(key.starts), unconfirmed, machines)
+        told = sorted(set(self._services.cluster.neighbours()).difference(unconfirmed))
+        return Rotated(key.generation, rfc3339(key.starts), unconfirmed, machines, told=told)
 
 
 def _names(member: Member) -> tuple[str, str]:

@@ -83,7 +83,8 @@ class ErrorIndex:
         found: list[IssueRef] = []
         for repository in repositories:
             number = find_issue(group, repository, self.known.shared)
-            if number:
+            listed = [(each.repository.lower(), each.number) for each in found]
+            if number and (repository.lower(), number) not in listed:
                 found.append(IssueRef(repository, number, self.issue_url(repository, number)))
         return found
 

@@ -232,10 +232,10 @@ class ErrorQueries(Reader):
             rows.append(replace(row, title=total.title) if total else row)
         return rows
 
-    async def stats(self) -> Stats:
+    async def stats(self, brief: bool = False) -> Stats:
         severities = self._known.ledger.severities()
         top = await self.errors(ErrorFilter(limit=TOP))
-        return Stats(
+        stats = Stats(
             signatures=self._known.ledger.count_signatures(),
             occurrences=sum(severities),
             by_severity=dict(zip(limits.SEVERITIES, severities, strict=True)),
@@ -243,6 +243,25 @@ class ErrorQueries(Reader):
             top=[msgspec.json.decode(row, type=ErrorRow) for row in top],
             actions=await self._store.read(count_actions),
         )
+        return stats if brief else await run_in_slices(self._complete(stats))
+
+    def _complete(self, stats: Stats) -> Slowly[Stats]:
+        """`stats` with the fields that take a look at every error."""
+        ledger, notable = self._known.ledger, self._errors.notable()
+        states: dict[str, str] = {}  # by canonical group
+        by_state, total = Counter[str](), 0
+        for signature in ledger.signatures():
+            yield
+            if signature not in ledger:  # it has left the lookback meanwhile
+                continue
+            total += sum(tally.count for _, tally in ledger.all_tallies(signature))
+            total += sum(day.count for _, day in self._known.history.days(signature))
+            group = self._errors.canonical(ledger.group_of(signature))
+            if group not in states:
+                verdicts = (yield from self._errors.judge(group)) if group in notable else RARE
+                states[group] = verdicts[0].state
+            by_state[states[group]] += 1
+        return replace(stats, roots=len(states), total=total, by_state=dict(by_state))
 
     def _count_services(self) -> Slowly[dict[str, int]]:
         """Occurrences by service, the most frequent first."""

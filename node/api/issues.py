@@ -13,7 +13,7 @@ from aggregator.issues.due import (
 )
 from aggregator.issues.schedule import Waiting, canonical_names, in_turns, waiting
 from aggregator.pulls.restraint import records
-from aggregator.state import FactKey
+from aggregator.state import Fact, FactKey
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
 from node.api.error_index import UnknownNameError
@@ -37,13 +37,11 @@ Due = tuple[FactKey, Verdict, Total | None]
 class IssueQueries(Reader):
     async def issues(self) -> list[IssueRow]:
         rows = await run_in_slices(self._find_issues())
-        return sorted(rows, key=lambda row: (row.repository, row.number))
+        return sorted(rows, key=lambda row: (row.repository.lower(), row.number))
 
     def _find_issues(self) -> Slowly[list[IssueRow]]:
         rows: list[IssueRow] = []
-        for key, fact in list(self._state.facts()):
-            if not fact.number:
-                continue
+        for key, fact in self._find_filed():
             yield
             group = self._errors.canonical(key.group)
             accepts = self._errors.policy.routed_to(key.repository)
@@ -60,6 +58,17 @@ class IssueQueries(Reader):
             )
             rows.append(row)
         return rows
+
+    def _find_filed(self) -> list[tuple[FactKey, Fact]]:
+        """The facts with an issue. Machines may spell a repository in different case; this one's spelling wins."""
+        policy = self._errors.policy
+        spelling = {each.lower(): each for each in (policy.repository, *policy.routes.values())}
+        filed: dict[tuple[str, str, int], tuple[FactKey, Fact]] = {}
+        for key, fact in self._state.facts():
+            if fact.number:
+                place = spelling.setdefault(key.repository.lower(), key.repository)
+                filed[place, key.group, fact.number] = key._replace(repository=place), fact
+        return list(filed.values())
 
     async def bundles(self) -> list[BundleRow]:
         """The errors that are due and have no issue, in the order of filing."""

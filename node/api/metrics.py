@@ -18,6 +18,7 @@ from prometheus_client.registry import Collector
 from aggregator import __version__
 from node.api.services import Services
 from node.http_server import BadRequest, HttpServer, Request, Response
+from node.identity import remedy_for_copy
 from node.store import StoreError
 
 PORT_CONNECTIONS = 8
@@ -36,21 +37,36 @@ class Kind(NamedTuple):
 METRICS: Mapping[str, Kind] = {
     # reports of programs
     "records": Kind("counter", "Records that programs reported."),
+    "records_repeated": Kind("counter", "Records that came again and were not counted again."),
     "records_refused": Kind("counter", "Records that the node refused.", ("service", "reason")),
     "errors_dropped": Kind("counter", "Errors that programs dropped: queue full or node down.", ("service",)),
     "connections": Kind("counter", "Connections to the ingest socket."),
     "connections_ended": Kind("counter", "Connections closed by the node.", ("reason",)),
+    "datagrams": Kind("counter", "Datagrams received."),
+    "spool_files": Kind("counter", "Spool files read."),
+    "spool_files_refused": Kind("counter", "Spool files removed as invalid."),
+    "batches": Kind("counter", "Batches of records stored."),
     "batches_failed": Kind("counter", "Batches of records that the node could not store. Clients send them again."),
     "sessions": Kind("gauge", "Client sessions in memory."),
     "errors": Kind("gauge", "Different errors that occurred within the lookback."),
+    "signatures": Kind("gauge", "The old name of `errors`."),
+    "roots": Kind("gauge", "Groups that occurred within the lookback."),
+    "pages": Kind("gauge", "Pages of counts from all nodes."),
+    "commits": Kind("counter", "Database transactions."),
     "database_bytes": Kind("gauge", "Used database space in bytes."),
     # the other nodes
     "members": Kind("gauge", "Nodes in the fleet by state: here, away, left or unknown.", ("state",)),
     "links": Kind("gauge", "Connections to other nodes."),
+    "dials": Kind("counter", "Attempts to connect to a node: reached or failed.", ("outcome",)),
+    "network_rebuilt": Kind("counter", "Restarts of the network stack."),
+    "copied": Kind("gauge", "1 if another machine has used this node's key."),
+    "settled": Kind("gauge", "1 if this node knows the fleet well enough to create issues."),
     "lag_seconds": Kind("gauge", "Longest time since the node was last in sync with one of its neighbours."),
     "gossip_messages": Kind("counter", "Gossip messages, sent or received.", ("direction",)),
     "gossip_bytes": Kind("counter", "Bytes of gossip that the node sent."),
     "gossip_lost": Kind("counter", "Messages lost because an incoming or outgoing queue was full.", ("place",)),
+    "sync_exchanges": Kind("counter", "Syncs: compared, answered, unreachable or nonsense.", ("outcome",)),
+    "sync_pages": Kind("counter", "Pages fetched from neighbours."),
     "sync_bytes": Kind("counter", "Bytes that the node fetched from neighbours because gossip had lost them."),
     "refused": Kind("counter", "Messages from other nodes that this node refused.", ("reason",)),
     # filing
@@ -61,10 +77,13 @@ METRICS: Mapping[str, Kind] = {
     "bundle_time_seconds": Kind("gauge", "Unix time of the last check for errors that need an issue, or 0."),
     "claims": Kind("counter", "Claim attempts by result.", ("outcome",)),
     "github_calls": Kind("counter", "Calls to GitHub."),
+    "github_writes": Kind("counter", "Attempts to write to GitHub.", ("action", "outcome")),
+    "github_waiting_seconds": Kind("gauge", "Time until GitHub's rate limit allows calls again."),
     "github_failures": Kind("counter", "Failed calls to GitHub.", ("kind",)),
     "github_remaining": Kind("gauge", "Calls remaining in GitHub's rate limit.", ("resource",)),
     "github_limit": Kind("gauge", "GitHub's rate limit.", ("resource",)),
     # notifications
+    "events": Kind("counter", "Events for notifications.", ("kind",)),
     "events_dropped": Kind("counter", "Events left out of a full notification."),
     "notifications": Kind("counter", "Notifications by result.", ("target", "outcome")),
     # this node
@@ -83,6 +102,13 @@ ENDED = {
     "slow": "slow",
     "storage": "storage",
     "ended": "sent",
+}
+# Counter of sync: value of the label `outcome` of `sync_exchanges`.
+EXCHANGES = {
+    "compared": "compared",
+    "answered": "answered",
+    "unanswered": "unreachable",
+    "bad_answers": "nonsense",
 }
 
 
@@ -136,8 +162,15 @@ class Metrics:
         """The text that Prometheus reads."""
         services, families = self._services, Families()
         add = families.add
-        add("errors", services.known.ledger.count_signatures())
-        add("database_bytes", await services.context.store.size())
+        ledger, store = services.known.ledger, services.context.store
+        for name in ("errors", "signatures"):
+            add(name, ledger.count_signatures())
+        add("roots", len(ledger.groups()))
+        add("pages", sum(1 for _ in ledger.pages()))
+        add("commits", store.commits)
+        add("copied", bool(remedy_for_copy(store.path.parent)))
+        add("settled", services.cluster.election.is_synced() if services.cluster else True)
+        add("database_bytes", await store.size())
         add("loop_delay_seconds", services.loop.worst)
         add("tasks", trio.lowlevel.current_statistics().tasks_living)
         add("threads", threading.active_count())
@@ -151,7 +184,16 @@ class Metrics:
 
     def _add_ingest(self, add: Add) -> None:
         counters = self._services.ingest.statistics()
-        for name in ("records", "connections", "sessions"):
+        for name in (
+            "records",
+            "records_repeated",
+            "connections",
+            "datagrams",
+            "spool_files",
+            "spool_files_refused",
+            "batches",
+            "sessions",
+        ):
             add(name, counters[name])
         add("batches_failed", counters["failed_batches"])
         add("queue_length", counters["records_waiting"], "ingest")
@@ -178,6 +220,12 @@ class Metrics:
         add("gossip_bytes", cluster.gossip.bytes_sent)
         add("gossip_lost", network.dropped, "neighbour")
         add("gossip_lost", network.overflowed, "inbox")
+        add("dials", network.dials["reached"], "reached")
+        add("dials", network.dials["failed"], "failed")
+        add("network_rebuilt", network.rebuilt)
+        for name, outcome in EXCHANGES.items():
+            add("sync_exchanges", cluster.sync.counts[name], outcome)
+        add("sync_pages", cluster.sync.counts["pages"])
         add("sync_bytes", cluster.sync.counts["bytes"])
         for name, count in cluster.refused().items():
             add("refused", count, name)
@@ -197,8 +245,11 @@ class Metrics:
         for reason, count in unfiled.items():
             add("unfiled", count, reason)
         add("bundle_time_seconds", issues.last.at if issues.last else 0.0)
+        elapsed = self._services.context.clock.elapsed()
+        add("github_waiting_seconds", max(statistics.limited_until - elapsed, 0.0))
         add("github_calls", statistics.calls)
         for (action, outcome), count in statistics.writes.items():
+            add("github_writes", count, action, outcome)
             if action == "create claim":
                 add("claims", count, outcome)
         for kind, count in statistics.failures.items():
@@ -211,5 +262,7 @@ class Metrics:
         notifier = self._services.notifier
         for (target, outcome), count in notifier.sent.items():
             add("notifications", count, target, outcome)
+        for kind, count in notifier.events.items():
+            add("events", count, kind)
         add("events_dropped", notifier.dropped)
         add("queue_length", len(notifier.waiting), "notify")

@@ -9,6 +9,7 @@ from typing import Annotated, Any, Literal
 import msgspec
 
 from aggregator import limits
+from node.upgrade.fields import OldGroup, OldRotated, OldRow, OldRuled, OldRunner
 
 
 class ErrorFilter(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -64,7 +65,7 @@ class IssueRef(msgspec.Struct, frozen=True):
     url: str
 
 
-class ErrorRow(msgspec.Struct, frozen=True, kw_only=True):
+class ErrorRow(OldRow, msgspec.Struct, frozen=True, kw_only=True):
     """One error. Counts are those of the lookback; `total` includes the days before."""
 
     signature: str
@@ -152,7 +153,7 @@ class DecisionRow(msgspec.Struct, frozen=True):
     title: str = ""  # of the error that it is about
 
 
-class Detail(msgspec.Struct, frozen=True):
+class Detail(OldRow, msgspec.Struct, frozen=True):
     """All that is known about one error."""
 
     group: str  # canonical
@@ -170,7 +171,7 @@ class Detail(msgspec.Struct, frozen=True):
     titles: dict[str, str] = {}  # of the `related` groups
 
 
-class BundleRow(msgspec.Struct, frozen=True, kw_only=True):
+class BundleRow(OldRow, msgspec.Struct, frozen=True, kw_only=True):
     """One error that is due and has no issue."""
 
     group: str
@@ -183,7 +184,7 @@ class BundleRow(msgspec.Struct, frozen=True, kw_only=True):
     reason: str
 
 
-class IssueRow(msgspec.Struct, frozen=True):
+class IssueRow(OldRow, msgspec.Struct, frozen=True):
     repository: str
     number: int
     url: str
@@ -227,7 +228,7 @@ class Panic(msgspec.Struct, frozen=True):
     end: bool = False
 
 
-class Planned(msgspec.Struct, frozen=True):
+class Planned(OldGroup, msgspec.Struct, frozen=True):
     """The text of an issue."""
 
     group: str
@@ -266,6 +267,10 @@ class Stats(msgspec.Struct, frozen=True, kw_only=True):
     by_service: dict[str, int]  # occurrences
     top: list[ErrorRow]
     actions: dict[str, int]  # decisions of operators, by action
+    # These take a look at every error, so `?brief=1` leaves them empty.
+    roots: int = 0  # groups; merged errors count once
+    total: int = 0  # occurrences of these errors, including the days before
+    by_state: dict[str, int] = {}  # errors
 
 
 # The node
@@ -373,7 +378,7 @@ class PeerRow(msgspec.Struct, frozen=True, kw_only=True):
     reason: str  # why its messages do not count
 
 
-class Runner(msgspec.Struct, frozen=True, kw_only=True):
+class Runner(OldRunner, msgspec.Struct, frozen=True, kw_only=True):
     """One node, with regard to one repository."""
 
     peer: str
@@ -394,7 +399,7 @@ class Leading(msgspec.Struct, frozen=True, kw_only=True):
 # Results of commands
 
 
-class Ruled(msgspec.Struct, frozen=True):
+class Ruled(OldRuled, msgspec.Struct, frozen=True):
     """A decision that was stored."""
 
     action: str
@@ -421,7 +426,7 @@ class Banned(msgspec.Struct, frozen=True, kw_only=True):
     since: str  # later counts of these members are ignored; empty: the ban was lifted
 
 
-class Rotated(msgspec.Struct, frozen=True):
+class Rotated(OldRotated, msgspec.Struct, frozen=True):
     """The newest network key."""
 
     generation: int

@@ -85,7 +85,7 @@ def control_application(queries: Queries, commands: Commands, metrics: Metrics) 
         ("GET", "pulls"): lambda _: queries.pulls(),
         ("GET", "actions"): lambda _: queries.actions(),
         ("POST", "panic"): _with_body(Panic, commands.panic),
-        ("GET", "stats"): lambda _: queries.stats(),
+        ("GET", "stats"): lambda request: queries.stats(bool(request.query_params.get("brief"))),
         ("GET", "notify"): lambda _: queries.notifications(),
         ("GET", "peers"): lambda _: queries.peers(),
         ("GET", "leader"): lambda _: queries.leader(),

@@ -28,6 +28,7 @@ from node.api.schemas import (
 )
 from node.clock import run_in_slices
 from node.identity import COPIED, remedy_for_copy
+from node.upgrade.fields import with_old_keys
 
 if TYPE_CHECKING:
     from node.ingest.batcher import Loss
@@ -110,7 +111,7 @@ class StatusQueries(Reader):
                 *([cluster.network.trouble] if cluster and cluster.network.trouble else []),
                 *self._warn_of_overflow(),
             ],
-            gossip=cluster.statistics() if cluster else {},
+            gossip=with_old_keys(cluster.statistics()) if cluster else {},
             filing=Filing(
                 enabled=config.filing.is_on,
                 paused=config.filing.paused,

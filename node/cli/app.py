@@ -13,6 +13,8 @@ from typing import Any, NoReturn
 
 from aggregator import __version__, limits
 from node.cli.command import USAGE, Cli, execute
+from node.cli.encoding import escape_output
+from node.upgrade.commands import current_arguments, explain_retired
 
 STATES = ("new", "due", "waiting", "filed", "muted", "refused")
 JSON_LINES = "a name from `aggregator errors` (default: read errors as JSON lines from standard input)"
@@ -28,7 +30,8 @@ class Verb(argparse.ArgumentParser):
     def text(self, name: str, text: str, **options: Any) -> None:
         """An option or argument that is a text; empty by default."""
         options.setdefault("default", "")
-        self.add_argument(name, type=readable, help=text, **options)
+        options.setdefault("type", readable)
+        self.add_argument(name, help=text, **options)
 
     def flag(self, name: str, text: str) -> None:
         self.add_argument(name, action="store_true", help=text)
@@ -43,7 +46,9 @@ class Verb(argparse.ArgumentParser):
 
     def choice(self, name: str, text: str, choices: Sequence[str]) -> None:
         metavar = name.removeprefix("--").upper()
-        self.text(name, f"{text}: {', '.join(choices)}", choices=choices, metavar=metavar)
+        self.text(
+            name, f"{text}: {', '.join(choices)}", choices=choices, metavar=metavar, type=str.lower
+        )
 
     def places(self, default: str | None = argparse.SUPPRESS) -> None:
         """These options may stand before or after the verb."""
@@ -235,6 +240,7 @@ def add_fleet(verbs: Verbs) -> None:
     verbs.title("Connect machines")
     verb = verbs.add("init", "init.init", "set up this machine as the first in a new fleet")
     verb.text("--name", "the name of the fleet (default: the name of this machine)")
+    verb.text("--window", "the period by which the fleet counts (default: 15m)", metavar="TIME")
     verb = verbs.add("invite", "invite.invite", "print an invitation for another machine")
     verb.text(
         "--expires",
@@ -303,14 +309,17 @@ def readable(text: str) -> str:
 
 
 def main() -> NoReturn:
+    escape_output()
     parser = make_parser()
     if not sys.argv[1:]:
         parser.print_help()
         sys.exit(USAGE)
-    options = vars(parser.parse_args())
+    if retired := explain_retired(sys.argv[1:]):
+        parser.exit(USAGE, f"aggregator: {retired}\n")
+    options = vars(parser.parse_args(current_arguments(sys.argv[1:])))
     verb = find(options.pop("run"))
-    cli = Cli(options.pop("config"), options.pop("socket"))
     as_json = options.pop("as_json", False)
+    cli = Cli(options.pop("config"), options.pop("socket"), for_people=not as_json)
     watch = options.pop("watch", False)
     sys.exit(execute(verb, cli, options, as_json, watch))
 

@@ -49,6 +49,7 @@ class Cli:
     socket: Path | None = None
     environment: Mapping[str, str] = field(default_factory=lambda: dict(os.environ))
     may_create: bool = False  # the configuration file, if it does not exist
+    for_people: bool = False  # the answer is printed as text, not as JSON
     as_json: bool = False  # the answer is printed as JSON
 
     @cached_property

@@ -182,7 +182,7 @@ def error_text(row: ErrorRow) -> str:
 
 
 def stats(cli: Cli) -> Answer:
-    return Answer(cli.node.stats(), stats_text)
+    return Answer(cli.node.stats(brief=cli.for_people), stats_text)
 
 
 def stats_text(found: Stats) -> str:

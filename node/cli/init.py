@@ -9,13 +9,14 @@ import msgspec
 
 from node import identity
 from node.api.client import Unreachable, connect
-from node.cli.command import Answer, Cli, Problem, become_owner
+from node.cli.command import Answer, Cli, Problem, Usage, become_owner
 from node.cli.settings import target
 from node.cli.tables import fields
 from node.cluster import fleet_file
 from node.cluster.join import make_fleet
 from node.config.edit import replace, sample
 from node.config.load import SYSTEM_FILE
+from node.config.values import SECONDS, parse_units
 from node.identity import MARKER_KEY
 
 FOR_ROOT = """\
@@ -37,19 +38,18 @@ class Made(msgspec.Struct, frozen=True):
     running: bool  # a node runs here, and must be restarted
 
 
-def init(cli: Cli, name: str = "") -> Answer:
+def init(cli: Cli, name: str = "", window: str = "") -> Answer:
     """Create what is missing. Existing files stay as they are."""
     cli = cli.for_writing()
     directory, config = cli.places.directory, target(cli)
     become_owner(directory)
-    window = int(cli.loaded.config.bundle.window)
-    files = (directory, *(directory / each for each in FILES), config)
-    missing = [each for each in files if not each.exists()]
+    seconds = parse_window(window) if window else int(cli.loaded.config.bundle.window)
+    missing = find_missing(directory, config)
     make_directory(directory)
     node = identity.load_or_make(directory / fleet_file.NODE_KEY)
     fleet = fleet_file.load_fleet(directory, node.peer)
     fleet = fleet or make_fleet(
-        directory, node, (name or socket.gethostname())[:64], window, time.time()
+        directory, node, (name or socket.gethostname())[:64], seconds, time.time()
     )
     make_config(config)
     created = [str(each) for each in missing if each.exists()]
@@ -65,6 +65,19 @@ def init(cli: Cli, name: str = "") -> Answer:
         running,
     )
     return Answer(made, made_text)
+
+
+def parse_window(text: str) -> int:
+    seconds = parse_units(text, SECONDS)
+    if not 1 <= seconds <= SECONDS["d"]:
+        raise Usage('--window: expected a duration from "1s" to "24h", such as "15m"')
+    return int(seconds)
+
+
+def find_missing(directory: Path, config: Path) -> list[Path]:
+    """The files of a node that do not exist yet."""
+    files = (directory, *(directory / each for each in FILES), config)
+    return [each for each in files if not each.exists()]
 
 
 def make_directory(path: Path) -> None:

@@ -15,7 +15,7 @@ import trio
 from aggregator.cluster.invitation import PREFIX, BadToken, Token, key_in_use, read_token
 from aggregator.cluster.membership import Member
 from node.cli.command import Answer, Cli, Problem, Usage, become_owner
-from node.cli.init import is_running, make_config, make_directory
+from node.cli.init import find_missing, is_running, make_config, make_directory
 from node.cli.invite import is_node_address
 from node.cli.settings import target
 from node.cli.tables import fields
@@ -51,6 +51,7 @@ class Joined(msgspec.Struct, frozen=True):
     window: float  # seconds
     directory: str
     config: str
+    made: list[str]  # the new files
     addresses: list[Tested]
     running: bool  # a node runs here, and must be restarted
     member_before: bool
@@ -58,13 +59,14 @@ class Joined(msgspec.Struct, frozen=True):
 
 
 def join(cli: Cli, arguments: list[str] | None = None, untested: bool = False) -> Answer:
-    if arguments and arguments != ["-"]:
+    if arguments:
         raise Usage(EXPOSED)
     cli = cli.for_writing()
     directory, config = cli.places.directory, target(cli)
     become_owner(directory)
     token = parse_invitation(ask_terminal() if sys.stdin.isatty() else read_input())
     before = check_joinable(directory, token, time.time())
+    missing = find_missing(directory, config)
     make_directory(directory)
     node = load_or_make(directory / NODE_KEY)
     tested = trio.run(test_addresses, token, node)
@@ -83,6 +85,7 @@ def join(cli: Cli, arguments: list[str] | None = None, untested: bool = False) -
         window=fleet.length,
         directory=str(directory),
         config=str(config),
+        made=[str(each) for each in missing if each.exists()],
         addresses=tested,
         running=is_running(cli),
         member_before=before is not None,
@@ -92,7 +95,8 @@ def join(cli: Cli, arguments: list[str] | None = None, untested: bool = False) -
 
 
 def read_input() -> str:
-    data = sys.stdin.buffer.read(INPUT_BYTES + 1)
+    given = getattr(sys.stdin, "buffer", sys.stdin).read(INPUT_BYTES + 1)
+    data = given.encode() if isinstance(given, str) else given
     if len(data) > INPUT_BYTES:
         raise Problem(f"standard input has more than {INPUT_BYTES:,} bytes: give only the invitation")
     text = decode_file(data, "replace").replace("\0", "")  # UTF-16 without a mark

@@ -30,11 +30,12 @@ from node.cli.command import PROBLEM, Answer, Cli, Usage
 from node.cli.operate import planned_text
 from node.cli.tables import fields
 from node.config.live import policy_of, settings_of
+from node.upgrade.fields import OldExplained
 
 LINE_BYTES = 4 * limits.FRAME_BYTES  # JSON is longer than the form that a node accepts
 
 
-class Explained(msgspec.Struct, frozen=True, kw_only=True):
+class Explained(OldExplained, msgspec.Struct, frozen=True, kw_only=True):
     """How a record got its name. `decision` is empty if no node was asked."""
 
     signature: str = ""

@@ -253,5 +253,6 @@ def make_network(membership: Membership, config: Config, now: float) -> Network:
         announce=network.announce,
         seeds=tuple(dict.fromkeys(map(str, (*network.seeds, *file.seeds)))),
         mdns=network.mdns,
+        max_links=network.max_links,
     )
     return Network(settings, identity.private_bytes(), directory / "addresses.json")

@@ -76,6 +76,7 @@ class Sync:
     async def handle(self, peer: str, request: bytes) -> bytes:
         """Answer a member. Raises ValueError if it cannot be understood."""
         question = _questions.decode(request)
+        self.counts["answered"] += 1
         if isinstance(question, Compare):
             self._on_question(peer, question)
         replica = self._replica
@@ -126,6 +127,7 @@ class Sync:
                 remedy="the node fetches it again in a few seconds",
             )
         else:
+            self.counts["compared"] += 1
             self.counts["pages"] += len(pulled.pages)
             if validated.complete:
                 self._on_complete(peer, began)

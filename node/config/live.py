@@ -13,13 +13,15 @@ DEADLINES_WITHIN_TAKEOVER = 3  # a node gives its claim up long before another m
 
 def policy_of(config: Config) -> Policy:
     """When an error is due, and which repository gets its issue."""
-    bundle = config.bundle
+    bundle, github = config.bundle, config.github
+    # GitHub ignores case, so each repository gets one spelling
+    spelling = {each.lower(): each for each in (*sorted(github.routes.values()), github.repository)}
     return Policy(
         threshold=bundle.threshold,
         by_severity=bundle.thresholds,
         by_service={counted_name(name): threshold for name, threshold in bundle.services.items()},
-        repository=config.github.repository,
-        routes={counted_name(name): repository for name, repository in config.github.routes.items()},
+        repository=github.repository,
+        routes={counted_name(name): spelling[place.lower()] for name, place in github.routes.items()},
         lookback=bundle.lookback,
     )
 

@@ -50,6 +50,7 @@ class Node(Struct, frozen=True):
         "Where the node keeps its key and database. Empty: /var/lib/error-aggregator for root and for the service, "
         "else $XDG_STATE_HOME/error-aggregator.",
     ] = ""
+    service_default: Annotated[Text, "The service of errors that name none."] = ""
 
 
 class Ingest(Struct, frozen=True):
@@ -294,6 +295,7 @@ class Network(Struct, frozen=True):
         'Nodes to contact first, such as "/ip4/192.0.2.1/tcp/4718/p2p/12D3KooW…", besides those in the invitation.',
     ] = ()
     mdns: Annotated[bool, "Look for nodes on the local network."] = False
+    max_links: Annotated[int, Meta(ge=2, le=32), "Maximum connections to other nodes, 2 to 32."] = 16
 
 
 class Config(Struct, frozen=True):

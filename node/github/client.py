@@ -53,6 +53,7 @@ class GitHubStatistics:
     """Counted since the node started. Repeated tries of one read count once."""
 
     calls: int = 0
+    limited_until: float = 0.0  # elapsed time at which the last rate limit ends
     # by action and result
     writes: Counter[tuple[str, str]] = field(default_factory=Counter[tuple[str, str]])
     failures: Counter[str] = field(default_factory=Counter[str])  # by kind: not_sent, unsure, rejected
@@ -165,6 +166,7 @@ class GitHubClient:
                 self._limits_in_a_row[resource] += 1
                 failure.retry_after = min(failure.retry_after * 2**doublings, LONGEST_WAIT)
                 self._limited_until[resource] = self._clock.elapsed() + failure.retry_after
+                self.statistics.limited_until = max(self._limited_until.values())
             raise failure from None  # the original holds the request with its headers
         finally:
             remaining, limit = self._github.requester.rate_limiting

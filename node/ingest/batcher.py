@@ -119,7 +119,9 @@ class Batch:
 class Batcher:
     """Takes records, commits batches and answers clients. Use `run`."""
 
-    def __init__(self, store: Store, counts: CountStore, clock: Clock, client: ClientSettings) -> None:
+    def __init__(
+        self, store: Store, counts: CountStore, clock: Clock, client: ClientSettings, service: str = ""
+    ) -> None:
         self.batch = Batch(1)
         self.sessions = Sessions(store)
         self.sampler = Sampler(counts, client)
@@ -133,7 +135,8 @@ class Batcher:
         self._day = 0
         self._counts = counts
         self._clock = clock
-        self._known = KnownErrors()
+        self._service = service  # of records that name none
+        self._known = KnownErrors(self._service)
         self._committing: Batch | None = None
         self._changed = trio.Event()
         self.begin_round()
@@ -145,7 +148,7 @@ class Batcher:
         day = int(self._now // DAY)
         if day != self._day:  # each day has its own samples
             self._day = day
-            self._known = KnownErrors()
+            self._known = KnownErrors(self._service)
 
     def take(
         self, sent: Sent, frame: memoryview, json: bool, sender: dict[str, Any], time: Slice
@@ -261,6 +264,7 @@ class Batcher:
                     for session, following in batch.sessions.items()
                 }
                 await self._counts.count([error.seen() for error in batch.errors], marks, samples)
+                self.counters["batches"] += 1
             else:
                 await trio.lowlevel.checkpoint()
             self.counters["acknowledged"] += batch.records
@@ -280,7 +284,7 @@ class Batcher:
         self.counters["records"] += grown.records
         self.counters["not_stored"] += batch.records + grown.records
         self.counters["failed_batches"] += 1
-        self._known = KnownErrors()  # the old ones name samples that are lost
+        self._known = KnownErrors(self._service)  # the old ones name samples that are lost
         for session in (*batch.sessions, *grown.sessions):
             self.sessions.take_back(session)
         for client in {**batch.replies, **grown.replies}:

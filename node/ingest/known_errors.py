@@ -127,7 +127,8 @@ class KnownError(msgspec.Struct, eq=False, gc=False):
 class KnownErrors:
     """Two generations of errors. When the young one is full, the old one is forgotten."""
 
-    def __init__(self) -> None:
+    def __init__(self, service: str = "") -> None:
+        self._service = service  # of records that name none
         self._young: dict[Hashable, KnownError] = {}
         self._old: dict[Hashable, KnownError] = {}
         self._unfinished: dict[int, dict[Hashable, Slowly[KnownError]]] = {}  # by user
@@ -200,7 +201,7 @@ class KnownErrors:
             first=0.0,
             last=0.0,
             severity=limits.SEVERITIES.index(severity),
-            service=counted_name(sent.service),
+            service=counted_name(sent.service or self._service),
             user=user,
             release=counted_name(sent.release),
             environment=counted_name(sent.environment),

@@ -329,6 +329,7 @@ class Receiver:
             size, ancillary, flags, _ = self._datagrams.socket.recvmsg_into([room], ANCILLARY_BYTES)
         except BlockingIOError:
             return None
+        self._batcher.counters["datagrams"] += 1
         return Datagram(
             room[:size], room[0] == BRACE, peer_in(ancillary), bool(flags & socket.MSG_TRUNC)
         )

@@ -187,6 +187,7 @@ class RecordStream:
         """Whether a record is taken though its number is not the next one. A lower number is acknowledged again."""
         if seq and 0 < seq < session.next:
             self._last = seq
+            self._batcher.counters["records_repeated"] += 1
             return False
         if seq and self._only_writer and session.next < seq < limits.SEQUENCE:
             session.next = seq

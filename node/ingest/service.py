@@ -37,7 +37,7 @@ class IngestService:
         clock: Clock,
         issue_url: IssueUrl,
     ) -> None:
-        self.batcher = Batcher(store, counts, clock, config.client)
+        self.batcher = Batcher(store, counts, clock, config.client, config.node.service_default)
         self.losses = self.batcher.losses.found
         self.ended_at = self.batcher.ended_at
         self.spool = SpoolReader(places.spools, places.directory / "spool-reading", self.batcher)

@@ -95,11 +95,13 @@ class SpoolReader:
             file = await trio.to_thread.run_sync(open_spool, path, user, oldest)
             try:
                 await self._read(user, path, file)
+                self._batcher.counters["spool_files"] += 1
             finally:
                 # If its owner has deleted the file, closing it frees its blocks, which can take a minute.
                 with trio.CancelScope(shield=True):
                     await trio.to_thread.run_sync(file.close)
         except BadSpool as error:
+            self._batcher.counters["spool_files_refused"] += 1
             self._note("spool files removed", path, str(error))
         except (BlockingIOError, FileNotFoundError):  # it is still being written, or has gone
             return

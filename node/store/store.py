@@ -78,6 +78,7 @@ class Store:
         self.path = path
         # why it cannot be used; None: the last transaction was written
         self.trouble: StoreError | None = None
+        self.commits = 0  # transactions since the start
         self._writer = writer
         self._file = _identify(path)
         self._lock = FastLock()
@@ -142,6 +143,7 @@ class Store:
             self.trouble = explain(error, self.path)
             return self.trouble
         self.trouble = None
+        self.commits += 1
         return None
 
     def _read(self, query: Callable[[Connection], T]) -> T:

@@ -13,7 +13,6 @@ class Retired(NamedTuple):
 
 PULLS_FOLLOW_ISSUES = "A pull request needs an issue, so use filing.issues_per_{}"
 RETIRED: Mapping[str, Retired] = {
-    "node.service_default": Retired("", "Set AGGREGATOR_SERVICE for the program"),
     "ingest.connections": Retired(1024, f"Each user may open {limits.CONNECTIONS:,} connections"),
     "ingest.rate_per_user": Retired(0, "The node shares its time fairly between users"),
     "filing.pull_requests": Retired(False, "Use pulls.repositories"),
@@ -26,7 +25,6 @@ RETIRED: Mapping[str, Retired] = {
     "healing.assign_copilot": Retired(False, "Use pulls.copilot"),
     "retention.history": Retired("30d", "Counts are kept for 30 days; see also retention.samples"),
     "retention.sessions": Retired("30d", "The node removes old sessions by itself"),
-    "network.max_links": Retired(16, "A node has at most 16 links"),
 }
 OLD_SECTIONS = frozenset(key.partition(".")[0] for key in RETIRED)
 RETIRED_VARIABLES = {f"AGGREGATOR_{key.replace('.', '_').upper()}": key for key in RETIRED}

@@ -65,6 +65,7 @@ class MemoryStore:
     """A store that keeps nothing."""
 
     trouble: StoreError | None = None
+    commits = 0
 
     def __init__(self, directory: Path) -> None:
         self.path = directory / "state.db"

@@ -152,6 +152,7 @@ class Network:
         inbox = self.messages.statistics()
         return replace(
             self._statistics,
+            dials=self._dialler.outcomes.copy(),
             links=len(self._links.all()),
             longest_queue=self.stack.longest_queue() if self.stack else 0,
             messages_waiting=inbox.current_buffer_used,
@@ -190,6 +191,7 @@ class Network:
                     remedy=self.trouble or "the node restarts its networking automatically",
                 )
             await trio.sleep(REBUILD_SECONDS)
+            self._statistics.rebuilt += 1
 
     async def _run_stack(self, listens: trio.Event) -> None:
         settings = self._settings

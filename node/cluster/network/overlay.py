@@ -13,6 +13,7 @@ them would never send anything, while both sides look connected.
 """
 
 import random
+from collections import Counter
 
 import structlog
 import trio
@@ -42,6 +43,7 @@ class Dialler:
     """Decides when a peer is dialled. The pause after a failure grows from half a second to ten."""
 
     def __init__(self, settings: NetworkSettings, own_id: str, book: AddressBook, links: Links) -> None:
+        self.outcomes = Counter[str]()
         self.in_flight: set[str] = set()
         self._settings = settings
         self._own_id = own_id
@@ -70,6 +72,7 @@ class Dialler:
             reason = await self._try_addresses(swarm, peer_id)
         finally:
             self.in_flight.discard(peer_id)
+        self.outcomes["reached" if reason is None else "failed"] += 1
         peer = self._book.peers.get(peer_id)
         if peer is None:
             return

@@ -87,6 +87,8 @@ class NetworkStatistics:
     overflowed: int = 0  # messages that arrived, but their reader was too slow
     # what peers sent and was refused, by reason
     rejected: Counter[str] = field(default_factory=Counter[str])
+    dials: Counter[str] = field(default_factory=Counter[str])  # by outcome: reached, failed
+    rebuilt: int = 0  # times that the stack ended and was built again
     links: int = 0
     longest_queue: int = 0  # messages that wait for the slowest neighbour
     messages_waiting: int = 0

@@ -1,0 +1,46 @@
+"""Scripts that were written for the command line and the control socket of f80939c."""
+
+import httpx
+
+from node.upgrade.commands import RETIRED, explain_retired
+from tests.integration.run_cli import Home
+from tests.integration.view import some_view
+from tests.unit.factories import name
+
+
+def http_to(view):
+    return httpx.AsyncClient(transport=httpx.ASGITransport(view.application), base_url="http://node")
+
+
+async def test_answers_have_the_old_fields(tmp_path):
+    async with http_to(some_view(tmp_path)) as http:
+        for path, number in (("errors", 2), ("bundles", 2), ("issues", 3)):
+            row = (await http.get(f"/v1/{path}")).json()[0]
+            assert (row["root"], row["group"], row["kept_by"]) == (name(number), name(number), "")
+        for path in (name(2), f"{name(2)}/preview"):
+            assert (await http.get(f"/v1/errors/{path}")).json()["root"] == name(2)
+        stats = (await http.get("/v1/stats")).json()
+        assert (stats["roots"], stats["total"]) == (4, 1056)
+        assert stats["by_state"] == {"new": 1, "due": 1, "filed": 1, "muted": 1}
+        merge = {"action": "merge", "subject": name(1), "other": name(2)}
+        ruled = (await http.post("/v1/decisions", json=merge)).json()
+        assert ruled["rulings"] == ruled["decisions"] != []
+        assert (await http.get("/v1/stats")).json()["roots"] == 3
+
+
+async def test_old_command_lines_run(tmp_path):
+    home = Home(tmp_path)
+    assert (await home.run("init", "--window", "5m", "--json")).json["window"] == 300
+    ran = await home.run("join", "-", "--untested", given=b"hello")
+    assert "must begin with ea1_" in ran.err
+    found = (await home.run("explain", "--json", given=b'{"message": "disk full"}')).json
+    assert (found["root"], found["kin"]) == (found["signature"], found["related_key"])
+    ran = await home.run("rotate-key", "--json", "--grace=2d")
+    assert (ran.code, "one more hour" in ran.err) == (2, True)
+
+
+def test_only_retired_commands_get_their_message():
+    for command, instead in RETIRED.items():
+        assert instead in explain_retired(["--socket", "s", "--config=c", *command.split()])
+    for command in ("report demo", "config set filing.title import", "--config demo status", "--config"):
+        assert explain_retired(command.split()) == ""

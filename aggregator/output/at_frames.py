@@ -81,7 +81,7 @@ def find_head(lines: list[str], first: int, frame: int) -> int:
         or [index for index in near[-1:] if _WITHIN.search(lines[index])]
         or sure[-1:]
         or [index for index, found in typed if index in near and found["type"][0].isupper()]
-        or [index for index, found in typed if any(map(javascript.is_pointer, lines[index - 2 : index]))]
+        or [index for index, _ in typed if any(map(javascript.is_pointer, lines[index - 2 : index]))]
     )
     return choices[0] if choices else max(near.start, frame - 1)
 

@@ -61,7 +61,7 @@ def read_text(text: str) -> Raised | None:
 
 def shorten(lines: Sequence[str]) -> list[str]:
     """`lines` in the size that a record takes. The middle of long stacks goes first, and then the beginning."""
-    kept = list(lines)
+    kept: list[str] = list(lines)
     for half in (200, 100, 40, 10):
         if _count_fitting(kept) == len(kept):
             return kept

@@ -359,7 +359,7 @@ async def test_report_uses_the_ingest_socket_and_prints_the_issue(tmp_path: Path
         nursery.cancel_scope.cancel()
     assert b'"message":"disk full"' in lines[0]
     assert b'"disk":"sda"' in lines[0]
-    assert '"message":"from a p\ufffdpe"'.encode() in lines[1]
+    assert '"message":"from a pïpe"'.encode() in lines[1]
     assert '"message":"caf\ufffd"'.encode() in lines[2]
     assert b'"message":"' + b"x" * 8192 + b'"' in lines[3]
     assert (queued.code, queued.out.strip()) == (0, "s1-ab: no issue yet")

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from aggregator.counts.page import PageKey, read_body
 from aggregator.github import read_issue_marker
+from aggregator.state.outages import outage_of
 from aggregator.steps import finish
 from tests.simulation.github import BOT, VirtualGitHub
 from tests.simulation.truth import Truth, error_of
@@ -24,7 +25,7 @@ FORGED = 900  # a malicious member invents errors from this number on, and count
 
 
 def one_open_issue_per_root(github: VirtualGitHub, excused: Iterable[int] = ()) -> None:
-    """Our issues must include at most one open issue per group."""
+    """Our issues must include at most one open issue per group, and one per cause of outages."""
     ours = [i for i in github.open_issues() if i.number not in excused and i.author == BOT]
     groups = [error_of(marker[0]) for i in ours if (marker := read_issue_marker(KEY, i.body))]
     double = [group[-2:] for group, count in Counter(groups).items() if count > 1]
@@ -175,7 +176,10 @@ def settled(clients: "Iterable[SimClient]") -> None:
 
 
 def all_are_filed(node: "SimNode", github: VirtualGitHub, numbers: set[int]) -> None:
-    """Each of these groups must have exactly one issue, which claim and shared state name, unless people closed it."""
+    """Each of these groups must have exactly one issue, which claim and shared state name, unless people closed it.
+
+    The issue of an outage stands for the errors that it covers.
+    """
     filed = {
         marker[0]: i.number for i in github.open_issues() if (marker := read_issue_marker(KEY, i.body))
     }
@@ -183,7 +187,8 @@ def all_are_filed(node: "SimNode", github: VirtualGitHub, numbers: set[int]) -> 
     want = {name(n) for n in numbers} - muted
     filed = {group: number for group, number in filed.items() if group not in muted}
     filed = {group: number for group, number in filed.items() if group not in github.touched}
-    missing = {group[-2:] for group in want - filed.keys() - github.touched}
+    unfiled = {outage_of(node.known.shared, group) or group for group in want - filed.keys()}
+    missing = {group[-2:] for group in unfiled - filed.keys() - github.touched}
     assert not missing, f"due but not filed: {sorted(missing)}"
     # if the last disk that knew of a due error is lost, no node can know that it was due
     if node.truth.gone:

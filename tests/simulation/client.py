@@ -43,11 +43,11 @@ class SimClient(Transport):
     def settled(self) -> bool:
         return not self.outbox.held()
 
-    def report(self, number: int, count: int = 1) -> None:
-        """Report occurrences of error `number`."""
+    def report(self, number: int, count: int = 1, text: str = "") -> None:
+        """Report occurrences of error `number`. `text` may name a cause."""
         self._reports += 1
         uid = f"{self.title} #{self._reports}"
-        record = {"message": str(number), "count": count, "time": self.world.now, "uid": uid}
+        record = {"message": f"{number} {text}", "count": count, "time": self.world.now, "uid": uid}
         self.node.truth.reported(uid, name(number), count)
         self.outbox.add(record, cast("Answer", Report(self.node.truth, uid)))
         self.go_on()

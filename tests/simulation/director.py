@@ -19,7 +19,7 @@ from tests.simulation.disk import Disk
 from tests.simulation.github import Faults, VirtualGitHub
 from tests.simulation.network import Weather, Wires
 from tests.simulation.node import WINDOW, Arm, SimNode
-from tests.simulation.plan import Step
+from tests.simulation.plan import CALLERS, Step
 from tests.simulation.truth import Truth
 from tests.simulation.world import World
 from tests.unit.factories import name, seen
@@ -92,7 +92,9 @@ class Director:
         if step.who not in stage.clients:
             node = stage.nodes[step.who.partition("/")[0]]
             stage.clients[step.who] = SimClient(stage.world, node, step.who)
-        stage.clients[step.who].report(int(step.what), int(step.amount))
+        database = int(step.what) // CALLERS
+        text = f"connect ECONNREFUSED db{database}:5432" if database else ""
+        stage.clients[step.who].report(int(step.what), int(step.amount), text)
 
     def crash(self, step: Step) -> None:
         node = self._node(step)

@@ -10,6 +10,7 @@ from collections.abc import Callable
 import msgspec
 
 ERRORS = 6  # number of different errors
+CALLERS = 100  # from this number on, each hundred errors call one database
 NAMES = ("alice", "bob", "carol", "dave", "erin")
 TROUBLE = 1.5 * 3600.0  # seconds with reports and faults
 
@@ -103,6 +104,21 @@ def settling(seed: int) -> Plan:
     return Plan(seed, nodes, 20, tuple(sorted(steps, key=lambda step: step.at)))
 
 
+def outages(seed: int) -> Plan:
+    """Two databases fail, one of them twice, while the fleet is split and nodes die in the middle of filing."""
+    draw = random.Random(f"outages {seed}")
+    plan = drawn(seed, draw, draw.randint(2, 4), [crash, cut, github, weather, sleep, clock], 4)
+    nodes, steps = plan.nodes, list(plan.steps)
+    for database, at in ((1, draw.uniform(300, 700)), (2, draw.uniform(300, 4000)), (1, TROUBLE - 200)):
+        steps.append(cut(draw, nodes, at - draw.uniform(0, 100)))
+        point = f"{draw.choice(['before', 'after'])} {draw.choice(['CreateClaim', 'CreateIssue'])}"
+        steps += [Step(at, "crash", name, point, 300.0) for name in nodes if draw.random() < 0.5]
+        for caller in draw.sample(range(20), draw.randint(5, 16)):
+            who, error = f"{draw.choice(nodes)}/0", str(database * CALLERS + caller)
+            steps.append(Step(at + draw.uniform(0, 150), "report", who, error, 0, draw.choice([1, 5])))
+    return Plan(seed, nodes, 20, tuple(sorted(steps, key=lambda step: step.at)))
+
+
 Fault = Callable[[random.Random, tuple[str, ...], float], Step]
 
 
@@ -123,7 +139,7 @@ def drawn(seed: int, draw: random.Random, size: int, faults: list[Fault], how_ma
     return Plan(seed, nodes, draw.choice([20, 20, 3]), tuple(sorted(steps, key=lambda step: step.at)))
 
 
-SCENARIOS = {"single_node": single, "fleet": fleet, "settling": settling}
+SCENARIOS = {"single_node": single, "fleet": fleet, "settling": settling, "outages": outages}
 
 
 # Processes and machines.

@@ -32,7 +32,7 @@ from tests.unit.factories import name
 def sign(record: ErrorRecord) -> Slowly[Signed]:
     """Errors have numbers instead of signatures, so that a timeline can be read."""
     yield
-    number = int(record.message)
+    number = int(record.message.split()[0])
     return Signed(name(number), name(number), f"ValueError: number {number}", "0" * 16, "")
 
 

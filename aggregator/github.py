@@ -40,6 +40,7 @@ from aggregator.counts.tally import Total
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.state import Fact, FactKey
+from aggregator.upgrade import upgrade_claim
 
 Kind = Literal["issue", "pull"]  # what a claim gives the right to create
 State = Literal["creating", "released", "filed"]
@@ -85,13 +86,13 @@ class Claim(msgspec.Struct, frozen=True, kw_only=True):
         )
 
 
-_claims = msgspec.json.Decoder(Claim)
+_claims = msgspec.json.Decoder(dict[str, Any])
 
 
 def read_claim(message: str, sha: str) -> Claim | None:
     """The claim in a commit message; None if the message is not a valid claim."""
     try:
-        claim = _claims.decode(message.strip())
+        claim = msgspec.convert(upgrade_claim(_claims.decode(message.strip())), Claim)
     except (msgspec.DecodeError, UnicodeError, RecursionError):
         return None
     numbers = claim.attempt >= 1 and claim.floor >= 0 and claim.generation >= 0
@@ -106,8 +107,8 @@ def ref(group: str, kind: Kind = "issue") -> str:
 
 # Markers
 
-_ISSUE = re.compile(
-    r"<!-- error-aggregator:1 repository=([!-~]+) group=([!-~]+) generation=([0-9]{1,9})"
+_ISSUE = re.compile(  # f80939c wrote `root`
+    r"<!-- error-aggregator:1 repository=([!-~]+) (?:group|root)=([!-~]+) generation=([0-9]{1,9})"
     r" mac=([0-9a-f]{32}) -->"
 )
 _HIDDEN = re.compile(r"<!-- error-aggregator[ -;=?-~]*+>")

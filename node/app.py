@@ -47,6 +47,7 @@ from node.ops.systemd import Manager
 from node.store import StoreError, open_store
 from node.store.counts import CountStore, open_counts
 from node.store.state import StateStore, open_state
+from node.upgrade.fleet import keep_port
 
 if TYPE_CHECKING:
     from node.cluster.service import Cluster
@@ -97,7 +98,7 @@ async def run(
             from node.cluster.service import Cluster, Membership, make_network
 
             membership = Membership(paths.directory, identity, fleet)
-            network = make_network(membership, config, clock.now())
+            network = make_network(membership, keep_port(loaded, fleet.port), clock.now())
             cluster = Cluster(context, membership, network, counts, state, github)
             others = OtherNodes(cluster.election.why_not, cluster.samples.read, TICK_DELAY)
         issues = IssueService(context, known, state, others, github, issue_key)

@@ -9,7 +9,7 @@ ROOT = Path(__file__).parent.parent
 
 # A package imports only from its own layer and from those above it in this list.
 LAYERS = (
-    {"limits", "reason", "text", "steps"},
+    {"limits", "reason", "text", "steps", "upgrade"},
     {"redact", "output"},
     {"records", "counts", "state"},
     {"signature", "cluster", "github"},
@@ -42,7 +42,7 @@ OWNERS = {
     "libp2p": "node/cluster/network/",
     "multiaddr": "node/cluster/network/",
     "github": "node/github/",
-    "sqlite3": "node/store/",
+    "sqlite3": ("node/store/", "node/upgrade/"),
 }
 
 

@@ -46,10 +46,13 @@ program() {
         "$new/bin/python" -m pip install --quiet --disable-pip-version-check --no-compile "$work[node]"
     settle "$new"
     # A node that runs goes on with the old files until they are gone; then it is to be restarted.
-    rm -rf "$dest$home.old"
-    if [ -d "$dest$home" ]; then mv "$dest$home" "$dest$home.old"; fi
+    if [ -e "$dest$home/did-not-start" ]; then rm -rf "$dest$home"; fi # it must not replace the one that did
+    if [ -d "$dest$home" ]; then
+        rm -rf "$dest$home.old"
+        mv "$dest$home" "$dest$home.old"
+    fi
     mv "$new" "$dest$home"
-    rm -rf "$dest$home.old"
+    if [ -n "$dest" ]; then rm -rf "$dest$home.old"; fi # a package has one program
     ln -sf ../lib/error-aggregator/bin/aggregator "$dest$bin/aggregator"
 }
 
@@ -89,13 +92,27 @@ files() {
 
 here() { [ -z "$dest" ] && [ "$(id -u)" = 0 ]; } # else somebody makes a package, which does this by itself
 
+restart() { # The previous program stays until the new one has started.
+    systemctl is-active --quiet error-aggregator.service || [ -e "$home.old/was-running" ] || return 0
+    if systemctl restart error-aggregator.service; then # it returns when the node is ready
+        rm -rf "$home.old" "$home/did-not-start"
+        return 0
+    fi
+    echo "The node did not start. To see why: journalctl -u error-aggregator" >&2
+    if [ -d "$home.old" ]; then
+        touch "$home/did-not-start" "$home.old/was-running"
+        echo "The previous program is in $home.old. To go back to it, see $docs/install.md" >&2
+    fi
+    return 1
+}
+
 begin() {
     here || return 0
     if command -v systemd-sysusers >/dev/null; then systemd-sysusers "$lib/sysusers.d/error-aggregator.conf"; fi
     if command -v systemd-tmpfiles >/dev/null; then systemd-tmpfiles --create "$lib/tmpfiles.d/error-aggregator.conf"; fi
     if [ -d /run/systemd/system ]; then
         systemctl daemon-reload
-        systemctl try-restart error-aggregator.service # an upgrade: the files of the one that runs are gone
+        restart
     fi
     echo "next: systemctl enable --now $SERVICES   ($docs/install.md)"
 }
@@ -122,6 +139,7 @@ install)
     program
     files
     begin
+    if [ -d "$dest$home.old" ]; then echo "kept: $home.old, the previous program; remove it when the new one has started"; fi
     ;;
 files)
     files

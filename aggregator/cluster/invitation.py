@@ -17,15 +17,46 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Annotated
 
 import msgspec
-from msgspec.structs import replace
+from msgspec.structs import astuple, replace
 
 from aggregator.cluster.membership import Invitation, Sign, Verify, unsigned
 from aggregator.text import UNREADABLE
 
 NETWORK_KEY = b"error-aggregator network key 1\0"
+SUCCESSION = b"error-aggregator succession 1\0"
 KEPT = 3  # the key in use, and the next ones if two operators make one at the same time
 
 Key = Annotated[bytes, msgspec.Meta(min_length=32, max_length=32)]
+
+
+class Succession(msgspec.Struct, frozen=True, array_like=True):
+    """One fleet key names the next. Only f80939c made these. The first key remains the id of the fleet."""
+
+    old: Key
+    new: Key
+    signature: bytes
+
+
+Successions = Annotated[list[Succession], msgspec.Meta(max_length=64)]
+
+
+def find_fleet_keys(fleet: bytes, successions: Sequence[Succession], verify: Verify) -> list[bytes]:
+    """The first key of a fleet, and all its genuine successors."""
+    keys = [fleet]
+    for key in keys:  # the list grows meanwhile
+        for step in successions:
+            is_next = step.old == key and step.new not in keys
+            if is_next and verify(key, SUCCESSION + key + step.new, step.signature):
+                keys.append(step.new)
+    return keys
+
+
+def trust_successors(fleet: bytes, successions: Sequence[Succession], verify: Verify) -> Verify:
+    """Like `verify`, but each successor may sign in the place of the key `fleet`."""
+    keys = find_fleet_keys(fleet, successions, verify)
+    return lambda key, message, sig: any(
+        verify(each, message, sig) for each in (keys if key == fleet else [key])
+    )
 
 
 class NetworkKey(msgspec.Struct, frozen=True, array_like=True, order=True):
@@ -90,6 +121,7 @@ class Token(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=
     marker_key: Key
     length: Annotated[int, msgspec.Meta(ge=1, le=86_400)]  # seconds of a window
     addresses: Annotated[list[str], msgspec.Meta(max_length=ADDRESSES)]
+    successions: Successions = []  # left out if empty, because 1705ea18 refuses the field
 
     @property
     def fleet(self) -> bytes:
@@ -101,7 +133,7 @@ class Token(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=
 
 def write_token(token: Token, sign: Sign) -> str:
     """The line of text; `sign` signs with the fleet key."""
-    body = msgspec.msgpack.encode(token)
+    body = msgspec.msgpack.encode(token if token.successions else astuple(token)[:-1])
     return PREFIX + base64.urlsafe_b64encode(body + sign(CONTEXT + body)).decode().rstrip("=")
 
 
@@ -124,6 +156,7 @@ def read_token(text: str, verify: Verify, is_address: Callable[[str], bool]) -> 
         token = msgspec.msgpack.decode(body, type=Token)
     except UNREADABLE:
         raise _damaged("its content is invalid") from None
+    verify = trust_successors(token.fleet, token.successions, verify)
     if not verify(token.fleet, CONTEXT + body, signature):
         raise _damaged("it is not correctly signed")
     genuine = all(each.is_genuine(token.fleet, verify) for each in token.network_keys)

@@ -88,7 +88,10 @@ def vouch(request: Member, voucher: str, now: float, sign: Sign) -> Member:
 def check_request(request: Member, fleet: bytes, verify: Verify) -> Reason | None:
     """Why this node has no invitation to this fleet; None if it has one."""
     invitation = request.invitation
-    if invitation.fleet != fleet:
+    # An invitation of f80939c may name a successor of the fleet key, which `verify` then accepts in its place.
+    if invitation.fleet != fleet and not verify(
+        fleet, INVITATION + unsigned(invitation), invitation.signature
+    ):
         return Reason.OTHER_FLEET
     message = _admission(request.peer, invitation)
     genuine = invitation.is_genuine(verify) and verify(invitation.key, message, request.admission)
@@ -251,8 +254,10 @@ def sign_ban(decision: Decision, fleet: bytes, sign: Sign) -> Decision:
 def check_ban(decision: Decision, fleet: bytes, verify: Verify) -> Reason | None:
     """Why a ban does not count; None if the fleet key signed it."""
     match decision.value:
-        case [int() | None as start, bytes() as signer, bytes() as signature] if signer == fleet:
-            return None if verify(fleet, _ban(decision, start), signature) else Reason.FORGED
+        case [int() | None as start, bytes() as signer, bytes() as signature]:
+            # the signer differs from `fleet` if it is a successor of that key
+            genuine = all(verify(key, _ban(decision, start), signature) for key in {fleet, signer})
+            return None if genuine else Reason.FORGED
         case _:
             return Reason.FORGED
 

@@ -14,6 +14,7 @@ import msgspec
 
 from aggregator.counts.tally import Tally
 from aggregator.text import UNREADABLE, brief
+from aggregator.upgrade import upgrade_tallies
 
 TALLIES = 64  # in one page
 BODY_BYTES = 128 * 1024
@@ -86,9 +87,13 @@ def read_body(body: bytes) -> list[Tally]:
     try:
         tallies = _bodies.decode(body)
     except UNREADABLE as error:
-        raise BadPage(brief(f"body: {error}")) from None
-    if len(tallies) > TALLIES:
-        raise BadPage(f"{len(tallies)} tallies: at most {TALLIES}")
+        try:
+            tallies = msgspec.convert(upgrade_tallies(body), list[Tally])
+        except UNREADABLE:
+            raise BadPage(brief(f"body: {error}")) from None
+    else:
+        if len(tallies) > TALLIES:
+            raise BadPage(f"{len(tallies)} tallies: at most {TALLIES}")
     if len({tally.key for tally in tallies}) < len(tallies):
         raise BadPage("two tallies for the same signature, service and user")
     return tallies

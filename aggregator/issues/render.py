@@ -43,6 +43,7 @@ from aggregator.records.traceback_text import describe_frame, request_and_task, 
 from aggregator.redact import redact_strictly, redact_text, redact_value
 from aggregator.signature import raised_at, sign
 from aggregator.text import clock_time, fenced, inline, join_with_and, one_line, plural, word
+from aggregator.upgrade import upgrade_status
 
 BODY_CHARS = 65_536  # of an issue or a comment: GitHub takes no more
 NAMES = 3  # of machines, services or releases in the line; further ones are counted
@@ -139,7 +140,7 @@ def _most_frequent(counts: Mapping[str, int]) -> str:
 
 def read_status(body: str) -> IssueStatus | None:
     """The numbers in `body`; None if there are none that make sense."""
-    found = _STATUS.search(body)
+    found = _STATUS.search(body) or _STATUS.search(upgrade_status(body))
     if not found:
         return None
     fields: dict[str, str] = dict(_FIELD.findall(found[1]))
@@ -155,12 +156,13 @@ def replace_status(body: str, line: str) -> str:
     If somebody removed that line, the new one comes first. If GitHub's limit leaves no room, `body` stays as it is:
     the words of people matter more than our numbers.
     """
-    found = _STATUS.search(body)
+    text = body if _STATUS.search(body) else upgrade_status(body)
+    found = _STATUS.search(text)
     if not found:
         new = f"{line}\n\n{body}" if body else line
     else:
-        start = max(body.rfind(end, 0, found.start()) for end in "\r\n") + 1
-        new = body[:start] + line + body[found.end() :]
+        start = max(text.rfind(end, 0, found.start()) for end in "\r\n") + 1
+        new = text[:start] + line + text[found.end() :]
     return new if len(new) <= BODY_CHARS else body
 
 

@@ -16,6 +16,7 @@ from node.cluster.join import make_invitation, own_fleet
 from node.config.schema import Network
 from node.config.values import Duration, checked, multiaddr_of, split_peer
 from node.identity import load_or_make
+from node.upgrade.fleet import keep_port
 
 
 class Invited(msgspec.Struct, frozen=True):
@@ -35,7 +36,7 @@ def invite(
     address: list[str] | None = None,
     allow_loopback: bool = False,
 ) -> Answer:
-    directory, network = cli.places.directory, cli.loaded.config.network
+    directory = cli.places.directory
     become_owner(directory)
     try:
         end = time.time() + Duration(expires)
@@ -45,6 +46,7 @@ def invite(
         raise Problem(f"{directory}: does not exist: `aggregator init` creates it")
     node = load_or_make(directory / NODE_KEY)
     fleet = own_fleet(directory, node)
+    network = keep_port(cli.loaded, fleet.port).network
     own = addresses_to_offer(network, address or [], node.peer, allow_loopback)
     others = [each for each in (*network.seeds, *fleet.seeds) if each not in own]
     offered = [*own[: ADDRESSES - min(len(others), 2)], *others][:ADDRESSES]

@@ -16,8 +16,17 @@ from typing import Annotated
 import msgspec
 from msgspec.structs import replace
 
-from aggregator.cluster.invitation import Key, NetworkKey, NetworkKeys, key_in_use, merge_keys
-from aggregator.cluster.membership import Member, Roster, check_member, check_request
+from aggregator.cluster.invitation import (
+    Key,
+    NetworkKey,
+    NetworkKeys,
+    Successions,
+    find_fleet_keys,
+    key_in_use,
+    merge_keys,
+    trust_successors,
+)
+from aggregator.cluster.membership import Member, Roster, Verify, check_member, check_request
 from aggregator.reason import Reason
 from aggregator.text import UNREADABLE
 from node.identity import (
@@ -30,6 +39,7 @@ from node.identity import (
     verify_key,
     write_key,
 )
+from node.upgrade.fleet import upgrade_fleet_file
 
 NAME = "fleet.json"
 KEY_NAME = "fleet.key"
@@ -48,10 +58,16 @@ class FleetFile(msgspec.Struct, frozen=True, kw_only=True):
     length: Annotated[int, msgspec.Meta(ge=1, le=86_400)]  # seconds of a window
     seeds: list[str] = []  # addresses of other nodes: /ip4/…/tcp/…/p2p/<peer id>
     member: Member  # this node's membership; without a signature until it has joined
+    successions: Successions = []
+    port: int = 0  # replaces the port in the default of `network.listen`
+
+    @property
+    def verify_key(self) -> Verify:
+        return trust_successors(self.id, self.successions, verify_key)
 
     def roster(self) -> Roster:
         """A new roster, with this node if the fleet key admitted it."""
-        roster = Roster(self.id, verify_key, verify)
+        roster = Roster(self.id, self.verify_key, verify)
         roster.add(self.member)
         return roster
 
@@ -61,8 +77,8 @@ class FleetFile(msgspec.Struct, frozen=True, kw_only=True):
     def why_not(self) -> Reason | None:
         """Why this node can neither be a member nor join; None if it can."""
         if self.member.signature:
-            return check_member(self.member, self.id, verify_key, verify)
-        return check_request(self.member, self.id, verify_key)
+            return check_member(self.member, self.id, self.verify_key, verify)
+        return check_request(self.member, self.id, self.verify_key)
 
     def __repr__(self) -> str:
         return f"FleetFile({self.name}, {self.id.hex()[:8]})"
@@ -77,7 +93,8 @@ def load_fleet(directory: Path, peer: str) -> FleetFile | None:
     reason = file.why_not()
     if reason:
         raise IdentityError(f"{path}: the membership in it cannot be used ({reason.value}): {RESTORE}")
-    if not all(key.is_genuine(file.id, verify_key) for key in file.network_keys):
+    signed = [key for key in file.network_keys if key.signature]  # see `upgrade_fleet_file`
+    if not all(key.is_genuine(file.id, file.verify_key) for key in signed):
         raise IdentityError(
             f"{path}: a network key in it is not signed with this fleet's key: {RESTORE}"
         )
@@ -113,7 +130,7 @@ def read(path: Path) -> FleetFile | None:
             f"{path}: other users can read the fleet's keys (mode {mode & 0o777:04o}): chmod 600 {path}"
         )
     try:
-        return msgspec.json.decode(data, type=FleetFile)
+        return msgspec.json.decode(upgrade_fleet_file(data), type=FleetFile)
     except UNREADABLE as error:
         raise IdentityError(f"{path}: is damaged ({error}): {RESTORE}") from None
 
@@ -139,7 +156,8 @@ def load_fleet_key(directory: Path, fleet: bytes) -> Identity:
         raise IdentityError(
             f"{path}: is missing: run this on the machine where `aggregator init` ran, or copy the file from there"
         ) from None
-    if key.public != fleet:
+    file = read(directory / NAME)
+    if key.public not in find_fleet_keys(fleet, file.successions if file else (), verify_key):
         raise IdentityError(
             f"{path}: belongs to another fleet: run this on your fleet's first machine, or copy the file from there"
         )

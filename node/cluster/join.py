@@ -76,12 +76,16 @@ def make_invitation(
     seed = secrets.token_bytes(SEED_BYTES)
     token = Token(
         name=file.name,
-        invitation=invite(key.public, from_seed(seed).public, expires, uses, key.sign),
+        invitation=invite(file.id, from_seed(seed).public, expires, uses, key.sign),
         seed=seed,
-        network_keys=file.network_keys,
+        network_keys=[
+            each if each.signature else make_key(each.generation, each.starts, each.secret, key.sign)
+            for each in file.network_keys
+        ],
         marker_key=load_or_make_marker_key(directory / MARKER_KEY),
         length=file.length,
         addresses=list(addresses)[:ADDRESSES],
+        successions=file.successions,
     )
     return write_token(token, key.sign)
 
@@ -147,6 +151,8 @@ def save_fleet(
         length=token.length,
         seeds=list(seeds),
         member=member,
+        successions=token.successions,
+        port=before.port if before else 0,
     )
     reason = file.why_not()
     if reason is not None:

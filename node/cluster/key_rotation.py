@@ -19,7 +19,6 @@ from node.clock import Clock
 from node.cluster.fleet_file import FleetFile, load_fleet_key, save_keys
 from node.cluster.handshake import Handshake
 from node.cluster.network import Network
-from node.identity import verify_key
 from node.store.state import Seal
 
 PROTOCOL = "/error-aggregator/keys/1"
@@ -46,6 +45,7 @@ class KeyRotation:
         self.keys: list[NetworkKey] = file.network_keys  # the newest first
         self._directory = directory
         self._fleet = file.id
+        self._verify = file.verify_key
         self._replica = replica
         self._handshake = handshake
         self._network = network
@@ -119,7 +119,7 @@ class KeyRotation:
     async def _add(self, keys: list[NetworkKey]) -> None:
         """Save new keys of this fleet before they are used. Raises `IdentityError`."""
         async with self._lock:
-            genuine = [key for key in keys if key.is_genuine(self._fleet, verify_key)]
+            genuine = [key for key in keys if key.is_genuine(self._fleet, self._verify)]
             merged = merge_keys(self.keys, genuine)
             if merged == self.keys:
                 return

@@ -1,6 +1,7 @@
-"""The database file: creates, locks, opens and checks it, and says what is wrong with it.
+"""The database file: creates, locks, opens, upgrades and checks it, and says what is wrong with it.
 
-A new database gets its final name when it is complete, so a crash never leaves half of one.
+A new database gets its final name when it is complete, so a crash never leaves half of one. An old one is copied,
+and then upgraded in one transaction, so a crash leaves the old version or the new one.
 """
 
 import contextlib
@@ -9,11 +10,22 @@ import fcntl
 import os
 import shutil
 import sqlite3
+from collections.abc import Generator
 from enum import Enum
 from pathlib import Path
 from urllib.parse import quote
 
-VERSION = 6  # of `schema.sql`
+import structlog
+from msgspec.msgpack import decode, encode
+
+from aggregator import __version__
+from aggregator.text import UNREADABLE
+from node.upgrade.migrations import MIGRATIONS, remove_strict
+
+log = structlog.get_logger("store")
+
+VERSION = 6  # of `schema.sql`; `node/upgrade/migrations.py` has the steps that lead to it
+KNOWS_STRICT = sqlite3.sqlite_version_info >= (3, 37)
 NAME = "state.db"
 BUSY = 5.0  # seconds that an operation waits for a lock of another process
 FULL_BYTES = 64 * 1024  # free on the disk: with less, an I/O error means that the disk is full
@@ -115,16 +127,20 @@ def lock_directory(directory: Path) -> int:
 
 
 def open_writer(path: Path) -> sqlite3.Connection:
-    """The one connection that writes. Creates the database if there is none. Raises `StoreError`."""
+    """The one connection that writes. Creates or upgrades the database if needed. Raises `StoreError`."""
     try:
         if not path.exists():
             _create(path)
+        if not KNOWS_STRICT:
+            _remove_strict(path)
         connection = _connect(path, "rw")
         try:
-            _check_version(connection, path)
+            version = _check_version(connection, path)
             connection.execute("PRAGMA journal_mode = WAL")
             connection.execute("PRAGMA synchronous = FULL")
             _check_writable(connection)
+            if version < VERSION:
+                _upgrade(connection, path, version)
         except BaseException:
             connection.close()
             raise
@@ -147,6 +163,8 @@ def why_not(path: Path) -> StoreError | None:
         return None
     try:
         with contextlib.closing(_connect(path, "ro&immutable=1")) as connection:
+            if _has_unknown_strict(connection):
+                return None
             _check_version(connection, path)
             found = str(connection.execute("PRAGMA quick_check(1)").fetchone()[0])
     except sqlite3.Error as error:
@@ -156,20 +174,88 @@ def why_not(path: Path) -> StoreError | None:
     return None if found == "ok" else StoreError(Trouble.CORRUPT, path, " ".join(found.split()))
 
 
-def _check_version(connection: sqlite3.Connection, path: Path) -> None:
-    """Raises `StoreError` if this program cannot use the database, and `sqlite3.Error`."""
+def needs_upgrade(path: Path) -> bool:
+    """Whether the next start of the node upgrades this database. Changes no file."""
+    try:
+        with contextlib.closing(_connect(path, "ro&immutable=1")) as connection:
+            return _has_unknown_strict(connection) or _check_version(connection, path) < VERSION
+    except (sqlite3.Error, StoreError):
+        return False
+
+
+def _check_version(connection: sqlite3.Connection, path: Path) -> int:
+    """Returns the version. Raises `StoreError` if this program can neither use nor upgrade it, and `sqlite3.Error`."""
     try:
         found = connection.execute("SELECT number FROM version").fetchone()
     except sqlite3.OperationalError as error:
         if error.sqlite_errorcode != sqlite3.SQLITE_ERROR:
             raise
         raise StoreError(Trouble.FOREIGN, path, str(error)) from error
-    if not found:
+    if not found or not isinstance(found[0], int):
         raise StoreError(Trouble.FOREIGN, path, "it has no version")
-    if found[0] != VERSION:
-        raise StoreError(
-            Trouble.OTHER_VERSION, path, f"its version is {found[0]}, but this program needs {VERSION}"
-        )
+    version = found[0]
+    if version == VERSION or version in MIGRATIONS:
+        return version
+    detail = f"its version is {version}, but this program needs {VERSION}"
+    if version > VERSION:
+        detail += f"; {_name_release(connection)} can open it"
+    raise StoreError(Trouble.OTHER_VERSION, path, detail)
+
+
+def _note_release(connection: sqlite3.Connection) -> None:
+    """Earlier releases read this value when they refuse the database, so it must keep its place."""
+    connection.execute("REPLACE INTO meta VALUES ('release', ?)", (encode(__version__),))
+
+
+def _name_release(connection: sqlite3.Connection) -> str:
+    with contextlib.suppress(sqlite3.Error, *UNREADABLE):
+        for (value,) in connection.execute("SELECT value FROM meta WHERE name = 'release'"):
+            if (release := decode(value, type=str)) != __version__:
+                return f"error-aggregator {release} or later"
+    return f"a release after this one ({__version__})"
+
+
+def _upgrade(connection: sqlite3.Connection, path: Path, version: int) -> None:
+    backup = _back_up(connection, path, f"v{version}")
+    with connection:
+        connection.execute("BEGIN IMMEDIATE")
+        while version < VERSION:
+            version, migrate = MIGRATIONS[version]
+            try:
+                migrate(connection)
+            except UNREADABLE as error:
+                raise StoreError(Trouble.CORRUPT, path, f"cannot upgrade it: {error}") from error
+        connection.execute("UPDATE version SET number = ?", (version,))
+        _note_release(connection)
+    connection.execute("PRAGMA wal_checkpoint(TRUNCATE)")  # the log is as large as the database now
+    log.info("database upgraded", version=version, backup=str(backup))
+
+
+def _has_unknown_strict(connection: sqlite3.Connection) -> bool:
+    """Whether tables are STRICT although this SQLite does not know the word. Then `writable_schema` stays on."""
+    if KNOWS_STRICT:
+        return False
+    connection.execute("PRAGMA writable_schema = ON")  # else SQLite calls the whole schema malformed
+    if connection.execute(
+        "SELECT 1 FROM sqlite_master WHERE name = 'version' AND sql LIKE '%) STRICT'"
+    ).fetchall():
+        return True
+    connection.execute("PRAGMA writable_schema = OFF")
+    return False
+
+
+def _remove_strict(path: Path) -> None:
+    with contextlib.closing(_connect(path, "rw")) as connection:
+        if _has_unknown_strict(connection):
+            _back_up(connection, path, "strict")
+            remove_strict(connection)
+
+
+def _back_up(connection: sqlite3.Connection, path: Path, label: str) -> Path:
+    backup = path.with_name(f"{path.name}.{label}.backup")
+    with _write_whole(backup) as copy:
+        connection.backup(copy)
+    return backup
 
 
 def _check_writable(connection: sqlite3.Connection) -> None:
@@ -189,15 +275,27 @@ def _connect(path: Path, mode: str) -> sqlite3.Connection:
 
 
 def _create(path: Path) -> None:
+    schema = Path(__file__).with_name("schema.sql").read_text(encoding="utf-8")
+    with _write_whole(path) as connection:
+        connection.executescript(f"BEGIN; {schema}")
+        _note_release(connection)
+        connection.execute("COMMIT")
+
+
+@contextlib.contextmanager
+def _write_whole(path: Path) -> Generator[sqlite3.Connection]:
+    """An empty, private database that gets the name `path` when the block has filled it."""
     new = path.with_name(path.name + ".new")
     for leftover in (new, path.with_name(path.name + "-wal"), path.with_name(path.name + "-shm")):
         leftover.unlink(missing_ok=True)  # SQLite would replay an old log into the new database
     # SQLite gives its logs the same mode
     os.close(os.open(new, os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o600))
-    schema = Path(__file__).with_name("schema.sql").read_text(encoding="utf-8")
-    with contextlib.closing(_connect(new, "rw")) as connection:
-        connection.executescript(f"BEGIN; {schema} COMMIT;")
-    new.rename(path)
+    try:
+        with contextlib.closing(_connect(new, "rw")) as connection:
+            yield connection
+        new.rename(path)
+    finally:
+        new.unlink(missing_ok=True)  # half a copy must not keep the disk full
     directory = os.open(path.parent, os.O_RDONLY)
     try:
         os.fsync(directory)

@@ -1,12 +1,13 @@
 -- What one node keeps. Written by one thread only, read by any.
 -- Times are Unix seconds. A window is named by its start second. `day` counts days since 1970-01-01.
+-- All SQL must work with SQLite 3.34, which has no STRICT, RETURNING or DROP COLUMN.
 
--- One row. A program refuses a database of another version.
-CREATE TABLE version (number INTEGER NOT NULL) STRICT;
+-- One row. The node upgrades an older database, and refuses a newer one.
+CREATE TABLE version (number INTEGER NOT NULL);
 INSERT INTO version VALUES (6);
 
 -- Values by name, in MessagePack.
-CREATE TABLE meta (name TEXT PRIMARY KEY, value BLOB NOT NULL) STRICT, WITHOUT ROWID;
+CREATE TABLE meta (name TEXT PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID;
 
 -- Pages of this node and of others: the newest version of each.
 -- An own page is committed before it is sent, so a sequence number never names two contents.
@@ -19,7 +20,7 @@ CREATE TABLE pages (
     body      BLOB NOT NULL,    -- the tallies, as they were signed
     signature BLOB NOT NULL,    -- empty only on own pages that were not sent yet
     PRIMARY KEY (peer, incarnation, window, number)
-) STRICT;
+);
 
 -- Sessions of clients. `next` is the first sequence number that is not settled. It is committed together with the pages
 -- that count everything before it. Rows live longer than any spool, so a late spool is not counted again.
@@ -28,7 +29,7 @@ CREATE TABLE sessions (
     next INTEGER NOT NULL,
     used REAL NOT NULL,         -- when it was last written
     user INTEGER NOT NULL       -- user id of the client; each user has a bounded number of sessions
-) STRICT, WITHOUT ROWID;
+) WITHOUT ROWID;
 CREATE INDEX sessions_by_use ON sessions (used);
 CREATE INDEX sessions_by_user ON sessions (user, used);
 
@@ -44,7 +45,7 @@ CREATE TABLE samples (
     id        TEXT NOT NULL UNIQUE,
     record    BLOB NOT NULL,    -- MessagePack, redacted
     PRIMARY KEY (signature, day, peer, incarnation, service, user, slot)
-) STRICT;
+);
 CREATE INDEX samples_by_day ON samples (day);
 
 -- What left the lookback, added up per error, service, user and day.
@@ -56,7 +57,7 @@ CREATE TABLE history (
     group_name TEXT NOT NULL,
     total     BLOB NOT NULL,    -- MessagePack of the day's total
     PRIMARY KEY (signature, service, user, day)
-) STRICT;
+);
 
 -- The shared state: facts about issues, and decisions.
 CREATE TABLE shared_state (
@@ -64,7 +65,7 @@ CREATE TABLE shared_state (
     name    TEXT NOT NULL,
     value   BLOB NOT NULL,      -- MessagePack
     PRIMARY KEY (kind, name)
-) STRICT, WITHOUT ROWID;
+) WITHOUT ROWID;
 
 -- Every decision of an operator. The triggers refuse changes.
 CREATE TABLE audit (
@@ -74,7 +75,7 @@ CREATE TABLE audit (
     action  TEXT NOT NULL,
     subject TEXT NOT NULL,
     detail  TEXT NOT NULL       -- JSON
-) STRICT;
+);
 CREATE INDEX audit_by_action ON audit (action);
 CREATE TRIGGER audit_is_not_changed BEFORE UPDATE ON audit BEGIN SELECT RAISE(ABORT, 'the audit log is append-only'); END;
 CREATE TRIGGER audit_is_not_deleted BEFORE DELETE ON audit BEGIN SELECT RAISE(ABORT, 'the audit log is append-only'); END;

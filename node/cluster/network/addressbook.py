@@ -16,6 +16,7 @@ import trio
 
 from node.config.values import checked, is_peer_id
 from node.identity import IdentityError, write_key
+from node.upgrade.fleet import upgrade_address_book
 
 MOST_PEERS = 1000
 ADDRESSES_PER_PEER = 4
@@ -110,7 +111,8 @@ class AddressBook:
 
     def load(self) -> None:
         try:
-            rows = msgspec.json.decode(self._path.read_bytes(), type=list[_Row])
+            content = msgspec.json.decode(self._path.read_bytes())
+            rows = msgspec.convert(upgrade_address_book(content), list[_Row])
         except FileNotFoundError:
             return
         except (OSError, msgspec.DecodeError) as error:

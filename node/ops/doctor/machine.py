@@ -14,6 +14,7 @@ from node.api.schemas import Finding
 from node.ops.doctor.case import Case, no_access, ok, problem, user_name
 from node.sandbox import why_not as why_no_sandbox
 from node.store import NAME, why_not
+from node.store.database import needs_upgrade
 
 MIB = 1024**2
 LEAST_FREE = 64 * MIB  # room for several batches, a backup and the write-ahead log
@@ -112,6 +113,10 @@ def check_database(case: Case) -> Finding:
         found, _, remedy = error.trouble.value.partition(": ")
         detail = f" ({error.detail})" if error.detail else ""
         return problem("database", found + detail, remedy or "check the disk", str(path))
+    if not case.node and needs_upgrade(path):
+        return ok(
+            "database", "will be upgraded when the node starts, after it has made a copy", str(path)
+        )
     return ok("database", "can be used", str(path))
 
 

@@ -1,0 +1,142 @@
+"""Lets a release write its fixture: `python -m tests.upgrade.record CHECKOUT`, after `make setup` in that checkout.
+
+Three machines form a fleet on loopback, count errors and file them on the GitHub stand-in. Their operator replaces
+keys, bans the third machine and makes decisions. The archive has the files of the first two machines. The JSON file
+has what the first one showed, and what GitHub held. The keys in the archive protect nothing.
+"""
+
+import json
+import sqlite3
+import subprocess
+import sys
+import tarfile
+import tempfile
+import time
+from contextlib import ExitStack, closing
+from pathlib import Path
+
+import msgspec
+
+from aggregator.records.record import ErrorRecord
+from aggregator.signature import sign
+from tests.fleet.founding import reserve
+from tests.fleet.shop import Shop
+from tests.integration.standin import started
+from tests.upgrade.machine import ERRORS, FIXTURES, Machine
+
+NAMES = {role: sign(msgspec.convert(each, ErrorRecord)).group for role, each in ERRORS.items()}
+SESSION = bytes(range(16))
+SPOOL = """
+import os, sys
+spool = os.path.abspath("spool")
+sys.orig_argv = sys.argv = ["worker.py"]
+os.environ.clear()
+import aggregator
+aggregator.install(service="worker", socket=spool + "/none.sock", spool=spool)
+os.chdir("/")
+aggregator.report("the queue is stuck", count=2)
+"""
+
+
+def count_in_the_past(machine):
+    machine.skew = -3 * 86_400
+    with machine:
+        machine.report(ERRORS["earlier"], ERRORS["earlier"] | {"service": "mail", "release": "0.9"})
+    machine.skew = 0
+
+
+def join(first, other, release):
+    token = first.cli("invite", "--address", first.address, "--allow-loopback")
+    dash = ["-"] if release == "f80939c" else []
+    return json.loads(other.cli("join", *dash, "--json", given=token))["node"]
+
+
+def use(first, second, shop):
+    def decide(action, role, **more):
+        first.ask("decisions", action=action, subject=NAMES[role], **more)
+
+    def row(role):
+        return first.ask(f"errors/{NAMES[role]}")["errors"][0]
+
+    def file_until(look, what):
+        first.wait(lambda: first.ask("bundle", dry_run=False) and look(), what)
+
+    due = [role for role in ERRORS if role not in ("rare", "waiting", "earlier")]
+    first.report(*(ERRORS[role] | {"count": 3} for role in due))
+    first.report(ERRORS["rare"], session=SESSION)
+    second.report(
+        ERRORS["shared"] | {"count": 5, "release": "1.0"},
+        ERRORS["shared"] | {"count": 2, "release": "1.1", "service": "mail"},
+        ERRORS["shared"] | {"service": ""},
+    )
+    first.wait(lambda: row("shared")["count"] == 11, "counts of the second machine")
+    decide("mute", "muted", until="release", release="2.0")
+    decide("merge", "merged", other=NAMES["absorbed"])
+    decide("forget", "forgotten")
+    file_until(lambda: len(shop.issues()) == 6, "issues")
+    for role in ("declined", "refiled"):
+        shop.act("close", row(role)["issue"]["number"], state_reason="not_planned")
+        first.report(ERRORS[role])
+    file_until(lambda: row("declined")["state"] == row("refiled")["state"] == "refused", "refusals")
+    decide("refile", "refiled")
+    file_until(lambda: len(shop.issues()) == 7, "the refiled issue")
+    first.report(ERRORS["waiting"] | {"count": 3})
+
+
+def describe(machine, shop):
+    details = {role: machine.ask(f"errors/{name}") for role, name in NAMES.items()}
+    groups = sorted({each.get("group") or each["root"] for each in details.values()})
+    with closing(sqlite3.connect(machine.state / "state.db")) as db:
+        audit = db.execute("SELECT action, subject, detail FROM audit ORDER BY id").fetchall()
+    issues = sorted(shop.github.get("issues?state=all").json(), key=lambda each: each["number"])
+    return {
+        "now": time.time(),
+        "details": details,
+        "audit": audit,
+        "issues": [
+            {name: each[name] for name in ("title", "body", "state")}
+            | {"labels": [label["name"] for label in each["labels"]]}
+            for each in issues
+        ],
+        "claims": {group: claim for group in groups if (claim := shop.claim(group))},
+    }
+
+
+def without_owner(entry):
+    entry.uid, entry.gid, entry.uname, entry.gname = 0, 0, "", ""
+    return entry
+
+
+def record(checkout, stack):
+    command = ["git", "-C", checkout, "rev-parse", "HEAD"]
+    release = subprocess.check_output(command, text=True)[:7]
+    home = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+    hub = stack.enter_context(started())
+    shop = Shop(hub, hub.repository)
+    first, second, third = (
+        Machine(home / name, hub, reserve(stack), files=name == "first", checkout=checkout)
+        for name in ("first", "second", "third")
+    )
+    count_in_the_past(first)
+    first.cli("init", "--name", "shop")
+    with first:
+        banned = join(first, third, release)
+        first.cli("rotate-key", "--fleet" if release == "f80939c" else "--now")
+        join(first, second, release)
+        with second:
+            first.ask("bans", subject=banned)
+            use(first, second, shop)
+            first.wait(lambda: first.counts() == second.counts(), "equal counts")
+            second.wait((second.state / "addresses.json").exists, "the address book")
+            shown = describe(first, shop) | {"banned": banned}
+    first.python("-c", SPOOL)
+    text = json.dumps(shown, indent=1).replace(hub.url, "https://github.example")
+    (FIXTURES / f"{release}.json").write_text(text + "\n")
+    with tarfile.open(FIXTURES / f"{release}.tar.gz", "w:gz") as archive:
+        for name in ("first/state", "first/spool", "second/state"):
+            archive.add(home / name, name, filter=without_owner)
+
+
+if __name__ == "__main__":
+    with ExitStack() as stack:
+        record(Path(sys.argv[1]).absolute(), stack)

@@ -1,0 +1,24 @@
+"""Opens the fixtures that `record.py` made."""
+
+import json
+import tarfile
+
+from tests.upgrade.machine import FIXTURES
+
+RELEASES = sorted(path.stem for path in FIXTURES.glob("*.json"))
+
+
+def unpack(release, directory):
+    """Write the folders `first` and `second`, and return what the release showed.
+
+    The files get today's date, because the node judges a spool by its age.
+    """
+    with tarfile.open(FIXTURES / f"{release}.tar.gz") as archive:
+        for entry in archive:
+            path = directory / entry.name
+            if entry.isdir():
+                path.mkdir(entry.mode, parents=True)
+            else:
+                path.touch(entry.mode)
+                path.write_bytes(archive.extractfile(entry).read())
+    return json.loads((FIXTURES / f"{release}.json").read_text())

@@ -1,0 +1,104 @@
+"""Today's nodes start on the files of each release, with their clocks at the moment when that release stopped."""
+
+import json
+import re
+import time
+from contextlib import ExitStack
+
+import pytest
+
+from aggregator.github import ref
+from tests.fleet.founding import reserve
+from tests.fleet.shop import Shop
+from tests.integration.standin import started
+from tests.upgrade.machine import ERRORS, Machine
+from tests.upgrade.record import SESSION
+from tests.upgrade.stored import RELEASES, unpack
+
+SAME = (
+    "signature",
+    "title",
+    "count",
+    "total",
+    "services",
+    "releases",
+    "first_seen",
+    "last_seen",
+    "severity",
+    "nodes",
+    "state",
+)
+
+
+def restore_github(hub, before):
+    for issue in before["issues"]:
+        number = hub.issue(title=issue["title"], body=issue["body"], labels=issue["labels"])["number"]
+        if issue["state"] == "closed":
+            Shop(hub, hub.repository).act("close", number, state_reason="not_planned")
+    for group, claim in before["claims"].items():
+        sha = hub.commit(None, json.dumps(claim))
+        assert hub.post("git/refs", {"ref": ref(group), "sha": sha}).is_success
+
+
+def point_at(machine, other):
+    """The ports in the fixture may belong to any program now."""
+    for path in machine.state.glob("*.json"):
+        path.write_text(re.sub(r"/ip4/127\.0\.0\.1/tcp/\d+", other.address, path.read_text()))
+
+
+def banned(machine):
+    return [row["peer"] for row in machine.ask("peers") if row["reason"] == "BANNED"]
+
+
+def check_errors(machine, before):
+    for role, old in before["details"].items():
+        new = machine.ask(f"errors/{old['errors'][0]['signature']}")
+        assert (new["mute"], new["joined"]) == (old["mute"], old["joined"]), role
+        for was, row in zip(old["errors"], new["errors"], strict=True):
+            assert {name: row[name] for name in SAME} == {name: was[name] for name in SAME}, role
+            assert (row["issue"] or {}).get("number") == (was["issue"] or {}).get("number"), role
+        assert old["records"]
+        assert [each for each in old["records"] if each not in new["records"]] == [], role
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_an_upgraded_fleet_keeps_everything_and_files_nothing_twice(release, tmp_path):
+    before = unpack(release, tmp_path)
+    with ExitStack() as stack:
+        hub = stack.enter_context(started())
+        restore_github(hub, before)
+        skew = before["now"] - time.time()
+        first = Machine(tmp_path / "first", hub, reserve(stack), files=True, skew=skew)
+        second = Machine(tmp_path / "second", hub, reserve(stack), skew=skew)
+        point_at(first, second)
+        point_at(second, first)
+        (second.state / "state.db").unlink()  # so it must accept old pages and decisions from the first
+        stack.enter_context(first)
+        stack.enter_context(second)
+
+        first.report(ERRORS["rare"], session=SESSION)  # the old release has counted this record
+        waiting = before["details"].pop("waiting")["errors"][0]  # it may get its issue at any moment
+        check_errors(first, before)
+        actions = [[each["action"], each["subject"], each["detail"]] for each in first.ask("actions")]
+        assert actions[: len(before["audit"])] == before["audit"]
+        spooled = first.wait(
+            lambda: [row for row in first.ask("errors") if "worker" in row["services"]], "the spool"
+        )
+        assert [row["count"] for row in spooled] == [2]
+
+        second.wait(lambda: second.counts() == first.counts(), "the old counts")
+        assert banned(first) == [before["banned"]]
+        second.wait(lambda: banned(second) == [before["banned"]], "the ban")
+
+        again = ERRORS.keys() - {"rare", "earlier", "forgotten"}
+        first.report(*(ERRORS[role] | {"count": 3} for role in sorted(again)))
+
+        def file_waiting():
+            first.ask("bundle", dry_run=False)
+            return first.ask(f"errors/{waiting['signature']}")["errors"][0]["issue"]
+
+        assert first.wait(file_waiting, "the new issue")["number"] == len(before["issues"]) + 1
+        first.ask("bundle", dry_run=False)
+        assert first.ask("bundles") == []
+        states = [each["state"] for each in Shop(hub, hub.repository).issues()]
+        assert states == [*(each["state"] for each in before["issues"]), "open"]

@@ -131,7 +131,7 @@ class ErrorIndex:
         if shared.value("mute", outage):
             return Verdict("muted", Reason.OUTAGE, repository)
         if filed_number(outage, repository, shared):
-            return Verdict("filed", Reason.OUTAGE, repository)
+            return self._with_outcome(outage, Verdict("filed", Reason.OUTAGE, repository))
         if cover and cover.since <= (shared.value("forget", outage) or 0):
             return Verdict("refused", Reason.DROPPED, repository)
         if not repository:

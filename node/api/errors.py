@@ -28,6 +28,7 @@ from aggregator.reason import Reason
 from aggregator.records.record import BadRecord, ErrorRecord, decode
 from aggregator.redact import redact_value
 from aggregator.state import joined
+from aggregator.state.outages import is_outage
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
 from node.api.reader import Reader
@@ -149,6 +150,7 @@ class ErrorQueries(Reader):
     ) -> Slowly[list[ErrorRow]]:
         """The known ones of these signatures. All belong to the same canonical group."""
         issues = self._errors.issues_of(group, [each.repository for each in verdicts if each.repository])
+        outage = group if is_outage(group) else self._errors.outage_of(group, verdicts[0].repository)
         rows: list[ErrorRow] = []
         for signature in signatures:
             count = self._known.ledger.count(signature)
@@ -156,6 +158,8 @@ class ErrorQueries(Reader):
             if not totals:
                 continue
             known = totals[0]
+            is_job = known.ended and not outage
+            month = (yield from known_total(group, self._known)) if is_job else None
             row = ErrorRow(
                 signature=signature,
                 group=group,
@@ -176,6 +180,8 @@ class ErrorQueries(Reader):
                 reason=verdicts[0].reason.name,
                 issue=issues[0] if issues else None,
                 further_issues=issues[1:],
+                outage=outage,
+                counted=month.count if month else 0,
                 closed=verdicts[0].reason in CLOSED,
             )
             rows.append(row)

@@ -87,6 +87,10 @@ class ErrorRow(OldRow, msgspec.Struct, frozen=True, kw_only=True):
     reason: str
     issue: IssueRef | None
     further_issues: list[IssueRef] = []  # in other repositories, whose services report the error as well
+    outage: str = (
+        ""  # the name of the outage that covers it; state and issue are then those of the outage
+    )
+    counted: int = 0  # if it ended its program: the occurrences that count towards its threshold
     closed: bool = False  # its issue
     matched: int = 0  # occurrences that match the filter
     exact: bool = True  # False: the filter only selected this row, so `matched` may be too high

@@ -123,7 +123,7 @@ def state_text(row: ErrorRow) -> str:
     if row.state == "filed" and row.issues:
         return f"{'closed' if row.closed else 'issue'} {', '.join(f'#{issue.number}' for issue in row.issues)}"
     if row.reason == Reason.BELOW_THRESHOLD.name:
-        return f"{row.count} of {row.threshold}"
+        return f"{row.counted or row.count} of {row.threshold}"
     return SHORT_REASONS.get(row.reason, row.state)
 
 

@@ -93,14 +93,16 @@ def errors_table(found: Sequence[ErrorRow]) -> str:
 def cells_of(row: ErrorRow) -> tuple[str, ...]:
     service, *others = sorted(row.services, key=lambda name: -row.services[name]) or [""]
     service = service if len(service) <= SERVICE else f"{service[: SERVICE - 1]}…"
+    outage = row.outage if row.members > 1 else ""
+    members = f"{'outage, ' if outage else ''}{row.members:,} errors"
     return (
-        row.signature[:NAME],
+        (outage or row.signature)[:NAME],
         f"{'' if row.exact else '≤'}{row.matched or row.count:,}",
         ago(row.last_seen),
         state_text(row),
         sparkline(row.trend, TREND) + ("↑" if row.rise else ""),
         f"{service} +{len(others)}" if others else service,
-        f"[{row.members:,} errors] {row.title}" if row.members > 1 else row.title,
+        f"[{members}] {row.title}" if row.members > 1 else row.title,
     )
 
 
@@ -137,7 +139,10 @@ def detail_text(detail: Detail) -> str:
     from aggregator.records.record import ErrorRecord
     from aggregator.records.traceback_text import request_and_task, trace
 
-    parts = [error_text(row) for row in detail.errors]
+    if detail.errors and detail.errors[0].outage == detail.group:
+        parts = [outage_text(detail.errors), errors_table(detail.errors)]
+    else:
+        parts = [error_text(row) for row in detail.errors]
     links = [
         *share_texts(detail.shares),
         *series_lines("By hour", detail.hours, "%H:%M"),
@@ -161,6 +166,18 @@ def detail_text(detail: Detail) -> str:
     return "\n\n".join(parts)
 
 
+def outage_text(rows: Sequence[ErrorRow]) -> str:
+    first, last = min(row.first_seen for row in rows), max(row.last_seen for row in rows)
+    return fields(
+        [
+            ("Outage", f"{rows[0].outage}: {plural(len(rows), 'error')} with one cause"),
+            ("Seen", f"first {ago(first)}, last {ago(last)}"),
+            ("State", reason_text(rows[0])),
+            ("Issue", [issue.url for issue in rows[0].issues]),
+        ]
+    )
+
+
 def error_text(row: ErrorRow) -> str:
     return fields(
         [
@@ -175,6 +192,7 @@ def error_text(row: ErrorRow) -> str:
             *([("Trend", change_text(row))] if change_text(row) else []),
             *([("First release", row.first_release)] if row.first_release else []),
             *([("Affected", users(row.affected))] if row.affected else []),
+            *([("Outage", row.outage)] if row.outage else []),
             ("State", reason_text(row)),
             ("Issue", [issue.url for issue in row.issues]),
         ]

@@ -10,6 +10,7 @@ from node.api.commands import BadRequestError, Commands
 from node.api.queries import Queries
 from node.api.schemas import DecisionRequest, ErrorFilter, ErrorRow
 from node.api.words import state_text
+from node.cli.errors import detail_text, errors_table
 from tests.integration.view import NOW, REPOSITORY, WINDOW, FakeView, examine
 from tests.unit.desk import expire
 from tests.unit.factories import name, tally
@@ -49,6 +50,19 @@ async def test_each_error_has_a_row_with_the_issue_of_the_outage(tmp_path):
     assert shown == {name(number): (OUTAGE, 8) for number in range(6)} | {name(6): ("", 3)}
     assert len((await Queries(view.services).show(OUTAGE[:11])).errors) == 6
     assert view.issues.url_of(name(1), "").endswith("/issues/8")
+
+
+async def test_list_shows_an_outage_as_one_row_and_show_lists_its_errors(tmp_path):
+    view = FakeView(tmp_path)
+    strike(view, range(7))
+    view.file(6, 3)
+    await view.issues.outages.review()
+    queries = Queries(view.services)
+    _, outage, single = errors_table((await queries.search(ErrorFilter())).rows).splitlines()
+    assert outage.split()[:2] == [OUTAGE[:11], "18"]
+    assert "[outage, 6 errors]" in outage
+    assert "issue #3" in single
+    assert f"{OUTAGE}: 6 errors with one cause" in detail_text(await queries.show(OUTAGE))
 
 
 async def test_outage_can_be_muted_but_not_merged(tmp_path):

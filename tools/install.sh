@@ -81,7 +81,7 @@ files() {
     put systemd/user/error-aggregator.socket "$user_units/error-aggregator.socket"
     put systemd/sysusers.conf "$lib/sysusers.d/error-aggregator.conf"
     put systemd/tmpfiles.conf "$lib/tmpfiles.d/error-aggregator.conf"
-    for each in README.md CHANGELOG.md docs/*.md; do put "$each" "$docs/${each#docs/}"; done
+    for each in README.md CHANGELOG.md NOTICES.md docs/*.md docs/third-party/*; do put "$each" "$docs/${each#docs/}"; done
     find configs -type f | while read -r each; do put "$each" "$share/${each#configs/}"; done
     if [ -e "$dest$config" ]; then
         echo "kept: $config"

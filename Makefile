@@ -20,7 +20,7 @@ LOG ?=
 MINUTES ?= 60
 SITUATION ?=
 
-.PHONY: help demo unit test test-all trace faults slow soak compatibility fuzz check format types setup upgrade clean simulate install uninstall show-install
+.PHONY: help demo unit test test-all trace faults slow soak compatibility fuzz check surface format types setup upgrade clean simulate install uninstall show-install
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 14
@@ -75,6 +75,9 @@ check: $(STAMP) ## check only style and types
 	@$(BIN)/ruff check .
 	@$(BIN)/ruff format --check .
 	@$(BIN)/pyright --warnings --pythonpath $(BIN)/python
+
+surface: $(STAMP) ## add new commands, settings, fields and metrics to their record
+	@$(BIN)/python -m tests.surface.record
 
 format: $(STAMP) ## format the code
 	@$(BIN)/ruff check --fix .

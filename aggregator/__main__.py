@@ -20,6 +20,7 @@ Run CMD, report an error if it fails, and exit with its status.
   --severity LEVEL  low, medium, high or critical; by default, a critical error
                     gets its issue after the first failure
 """
+IGNORED = ("--config", "--socket")  # every command takes them, but `exec` has no use for them
 INSTALL = "pip install 'error-aggregator[node]'"
 WRONG_USAGE, NOT_RUNNABLE, NOT_FOUND = 2, 126, 127
 
@@ -66,10 +67,10 @@ def execute(arguments: Sequence[str]) -> int:
         if option in ("-h", "--help"):
             sys.stdout.write(HELP)
             return 0
-        if option not in ("--service", "--severity"):
+        if option not in ("--service", "--severity", *IGNORED):
             return _complain(f"unknown option {option}")
         if not (value or command):
-            return _complain(f"{option} needs a {'name' if option == '--service' else 'level'}")
+            return _complain(f"{option} needs a {'level' if option == '--severity' else 'name'}")
         options[option] = value or command.pop(0)
     severity = options.get("--severity", "").strip().lower()
     if severity and severity not in SEVERITIES:

@@ -9,7 +9,7 @@ from typing import Annotated, Any, Literal
 import msgspec
 
 from aggregator import limits
-from node.upgrade.fields import OldGroup, OldRotated, OldRow, OldRuled, OldRunner
+from node.upgrade.fields import OldGroup, OldRotate, OldRotated, OldRow, OldRuled, OldRunner
 
 
 class ErrorFilter(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -50,7 +50,7 @@ class Ban(msgspec.Struct, frozen=True, kw_only=True):
     lift: bool = False
 
 
-class Rotate(msgspec.Struct, frozen=True, kw_only=True):
+class Rotate(OldRotate, msgspec.Struct, frozen=True, kw_only=True):
     """Make a new network key. `now`: machines use it at once."""
 
     now: bool = False

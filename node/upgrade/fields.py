@@ -54,6 +54,15 @@ class OldRunner(Struct, frozen=True, kw_only=True):
     wait: float = 0.0  # always 0: a node files as soon as it is first
 
 
+class OldRotate(Struct, frozen=True, kw_only=True):
+    network: list[object] = []
+    successions: list[object] = []
+
+    def __post_init__(self) -> None:
+        if self.network or self.successions:  # the caller would believe that its own keys are in use
+            raise ValueError('the node makes the key itself: send {} or {"now": true}')
+
+
 class OldRotated(Struct, frozen=True, kw_only=True):
     until: str = ""
     others: list[str] = []

@@ -26,6 +26,8 @@ async def test_answers_have_the_old_fields(tmp_path):
         ruled = (await http.post("/v1/decisions", json=merge)).json()
         assert ruled["rulings"] == ruled["decisions"] != []
         assert (await http.get("/v1/stats")).json()["roots"] == 3
+        refused = await http.post("/v1/keys", json={"network": [[2, "a2V5"]]})
+        assert "makes the key itself" in refused.json()["error"]
 
 
 async def test_old_command_lines_run(tmp_path):
@@ -35,6 +37,7 @@ async def test_old_command_lines_run(tmp_path):
     assert "must begin with ea1_" in ran.err
     found = (await home.run("explain", "--json", given=b'{"message": "disk full"}')).json
     assert (found["root"], found["kin"]) == (found["signature"], found["related_key"])
+    assert (await home.bare("exec", "--config", str(home.config), "--", "echo", "ran")).out == "ran\n"
     ran = await home.run("rotate-key", "--json", "--grace=2d")
     assert (ran.code, "one more hour" in ran.err) == (2, True)
 

@@ -75,6 +75,7 @@ def explain_line(line: str) -> str:
         ("[\u201c\u201d\u201e\u2018\u2019]", 'Use straight quotes (")'),
         ("[\u00a0\u202f\u200b\ufeff]", "The line has an invisible character: type it again"),
         ("\0", "Save this file as UTF-8"),
+        ("^```", "Remove the lines with ```"),
         (r"^\s*(;|//)", "A comment begins with #"),
         (r"^\s*[\w.]+\s*:", "Write key = value"),
         (r"=\s*(True|TRUE|False|FALSE|(?i:yes|no|on|off))\s*(#|$)", "Write true or false"),

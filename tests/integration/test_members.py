@@ -106,7 +106,12 @@ class Situation:
         first_sync.on_complete(ELAPSED, ELAPSED)
         election = Election(self.replica, first_sync, context, eligibility)
         return SimpleNamespace(
-            replica=self.replica, network=network, sync=sync, election=election, rotation=rotation
+            replica=self.replica,
+            network=network,
+            sync=sync,
+            election=election,
+            neighbours=lambda: [link.peer_id for link in self.links],
+            rotation=rotation,
         )
 
     async def make_seal(self) -> Seal:

@@ -32,6 +32,10 @@ def main() -> None:
     if sys.argv[1:] == ["--version"]:
         print(f"aggregator {__version__}")
         return
+    if sys.argv[1:2] == ["follow"]:
+        from aggregator.client import follow
+
+        sys.exit(follow.main(sys.argv[2:]))
     try:
         from node.cli import main as node_main
 

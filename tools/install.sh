@@ -21,6 +21,7 @@ units=$lib/systemd/system
 user_units=$lib/systemd/user
 SERVICES="error-aggregator.service error-aggregator.socket error-aggregator-datagram.socket"
 SENTRY=error-aggregator-sentry.socket
+FAILED=error-aggregator-failed@.service
 SANDBOX="error-aggregator-sandbox.socket error-aggregator-sandbox@.service"
 
 put() { install -D -m "${3:-644}" "$1" "$dest$2"; }
@@ -77,6 +78,8 @@ files() {
     put systemd/error-aggregator-sentry.socket "$units/$SENTRY"
     fill systemd/error-aggregator-sandbox.socket "$units/error-aggregator-sandbox.socket"
     fill systemd/error-aggregator-sandbox@.service "$units/error-aggregator-sandbox@.service"
+    fill "systemd/$FAILED" "$units/$FAILED"
+    fill "systemd/user/$FAILED" "$user_units/$FAILED"
     fill systemd/user/error-aggregator.service "$user_units/error-aggregator.service"
     put systemd/user/error-aggregator.socket "$user_units/error-aggregator.socket"
     put systemd/sysusers.conf "$lib/sysusers.d/error-aggregator.conf"
@@ -125,6 +128,10 @@ uninstall() {
     rm -rf "$dest$home" "$dest$home.new" "$dest$home.old" "$dest$docs" "$dest$share"
     rm -f "$dest$bin/aggregator" "$dest$lib/sysusers.d/error-aggregator.conf" "$dest$lib/tmpfiles.d/error-aggregator.conf"
     rm -f "$dest$user_units/error-aggregator.service" "$dest$user_units/error-aggregator.socket"
+    rm -f "$dest$units/$FAILED" "$dest$user_units/$FAILED"
+    for each in "$dest"/etc/systemd/system/*.d/error-aggregator-failed.conf; do # from `aggregator units enable`
+        if [ -e "$each" ]; then rm "$each" && rmdir --ignore-fail-on-non-empty "${each%/*}"; fi
+    done
     for each in $SERVICES $SENTRY $SANDBOX; do rm -f "$dest$units/$each"; done
     if here && [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
     if here; then rm -rf /run/error-aggregator; fi

@@ -74,6 +74,7 @@ class Builder:
             "count": capture.count,
             "handled": capture.handled,
             "ended": capture.ended,
+            "unless_since": capture.unless_since,
             "want": capture.answer is not None,
             "exceptions": [self._exception(taken) for taken in capture.chain],
             "messages": [

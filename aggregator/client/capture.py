@@ -192,11 +192,13 @@ class Answer:
         self.accepted = False  # the node has counted the record
         self.signature = ""
         self.issue = ""  # its URL, if there is one
+        self.may_fix = False  # pull requests are on for its repository
 
     def give(self, accepted: bool, known: Mapping[str, Any]) -> None:
         self.accepted = accepted
         self.signature = str(known.get("signature") or "")
         self.issue = str(known.get("issue") or "")
+        self.may_fix = known.get("fix") is True
         self._given.set()
 
     def wait(self, seconds: float) -> bool:
@@ -209,7 +211,7 @@ class Capture:
 
     __slots__ = (
         "answer", "chain", "context", "count", "ended", "fingerprint", "handled", "id", "logs", "message", "release",
-        "service", "severity", "stack_trace", "thread", "time", "type", "user",
+        "service", "severity", "stack_trace", "thread", "time", "type", "unless_since", "user",
     )  # fmt: skip
 
     def __init__(self, id: str, time: float, thread: str, message: str, type: str) -> None:
@@ -229,6 +231,7 @@ class Capture:
         self.user: object = None  # the id of the person who met the error
         self.handled = False
         self.ended = False  # the error ended the program
+        self.unless_since: float | None = None  # see `node.ingest.messages.Sent`
         self.count = 1  # occurrences
         self.answer: Answer | None = None  # somebody waits for it
 

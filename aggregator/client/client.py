@@ -38,6 +38,7 @@ if TYPE_CHECKING:
     from aggregator.client.settings import Settings
 
 WAIT_SECONDS = 0.2  # for the node, when the program ends
+NAME_CHARS = 11  # of a signature; enough for `aggregator show`
 MARK = "__aggregator_id__"  # on an exception that was reported, so that no hook reports it again
 REPORTED = "AGGREGATOR_REPORTED"  # names a file that tells `aggregator exec` that the error is reported
 
@@ -104,12 +105,12 @@ class Client:
             return ""
 
     def report(self, message: str, type: str | None = None, count: int = 1, **options: Any) -> str:
-        """See `api.report`."""
+        """See `api.report`. The option `place` stands for the lines of code, if they are in another program."""
         try:
             count = max(1, min(int(count), limits.COUNT))
             message, type = str(message)[:MESSAGE_CHARS], type or "Error"
             caller = find_caller()
-            place = caller.f_code.co_filename, caller.f_lineno
+            place = options.pop("place", None) or (caller.f_code.co_filename, caller.f_lineno)
             key = (place, (type, _grouping(options)), message)
             record_id = self.worker.repeat(key, count)
             if not record_id:
@@ -146,14 +147,12 @@ class Client:
         self._is_node_silent = not answer.wait(WAIT_SECONDS)
         if self._is_node_silent:
             return
-        place = answer.issue or f"queued as {answer.signature or 'a new error'}"
+        place = answer.issue or f"queued as {answer.signature[:NAME_CHARS] or 'a new error'}"
         # nothing that a terminal would obey
         place = "".join(char for char in place if char.isprintable())
         with contextlib.suppress(OSError, ValueError, AttributeError):  # stderr is closed or missing
-            sys.stderr.write(
-                f"An error occurred and has been automatically reported: {place}\n"
-                "The error aggregator will attempt to fix it where a fix is known.\n"
-            )
+            fix = " (will attempt to fix)" if answer.may_fix else ""
+            sys.stderr.write(f"An error occurred and has been automatically reported: {place}{fix}\n")
             sys.stderr.flush()
 
     def remove(self) -> None:
@@ -183,7 +182,12 @@ class Client:
 
 
 def mark_reported(status: int) -> None:
-    """If `aggregator exec` started this program, tell it that the failure with this exit status is reported."""
+    """If `aggregator exec` or systemd started this program, say that its failure with this status is reported."""
+    if (invocation := os.environ.get("INVOCATION_ID", "")).isalnum():
+        with contextlib.suppress(OSError, ImportError):
+            from aggregator.client.journal import note_reported
+
+            note_reported(invocation, status)
     if path := os.environ.get(REPORTED):
         with contextlib.suppress(OSError):
             file = os.open(path, os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o600)

@@ -5,6 +5,7 @@ Standard output may be data, as in `pg_dump > file`. So only stack traces and fa
 
 import re
 from collections.abc import Sequence
+from itertools import pairwise
 from typing import NamedTuple
 
 from aggregator.output.log_line import read_log_line
@@ -22,6 +23,10 @@ _DIAGNOSTIC = re.compile(
     r"^(?:\S{1,255}[\d)](?::| -) (?:(?:fatal )?error\b|[A-Z]{1,4}\d{3,4}\b)| {1,9}\d{1,9}:\d{1,9} {1,9}error "
     r"|[A-Z]{1,4}\d{3,4} (?:\[\*\] )?[A-Z`]|error\[|FAIL(?:ED|URE)?\b|[\w.]{1,99}(?:Error|Exception): "
     r"|(?:PHP )?Parse error: )"
+)
+# Formatters and linters name the files that they can repair. The fixer for code style reads these lines.
+_STYLE = re.compile(
+    r"^(?:[Ww]ould reformat|unformatted: | {0,9}--> |\[warn\] )|would be reformatted|`--fix`"
 )
 _DATA = re.compile(
     r"""^(?:[{(<"']|\[[\[{"]|-- |INSERT |COPY |CREATE |\s{1,99}")|[\x00-\x1f]|[^\s\d][,;|]\S|\d[,;|][^\s\d]| \| """
@@ -65,11 +70,14 @@ def read_mixed(lines: Sequence[str]) -> Failure:
     if failure.trace or test:
         return failure._replace(logs=failure.trace.lines if failure.trace else shown)
     words = [line for line in lines[-OUTPUT_LINES:] if not _is_data(line)]
-    reason = read_failure(words).reason
+    reason, style = read_failure(words).reason, _find_style_report(words)
     logs = [
         line
         for line in words
-        if says_error(line) or weigh(line).weight == WARNING or (reason and reason in line)
+        if line in style
+        or says_error(line)
+        or weigh(line).weight == WARNING
+        or (reason and reason in line)
     ]
     return Failure(reason, None, logs)
 
@@ -89,8 +97,21 @@ def _read_output(output: Sequence[str], said: Reason, errors: Sequence[str]) -> 
         if _is_message(line, said.weight < PLAIN and len(last) - index <= LAST_LINES)
     ]
     reason = find_reason(messages)
+    kept = {*messages, *_find_style_report(last)}
     is_better = reason.weight > said.weight
-    return Failure(reason.text if is_better else said.text, None, [*errors, *messages])
+    return Failure(
+        reason.text if is_better else said.text, None, [*errors, *filter(kept.__contains__, last)]
+    )
+
+
+def _find_style_report(lines: Sequence[str]) -> set[str]:
+    """ESLint names a file in the line above its findings."""
+    files = {
+        line for line, below in pairwise(lines) if line.startswith("/") and _DIAGNOSTIC.match(below)
+    }
+    return files | {
+        line for line in lines if _STYLE.search(line) or (_DIAGNOSTIC.match(line) and not _is_data(line))
+    }
 
 
 def _find_trace(lines: Sequence[str], is_running: bool = False) -> Trace | None:

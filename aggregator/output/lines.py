@@ -32,7 +32,8 @@ def clean(line: str) -> str:
 class LineSplitter:
     """Returns one clean line for each `\\n`. It reads UTF-8, UTF-16 with a BOM, and any other line as Latin-1."""
 
-    def __init__(self) -> None:
+    def __init__(self, line_bytes: int = LINE_BYTES) -> None:
+        self._most = line_bytes
         self._rest = b""
         self._is_first = True
         self._wide: codecs.IncrementalDecoder | None = None
@@ -46,23 +47,19 @@ class LineSplitter:
         if self._wide:
             data = self._wide.decode(data).encode()
         *lines, rest = (self._rest + data).split(b"\n")
-        self._rest = _cut(rest)
-        return [_decode(line) for line in lines]
+        self._rest = self._cut(rest)
+        return [_decode(self._cut(line)) for line in lines]
 
     def close(self) -> list[str]:
         """The last line, if no `\\n` ended it."""
         rest, self._rest = self._rest, b""
         return [_decode(rest)] if rest else []
 
-
-def _cut(line: bytes) -> bytes:
-    if len(line) <= LINE_BYTES:
-        return line
-    return line[line.rfind(b"\r", 0, -1) + 1 :][:LINE_BYTES]
+    def _cut(self, line: bytes) -> bytes:
+        return line if len(line) <= self._most else line[line.rfind(b"\r", 0, -1) + 1 :][: self._most]
 
 
 def _decode(line: bytes) -> str:
-    line = _cut(line)
     try:
         return clean(line.decode())
     except UnicodeDecodeError:

@@ -19,6 +19,7 @@ OPEN_LINES = 120  # a finding this close to the end may still grow
 KEPT_LINES = 500  # a stack trace may have begun in them
 LOG_LINES = 20  # before a finding, that are returned with it
 
+_PRIORITIES = {f"<{number}>" for number in range(8)}  # of syslog
 _MAY_BE_ERROR = re.compile(
     r"err|eror|fata|ftl|crit|severe|panic|alert|emerg|exception|level\W{1,4}\d|priority|^<|[ef]\d{4} "
 )
@@ -90,7 +91,8 @@ class LogReader:
             and (logged := read_log_line(remove_prefix(line)))
             and logged.is_error
         }
-        for trace in find_traces(lines, is_running=True):
+        bare = [line[3:] if line[:3] in _PRIORITIES else line for line in lines]
+        for trace in find_traces(bare, is_running=True):
             if not trace.raised.frames and not trace.raised.type.endswith(
                 ("SyntaxError", "IndentationError")
             ):

@@ -234,6 +234,23 @@ def add_reports(verbs: Verbs) -> None:
     # no options of ours
     verb = verbs.add_bare("exec", "report.run_command", text, prefix_chars="\0", add_help=False)
     verb.add_argument("arguments", nargs=argparse.REMAINDER, metavar="CMD")
+    text = "report the errors in a running log, or in the journal of a unit"
+    verb = verbs.add_bare("follow", "report.follow", text, prefix_chars="\0", add_help=False)
+    verb.add_argument("arguments", nargs=argparse.REMAINDER)
+    verbs = Verbs(verbs.add_bare("units", "", "report systemd services that fail"))
+    for name, text in (
+        ("enable", "report each failure of these services"),
+        ("disable", "undo `enable`"),
+    ):
+        verb = verbs.add(name, f"units.{name}", text)
+        verb.text("units", "such as backup.service", metavar="UNIT", nargs="*", default=[])
+        verb.add_argument(
+            "--all", dest="every", action="store_true", help="all services, also future ones"
+        )
+        verb.flag("--user", "the services of your user, not those of the system")
+    verb = verbs.add("report", "units.report", "report the last failure of a service; systemd runs this")
+    verb.text("unit", "such as backup.service", metavar="UNIT")
+    verb.flag("--user", "a service of your user, not of the system")
 
 
 def add_fleet(verbs: Verbs) -> None:

@@ -123,3 +123,10 @@ def run_command(_cli: Cli, arguments: list[str]) -> int:
     from aggregator.__main__ import execute
 
     return execute(arguments)
+
+
+def follow(_cli: Cli, arguments: list[str]) -> int:
+    """The same for `aggregator follow`."""
+    from aggregator.client.follow import main
+
+    return main(arguments)

@@ -39,6 +39,7 @@ ROOM = 512  # errors, answers and clients of one batch: to count and answer them
 MEMORY = 30 * DAY
 PAUSE = 0.002  # seconds between two slices of redaction, unless a record arrives
 
+REPORTED = 4_096  # signatures that are remembered for `unless_since`; then all are forgotten
 SERVICES = 32  # further ones are counted together
 DROPPED = "dropped"  # by the program; every other reason is the first word of an answer
 
@@ -137,6 +138,7 @@ class Batcher:
         self._clock = clock
         self._service = service  # of records that name none
         self._known = KnownErrors(self._service)
+        self._reported: dict[str, float] = {}  # by signature: when it last occurred
         self._committing: Batch | None = None
         self._changed = trio.Event()
         self.begin_round()
@@ -162,6 +164,11 @@ class Batcher:
         if sent.dropped:
             self.count_dropped(sent.service, sent.dropped)
         error = self._known.find(sent, frame, json, sender["uid"])
+        if (
+            sent.unless_since
+            and self._reported.get(error.template.signature, 0) >= sent.unless_since > 0
+        ):
+            return error
         batch = self.batch
         batch.records += 1
         at = sent.time
@@ -183,6 +190,8 @@ class Batcher:
             batch.errors.append(error)
             batch.room -= 1
             self._changed.set()
+            if not sent.unless_since:
+                self._remember(error.template.signature, at)
         if sent.user:
             error.affected |= bit_of(sent.user)
         reservoir = error.reservoir
@@ -190,6 +199,11 @@ class Batcher:
         if reservoir.passed >= reservoir.due:
             self.sampler.choose(error.template, reservoir, self._day, bytes(frame), json, sender)
         return error
+
+    def _remember(self, signature: str, at: float) -> None:
+        if len(self._reported) >= REPORTED and signature not in self._reported:
+            self._reported.clear()
+        self._reported[signature] = at
 
     def reply_to(self, client: Client) -> Reply:
         """The answer of the growing batch to `client`."""

@@ -22,6 +22,8 @@ class Sent(Head, frozen=True, kw_only=True, gc=False):
     seq: int | None = None
     want: bool = False  # answer with signature and issue
     dropped: int = 0  # errors that the program dropped since it last said so
+    # Unix seconds. The record does not count if another reporter has sent the same error since then.
+    unless_since: float = 0.0
 
 
 class _Hello(msgspec.Struct, frozen=True):

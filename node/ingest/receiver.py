@@ -52,7 +52,7 @@ LAST_WORDS = 0.5  # seconds in which a shell can finish its record when the node
 IN = select.EPOLLIN | select.EPOLLRDHUP
 OUT = select.EPOLLOUT
 
-IssueUrl = Callable[[str, str], str | None]  # of the issue about a group, for a service
+Outlook = Callable[[str, str], Answer]  # what happens on GitHub about a group, for a service
 
 
 class Datagram(NamedTuple):
@@ -73,7 +73,7 @@ class Connection(RecordStream):
         sock: socket.socket,
         peer: Peer,
         batcher: Batcher,
-        issue_url: IssueUrl,
+        outlook: Outlook,
         on_answer: Callable[["Connection"], None],
     ) -> None:
         super().__init__(batcher, peer._asdict())
@@ -85,7 +85,7 @@ class Connection(RecordStream):
         self.since = trio.current_time()  # when something was last read or sent
         self.watched = 0  # events for which the receiver waits
         self.held = 0  # bytes that the receiver counted for it
-        self._issue_url = issue_url
+        self._outlook = outlook
         self._on_answer = on_answer
         self._said_over = False
 
@@ -153,20 +153,20 @@ class Connection(RecordStream):
 
     def _names_of(self, error: KnownError) -> Answer:
         seen = error.template
-        return {"signature": seen.signature, "issue": self._issue_url(seen.group, seen.service)}
+        return {"signature": seen.signature, **self._outlook(seen.group, seen.service)}
 
 
 class Receiver:
     """Use `run`, and at the end `stop`. `welcome`: the answer to each hello, without the number."""
 
     def __init__(
-        self, stream: Bound, datagrams: Bound, batcher: Batcher, welcome: Answer, issue_url: IssueUrl
+        self, stream: Bound, datagrams: Bound, batcher: Batcher, welcome: Answer, outlook: Outlook
     ) -> None:
         self._stream = stream
         self._datagrams = datagrams
         self._batcher = batcher
         self._welcome = welcome
-        self._issue_url = issue_url
+        self._outlook = outlook
         self._buffer = bytearray(LENGTH.size + limits.FRAME_BYTES + READ_BYTES)
         self._view = memoryview(self._buffer)
         self._epoll = select.epoll()
@@ -276,7 +276,7 @@ class Receiver:
             return
         # the client may have connected before the node prepared the socket of systemd
         refuse_descriptors(sock)
-        connection = Connection(sock, peer, self._batcher, self._issue_url, self.update)
+        connection = Connection(sock, peer, self._batcher, self._outlook, self.update)
         self._connections[connection.handle] = connection
         self._places[peer.uid] += 1
         self.update(connection)

@@ -3,6 +3,7 @@
 import os
 import signal
 import socket
+from collections.abc import Callable
 from pathlib import Path
 
 import structlog
@@ -14,13 +15,16 @@ from node.clock import Clock
 from node.config import Config, Places
 from node.ingest.batcher import DROPPED, Batcher
 from node.ingest.delivery import Delivery, deliver, pack
-from node.ingest.receiver import IssueUrl, Receiver
+from node.ingest.messages import Answer
+from node.ingest.receiver import Receiver
 from node.ingest.sockets import NOTHING, Bound, Passed, bind, on_alarm
 from node.ingest.spool import SpoolReader
 from node.store import Store
 from node.store.counts import CountStore
 
 log = structlog.get_logger("ingest")
+
+IssueUrl = Callable[[str, str], str | None]
 
 ENDING = 10.0  # seconds for what was taken to be committed and acknowledged
 
@@ -67,9 +71,22 @@ class IngestService:
         return None if delivery.failure else seen
 
     async def run(
-        self, passed: Passed = NOTHING, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
+        self,
+        passed: Passed = NOTHING,
+        may_fix: Callable[[str], bool] = lambda _: False,
+        task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
     ) -> None:
-        """Take records until cancelled. `passed`: sockets that exist already. Raises `SocketError` before it starts."""
+        """Take records until cancelled. `passed`: sockets that exist already. Raises `SocketError` before it starts.
+
+        `may_fix`: whether the errors of a service get pull requests.
+        """
+
+        def outlook(group: str, service: str) -> Answer:
+            return {
+                "issue": self._issue_url(group, service),
+                **({"fix": True} if may_fix(service) else {}),
+            }
+
         signal.signal(signal.SIGALRM, on_alarm)
         stream = passed.get("ingest") or self._bind(self._places.ingest, socket.SOCK_STREAM)
         try:
@@ -80,7 +97,7 @@ class IngestService:
         client = self._config.client
         wanted = {"log_lines": client.max_log_lines, "stack_trace": client.include_stack_trace}
         welcome = {"hello": 1, "node": self.batcher.node, "client": wanted}
-        receiver = Receiver(stream, datagrams, self.batcher, welcome, self._issue_url)
+        receiver = Receiver(stream, datagrams, self.batcher, welcome, outlook)
         committing = trio.CancelScope(shield=True)  # the batcher ends last
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._commit, committing)

@@ -56,9 +56,11 @@ def test_the_notice_names_the_issue_or_the_signature(tmp_path: Path, node: FakeN
     first = run(tmp_path, installed(FAILING)).stderr
     node.manners.known = {"signature": "s1-ab", "issue": "https://github.com/o/r/issues/7\x1b[31m"}
     second = run(tmp_path, installed(FAILING)).stderr
-    assert f"{NOTICE}: queued as s1-{'0' * 32}\n" in first
+    assert f"{NOTICE}: queued as s1-{'0' * 8}\n" in first
     assert f"{NOTICE}: https://github.com/o/r/issues/7[31m\n" in second
-    assert "will attempt to fix" in first
+    assert "attempt to fix" not in first + second
+    node.manners.known = {"signature": "s1-ab", "fix": True}
+    assert run(tmp_path, installed(FAILING)).stderr.endswith("queued as s1-ab (will attempt to fix)\n")
 
 
 def test_there_is_no_notice_if_the_node_does_not_accept_the_report(

@@ -87,6 +87,7 @@ def test_systemd_accepts_the_system_units_without_warnings(installed: Installed)
         "error-aggregator.service",
         "error-aggregator.socket",
         "error-aggregator-datagram.socket",
+        "error-aggregator-failed@.service",
         "error-aggregator-sentry.socket",
         "error-aggregator-sandbox.socket",
         "error-aggregator-sandbox@.service",

@@ -87,6 +87,8 @@ ls -l /var/spool/error-aggregator
 await 'counted spooled' 1
 await 'ls /var/spool/error-aggregator | wc -l' 0
 
+. /src/tests/machine/jobs.sh
+
 say "five restarts under load"
 load 'for each in 1 2 3 4 5; do systemctl restart error-aggregator.service; done' 2
 

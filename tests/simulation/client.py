@@ -145,7 +145,8 @@ class Line:
         self.client.world.after(self._last - now, action)
 
 
-def no_url(_group: str, _service: str) -> None: ...
+def no_url(_group: str, _service: str) -> dict[str, None]:
+    return {"issue": None}
 
 
 class FarEnd:

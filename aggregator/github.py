@@ -325,6 +325,7 @@ class ListComments(Call[tuple[Comment, ...]], frozen=True):
 class ReadRights(Call[Rights], frozen=True):
     repository: str
     login: str
+    fresh: bool = False  # else the answer may be an hour old
 
 
 class DuplicateOf(Call[int | None], frozen=True):
@@ -389,6 +390,15 @@ class AddComment(Call[None], frozen=True):
     body: str
 
 
+class RemoveLabel(Call[None], frozen=True):
+    """From an issue or a pull request, if it has the label."""
+
+    action = "remove label"
+    repository: str
+    number: int
+    label: str
+
+
 # On this node
 
 
@@ -421,3 +431,11 @@ class SaveDecision(Call[None], frozen=True):
     kind: str
     subject: str
     value: Any
+
+
+class SaveOrder(Call[None], frozen=True):
+    """Commit the decisions (kind, subject, value) that a person ordered, with an entry in the audit log."""
+
+    order: str
+    subject: str
+    decisions: tuple[tuple[str, str, Any], ...]

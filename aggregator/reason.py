@@ -39,6 +39,11 @@ class Reason(Enum):
     UP_TO_DATE = "its issue is up to date"
     REOPENED = "occurred again, so its issue was reopened"
     CLOSED_QUIET = "its issue is closed, and the error has not occurred since"
+    OLD_RELEASE = "its issue is closed, and only releases from before the fix still fail"
+    OTHER_MARKER_KEY = (
+        "its issue cannot be updated, because another marker.key signed it; "
+        "restore that file, or run aggregator refile"
+    )
     FLAPPING = "its issue was reopened too often and stays closed; reopen it by hand if needed"
     PULL_READY = "a pull request is ready for review"
     PULL_FAILED = "a pull request is failing its checks; fix it or close it"

@@ -10,6 +10,7 @@ from collections.abc import Container
 FEATURES = {
     "kinds": "decisions that later releases add",
     "outages": "outages and jobs that fail every night",
+    "triage": "commands in comments, stale bots, and releases from before a fix",
 }
 
 

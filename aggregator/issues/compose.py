@@ -14,6 +14,7 @@ from aggregator.github import Compute, CreateIssue, Elapsed, ReadSample, Steps, 
 from aggregator.issues import render
 from aggregator.issues.due import Bundle
 from aggregator.issues.outage_text import LISTED, SHORT_NAME
+from aggregator.issues.source import link_source
 from aggregator.issues.task import FilingSettings
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_public
@@ -24,14 +25,21 @@ PATIENCE = 15.0  # seconds for the samples of other errors
 
 
 def compose(
-    bundle: Bundle, settings: FilingSettings, now: float, taken: Container[str] = ()
+    bundle: Bundle,
+    settings: FilingSettings,
+    now: float,
+    taken: Container[str] = (),
+    *,
+    linked: bool = False,
 ) -> Steps[CreateIssue]:
-    """`taken`: the titles of other issues. Sends no request to GitHub."""
+    """`taken`: the titles of other issues. `linked`: with a link to the source; only that asks GitHub."""
     sample = yield from ask(ReadSample(bundle.total))
     if members := bundle.members:
         paths = yield from read_paths(each.total for each in members[:LISTED])
         listed = [each._replace(path=path) for each, path in zip(members, paths, strict=False)]
         bundle = replace(bundle, members=(*listed, *members[LISTED:]))
+    elif linked and sample and settings.stack_trace:
+        bundle = replace(bundle, source=(yield from link_source(bundle.repository, sample)))
     title = yield from ask(Compute(partial(render.title, bundle, sample, settings)))
     if title in taken:
         title = yield from tell_apart(title, bundle, sample, taken)

@@ -33,6 +33,7 @@ from aggregator.github import (
     ReadClaim,
     ReadIssue,
     Rejected,
+    SaveDecision,
     SaveFact,
     Steps,
     Unsure,
@@ -95,7 +96,9 @@ def claim_and_create(work: Work, head: Claim | None, floor: int | None = None) -
     task = work.task
     if not work.listed.has_room(task):
         return task.outcome("waiting", Reason.CAP_REACHED)
-    post = yield from compose(task.bundle, work.settings, task.now, work.listed.other_titles(task))
+    post = yield from compose(
+        task.bundle, work.settings, task.now, work.listed.other_titles(task), linked=True
+    )
     if floor is None:
         floor = yield from work.listed.highest_number(task.repository)
     started = yield from ask(Elapsed())
@@ -250,12 +253,23 @@ def record(work: Work, number: int, reason: Reason, head: Claim | None = None) -
     filed = yield from put_into_claim(task, settings, number, head)
     if filed.generation > task.bundle.generation:  # refiled by a node that this one has not heard yet
         task, number = task.about(task.group, filed.generation), filed.number
-    yield from ask(SaveFact(task.bundle.key, Fact(IssueState.FILED, task.now, filed.number)))
+    if filed.repository.lower() != task.repository.lower():  # a repository takes its claims along
+        yield from ask(SaveDecision("renamed", task.repository.lower(), filed.repository.lower()))
+    fact = Fact(IssueState.FILED, creation_time(work, filed.number), filed.number)
+    yield from ask(SaveFact(task.bundle.key, fact))
     retry.on_recorded()
     if filed.number != number:
         yield from close_duplicate(task.repository, number, filed.number, settings, task.now)
         reason = Reason.FOUND
     return task.outcome("filed", reason, filed.number)
+
+
+def creation_time(work: Work, number: int) -> float:
+    """GitHub's own time if it is known, because that tells the issue from a later one with its number."""
+    if work.retry.posted == number and work.retry.posted_at is not None:
+        return work.retry.posted_at
+    listed = work.listed.by_number.get(number)
+    return listed.created_at if listed else work.task.now
 
 
 def record_found(work: Work, found: OwnIssue) -> Steps[Outcome]:

@@ -25,6 +25,7 @@ from aggregator.counts.tally import ServiceFilter, Tally, Total, UserRelease, co
 from aggregator.counts.tally import total as add_up
 from aggregator.counts.writer import OVERFLOW
 from aggregator.issues.periods import JOB_LOOKBACK, total_after, total_during
+from aggregator.issues.releases import earliest_release, find_spans
 from aggregator.reason import Reason
 from aggregator.state import (
     FactKey,
@@ -37,6 +38,7 @@ from aggregator.state import (
     machine_name,
     read_pull,
 )
+from aggregator.state.lookups import first_name
 from aggregator.state.outages import Cover, is_outage, members_of, outage_of
 from aggregator.steps import Slowly
 
@@ -118,6 +120,8 @@ def _find_repositories(
                 filed.add(repository)
             else:
                 waiting[repository] = min(fact.since, waiting.get(repository, fact.since))
+    names = {first_name(known.shared, place) for place in filed & routed}
+    filed -= {place for place in filed - routed if first_name(known.shared, place) in names}  # renamed
     elsewhere = (filed | waiting.keys()) - routed
     if "" in routed:
         places = (routed - {""} if elsewhere else routed) | elsewhere
@@ -297,14 +301,10 @@ def find_issue(group: str, repository: str, shared: SharedState) -> int:
     return filed_number(outage, repository, shared)
 
 
-def find_not_planned(repository: str, shared: SharedState) -> dict[str, int]:
-    """The numbers of the issues that a person has closed as not planned, by the subject of `suppress`."""
-    found: dict[str, int] = {}
-    for decision in shared.decisions("suppress"):
-        group, _, place = decision.subject.partition(" ")
-        if decision.value == Reason.NOT_PLANNED.name and place == repository.lower():
-            found[decision.subject] = filed_number(group, repository, shared)
-    return found
+def first_release(group: str, known: Knowledge, services: ServiceFilter | None = None) -> str:
+    """The release in which a canonical group was first seen, as far as the history goes; empty: none."""
+    spans = find_spans(signatures_of(group, known), known.ledger, known.history, services)
+    return earliest_release(spans)
 
 
 def count_by_window(
@@ -355,6 +355,10 @@ class Bundle(msgspec.Struct, frozen=True):
         """Unix seconds: when the latest outage of this name began; 0 if this is no outage."""
         return self.total.first if self.members else 0.0
 
+    first_release: str = ""
+    predecessor: str = ""  # `acme/lib#3`: its last issue, which was moved there and closed
+    source: str = ""  # a link to the line that failed, as Markdown
+
     @property
     def key(self) -> FactKey:
         return FactKey(self.repository, self.group, self.generation)
@@ -382,6 +386,7 @@ def bundle(
     shared = known.shared
     generations = {each: generation_of(shared, each, repository) for each in joined(shared, group)}
     pulls = [read_pull(shared.value("pull", issue_subject(each, repository))) for each in generations]
+    earlier = shared.value("predecessor", issue_subject(group, repository))
     return Bundle(
         group=group,
         groups=frozenset(generations),
@@ -390,6 +395,8 @@ def bundle(
         since=since,
         total=total,
         related=related,
+        first_release="" if members else first_release(group, known, services),
+        predecessor=earlier["issue"] if earlier and earlier["generation"] == generations[group] else "",
         machines=machines_of(total, signatures_of(group, known), known, services),
         generations={each: number for each, number in generations.items() if number},
         unfixed=frozenset(release for pull in pulls if pull for release in pull.releases),

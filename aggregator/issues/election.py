@@ -37,7 +37,9 @@ LASTING = frozenset(
 UNABLE = LASTING | {Reason.GITHUB_AWAY}  # another node may reach GitHub
 ABLE = frozenset({Reason.CREATED, Reason.UPDATED, Reason.REOPENED})
 # A look at an issue that needs nothing shows that GitHub answers this token again, but not that the token may write.
-ANSWERED = frozenset({Reason.UP_TO_DATE, Reason.CLOSED_QUIET, Reason.FOUND, Reason.CAP_REACHED})
+ANSWERED = frozenset(
+    {Reason.UP_TO_DATE, Reason.CLOSED_QUIET, Reason.OLD_RELEASE, Reason.FOUND, Reason.CAP_REACHED}
+)
 ENDS_WITH_ANSWER = frozenset({Reason.GITHUB_AWAY, Reason.BAD_CREDENTIALS})
 # These do not depend on the token.
 SAME_FOR_ALL = frozenset({Reason.GITHUB_AWAY, Reason.ISSUES_OFF, Reason.REPOSITORY_PUBLIC})

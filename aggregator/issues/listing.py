@@ -1,7 +1,7 @@
 """Our issues on GitHub: the list that one run reads, the author of each issue, and comments that are made once.
 
 Anybody can copy our marker into an issue of their own. So a marker counts only in an issue whose author may triage in
-the repository, or has the login of our token.
+the repository, or has the login of our token. An issue that the fleet knows by its number needs neither (see `filed`).
 
 If two open issues are about one group, one stays and the others are closed as its duplicates. This happens in three
 ways. A filer was frozen between its last check and its request for longer than the takeover age. Or a proxy sent its
@@ -35,6 +35,7 @@ from aggregator.github import (
     read_issue_marker,
     try_ask,
 )
+from aggregator.issues.filed import Filed
 from aggregator.issues.task import FilingSettings, FilingTask, RetryState
 from aggregator.reason import Reason
 from aggregator.state import Fact, FactKey, IssueState
@@ -66,7 +67,9 @@ class IssueList:
         settings: FilingSettings,
         clock: float,
         retries: Mapping[str, RetryState],
+        filed: Filed,
     ) -> None:
+        self.filed = filed
         self.clock = clock  # Unix seconds on GitHub's clock
         self.by_number: dict[int, Issue] = {}
         self.by_group: dict[str, list[OwnIssue]] = {}  # only issues with a marker that counts
@@ -145,8 +148,17 @@ def read_own_issue(settings: FilingSettings, issue: Issue, holder: str = "") -> 
     repository may be renamed and an issue moved.
     """
     marker = read_issue_marker(settings.marker_key, issue.body)
+    known = settings.numbers.get((issue.repository, issue.number))
+    if known and (marker or not has_marker(issue.body)):  # under another key, it is another fleet's
+        return OwnIssue(issue, *(marker or known))
     trusted = {settings.login.lower(), holder.lower(), *settings.triagers} - {""}
     return OwnIssue(issue, *marker) if marker and issue.author.lower() in trusted else None
+
+
+def with_numbers(settings: FilingSettings, issues: Iterable[tuple[Issue, str, int]]) -> FilingSettings:
+    """The settings with further issues that are known to be ours, each with its group and generation."""
+    new = {(issue.repository, issue.number): (group, generation) for issue, group, generation in issues}
+    return replace(settings, numbers={**new, **settings.numbers})
 
 
 def with_triagers(
@@ -174,22 +186,10 @@ def is_about(task: FilingTask, found: OwnIssue | None) -> bool:
     )
 
 
-def group_of(work: Work, issue: Issue) -> str:
-    """The group that an issue of ours is about; empty if a person or another fleet wrote it.
-
-    If a person removed the marker, the author decides. A marker under another key belongs to another fleet, and one in
-    the issue of a stranger is a copy.
-    """
-    found = read_own_issue(work.settings, issue, work.task.holder)
-    if found is not None:
-        return found.group
-    is_ours = issue.author == work.settings.login and not has_marker(issue.body)
-    return work.task.group if is_ours else ""
-
-
 def is_own(work: Work, issue: Issue) -> bool:
     """Whether an issue is about the group of this task. Then its first line shows the counts of the group."""
-    return group_of(work, issue) in work.task.bundle.groups
+    found = read_own_issue(work.settings, issue, work.task.holder)
+    return found is not None and found.group in work.task.bundle.groups
 
 
 def read_open(repository: str, number: int) -> Steps[Issue | None]:

@@ -37,10 +37,11 @@ from aggregator.counts.affected import estimate, users
 from aggregator.counts.tally import MAX_COUNT, MAX_TIME, Total
 from aggregator.github import issue_marker
 from aggregator.issues.due import Bundle
+from aggregator.issues.releases import UNNAMED, Recurrence
 from aggregator.issues.task import OWN_LABEL, FilingSettings
 from aggregator.records.record import ErrorRecord
 from aggregator.records.traceback_text import describe_frame, request_and_task, trace
-from aggregator.redact import redact_strictly, redact_text, redact_value
+from aggregator.redact import redact_public, redact_strictly, redact_text, redact_value
 from aggregator.signature import raised_at, sign
 from aggregator.text import clock_time, fenced, inline, join_with_and, one_line, plural, word
 from aggregator.upgrade import upgrade_status
@@ -115,6 +116,15 @@ def summary(bundle: Bundle, status: IssueStatus) -> str:
     return ", ".join(part for part in parts if part)
 
 
+def recurrence(since: Recurrence, last: float, now: float) -> str:
+    """`**12 times** in release 1.3, last 06:10 UTC`."""
+    text = f"{'' if since.is_exact else 'at least '}**{plural(max(since.releases.total(), 1), 'time')}**"
+    if named := {name: count for name, count in since.releases.items() if name != UNNAMED}:
+        text += f" in release{'s' if len(named) > 1 else ''} {_most_frequent(named)}"
+        text += " and without a release" if UNNAMED in since.releases else ""
+    return f"{text}, last {clock_time(last, now)} UTC"
+
+
 def _programs(total: Total) -> str:
     """`checkout 1.2 in production and staging`."""
     services, releases = total.services, total.releases
@@ -126,7 +136,7 @@ def _programs(total: Total) -> str:
 
 def enumerated(names: Collection[str]) -> str:
     """`a`, `a and b`, `a, b, c and 4 more`; each name inert and short."""
-    shown = [word(name[:NAME_CHARS]) for name in list(names)[:NAMES]]
+    shown = [word(redact_public(name)[:NAME_CHARS]) for name in list(names)[:NAMES]]
     if len(names) > NAMES:
         shown.append(f"{len(names) - NAMES:,} more")
     return join_with_and(shown)
@@ -243,6 +253,7 @@ def body(bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings, n
     parts = [
         f"{status_line(bundle, status_of(bundle, now))} {marker}",
         _error(bundle, record, settings.stack_trace),
+        _origin(bundle),
         *(_sections(record, settings.stack_trace) if record else ()),
         _related(bundle),
         "---\nerror-aggregator created this issue and keeps its first line up to date. You may edit everything else.\n"
@@ -268,6 +279,15 @@ def _error(bundle: Bundle, record: ErrorRecord | None, stack_trace: bool) -> str
         ]
     lines += [f"{name}: {text}" for name, text in request_and_task(record).items()]
     return _fence("\n".join(line for line in lines if line.strip()), ERROR_BYTES)
+
+
+def _origin(bundle: Bundle) -> str:
+    sentences = [
+        bundle.source and f"Source: {bundle.source}.",
+        bundle.first_release and f"First seen in release {enumerated([bundle.first_release])}.",
+        bundle.predecessor and f"It occurred again after {bundle.predecessor} was closed.",
+    ]
+    return " ".join(filter(None, sentences))
 
 
 def _sections(record: ErrorRecord, stack_trace: bool) -> Iterator[str]:

@@ -5,17 +5,23 @@ error costs 5 more: claim (2), create, record (2). An error that is filed and wa
 none if the list shows that nothing is to be done. An error that waits under a cap costs none.
 """
 
-from collections.abc import Callable, Mapping, MutableMapping
+from collections.abc import Callable, MutableMapping
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from aggregator.github import Failure, ListIssues, NotSent, Rejected, SaveDecision, Steps, ask
+from aggregator.counts.history import History
+from aggregator.counts.ledger import Ledger
+from aggregator.github import Failure, ListIssues, NotSent, Rejected, Steps, ask
 from aggregator.issues.create import find_or_create
-from aggregator.issues.listing import DAY, IssueList, Work, close_duplicates, with_triagers
+from aggregator.issues.due import Knowledge, Policy
+from aggregator.issues.filed import Filed
+from aggregator.issues.listing import DAY, IssueList, Work, close_duplicates, with_numbers, with_triagers
+from aggregator.issues.review import find_filed, review
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome, RetryState
 from aggregator.issues.update import update_known
 from aggregator.reason import Reason
+from aggregator.state import SharedState
 
 
 class FilingRun(NamedTuple):
@@ -25,7 +31,7 @@ class FilingRun(NamedTuple):
     tasks: tuple[FilingTask, ...]  # the most urgent first; those with a number are filed already
     canonical: Callable[[str], str]
     now: float  # Unix seconds
-    not_planned: Mapping[str, int] = {}  # numbers of issues, by the subject of `suppress`
+    filed: Filed | None = None  # None: only the tasks are known
 
 
 def run(
@@ -35,14 +41,19 @@ def run(
 
     `retries`: by group, of this repository alone. The caller keeps them from run to run; empty ones are removed.
     """
+    filed = job.filed or Filed(
+        job.repository, Knowledge(Ledger(), History(), SharedState()), Policy(), 1
+    )
     try:
         issues, clock = yield from ask(ListIssues(job.repository))
+        ours = yield from find_filed(filed, issues, settings.login, job.now)
+        settings = with_numbers(settings, ((ours[each], each.group, each.generation) for each in ours))
         settings = yield from with_triagers(settings, job.repository, issues)
-        listed = IssueList(issues, settings, clock or job.now, retries)
+        here = {
+            each.number: each for each in (*issues, *ours.values()) if each.repository == job.repository
+        }
+        listed = IssueList(here.values(), settings, clock or job.now, retries, filed)
         yield from close_duplicates(job.repository, listed, settings, job.canonical, job.now)
-        for subject, number in job.not_planned.items():
-            if number in listed.by_number and listed.by_number[number].open:  # a person has reopened it
-                yield from ask(SaveDecision("suppress", subject, None))
     except Failure as failure:
         return [failure_outcome(task, failure) for task in job.tasks]
     forget(retries, listed)
@@ -65,6 +76,8 @@ def run(
             outcomes.append(failure_outcome(task, failure))
             stopped = failure if failure.stops else None
             retry.stopped_run = failure.stops
+    if stopped is None:
+        yield from review(filed, ours, settings, retries, job.now)
     return outcomes
 
 

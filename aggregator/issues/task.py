@@ -1,5 +1,6 @@
 """The settings of filing, the task for one error, what is remembered between runs, and the outcome."""
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -35,6 +36,8 @@ class FilingSettings(msgspec.Struct, frozen=True, kw_only=True):
     node: str  # peer id
     login: str  # account of the token
     triagers: frozenset[str] = frozenset()  # other logins, lower case, whose issues may carry our marker
+    # issues that are ours whoever wrote them: group and generation, by repository and number
+    numbers: Mapping[tuple[str, int], tuple[str, int]] = {}
     marker_key: bytes
     # seconds for which a claim must stay unchanged before another node may take it over
     takeover_age: float = 600.0

@@ -3,45 +3,59 @@
 | the issue is | action |
 |---|---|
 | open, ours | update its first line when the count gains a digit, and once a day |
-| closed as completed, and the error occurred after that | reopen it |
-| closed as not planned, by someone with write access | never file again, unless a person reopens it |
+| closed as fixed (see `closings`) | reopen it if a new release fails, or if an old one still fails after a week |
+| closed automatically | reopen it at the next occurrence, and remove the bot's label |
+| declined | never file again, until a person changes that (see `review`) |
 | closed as a duplicate of an issue of ours | continue with that one |
-| closed as a duplicate of another issue | reopen it if the error occurs after a maintainer closed that one |
-| closed as a duplicate of an issue that a stranger has closed, or that is gone | as if closed as completed |
-| closed by us as a duplicate, but an operator has split the two errors since | as if closed as completed |
 | deleted | never file again, unless an operator refiles |
-| moved | follow once, if this fleet may write there |
+| moved | follow once. If this fleet may not write there, a new issue takes the place of a reopening |
 
 The list of the run is good enough to see that nothing is to be done. Before a write, the issue is read.
 
 Everything that follows a closing happens once for each closing. Comments carry the closing time in their event, and the
-first line counts the reopenings. After `flap_limit` of them a person decides.
+first line counts the reopenings. After `flap_limit` of them a person decides. Automatic closings do not count.
 """
 
 from msgspec.structs import replace
 
 from aggregator.github import (
-    DuplicateOf,
     EditIssue,
     Elapsed,
     Issue,
     ReadClaim,
     ReadIssue,
-    ReadRights,
     Rejected,
+    RemoveLabel,
     SaveDecision,
     Steps,
     ask,
+    has_marker,
+    read_issue_marker,
     try_ask,
 )
 from aggregator.issues import render
-from aggregator.issues.listing import Work, comment_once, event_of, group_of, has_comment, is_own
+from aggregator.issues.closings import (
+    Case,
+    address_of,
+    forget_closing,
+    is_recorded,
+    read_standing,
+    stale_labels,
+)
+from aggregator.issues.listing import (
+    Work,
+    comment_once,
+    is_own,
+    with_numbers,
+)
+from aggregator.issues.releases import ROLLOUT, Span, count_since, has_new_release, is_after
 from aggregator.issues.render import needs_update, read_status, replace_status, status_line, status_of
 from aggregator.issues.task import Outcome
 from aggregator.reason import Reason
 from aggregator.state import issue_subject
+from aggregator.state.closing import Closing
+from aggregator.state.outages import is_outage
 
-STEPS = 5  # the node follows this many links from a duplicate to its original
 SOON = 1.0  # seconds until an error that is filed anew is looked at again
 
 
@@ -50,8 +64,8 @@ def update_known(work: Work) -> Steps[Outcome]:
 
     A repository may be deleted and made again under the same name. The number then belongs to nobody, or to a stranger.
     So if the list does not show the issue, its claim is read. If the claim names an issue, that one counts. If the
-    claim says anything else, another process is at work. If there is no claim twice, two minutes apart, the error is
-    due again.
+    claim says anything else, another process is at work. Without a claim, the issue itself is read. If it is not ours
+    twice, two minutes apart, the error is due again.
     """
     task, retry, settings, listed = work
     if listed.shows(task):
@@ -72,9 +86,40 @@ def update_known(work: Work) -> Steps[Outcome]:
         return (yield from update_issue(work._replace(task=task), listed.by_number.get(number)))
     if claimed:
         return task.outcome("filed", Reason.CLAIMED_BY_OTHER, task.number)
+    if (yield from is_still_ours(work)):
+        return (yield from update_issue(work, None))
     wait = settings.relist_gap - retry.missing_for((yield from ask(Elapsed())))
     if wait > 0:
         return task.outcome("waiting", Reason.UNCONFIRMED, task.number, again=wait)
+    return (yield from refile(work))
+
+
+def is_still_ours(work: Work) -> Steps[bool]:
+    try:
+        issue = yield from ask(ReadIssue(work.task.repository, work.task.number))
+    except Rejected as failure:
+        if failure.reason is not Reason.GONE:
+            raise
+        return True
+    return issue is not None and was_filed(work, issue)
+
+
+def was_filed(work: Work, issue: Issue) -> bool:
+    known = work.listed.filed.find(work.task.group, work.task.number)
+    return known is not None and known.matches(issue, work.settings.login)
+
+
+def with_issue(work: Work, issue: Issue) -> Work:
+    """Count the task's issue as ours, unless a person wrote it: the oldest claims may name such an issue."""
+    task, settings = work.task, work.settings
+    if issue.author in (settings.login, task.holder) or was_filed(work, issue):
+        settings = with_numbers(settings, [(issue, task.group, task.bundle.generation)])
+    return work._replace(settings=settings)
+
+
+def refile(work: Work) -> Steps[Outcome]:
+    """Make the error due for a new issue."""
+    task, bundle = work.task, work.task.bundle
     for group in sorted(bundle.groups, key=lambda each: (bundle.generation_of(each) > 0, each)):
         subject = issue_subject(group, bundle.repository)
         yield from ask(SaveDecision("generation", subject, bundle.generation_of(group) + 1))
@@ -86,8 +131,8 @@ def update_issue(work: Work, listed: Issue | None) -> Steps[Outcome]:
     task, retry, settings, _ = work
     if listed is not None:
         retry.missing_at = None
-        if needs_nothing(work, listed):
-            return leave_alone(work, listed)
+        if outcome := judge_from_list(work, listed):
+            return outcome
     try:
         issue = yield from ask(ReadIssue(task.repository, task.number))
     except Rejected as failure:
@@ -96,7 +141,7 @@ def update_issue(work: Work, listed: Issue | None) -> Steps[Outcome]:
         return (yield from never_file(work, Reason.GONE))
     if issue is not None:
         retry.missing_at = None
-        return (yield from follow_table(work, issue))
+        return (yield from follow_table(with_issue(work, issue), issue))
     # a new issue may be missing for seconds
     wait = settings.relist_gap - retry.missing_for((yield from ask(Elapsed())))
     if wait > 0:
@@ -106,18 +151,36 @@ def update_issue(work: Work, listed: Issue | None) -> Steps[Outcome]:
 
 def follow_table(work: Work, issue: Issue) -> Steps[Outcome]:
     """Apply the table to an issue that was just read."""
-    task = work.task
-    if issue.repository.lower() not in {task.repository.lower(), *work.settings.repositories}:
-        return task.outcome("refused", Reason.TRANSFERRED, issue.number)
-    if issue.open:
+    task, retry, settings, listed = work
+    case = Case(task.group, task.number, settings, listed.filed, retry.settled_events)
+    standing = yield from read_standing(case, issue)
+    if standing is None:
+        return filed_as(work, issue, Reason.DUPLICATE_LOST)
+    issue, closing = standing
+    if closing is None:
+        if is_own(work, issue) and not may_write(work, issue):
+            return task.outcome("refused", Reason.TRANSFERRED, task.number)
         return (yield from update_open(work, issue))
-    if is_duplicate(issue):
-        return (yield from follow_duplicate(work, issue))
-    if issue.state_reason == "not_planned":
-        rights = yield from ask(ReadRights(issue.repository, issue.closed_by))
-        if rights.write:
-            return (yield from never_file(work, Reason.NOT_PLANNED))
-    return (yield from reopen(work, issue))
+    if closing.meaning == "declined":
+        return (yield from never_file(work, Reason.NOT_PLANNED))
+    if reason := why_closed(work, issue, closing):
+        return filed_as(work, issue, reason)
+    if may_write(work, issue):
+        return (yield from reopen(work, issue, closing))
+    earlier = {"generation": task.bundle.generation + 1, "issue": address_of(issue)}
+    yield from ask(SaveDecision("predecessor", issue_subject(task.group, task.repository), earlier))
+    return (yield from refile(work))
+
+
+def may_write(work: Work, issue: Issue) -> bool:
+    return issue.repository.lower() in {work.task.repository.lower(), *work.settings.repositories}
+
+
+def filed_as(work: Work, issue: Issue, reason: Reason, again: float = 0.0) -> Outcome:
+    """A moved issue keeps the number that it had in our repository, because GitHub redirects that address."""
+    task = work.task
+    is_here = issue.repository.lower() == task.repository.lower()
+    return task.outcome("filed", reason, issue.number if is_here else task.number, again)
 
 
 def update_open(work: Work, issue: Issue) -> Steps[Outcome]:
@@ -128,9 +191,9 @@ def update_open(work: Work, issue: Issue) -> Steps[Outcome]:
         return leave_alone(work, issue)
     body = replace_status(issue.body, status_line(task.bundle, new))
     if body == issue.body:  # a person's words left no room for the line
-        return task.outcome("filed", Reason.UP_TO_DATE, issue.number)
+        return filed_as(work, issue, Reason.UP_TO_DATE)
     yield from ask(EditIssue(issue.repository, issue.number, body=body))
-    return task.outcome("filed", Reason.UPDATED, issue.number)
+    return filed_as(work, issue, Reason.UPDATED)
 
 
 def never_file(work: Work, reason: Reason) -> Steps[Outcome]:
@@ -144,121 +207,105 @@ def never_file(work: Work, reason: Reason) -> Steps[Outcome]:
 def leave_alone(work: Work, issue: Issue) -> Outcome:
     """Nothing to do now. An update that waits for its hour is looked at again at every tick until it is made."""
     task = work.task
-    if not issue.open:
-        return task.outcome("filed", Reason.CLOSED_QUIET, issue.number)
+    has_other_key = has_marker(issue.body) and not read_issue_marker(
+        work.settings.marker_key, issue.body
+    )
+    if has_other_key and issue.number == task.number:
+        return filed_as(work, issue, Reason.OTHER_MARKER_KEY)
     due = needs_update(read_status(issue.body), status_of(task.bundle, task.now), 0.0)
     later = due and is_own(work, issue)
     again = work.settings.update_interval if later else 0.0
-    return task.outcome("filed", Reason.UP_TO_DATE, issue.number, again=again)
+    return filed_as(work, issue, Reason.UP_TO_DATE, again)
 
 
-def needs_nothing(work: Work, listed: Issue) -> bool:
-    """Whether the list alone shows that nothing is to be done."""
-    if not listed.open:
-        return listed.state_reason == "completed" and not occurred_after(work, listed)
-    old = read_status(listed.body)
-    new = status_of(work.task.bundle, work.task.now)
-    up_to_date = old is not None and not needs_update(old, new, work.settings.update_interval)
-    return up_to_date and is_own(work, listed)
-
-
-def occurred_after(work: Work, issue: Issue) -> bool:
-    """Whether the error occurred later than closing plus the grace, and in a release that may have the merged fix."""
-    total = work.task.bundle.total
-    # An occurrence without a release may come from the fixed code.
-    all_named = sum(total.releases.values()) >= total.count
-    if all_named and total.user_releases and total.user_releases <= work.task.bundle.unfixed:
-        return False
-    return total.last > issue.closed_at + work.settings.closing_grace
-
-
-# The issue was closed as a duplicate
-
-
-def follow_duplicate(work: Work, issue: Issue) -> Steps[Outcome]:
-    """Continue with the issue at the end of the chain of duplicates that begins with this one."""
-    original = issue
-    for step in range(STEPS):
-        number = yield from ask(DuplicateOf(original.repository, original.number))
-        if number is None:
-            break
-        found = (yield from try_ask(ReadIssue(original.repository, number))) if number else None
-        if found is None or (step == 0 and (yield from was_split(work, issue, found))):
-            return (yield from reopen(work, issue))
-        original = found
-        if not is_duplicate(original):
-            return (yield from follow_original(work, issue, original))
-        # Its author can make it a duplicate of any issue, even after a maintainer has closed it.
-        if not group_of(work, original):
-            rights = yield from ask(ReadRights(original.repository, original.author))
-            if not rights.triage:
-                return (yield from reopen(work, issue))
-    return work.task.outcome("filed", Reason.DUPLICATE_LOST, issue.number)
-
-
-def follow_original(work: Work, issue: Issue, original: Issue) -> Steps[Outcome]:
-    if group_of(work, original):
-        return (yield from follow_table(work, original))
-    if original.open:
-        return leave_alone(work, original)
-    if not occurred_after(work, original):
-        # its author can reopen and close it again and again, so that it was always closed a moment ago
-        rights = yield from ask(ReadRights(original.repository, original.closed_by))
-        if rights.triage:
-            return leave_alone(work, original)
-    return (yield from reopen(work, issue))
-
-
-def is_duplicate(issue: Issue) -> bool:
-    return not issue.open and issue.state_reason == "duplicate"
-
-
-def was_split(work: Work, issue: Issue, original: Issue) -> Steps[bool]:
-    """Whether this fleet closed `issue` because two errors were merged, and they are not merged any more.
-
-    If a person closed it, this process looks only once, because strangers can make the list of comments long.
-    """
-    if not is_own(work, issue) or is_own(work, original):
-        return False
-    event = event_of(issue.number, original.number)
-    settled = work.retry.settled_events
-    by_person = f"not-{event}-{int(issue.closed_at)}"
-    if by_person in settled:
-        return False
-    by_us = yield from has_comment(work.settings, issue, event)
-    if not by_us:
-        settled.add(by_person)
-    return by_us
+def judge_from_list(work: Work, listed: Issue) -> Outcome | None:
+    """The outcome, if the list alone shows that nothing is to be done."""
+    if listed.open:
+        old, new = read_status(listed.body), status_of(work.task.bundle, work.task.now)
+        up_to_date = not needs_update(old, new, work.settings.update_interval)
+        return leave_alone(work, listed) if up_to_date and is_own(work, listed) else None
+    if listed.state_reason != "completed":
+        return None
+    if work.task.bundle.total.last <= listed.closed_at:
+        return filed_as(work, listed, Reason.CLOSED_QUIET)
+    closing = work.listed.filed.closing(work.task.group)
+    if closing is None or not is_recorded(closing, listed, listed.closed_at):
+        return None
+    reason = why_closed(work, listed, closing)
+    return filed_as(work, listed, reason) if reason else None
 
 
 # The issue was closed, and the error is back
 
 
-def reopen(work: Work, issue: Issue) -> Steps[Outcome]:
-    """Reopen the issue if the error occurred after the closing, but not more often than `flap_limit`."""
-    task, retry, settings, _ = work
-    if not occurred_after(work, issue):
-        return leave_alone(work, issue)
-    closing = f"{issue.number}-{int(issue.closed_at)}"
-    flapping = f"flapping-{closing}"
-    if flapping in retry.settled_events:
-        return task.outcome("filed", Reason.FLAPPING, issue.number)
-    old = read_status(issue.body)
+def why_closed(work: Work, issue: Issue, closing: Closing) -> Reason | None:
+    """Why the issue stays closed; None: the error is back."""
+    last = work.task.bundle.total.last
+    if not is_fix(work, issue, closing):
+        return None if is_after(last, closing.at) else Reason.CLOSED_QUIET
+    if last <= closing.at + work.settings.closing_grace:
+        return Reason.CLOSED_QUIET
+    if last > closing.at + ROLLOUT or is_regression(work, closing):
+        return None
+    return Reason.OLD_RELEASE
+
+
+def is_fix(work: Work, issue: Issue, closing: Closing) -> bool:
+    """Whether the closing promised that what occurs now has ended."""
+    if work.task.bundle.outage_since > closing.at:
+        return False
+    # an app also closes an issue when it merges our pull request
+    is_merged = closing.reason == "completed" and bool(work.task.bundle.unfixed)
+    return closing.meaning == "fixed" or (is_merged and not stale_labels(issue))
+
+
+def is_regression(work: Work, closing: Closing) -> bool:
+    if is_outage(work.task.group):  # no release fixes it
+        return True
+    old = work.task.bundle.unfixed.union(closing.releases)
+    return has_new_release(spans_of(work), closing.at + work.settings.closing_grace, old)
+
+
+def spans_of(work: Work) -> list[Span]:
+    """The counts may have expired since the task was made. Then its total must do."""
+    total = work.task.bundle.total
+    return work.listed.filed.spans(work.task.group) or [Span(min(total.users, default=0), total)]
+
+
+def reopen(work: Work, issue: Issue, closing: Closing) -> Steps[Outcome]:
+    """Reopen the issue, but after a fix not more often than `flap_limit`."""
+    task, retry, settings, listed = work
+    event = f"{issue.number}-{int(issue.closed_at)}"
+    old, was_fixed = read_status(issue.body), is_fix(work, issue, closing)
     reopened = old.reopened if old else 0
-    counts = render.summary(task.bundle, status_of(task.bundle, task.now))
-    if reopened >= settings.flap_limit:
+    since = count_since(spans_of(work), closing, listed.filed.window)
+    counts = render.recurrence(since, task.bundle.total.last, task.now)
+    if was_fixed and reopened >= settings.flap_limit:
         text = (
             f"This issue was already reopened {reopened} times, so it stays closed. "
             f"The error occurred again: {counts}.\n\nReopen the issue if the error still needs a fix."
         )
-        yield from comment_once(settings, issue, flapping, text, retry.settled_events)
-        return task.outcome("filed", Reason.FLAPPING, issue.number)
-    text = f"This error occurred again after the issue was closed: {counts}."
-    yield from comment_once(settings, issue, f"recurred-{closing}", text, retry.settled_events)
+        yield from comment_once(settings, issue, f"flapping-{event}", text, retry.settled_events)
+        return filed_as(work, issue, Reason.FLAPPING)
+    if task.bundle.outage_since > closing.at:
+        text = f"This outage occurred again after the issue was closed: {counts}."
+    elif not was_fixed:
+        text = f"This error occurred again after the issue was closed automatically: {counts}."
+    elif is_regression(work, closing):
+        text = f"This error occurred again after the issue was closed: {counts}."
+    else:
+        text = (
+            f"A week after this issue was closed, an old release still fails: {counts}.\n\n"
+            "Perhaps the fix was not deployed."
+        )
+    yield from comment_once(settings, issue, f"recurred-{event}", text, retry.settled_events)
+    for label in stale_labels(issue):  # else the bot would close it again at once
+        yield from try_ask(RemoveLabel(issue.repository, issue.number, label))
     body = None  # the text of an issue that is not about this group is left alone
     if is_own(work, issue):
-        status = replace(status_of(task.bundle, task.now, old), reopened=reopened + 1)
+        status = replace(status_of(task.bundle, task.now, old), reopened=reopened + was_fixed)
         body = replace_status(issue.body, status_line(task.bundle, status))
     # One PATCH with absolute values opens the issue and counts it, so repeating it is safe.
     yield from ask(EditIssue(issue.repository, issue.number, body=body, open=True))
-    return task.outcome("filed", Reason.REOPENED, issue.number)
+    yield from forget_closing(listed.filed, task.group)
+    return filed_as(work, issue, Reason.REOPENED)

@@ -5,6 +5,7 @@ from typing import NamedTuple
 import msgspec
 
 from aggregator.github import Call
+from aggregator.github import RemoveLabel as RemoveLabel
 from aggregator.pulls.fix import Change
 
 BRANCHES = "error-aggregator/fix/"
@@ -134,15 +135,6 @@ class AddLabels(Call[None], frozen=True):
     repository: str
     number: int
     labels: tuple[str, ...]
-
-
-class RemoveLabel(Call[None], frozen=True):
-    """From an issue or a pull request, if it has the label."""
-
-    action = "remove label"
-    repository: str
-    number: int
-    label: str
 
 
 class MarkReady(Call[None], frozen=True):

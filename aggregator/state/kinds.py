@@ -12,6 +12,7 @@ from typing import Annotated, Any, Literal, NamedTuple, TypedDict
 
 import msgspec
 
+from aggregator.state.closing import Closing, Predecessor
 from aggregator.state.entries import Decision
 from aggregator.state.outages import Cover
 from aggregator.state.pull import PullRecord
@@ -59,6 +60,14 @@ KINDS = {
     "suppress": Kind(2, has_type(str)),
     # group, repository: a number that is raised to file the group again
     "generation": Kind(2, has_type(Whole)),
+    # group, repository: the last closing of its issue
+    "closing": Kind(2, has_type(Closing)),
+    # group, repository: the issue that its next one links
+    "predecessor": Kind(2, has_type(Predecessor)),
+    # repository: the name that it had before
+    "renamed": Kind(1, has_type(str)),
+    # repository: the id of the last comment whose command was carried out
+    "obeyed": Kind(1, has_type(int)),
     # two groups, in order: true if they are one bug
     "merge": Kind(2, has_type(bool)),
     # group: the outage that covers it

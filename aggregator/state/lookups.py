@@ -71,3 +71,13 @@ def is_muted(
 def machine_name(shared: SharedState, peer: str) -> str:
     """The host name of a machine, or `machine ` and the end of its peer id if the name is unknown."""
     return shared.value("machine", peer) or f"machine {peer[-6:]}"
+
+
+def first_name(shared: SharedState, repository: str) -> str:
+    """The name that a repository had before all renamings, in lower case."""
+    names = [repository.lower()]
+    while earlier := shared.value("renamed", names[-1]):
+        if earlier in names:  # it got an old name back
+            return min(names[names.index(earlier) :])
+        names.append(earlier)
+    return names[-1]

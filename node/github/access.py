@@ -37,7 +37,9 @@ from aggregator.github import (
     ReadRights,
     Rejected,
 )
+from aggregator.issues.comments import ListNewComments
 from aggregator.issues.election import Troubles
+from aggregator.issues.source import ReadTree
 from aggregator.issues.task import Outcome
 from aggregator.pulls.calls import (
     AddLabels,
@@ -58,7 +60,7 @@ from aggregator.reason import Reason
 from node.clock import Clock
 from node.config import Config, ConfigError
 from node.config.live import LiveSettings
-from node.github import claims, issues, pulls
+from node.github import claims, comments, issues, pulls, source
 from node.github.client import GitHubClient, GitHubStatistics, send
 from node.github.errors import Elsewhere
 from node.github.repository import FACTS_AGE, RepositoryFacts, Session, read_rights
@@ -84,6 +86,8 @@ HANDLERS: dict[type[Call[Any]], Callable[[Session, Any], Awaitable[Any]]] = {
     ListComments: issues.list_comments,
     AddComment: issues.add_comment,
     DuplicateOf: issues.read_duplicate_of,
+    ListNewComments: comments.list_new_comments,
+    ReadTree: source.read_tree,
     ReadRights: read_rights,
     ReadHead: pulls.read_head,
     ListPulls: pulls.list_pulls,
@@ -108,7 +112,9 @@ class GitHub(Session):
             return await HANDLERS[type(call)](self, call)
         except Elsewhere:
             self.forget_repositories()
-            raise
+            if isinstance(call, CreateIssue | CreatePull):  # its claim leaves no time for a second try
+                raise
+        return await HANDLERS[type(call)](self, call)  # under the repository's new name
 
     async def download_archive(self, repository: str, sha: str, path: Path) -> None:
         """Write the files of one commit to `path`. Raises NotSent and Rejected."""

@@ -49,6 +49,7 @@ class ListPart(NamedTuple, Generic[T]):
     items: list[T]
     next_url: str  # address of the page that follows; empty: this was the last one
     at: float  # Unix seconds on GitHub's clock when the first page was read; 0: unknown
+    etag: str = ""
 
 
 async def read_list(
@@ -69,15 +70,26 @@ async def read_list(
 
 
 async def read_page(
-    client: GitHubClient, url: str, query: Mapping[str, str], convert: Callable[[str], list[T]]
+    client: GitHubClient,
+    url: str,
+    query: Mapping[str, str],
+    convert: Callable[[str], list[T]],
+    etag: str = "",
 ) -> ListPart[T]:
+    """If the page still has this `etag`, the answer has no items."""
+    condition = {"If-None-Match": etag} if etag else {}
+
     def fetch(g: Github) -> ListPart[T]:
-        status, headers, text = g.requester.requestJson("GET", url, parameters=dict(query))
+        status, headers, text = g.requester.requestJson("GET", url, dict(query), condition)
+        if status == 304:
+            return ListPart([], "", date_of(headers), etag)
         if status != 200:
             raise g.requester.createException(status, headers, _problem(text))
         links = parse_header_links(str(headers.get("link", "")))
         urls = {link.get("rel"): link["url"] for link in links}
-        return ListPart(convert(text), urls.get("next", ""), date_of(headers))
+        return ListPart(
+            convert(text), urls.get("next", ""), date_of(headers), str(headers.get("etag", ""))
+        )
 
     return await client.read(fetch)
 

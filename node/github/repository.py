@@ -16,6 +16,7 @@ from github import Github
 from github.Repository import Repository
 
 from aggregator.github import ReadRights, Rejected, Rights
+from aggregator.issues.source import Tree
 from aggregator.reason import Reason
 from node.clock import Clock
 from node.github.client import GitHubClient, get
@@ -77,6 +78,8 @@ class Session:
         self.rights: dict[tuple[str, str], tuple[Rights, float]] = {}
         # by id of the repository: sha of the tree that claims point at
         self.claim_trees: dict[int, str] = {}
+        # by id of the repository: its files, and the elapsed time when they were read
+        self.trees: dict[int, tuple[Tree, float]] = {}
         self._public = public
         self._known: dict[str, Repository] = {}
         self._read_at: dict[str, float] = {}  # elapsed time
@@ -142,7 +145,7 @@ async def read_rights(session: Session, call: ReadRights) -> Rights:
     """Every run asks this about the other accounts of a fleet, so the answer is kept for a while."""
     key = (call.repository.lower(), call.login.lower())
     now = session.clock.elapsed()
-    if key in session.rights:
+    if key in session.rights and not call.fresh:
         rights, read_at = session.rights[key]
         if now - read_at < RIGHTS_AGE:
             return rights

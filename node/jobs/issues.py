@@ -13,6 +13,7 @@ the next one files at once. Watching costs no request.
 import contextlib
 from collections import Counter, defaultdict
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -22,7 +23,9 @@ import trio
 
 from aggregator.cluster.presence import pulse_of
 from aggregator.counts.tally import Total
-from aggregator.issues.due import Knowledge, find_issue, find_not_planned
+from aggregator.issues.due import Knowledge, find_issue
+from aggregator.issues.filed import Filed
+from aggregator.issues.orders import expired_mutes
 from aggregator.issues.run import FilingRun, run
 from aggregator.issues.schedule import Place, Schedule, Tick, canonical_names, end_mutes, next_run
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome, RetryState
@@ -61,6 +64,7 @@ class OtherNodes(NamedTuple):
     why_not: Callable[[str], Reason | None] = lambda _: None
     read_sample: SampleReader = read_no_sample
     delay: float = 0.0  # seconds after a tick until all nodes know what was counted before it
+    window: int = 0  # seconds; 0: as in the settings
 
 
 class BundleResult(msgspec.Struct, frozen=True):
@@ -96,7 +100,7 @@ class IssueService:
         marker_key: bytes,
     ) -> None:
         self.github = github
-        self.performer = Performer(context, state, others.read_sample)
+        self.performer = Performer(context, state, known.shared, others.read_sample)
         self.outages = OutageService(context, known, state)
         self.last: BundleResult | None = None
         self.outcome_counts = Counter[str]()  # since the start, by name of the reason
@@ -162,6 +166,7 @@ class IssueService:
             calls = self.github.statistics.calls
             settings = self._context.settings
             now = self._context.clock.now()
+            await self.end_timed_mutes()
             tick = self._schedule.begin(
                 now, settings.policy, settings.config.filing.issues_per_day, draw_nonce
             )
@@ -181,6 +186,11 @@ class IssueService:
             for listener in self._listeners:
                 listener(outcomes)
             return self.last
+
+    async def end_timed_mutes(self) -> None:
+        """Raises `StoreError`."""
+        if ended := expired_mutes(self._known.shared, self._context.clock.now()):
+            await self._state.merge([], ended)
 
     async def _file_all(self, tick: Tick) -> list[Outcome]:
         """File in all repositories at once, so that one that has to wait, or has much to file, delays no other."""
@@ -222,10 +232,9 @@ class IssueService:
                 if github is None:
                     return []
                 shared = self._known.shared
-                not_planned = find_not_planned(repository, shared)
-                job = FilingRun(
-                    repository, tuple(own), partial(canonical, shared), tick.now, not_planned
-                )
+                window = self._others.window or int(self._context.settings.config.bundle.window)
+                filed = Filed(repository, self._known, tick.policy, window)
+                job = FilingRun(repository, tuple(own), partial(canonical, shared), tick.now, filed)
                 steps = run(job, self._retries[repository], self.filing_settings)
                 outcomes = await self.performer.run(github, steps)
         self.github.learn(outcomes)
@@ -277,6 +286,8 @@ class IssueService:
             )
             with contextlib.suppress(StoreError):  # the next tick reports it
                 await self.outages.cover_new_errors()
+            with suppress(StoreError):  # the next run reports it
+                await self.end_timed_mutes()
             if self._context.settings.config.bundle.interval < interval:
                 return
             taken = [each for each in self._schedule.left() if self.why_not(each) is None]

@@ -18,12 +18,13 @@ from aggregator.github import (
     ReadSample,
     SaveDecision,
     SaveFact,
+    SaveOrder,
     Steps,
     Unsure,
 )
 from aggregator.reason import Reason
 from aggregator.records.record import BadRecord, ErrorRecord, decode
-from aggregator.state import is_stopped
+from aggregator.state import SharedState, is_stopped
 from node.context import Context
 from node.store import StoreError
 from node.store.state import StateStore
@@ -41,8 +42,10 @@ log = structlog.get_logger("issues")
 class Performer:
     """`read_elsewhere` asks the other nodes for one of some samples."""
 
-    def __init__(self, context: Context, state: StateStore, read_elsewhere: SampleReader) -> None:
-        self._context, self._state = context, state
+    def __init__(
+        self, context: Context, state: StateStore, shared: SharedState, read_elsewhere: SampleReader
+    ) -> None:
+        self._context, self._state, self._shared = context, state, shared
         self._read_elsewhere = read_elsewhere
 
     async def run(self, github: "GitHub", steps: Steps[T]) -> T:
@@ -66,7 +69,9 @@ class Performer:
                 return await self._state.put_fact(call.key, call.fact)
             case SaveDecision():
                 return await self._state.decide(call.kind, call.subject, call.value)
-            case _ if is_stopped(self._state.shared):  # perhaps since the procedure began
+            case SaveOrder():
+                return await self._state.decide_for_operator(call.order, call.subject, call.decisions)
+            case _ if is_stopped(self._shared):  # perhaps since the procedure began
                 raise NotSent(Reason.STOPPED)
             case _ if not self._context.settings.config.filing.is_on:
                 raise NotSent(Reason.FILING_OFF)

@@ -192,11 +192,11 @@ def test_issue_that_a_writer_closed_as_not_planned_is_never_filed_again(bug: Bug
 
 
 @pytest.mark.slow
-def test_issue_that_a_triager_closed_as_not_planned_is_reopened(bug: Bug) -> None:
+def test_issue_that_a_triager_closed_as_not_planned_stays_closed(bug: Bug) -> None:
     number = bug.filed()
     bug.close(number, login="trent", state_reason="not_planned")
     bug.occur_later()
-    bug.wait(number, is_open, "reopened")
+    bug.stays("refused", "NOT_PLANNED")
     assert len(bug.issues()) == 1
 
 

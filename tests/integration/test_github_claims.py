@@ -260,8 +260,6 @@ async def test_a_renamed_repository_keeps_its_claims(world: World) -> None:
     github = world.github()
     assert await github.perform(ReadClaim(SHOP, ROOT)) is not None
     await world.fault("STA-03")
-    with pytest.raises(NotSent):
-        await github.perform(ReadClaim(SHOP, ROOT))
     head = await github.perform(ReadClaim(SHOP, ROOT))
     assert head is not None
     assert await github.perform(CreateClaim(claim("two"))) == head

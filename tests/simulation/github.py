@@ -37,6 +37,7 @@ from aggregator.github import (
     Rights,
     Unsure,
 )
+from aggregator.issues.source import ReadTree, Tree
 from aggregator.pulls.calls import AddLabels, CreatePull, MarkReady, PushCommit, RemoveLabel
 from aggregator.reason import Reason
 from tests.simulation.world import World
@@ -196,6 +197,11 @@ class VirtualGitHub:
         stored = self.issues[number]
         stored.issue = msgspec.structs.replace(stored.issue, body=body)
 
+    def label(self, number: int, *labels: str) -> None:
+        """A person replaces the labels of an issue."""
+        stored = self._there(self.repository, number)
+        stored.issue = msgspec.structs.replace(stored.issue, labels=labels)
+
     def transfer(self, number: int, repository: str, new: int) -> None:
         """A person transfers an issue to another repository."""
         stored = self.issues.pop(number)
@@ -254,6 +260,11 @@ class VirtualGitHub:
                 if number in self.locked:
                     raise Rejected(Reason.LOCKED, "Unable to create comment because issue is locked.")
                 return self._there(call.repository, number).comments.append(Comment(body, BOT))
+            case RemoveLabel(number=number):
+                labels = self._there(call.repository, number).issue.labels
+                return self.label(number, *(each for each in labels if each != call.label))
+            case ReadTree():
+                return Tree()
             case ReadRights(login=login):
                 return Rights(login in self.writers, login in self.writers | self.triagers)
             case _:

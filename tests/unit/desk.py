@@ -28,6 +28,7 @@ from aggregator.github import (
     Unsure,
 )
 from aggregator.issues.due import Knowledge, Policy
+from aggregator.issues.filed import Filed
 from aggregator.issues.outages import Outages
 from aggregator.issues.run import FilingRun, run
 from aggregator.issues.schedule import Schedule, next_run, unsettled
@@ -137,7 +138,8 @@ class Desk:
         outcomes: list[Outcome] = []
         for repository, some in sorted(finish(self.schedule.tasks(tick)).items()):
             own = finish(self.schedule.own_tasks(tick, repository, some))
-            job = FilingRun(repository, tuple(own), partial(canonical, self.known.shared), now)
+            filed = Filed(repository, self.known, self.policy, WINDOW)
+            job = FilingRun(repository, tuple(own), partial(canonical, self.known.shared), now, filed)
             outcomes += yield from self._drive(run(job, self.retries, self.settings))
         finish(self.schedule.end(tick, outcomes))
         self.last = outcomes

@@ -128,7 +128,7 @@ def test_issue_of_another_fleet_with_the_same_bot_is_not_changed() -> None:
     theirs = filed(count=9, marker_key=b"x" * 32)
     ours = Desk(theirs.github, "bob")
     ours.see(count=100)
-    assert ours.file().reason is Reason.FOUND
+    assert ours.file().reason is Reason.OTHER_MARKER_KEY
     assert ours.issue_of() == 1
     assert count_in(theirs) == 9
     assert comments(ours) == []
@@ -519,7 +519,7 @@ def test_an_unlisted_issue_whose_claim_is_read_late_is_not_filed_again() -> None
     desk.github.issues[1].unlisted = True
     claims, desk.github.refs = desk.github.refs, {}
     desk.see(count=1)
-    assert desk.file().reason is Reason.UNCONFIRMED
+    assert desk.file().reason is Reason.UP_TO_DATE
     desk.github.refs = claims
     desk.settle()
     assert desk.issue_of() == 1

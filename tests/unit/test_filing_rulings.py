@@ -102,7 +102,7 @@ def test_error_muted_until_an_environment_is_filed_when_it_occurs_there() -> Non
     assert desk.file().reason is Reason.CREATED
 
 
-def test_a_muted_issue_is_left_alone() -> None:
+def test_a_muted_issue_only_gets_a_note() -> None:
     desk = fresh()
     desk.see(count=9)
     desk.tick()
@@ -110,7 +110,9 @@ def test_a_muted_issue_is_left_alone() -> None:
     desk.rule("mute", name(1), {"until": "forever"})
     desk.see(count=1)
     assert desk.tick() == {}
-    assert "EditIssue" not in desk.github.calls
+    assert desk.github.calls.count("EditIssue") == 1
+    assert desk.github.issues[1].issue.body.startswith("**Muted.**")
+    assert " count=9 " in desk.github.issues[1].issue.body
 
 
 def test_dropped_error_becomes_due_only_by_later_occurrences() -> None:

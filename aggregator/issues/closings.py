@@ -1,0 +1,191 @@
+"""What the closing of an issue means.
+
+| the issue was closed | meaning |
+|---|---|
+| by an app, or with a label such as `stale` | automatic: nobody has decided anything |
+| as not planned, by a person with triage access | declined |
+| as a duplicate | that of its original |
+| as a duplicate of an issue that a stranger has closed, or that is gone | fixed |
+| by us as a duplicate, but an operator has split the two errors since | fixed |
+| in any other way | fixed |
+"""
+
+import re
+from typing import NamedTuple
+
+import msgspec
+
+from aggregator.github import (
+    DuplicateOf,
+    Issue,
+    ReadIssue,
+    ReadRights,
+    SaveDecision,
+    Steps,
+    ask,
+    try_ask,
+)
+from aggregator.issues.filed import Filed
+from aggregator.issues.listing import event_of, has_comment, read_own_issue
+from aggregator.issues.releases import count_before, failed_before
+from aggregator.issues.task import FilingSettings
+from aggregator.reason import Reason
+from aggregator.state import joined
+from aggregator.state.closing import Closing, Meaning
+
+STEPS = 5  # the node follows this many links from a duplicate to its original
+
+# The whole name must fit: `never-stale` and `stale-cache` mean something else.
+_STALE = re.compile(
+    r"((s|status|state|lifecycle|issue|is|marked|as|auto|bot|closed|for|due|to) )*"
+    r"(stale|staled|staleness|stalled|rotten|inactive|inactivity|abandoned|dormant|auto ?closed"
+    r"|no (recent |issue )?activity)( (issue|bot|closed))*"
+)
+
+
+class Case(NamedTuple):
+    """A group and its issue."""
+
+    group: str
+    number: int  # under which it was filed
+    settings: FilingSettings
+    filed: Filed
+    settled: set[str]  # see `RetryState.settled_events`
+
+
+class Standing(NamedTuple):
+    """The issue that stands for an error, after duplicates were followed."""
+
+    issue: Issue
+    closing: Closing | None = None  # None: it is open
+
+
+def read_standing(case: Case, issue: Issue) -> Steps[Standing | None]:
+    """Judge an issue that was just read, and record its closing. None: its original cannot be found."""
+    original = (yield from find_original(case, issue)) if is_duplicate(issue) else issue
+    if original is None:
+        return None
+    if original.open:
+        yield from forget_closing(case.filed, case.group)
+        return Standing(original)
+    if read_own_issue(case.settings, original):
+        issue = original
+    at = int(max(issue.closed_at, original.closed_at))
+    recorded = case.filed.closing(case.group)
+    if is_recorded(recorded, original, at):
+        return Standing(issue, recorded)
+    # A stranger can reopen and close an own issue again and again, so that it was always closed a moment ago.
+    is_persons = original is not issue and not is_automatic(original)
+    if is_persons and not (yield from may_triage(case, original, original.closed_by)):
+        original, at = issue, int(issue.closed_at)
+        if is_recorded(recorded, original, at):
+            return Standing(issue, recorded)
+    return Standing(issue, (yield from record_closing(case, original, at)))
+
+
+def record_closing(case: Case, issue: Issue, at: int) -> Steps[Closing]:
+    filed = case.filed
+    meaning = yield from find_meaning(case, issue)
+    spans = filed.spans(case.group)
+    releases = failed_before(spans, at, filed.window) if meaning == "fixed" else ()
+    counted = count_before(spans, at, filed.window)
+    closing = Closing(case.number, address_of(issue), at, issue.state_reason, meaning, releases, counted)
+    if filed.is_main(case.group, case.number):
+        yield from ask(SaveDecision("closing", filed.subject(case.group), msgspec.to_builtins(closing)))
+    return closing
+
+
+def forget_closing(filed: Filed, group: str) -> Steps[None]:
+    if filed.closing(group):
+        yield from ask(SaveDecision("closing", filed.subject(group), None))
+
+
+def find_meaning(case: Case, issue: Issue) -> Steps[Meaning]:
+    if is_automatic(issue):
+        return "automatic"
+    if issue.state_reason != "not_planned":
+        return "fixed"
+    filed = case.filed
+    if filed.suppressed(case.group) == Reason.NOT_PLANNED.name and not filed.closing(case.group):
+        return "declined"  # an older node has checked the rights, and the person may have left since
+    return "declined" if (yield from may_triage(case, issue, issue.closed_by)) else "fixed"
+
+
+def may_triage(case: Case, issue: Issue, login: str) -> Steps[bool]:
+    """If the issue was moved, GitHub may not tell the rights in its new repository. Those in ours count, too."""
+    for repository in dict.fromkeys((case.filed.repository, issue.repository)):
+        if (yield from ask(ReadRights(repository, login))).triage:
+            return True
+    return False
+
+
+def is_recorded(closing: Closing | None, issue: Issue, at: float) -> bool:
+    found = address_of(issue), int(at), issue.state_reason
+    return closing is not None and (closing.issue, closing.at, closing.reason) == found
+
+
+def address_of(issue: Issue) -> str:
+    return f"{issue.repository}#{issue.number}"
+
+
+def is_automatic(issue: Issue) -> bool:
+    return not is_duplicate(issue) and (is_app(issue.closed_by) or bool(stale_labels(issue)))
+
+
+def is_app(login: str) -> bool:
+    return login.endswith("[bot]")
+
+
+def stale_labels(issue: Issue) -> list[str]:
+    """The labels with which stale bots mark an issue."""
+
+    def is_stale(label: str) -> bool:
+        name = re.split(r"[/:]", re.sub(r"(?<![\w:]):\w+:", "", label.lower()))[-1]  # no emoji, no scope
+        return _STALE.fullmatch(" ".join(re.findall(r"[a-z]+", name))) is not None
+
+    return [label for label in issue.labels if is_stale(label)]
+
+
+# Duplicates
+
+
+def is_duplicate(issue: Issue) -> bool:
+    return not issue.open and issue.state_reason == "duplicate"
+
+
+def find_original(case: Case, issue: Issue) -> Steps[Issue | None]:
+    """The end of the chain of duplicates; `issue` itself if the chain does not count; None if it has no end."""
+    original = issue
+    for step in range(STEPS):
+        number = yield from ask(DuplicateOf(original.repository, original.number))
+        if number is None:
+            break
+        found = (yield from try_ask(ReadIssue(original.repository, number))) if number else None
+        if found is None or (step == 0 and (yield from was_split(case, issue, found))):
+            return issue
+        original = found
+        if not is_duplicate(original):
+            return original
+        # Its author can make it a duplicate of any issue, even after a maintainer has closed it.
+        is_ours = read_own_issue(case.settings, original)
+        if not is_ours and not (yield from may_triage(case, original, original.author)):
+            return issue
+    return None
+
+
+def was_split(case: Case, issue: Issue, original: Issue) -> Steps[bool]:
+    """Whether this fleet closed `issue` because two errors were merged, and they are not merged any more.
+
+    If a person closed it, this process looks only once, because strangers can make the list of comments long.
+    """
+    other = read_own_issue(case.settings, original)
+    if other and other.group in joined(case.filed.shared, case.group):
+        return False
+    event = event_of(issue.number, original.number)
+    by_person = f"not-{event}-{int(issue.closed_at)}"
+    if by_person in case.settled:
+        return False
+    by_us = yield from has_comment(case.settings, issue, event)
+    if not by_us:
+        case.settled.add(by_person)
+    return by_us

@@ -1,0 +1,82 @@
+"""The issues that the shared state knows by number.
+
+People remove our label, rewrite our text and delete our claims, and the token's account changes. The number stays. But
+a repository may be deleted and made again, and then the number belongs to a stranger. So `FiledIssue.matches` asks for
+one more sign.
+"""
+
+from typing import NamedTuple
+
+import msgspec
+
+from aggregator.github import Issue, has_marker
+from aggregator.issues.due import Knowledge, Policy, filed_number, signatures_of
+from aggregator.issues.releases import Span, find_spans
+from aggregator.issues.task import OWN_LABEL
+from aggregator.state import FactKey, SharedState, canonical, generation_of, issue_subject, joined
+from aggregator.state.closing import Closing
+
+LONGEST_RUN = 900.0  # seconds
+
+
+class FiledIssue(NamedTuple):
+    group: str
+    generation: int
+    number: int
+    since: float  # Unix seconds: when GitHub created it. Older nodes record when their run began
+
+    def matches(self, issue: Issue, login: str) -> bool:
+        """Whether the issue that GitHub shows under this number is the one that was filed."""
+        if issue.created_at == self.since:
+            return True
+        if has_marker(issue.body):
+            return f"={self.group} " in issue.body
+        looks_ours = issue.author == login or OWN_LABEL in issue.labels
+        return looks_ours and issue.created_at <= self.since + LONGEST_RUN
+
+
+class Filed:
+    """What this node knows about the issues of one repository. `window`: the length of one, in seconds."""
+
+    def __init__(self, repository: str, known: Knowledge, policy: Policy, window: int) -> None:
+        self.repository, self.shared, self.window = repository, known.shared, window
+        self._known, self._services = known, policy.routed_to(repository)
+
+    def all(self) -> list[FiledIssue]:
+        groups = {key.group for key, fact in self.shared.facts() if fact.number}
+        return [found for group in sorted(groups) if (found := self.issue_of(group))]
+
+    def issue_of(self, group: str) -> FiledIssue | None:
+        """The present issue of this very group, without those that are merged with it."""
+        generation = generation_of(self.shared, group, self.repository)
+        fact = self.shared.fact(FactKey(self.repository, group, generation))
+        return FiledIssue(group, generation, fact.number, fact.since) if fact and fact.number else None
+
+    def find(self, group: str, number: int) -> FiledIssue | None:
+        """The issue with this number, if it belongs to the group or to one that is merged with it."""
+        issues = filter(None, map(self.issue_of, sorted(joined(self.shared, group))))
+        return next((each for each in issues if each.number == number), None)
+
+    def is_main(self, group: str, number: int) -> bool:
+        """Whether this issue is the one that stands for the group and all that are merged with it."""
+        return number == filed_number(group, self.repository, self.shared)
+
+    def subject(self, group: str) -> str:
+        return issue_subject(canonical(self.shared, group), self.repository)
+
+    def closing(self, group: str) -> Closing | None:
+        return msgspec.convert(self.shared.value("closing", self.subject(group)), Closing | None)
+
+    def suppressed(self, group: str) -> str:
+        """The name of the reason why the group is never filed again; empty: there is none."""
+        return self.shared.value("suppress", self.subject(group)) or ""
+
+    def spans(self, group: str) -> list[Span]:
+        known = self._known
+        return list(find_spans(signatures_of(group, known), known.ledger, known.history, self._services))
+
+
+def is_closed(shared: SharedState, group: str, repository: str) -> bool:
+    """Whether the filer has last seen the group's issue closed. For a duplicate, its original counts."""
+    closing = shared.value("closing", issue_subject(canonical(shared, group), repository))
+    return closing is not None and closing["number"] == filed_number(group, repository, shared)

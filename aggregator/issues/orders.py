@@ -1,0 +1,76 @@
+"""The decisions that mute and merge errors. The command line and the commands in comments make the same ones."""
+
+import math
+import re
+from collections.abc import Iterable, Sequence
+from typing import Any
+
+from msgspec.structs import replace
+
+from aggregator.counts.tally import MAX_TIME
+from aggregator.state import Decision, SharedState, canonical, joined, merge_subject
+
+Change = tuple[str, str, Any]  # kind, subject and value of a decision
+
+FOREVER = {"until": "forever"}
+# `#6`, `acme/shop#6`, or the address of the issue
+_ISSUE = re.compile(
+    r"(?:https?://[^/\s]+/)?(?:([\w.-]+/[\w.-]+)(?:#|/issues/)|#)?([0-9]{1,12})/?(?:#issue[\w-]+)?"
+)
+
+
+def mute_until(moment: float) -> dict[str, Any]:
+    """Older nodes take this for a mute without an end, until a newer one withdraws it."""
+    return {**FOREVER, "ends": math.ceil(moment)}
+
+
+def end_of(mute: Any) -> int:
+    """When a mute ends, in Unix seconds; 0: not at a time."""
+    match mute:
+        case {"ends": int(ends)} if 0 < ends < MAX_TIME:
+            return ends
+        case _:
+            return 0
+
+
+def expired_mutes(shared: SharedState, now: float) -> list[Decision]:
+    """The withdrawals of mutes whose time is over. They keep their version, so they outrank no later order."""
+    mutes = shared.decisions("mute")
+    return [replace(each, value=None) for each in mutes if 0 < end_of(each.value) <= now]
+
+
+def mute_groups(shared: SharedState, groups: Iterable[str], mute: Any) -> list[Change]:
+    """None unmutes. Each merged group gets the order, so that it survives a split."""
+    every = {each for group in groups for each in joined(shared, group)}
+    return [("mute", group, mute) for group in sorted(every)]
+
+
+def merge_groups(shared: SharedState, groups: Sequence[str]) -> list[Change]:
+    """Empty if they are merged already. If one is muted, all are; a mute without an end wins, else the longest."""
+    first, whole = groups[0], joined(shared, groups[0])
+    changes: list[Change] = []
+    for other in groups[1:]:
+        if other not in whole:
+            whole |= joined(shared, other)
+            changes.append(("merge", merge_subject(first, other), True))
+    mutes = [mute for each in groups if (mute := shared.value("mute", canonical(shared, each)))]
+    if changes and mutes:
+        changes += mute_groups(
+            shared, whole, max(mutes, key=lambda each: (each == FOREVER, end_of(each)))
+        )
+    return changes
+
+
+def read_issue_name(text: str) -> tuple[str, int] | None:
+    """The repository, which may be empty, and the number; None if the text names no issue."""
+    found = _ISSUE.fullmatch(text.strip())
+    return (found[1] or "", int(found[2])) if found else None
+
+
+def groups_of_issue(shared: SharedState, repository: str, number: int) -> dict[str, str]:
+    """The group that the issue with this number is about, by repository. An empty `repository` stands for all."""
+    return {
+        key.repository: key.group
+        for key, fact in shared.facts()
+        if number and fact.number == number and repository.lower() in ("", key.repository.lower())
+    }

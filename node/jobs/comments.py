@@ -1,0 +1,61 @@
+"""Twice a minute, the filer of a repository carries out the commands in its new comments."""
+
+from collections import defaultdict
+
+import structlog
+import trio
+
+from aggregator.github import Failure
+from aggregator.issues.comments import Position, obey_comments
+from aggregator.state import SharedState
+from node.context import Context
+from node.jobs.issues import IssueService
+from node.store import StoreError
+
+EVERY = 30.0  # seconds
+
+log = structlog.get_logger("comments")
+
+
+class CommentService:
+    def __init__(self, context: Context, shared: SharedState, issues: IssueService) -> None:
+        self._context, self._shared, self._issues = context, shared, issues
+        self._positions = defaultdict[str, Position](Position)
+        self._failing = set[str]()  # repositories whose failure is in the log
+
+    async def run(self) -> None:
+        while True:
+            await trio.sleep(EVERY)
+            try:
+                await self.poll()
+            except StoreError as error:
+                log.error("could not store a command; trying again soon", reason=str(error))
+            except Exception:  # strangers write comments, and a bug here must not stop the counting
+                log.exception("could not read comments because of a bug; please report it")
+
+    async def poll(self) -> None:
+        """Raises `StoreError`."""
+        with_issues = {key.repository for key, fact in self._shared.facts() if fact.number}
+        configured = self._context.settings.repositories
+        obeyed = 0
+        for repository in sorted(with_issues):
+            if repository.lower() in configured and not self._issues.why_not(repository):
+                obeyed += await self._obey(repository)
+        if obeyed:
+            await self._issues.bundle()  # so that the issues show the result
+
+    async def _obey(self, repository: str) -> int:
+        issues = self._issues
+        if await issues.github.check_token() or (github := issues.github.github) is None:
+            return 0
+        position, now = self._positions[repository], self._context.clock.now()
+        steps = obey_comments(repository, position, self._shared, issues.filing_settings, now)
+        try:
+            obeyed = await issues.performer.run(github, steps)
+        except Failure as failure:
+            if repository not in self._failing:
+                log.warning("could not follow comments", repository=repository, reason=str(failure))
+            self._failing.add(repository)
+            return 0
+        self._failing.discard(repository)
+        return obeyed

@@ -1,0 +1,201 @@
+"""Commands in comments, links to the source, and a renamed repository, with the real jobs and the stand-in."""
+
+import pytest
+
+from aggregator.counts.history import History
+from aggregator.counts.ledger import Ledger
+from aggregator.counts.page import Page, PageKey, write_body
+from aggregator.issues.comments import read_seconds
+from aggregator.issues.due import Knowledge, judge
+from aggregator.issues.source import find_path
+from aggregator.reason import Reason
+from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
+from aggregator.state import joined
+from aggregator.steps import finish
+from node.clock import SystemClock
+from node.context import Context
+from node.github.access import GitHubAccess
+from node.jobs.comments import CommentService
+from node.jobs.issues import IssueService, OtherNodes
+from node.store import open_store
+from node.store.state import open_state
+from tests.github.acts import issues
+from tests.integration.github_world import SHOP, github_world
+from tests.integration.simulated_github import TOKEN, filing_to
+from tests.unit.factories import ALICE, name, tally
+
+
+class Clock(SystemClock):
+    ahead = 0.0
+
+    def now(self):
+        return super().now() + self.ahead
+
+
+class Filer:
+    sample = reason = None
+
+    def __init__(self, world, store, state):
+        self.world, self.store, self.state, self.clock = world, store, state, Clock()
+        self.known = Knowledge(Ledger(), History(), state.shared)
+        self.start()
+
+    def start(self, repository=SHOP):
+        self.settings = filing_to(repository)
+        context = Context(self.settings, self.store, self.clock, "alice")
+        access = GitHubAccess(self.settings, self.clock)
+        access.token, access.github = TOKEN, self.world.github()
+        others = OtherNodes(lambda _: self.reason, self.read_sample)
+        self.issues = IssueService(context, self.known, self.state, others, access, b"k" * 32)
+        self.comments = CommentService(context, self.state.shared, self.issues)
+
+    async def read_sample(self, _ids):
+        return self.sample
+
+    async def file(self, number):
+        tallies, window = [tally(number, 5)], int(self.clock.now() // 900) * 900
+        self.known.ledger.put(Page(PageKey(ALICE, window, number), 1, write_body(tallies)), tallies)
+        return [each.reason for each in (await self.issues.bundle()).outcomes]
+
+    async def say(self, text, number=1, login="trent", **more):
+        await self.world.person("comment", number=number, login=login, body=text, **more)
+        await self.comments.poll()
+
+    async def issue(self, number=1):
+        return (await self.world.issues())[number - 1]
+
+    async def answers(self, number=1):
+        comments = (await self.issue(number))["comment_list"]
+        return [each["body"] for each in comments if each["body"].startswith("<!--")]
+
+    @property
+    def mute(self):
+        return self.state.shared.value("mute", name(1))
+
+
+@pytest.fixture
+async def filer(tmp_path):
+    async with github_world() as world, open_store(tmp_path) as store:
+        made = Filer(world, store, await open_state(store, "alice", SystemClock()))
+        await made.file(1)
+        yield made
+
+
+async def test_triager_mutes_and_unmutes_and_gets_one_answer_each(filer):
+    await filer.say(" /Mute \r\nWe know this one.")
+    assert filer.mute == {"until": "forever"}
+    assert (await filer.issue())["body"].startswith("**Muted.**")
+    await filer.say("/unmute")
+    filer.start()
+    await filer.comments.poll()
+    assert filer.mute is None
+    assert (await filer.issue())["body"].startswith("**5 times")
+    assert len(await filer.answers()) == 2
+
+
+async def test_mute_for_a_time_ends(filer):
+    await filer.say("/mute 2h")
+    assert filer.mute == {"until": "forever", "ends": pytest.approx(filer.clock.now() + 7200, abs=600)}
+    filer.clock.ahead = 7202
+    await filer.issues.bundle()
+    assert filer.mute is None
+    assert "Muted" not in (await filer.issue())["body"]
+
+
+async def test_other_people_apps_and_quotes_have_no_effect(filer):
+    await filer.say("/mute", login="reader", permission="pull")
+    await filer.say("/mute", login="helper[bot]", permission="push")
+    for text in ("> /mute", "Shall we /mute it?", "/muted", "/mute/all", "```\n/mute\n```"):
+        await filer.say(text)
+    assert (filer.mute, await filer.answers()) == (None, [])
+    await filer.say("/mute", login="reader", permission="triage")
+    assert filer.mute
+
+
+async def test_wrong_command_is_explained(filer):
+    for text in ("/mute soon", "/mute 9999d", "/merge", "/merge #1", "/merge #77", "/merge a/b#2"):
+        await filer.say(text)
+    assert ["Nothing was" in each for each in await filer.answers()] == [True] * 6
+    assert filer.mute is None
+
+
+async def test_merge_closes_the_later_issue(filer):
+    await filer.file(2)
+    await filer.say("/merge #1", 2)
+    assert joined(filer.state.shared, name(1)) == {name(1), name(2)}
+    assert [each["duplicate_of"] for each in await filer.world.issues()] == [None, 1]
+
+
+async def test_unmute_reopens_a_declined_issue(filer):
+    await filer.world.person("close", number=1, login="trent", state_reason="not_planned")
+    await filer.issues.bundle()
+    assert [each.value for each in filer.state.shared.decisions("suppress")] == ["NOT_PLANNED"]
+    await filer.say("/unmute")
+    assert (await filer.issue())["state"] == "open"
+    assert [each.value for each in filer.state.shared.decisions("suppress")] == [None]
+
+
+async def test_filer_that_has_not_heard_of_a_command_does_not_repeat_it(filer):
+    await filer.say("/mute")
+    await filer.state.decide("obeyed", SHOP, None)
+    await filer.state.decide("mute", name(1), None)
+    filer.start()
+    await filer.comments.poll()
+    assert (filer.mute, len(await filer.answers())) == (None, 1)
+
+
+async def test_only_the_filer_reads_comments_and_no_news_cost_nothing(filer):
+    filer.reason = Reason.NOT_ELECTED
+    await filer.say("/mute")
+    assert await filer.world.asked("GET", "/issues/comments") == []
+    hub = filer.world.standin.world
+    for _ in range(120):
+        issues.comment(hub, hub.first_repository.issues[1], hub.user("reader"), hub.now(), "+1")
+    filer.reason = None
+    for _ in range(3):
+        await filer.comments.poll()
+    assert filer.mute
+    asked = await filer.world.asked("GET", "/issues/comments")
+    assert [each["status"] for each in asked] == [200, 200, 200, 304]
+
+
+async def test_renamed_repository_is_no_outage_and_has_each_issue_once(filer):
+    await filer.world.control("PATCH", f"/repositories/{SHOP}", new_name="store")
+    assert await filer.file(2) == [Reason.CREATED]
+    filer.start("acme/store")
+    await filer.issues.bundle()
+    verdicts = finish(judge(name(1), filer.known, filer.settings.policy))
+    assert [(each.repository, each.state) for each in verdicts] == [("acme/store", "filed")]
+    assert len(await filer.world.issues()) == 2
+
+
+async def test_issue_links_its_innermost_own_line(filer):
+    files = {"src/shop/my cart.py": "pass\n"}
+    commit = await filer.world.control("POST", "/commits", files=files)
+    library = Frame("get", "requests.api", "/venv/lib/python3.12/site-packages/requests/api.py", 7)
+    for number, file in (2, "/srv/shop/my cart.py"), (3, "/srv/shop/absent.py"):
+        frames = [Frame("total", "shop.cart", file, 12), library]
+        filer.sample = ErrorRecord(message="id", exceptions=[ExceptionInfo("KeyError", frames=frames)])
+        await filer.file(number)
+    assert f"/{SHOP}/blob/{commit['sha']}/src/shop/my%20cart.py#L12)" in (await filer.issue(2))["body"]
+    assert "/blob/" not in (await filer.issue(3))["body"]
+
+
+def test_file_on_a_machine_is_found_in_the_repository_unless_it_is_in_doubt():
+    paths = ["main.py", "web/main.py", "src/shop/cart.py", "a/lib/util.js", "b/lib/util.js"]
+    cases = {
+        "/app/main.py": "main.py",
+        "C:\\srv\\web\\main.py": "web/main.py",
+        "./cart.py": "src/shop/cart.py",
+        "/venv/site-packages/shop/cart.py": "src/shop/cart.py",
+        "/venv/site-packages/uvicorn/main.py": "",
+        "/app/other/cart.py": "",
+        "/app/lib/util.js": "",
+        "/": "",
+    }
+    assert {file: find_path(file, paths) for file in cases} == cases
+
+
+def test_times_are_read_as_people_type_them():
+    cases = {"2H": 7200, "1h 30m": 5400, "for 2 days": 172_800, "1w": 604_800, "2": 0, "1 month": 0}
+    assert {text: read_seconds(text) for text in cases} == cases

@@ -37,6 +37,7 @@ from aggregator.counts.affected import estimate, users
 from aggregator.counts.tally import MAX_COUNT, MAX_TIME, Total
 from aggregator.github import issue_marker
 from aggregator.issues.due import Bundle
+from aggregator.issues.outage_text import describe_outage, name_cause
 from aggregator.issues.releases import UNNAMED, Recurrence
 from aggregator.issues.task import OWN_LABEL, FilingSettings
 from aggregator.records.record import ErrorRecord
@@ -201,7 +202,7 @@ _DANGLING = re.compile(r"(?<!\s)\s++(?:in|on|at|-|:)\s*+\Z|\A\s*+(?:in|on|at|-|:
 
 def title(bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings) -> str:
     """The issue's title: one line of at most 256 characters, inert."""
-    kind, message, function = _words(bundle.total.title, record)
+    kind, message, function = _words(name_cause(bundle, record), record)
     services = bundle.total.services
     values = {
         "type": redact_strictly(kind),
@@ -254,6 +255,7 @@ def body(bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings, n
         f"{status_line(bundle, status_of(bundle, now))} {marker}",
         _error(bundle, record, settings.stack_trace),
         _origin(bundle),
+        describe_outage(bundle),
         *(_sections(record, settings.stack_trace) if record else ()),
         _related(bundle),
         "---\nerror-aggregator created this issue and keeps its first line up to date. You may edit everything else.\n"

@@ -40,7 +40,7 @@ from aggregator.counts.tally import Total
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.state import Fact, FactKey
-from aggregator.upgrade import upgrade_claim
+from aggregator.upgrade import former_event, upgrade_claim
 
 Kind = Literal["issue", "pull"]  # what a claim gives the right to create
 State = Literal["creating", "released", "filed"]
@@ -147,7 +147,7 @@ def event_marker(key: bytes, event: str) -> str:
 
 def has_event(key: bytes, body: str, event: str) -> bool:
     """Whether `body` carries the genuine marker of `event`."""
-    return event_marker(key, event) in body
+    return any(event_marker(key, each) in body for each in {event, former_event(event)})
 
 
 def _mac(key: bytes, *parts: str) -> str:

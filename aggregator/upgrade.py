@@ -70,6 +70,11 @@ def upgrade_claim(fields: dict[str, Any]) -> dict[str, Any]:
     return {"group": fields["root"], **fields} if "root" in fields else fields
 
 
+def former_event(event: str) -> str:
+    """The name that the marker of a comment had. That of a duplicate named only the original."""
+    return re.sub(r"^duplicate-\d++-", "duplicate-", event)
+
+
 _STATUS = re.compile(
     r"<!-- error-aggregator-status (count=\d++) ever=\d++ (first=\d++)[.\d]*+ (last=\d++)[.\d]*+"
     r" severity=\d nodes=\d++ services=[^\s<]*+ releases=[^\s<]*+ (reopened=\d++) (updated=\d++)[.\d]*+"

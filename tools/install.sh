@@ -46,15 +46,19 @@ program() {
     PIP_CONSTRAINT=$work/constraints.txt PIP_BUILD_CONSTRAINT=$work/constraints.txt \
         "$new/bin/python" -m pip install --quiet --disable-pip-version-check --no-compile "$work[node]"
     settle "$new"
-    # A node that runs goes on with the old files until they are gone; then it is to be restarted.
-    if [ -e "$dest$home/did-not-start" ]; then rm -rf "$dest$home"; fi # it must not replace the one that did
+    replace_program "$new"
+    ln -sf ../lib/error-aggregator/bin/aggregator "$dest$bin/aggregator"
+}
+
+replace_program() {
+    # A program that did not start must not take the place of the previous one.
+    if [ -e "$dest$home/did-not-start" ] && [ -d "$dest$home.old" ]; then rm -rf "$dest$home"; fi
     if [ -d "$dest$home" ]; then
-        rm -rf "$dest$home.old"
+        rm -rf "$dest$home.old" "$dest$home/was-running"
         mv "$dest$home" "$dest$home.old"
     fi
-    mv "$new" "$dest$home"
+    mv "$1" "$dest$home"
     if [ -n "$dest" ]; then rm -rf "$dest$home.old"; fi # a package has one program
-    ln -sf ../lib/error-aggregator/bin/aggregator "$dest$bin/aggregator"
 }
 
 plainly() { printf '%s' "$1" | sed 's/[][\.*^$|&]/\\&/g'; } # as sed takes it, on either side of s|…|…|

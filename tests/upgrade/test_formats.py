@@ -10,7 +10,8 @@ from msgspec.msgpack import encode
 from aggregator.cluster.invitation import SUCCESSION, Succession, find_fleet_keys, read_token
 from aggregator.cluster.membership import vouch
 from aggregator.counts.page import BadPage, read_body
-from aggregator.github import hidden_lines, read_claim, read_issue_marker
+from aggregator.github import event_marker, has_event, hidden_lines, read_claim, read_issue_marker
+from aggregator.issues.listing import event_of
 from aggregator.issues.render import read_status, replace_status
 from aggregator.upgrade import split_by_service
 from node import config
@@ -89,6 +90,12 @@ def test_a_damaged_old_fleet_file_is_refused(lost, tmp_path):
     path.write_text(json.dumps(json.loads(path.read_text()) | {lost: []}))
     with pytest.raises(IdentityError, match=r"is damaged.*restore the file"):
         fleet_file.read(path)
+
+
+def test_the_old_comment_on_a_duplicate_is_ours():
+    comment = event_marker(bytes(32), "duplicate-3")
+    assert has_event(bytes(32), comment, event_of(7, 3))
+    assert not has_event(bytes(32), comment, event_of(3, 7))
 
 
 def test_only_a_fleet_key_can_name_its_successor():

@@ -13,6 +13,8 @@ does, even in e-mails. Invisible characters in the text itself are removed first
 
 import json
 import re
+from collections import Counter
+from collections.abc import Iterable
 from datetime import UTC, datetime
 
 import msgspec
@@ -44,6 +46,13 @@ def escape_controls(text: str) -> str:
     return "".join(
         each if each.isprintable() or each == "\n" else json.dumps(each)[1:-1] for each in text
     )
+
+
+def count_machines(names: Iterable[str]) -> list[str]:
+    """Host names in their order, each one once: `vm (2 machines)`."""
+    return [
+        name if count == 1 else f"{name} ({count:,} machines)" for name, count in Counter(names).items()
+    ]
 
 
 def plural(count: int, thing: str) -> str:

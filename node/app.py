@@ -18,6 +18,7 @@ from aggregator.issues.due import Knowledge
 from aggregator.pulls.fixers import find_fix
 from node import sandbox
 from node.api.commands import Commands
+from node.api.fleet_health import find_fleet_problems
 from node.api.metrics import Metrics
 from node.api.queries import Queries, find_losses
 from node.api.schemas import Finding
@@ -57,6 +58,7 @@ log = structlog.get_logger("node")
 TICK_DELAY = 6.0  # seconds after a tick until all nodes know what was counted before it
 LOOK = 2.0  # seconds between two looks at the port for Sentry SDKs
 EXPIRE_EVERY = 60.0  # seconds
+LEAVING = 10.0  # seconds in which a node that stops reads the spool and hands its errors to a neighbour
 NO_MANAGER = Manager()
 
 
@@ -119,6 +121,7 @@ async def run(
         state.on_commit(pulls.on_commit)
         if cluster:
             counts.on_pages(cluster.gossip.add_pages)
+            counts.on_pages(cluster.handover.add_pages)
             counts.on_samples(cluster.samples.add)
             state.on_commit(cluster.gossip.add_state)
             cluster.set_notifier(lambda: bool(notifier.targets))
@@ -129,6 +132,9 @@ async def run(
             if cluster and config.network.enabled:
                 await outer.start(cluster.run)
             async with trio.open_nursery() as inner:
+                if cluster and cluster.is_running:
+                    await inner.start(cluster.attendance.run)
+                    await inner.start(cluster.handover.run)
                 inner.start_soon(loop.run)
                 inner.start_soon(issues.run)
                 inner.start_soon(pulls.run)
@@ -155,7 +161,11 @@ async def run(
                 await stop.wait()
                 log.info("node stopping")
                 manager.stopping()
+                deadline = trio.current_time() + LEAVING
+                await ingest.spool.drain(LEAVING / 2)
                 inner.cancel_scope.cancel()
+            if cluster and cluster.is_running:
+                await cluster.leave(deadline)
             outer.cancel_scope.cancel()
     log.info("node stopped")
 
@@ -266,14 +276,20 @@ async def examine(
         sentry=services.sentry.trouble if services.sentry else "",
     )
     if cluster := services.cluster:
+        gone = {
+            peer for peer, absence in cluster.attendance.absences().items() if not absence.is_expected
+        }
         facts = dataclasses.replace(
             facts,
             neighbours=cluster.neighbours(),
-            others=len(cluster.replica.roster.members()) - 1,
+            others=len(cluster.replica.roster.members()) - 1 - len(gone),
+            gone=len(gone),
+            fleet=find_fleet_problems(cluster, services.context.clock),
             network=cluster.network.trouble,
             surplus=cluster.replica.roster.find_surplus(),
             crowded=cluster.handshake.is_crowded(),
-            addresses=cluster.network.others,  # a presence may name 0.0.0.0, which nobody can dial
+            # a presence may name 0.0.0.0, which nobody can dial
+            addresses=[each for each in cluster.network.others if each.rpartition("/")[2] not in gone],
             clocks=cluster.clocks(),
         )
     return await doctor.examine(doctor.make_case(services.issues.github, paths, offline, facts))

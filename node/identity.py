@@ -69,8 +69,17 @@ def load_or_make(path: Path, what: str = "node's key") -> Identity:
         return load(path, what)
     except FileNotFoundError:
         made = Identity(Ed25519PrivateKey.generate())
-        write_key(path, made.private_bytes(), what)
+        if what == "node's key":
+            save_identity(path, made)
+        else:
+            write_key(path, made.private_bytes(), what)
         return made
+
+
+def save_identity(path: Path, identity: Identity) -> None:
+    """Store a new key of the node. The state directory then is no copy. Raises `IdentityError`."""
+    write_key(path, identity.private_bytes(), "node's key")
+    (path.parent / MACHINE).unlink(missing_ok=True)
 
 
 def load(path: Path, what: str = "node's key") -> Identity:
@@ -176,8 +185,8 @@ def remedy_for_copy(directory: Path) -> str:
     if _machine() in ("", before):
         return ""
     return (
-        f"If that machine still runs, give this one a new identity: stop the node, remove {directory / 'key'} and "
-        f"{directory / 'fleet.json'}, and run aggregator join. Otherwise, remove {path}."
+        "If that machine still runs, give this one a new identity: run aggregator join with a new invitation, "
+        f"and restart the node. Otherwise, remove {path}."
     )
 
 

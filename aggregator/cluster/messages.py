@@ -47,6 +47,8 @@ class Presence(msgspec.Struct, frozen=True, tag="presence", kw_only=True):
     notifies: bool = False  # whether it sends notifications
     network_key: int = 0  # generation of the newest network key that it knows
     features: list[str] = []  # see `features.py`
+    ahead: int = 0  # seconds by which `at` is ahead of the sender's clock, after that was set back
+    twins: list[str] = []  # peer ids that several running nodes use
 
 
 Message = PageMessage | StateMessage | Presence

@@ -81,7 +81,8 @@ class Outbox:
         Its time always grows, even if the clock was set back. Otherwise the others would ignore it.
         """
         self._last_presence = max(presence.at, self._last_presence + LATER)
-        return encode(replace(presence, at=self._last_presence))
+        ahead = round(self._last_presence - presence.at)
+        return encode(replace(presence, at=self._last_presence, ahead=ahead))
 
     def take(self) -> bytes | None:
         """The next message; None if there is nothing to send."""

@@ -1,6 +1,6 @@
 """Presence: which nodes are there, and which of them are candidates to file.
 
-Every node sends its presence once in a `period`, which grows with the fleet. If nothing comes from a node for three
+Every node sends its presence once in a `period`, which grows with the nodes that are there. After three silent
 periods, it is away and no candidate. A node that stops says goodbye and is gone at once. Two nodes that see different
 candidates for a while do double work, and no harm.
 
@@ -10,6 +10,7 @@ All times are seconds on this node's elapsed clock, except where a comment says 
 from typing import NamedTuple
 
 from aggregator.cluster.messages import Presence
+from aggregator.cluster.twins import MEMORY, Twins
 
 PULSE = 5.0  # seconds between two presences of one node in a small fleet
 SHORTEST = 1.0  # seconds; a shorter pulse would take a busy machine for a dead one
@@ -41,9 +42,12 @@ class Peers:
     def __init__(self, pulse: float = PULSE) -> None:
         self.pulse = pulse
         self.seen: dict[str, Seen] = {}  # by peer id
+        self.twins = Twins()
+        self._recent: dict[str, Seen] = {}  # without those that left or fell silent; the oldest first
 
     def receive(self, peer: str, presence: Presence, now: float) -> bool:
         """Take in a presence. Returns False if it is older than the known one."""
+        self.twins.on_presence(peer, presence, now)
         known = self.seen.get(peer)
         if known and presence.at <= known.presence.at:
             # After a restart with the clock set back every presence seems old. It counts when the known one is away.
@@ -51,7 +55,20 @@ class Peers:
             if not has_restarted or not self._is_silent(known, now):
                 return False
         self.seen[peer] = Seen(presence, now)
+        self._recent.pop(peer, None)
+        self._drop_silent(now)
+        if not presence.leaving:
+            self._recent[peer] = self.seen[peer]
         return True
+
+    def longest_silence(self) -> float:
+        """Seconds without a presence until a node is away."""
+        return MISSED * period(len(self._recent) + 1, self.pulse)
+
+    def find_twins(self, now: float) -> set[str]:
+        """The peer ids that several running nodes use. A twin never hears the other one, but its neighbours do."""
+        told = (seen.presence.twins for seen in self.seen.values() if now - seen.received <= MEMORY)
+        return set(self.twins.find(now)).union(*told)
 
     def state(self, peer: str, now: float) -> str:
         """`here`, `away`, `left`, or `unknown`."""
@@ -60,11 +77,11 @@ class Peers:
             return "unknown"
         if seen.presence.leaving:
             return "left"
-        return "away" if self._is_silent(seen, now) else "here"
+        return "here" if peer in self._recent and not self._is_silent(seen, now) else "away"
 
     def here(self, now: float) -> dict[str, Presence]:
         return {
-            peer: seen.presence for peer, seen in self.seen.items() if self.state(peer, now) == "here"
+            peer: seen.presence for peer, seen in self._recent.items() if not self._is_silent(seen, now)
         }
 
     def candidates(self, repository: str, now: float) -> list[str]:
@@ -77,7 +94,14 @@ class Peers:
         return found
 
     def _is_silent(self, seen: Seen, now: float) -> bool:
-        return now - seen.received > MISSED * period(len(self.seen) + 1, self.pulse)
+        return now - seen.received > self.longest_silence()
+
+    def _drop_silent(self, now: float) -> None:
+        while self._recent:
+            peer, seen = next(iter(self._recent.items()))
+            if not self._is_silent(seen, now):
+                return
+            del self._recent[peer]
 
 
 class FirstSync:
@@ -92,7 +116,7 @@ class FirstSync:
     SLEPT = 60.0  # seconds between two calls that show that this node slept
 
     def __init__(self, now: float, has_fleet_key: bool = False) -> None:
-        self._has_fleet_key = has_fleet_key
+        self.has_fleet_key = has_fleet_key
         self._began = self._called = now
         self._has_neighbour = self._complete = False
         self._wait_alone = self.ALONE
@@ -125,7 +149,7 @@ class FirstSync:
         Waiting is not enough, because a stranger's flood may keep the others away. But the machine that invites must
         be able to replace all others.
         """
-        return self.is_done(now) and (self._complete or self._has_fleet_key or not self._wait_alone)
+        return self.is_done(now) and (self._complete or self.has_fleet_key or not self._wait_alone)
 
     def _notice_sleep(self, now: float) -> None:
         if now - self._called > self.SLEPT:

@@ -146,7 +146,7 @@ def pull(
         if digest.horizon <= window <= now + FUTURE and total != ours.get(window, nothing):
             differing.append(window)
     missing = yield from _find_missing(digest, differing)
-    pages = yield from _fetch(missing[:PULLED])
+    pages = yield from fetch_pages(missing[:PULLED])
     complete = len(compared.windows) < LISTED and len(pages) == len(missing) and not entries.more
     return Pulled(pages, entries, complete)
 
@@ -170,7 +170,7 @@ def _find_missing(digest: Digest, windows: list[int]) -> Generator[Question, Ans
     return missing
 
 
-def _fetch(keys: list[PageKey]) -> Generator[Question, Answer, list[Page]]:
+def fetch_pages(keys: list[PageKey]) -> Generator[Question, Answer, list[Page]]:
     """The pages, answer by answer, until all are here or the other side has no more."""
     pages: dict[PageKey, Page] = {}
     while keys:

@@ -77,6 +77,8 @@ KINDS = {
     "ban": Kind(None, has_type(Any)),
     # peer id: the host name of the machine, written by its own node
     "machine": Kind(1, is_host_name),
+    # peer id: Unix seconds of its clean stop; its own node writes it, and withdraws it when it runs again
+    "goodbye": Kind(1, has_type(Whole)),
     # group, repository: its pull request, written by the filer
     "pull": Kind(2, has_type(PullRecord)),
     # group, repository: the `why` of the waiting fix that an operator has approved

@@ -11,6 +11,8 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from aggregator import __version__
+from aggregator.cluster.absence import Absence
+from aggregator.cluster.features import FEATURES, find_missing
 from aggregator.reason import Reason
 from aggregator.state import machine_name
 from aggregator.text import rfc3339
@@ -26,7 +28,7 @@ class MemberList:
     def __init__(self, cluster: "Cluster", clock: Clock) -> None:
         self._replica, self._network = cluster.replica, cluster.network
         self._sync, self._election = cluster.sync, cluster.election
-        self._clock = clock
+        self._attendance, self._clock = cluster.attendance, clock
 
     def peers(self) -> list[PeerRow]:
         """This node, then those that are here, then the others."""
@@ -34,7 +36,12 @@ class MemberList:
         known = {*links, *self._replica.peers.seen}
         known.update(member.peer for member in self._replica.roster.members())
         known.discard(self._replica.peer)
-        rows = [self._peer_row(peer, links.get(peer)) for peer in known]
+        absences = self._attendance.absences()
+        listens = {address.rpartition("/")[2]: address for address in self._network.others}
+        rows = [
+            self._peer_row(peer, links.get(peer), absences.get(peer), listens.get(peer, ""))
+            for peer in known
+        ]
         rows.sort(key=lambda row: (row.state != "here", not row.link, row.peer))
         return [self._own_row(), *rows]
 
@@ -58,12 +65,15 @@ class MemberList:
             address=addresses[0] if addresses else "",
             last_seen=rfc3339(self._clock.now()),
             version=__version__,
+            features=list(FEATURES),
             settled=self._election.is_synced(),
             candidate=sorted(self._election.candidates()),
             reason="" if row.joined else Reason.NOT_LET_IN.name,
         )
 
-    def _peer_row(self, peer: str, link: "PeerLink | None") -> PeerRow:
+    def _peer_row(
+        self, peer: str, link: "PeerLink | None", absence: Absence | None = None, listens: str = ""
+    ) -> PeerRow:
         now = self._clock.now()
         elapsed = self._clock.elapsed()
         seen = self._replica.peers.seen.get(peer)
@@ -73,13 +83,13 @@ class MemberList:
         address = link.address if link else ""
         if not address and presence and presence.addresses:
             address = presence.addresses[0]
-        last_presence = now - (elapsed - seen.received) if seen else 0.0
+        last_presence = now - (elapsed - seen.received) if seen else absence.since if absence else 0.0
         last_seen = now if link else last_presence  # the network cuts a link that does not answer
         synced_at = self._sync.compared.get(peer) if link else None
         return PeerRow(
             peer=peer,
             machine=machine_name(self._replica.state, peer),
-            state=self._replica.peers.state(peer, elapsed),
+            state=absence.state if absence else self._replica.peers.state(peer, elapsed),
             link=link.direction if link else "",
             address=address,
             last_seen=rfc3339(last_seen) if last_seen else "",
@@ -90,12 +100,17 @@ class MemberList:
             joined=rfc3339(member.joined) if member else "",
             invitation=member.invitation.key.hex() if member else "",
             reason=reason.name if reason else "",
+            listens=listens,
+            former=bool(absence and absence.former and not link),
+            features=presence.features if presence else [],
+            outdated=bool(presence and find_missing(presence.features)),
         )
 
     def _leader_of(self, repository: str) -> Leading:
         ranking = self._election.rank_candidates(repository)
         peer = self._replica.peer
-        others = sorted({peer, *self._replica.peers.seen} - set(ranking.order))
+        former = {each for each, absence in self._attendance.absences().items() if absence.former}
+        others = sorted({peer, *self._replica.peers.seen} - set(ranking.order) - former)
         runners = [
             Runner(
                 peer=each,

@@ -371,7 +371,7 @@ class PeerRow(msgspec.Struct, frozen=True, kw_only=True):
     state: str
     link: str  # in, out; empty: its messages come through other nodes
     address: str
-    last_seen: str  # empty: not since this node started
+    last_seen: str  # empty: never
     # seconds since this node had all that the other one has; None: they do not compare
     lag: float | None
     version: str
@@ -380,6 +380,10 @@ class PeerRow(msgspec.Struct, frozen=True, kw_only=True):
     joined: str  # empty: it is not a member
     invitation: str  # key of the invitation that it redeemed, in hex
     reason: str  # why its messages do not count
+    listens: str = ""  # the address at which this node can reach it, with its peer id
+    former: bool = False  # absent for more than a day
+    features: list[str] = []
+    outdated: bool = False  # it lacks a feature of this node
 
 
 class Runner(OldRunner, msgspec.Struct, frozen=True, kw_only=True):

@@ -13,6 +13,7 @@ from aggregator.redact import redact_command
 from aggregator.state import is_stopped
 from aggregator.text import plural, rfc3339
 from node.api.fleet import MemberList
+from node.api.fleet_health import find_fleet_problems
 from node.api.reader import Reader
 from node.api.schemas import (
     Delivery,
@@ -84,6 +85,7 @@ class StatusQueries(Reader):
         leaders = {each.repository: each.leader for each in await self.leader() if each.leader}
         due = await run_in_slices(self._errors.due())
         remedy, sentry = remedy_for_copy(self._store.path.parent), self._services.sentry
+        problems = find_fleet_problems(cluster, self._clock) if cluster else []
         return Status(
             node=node,
             machines={peer: self._machine(peer) for peer in (node, *neighbours, *leaders.values())},
@@ -109,6 +111,7 @@ class StatusQueries(Reader):
                 *([f"{COPIED}. {remedy}"] if remedy else []),
                 *([sentry.trouble] if sentry and sentry.trouble else []),
                 *([cluster.network.trouble] if cluster and cluster.network.trouble else []),
+                *(f"{each.found}. To fix it: {each.mend}" for each in problems),
                 *self._warn_of_overflow(),
             ],
             gossip=with_old_keys(cluster.statistics()) if cluster else {},

@@ -276,7 +276,11 @@ def add_fleet(verbs: Verbs) -> None:
     verb = verbs.add("join", "join.join", "join a fleet; asks for the invitation")
     verb.add_argument("arguments", nargs=argparse.REMAINDER, help=argparse.SUPPRESS)
     verb.flag("--untested", "join even if no machine answers now")
-    verbs.add_query("machines", "status.machines", "list the machines in the fleet", aliases=["peers"])
+    verb.flag("--new-identity", "join as a new machine, because this disk is a copy")
+    verb = verbs.add_query(
+        "machines", "status.machines", "list the machines in the fleet", aliases=["peers"]
+    )
+    verb.flag("--all", "also list the machines that left more than a day ago")
     verbs.add_query(
         "leader", "status.leader", "show which machine creates the issues, and why the others do not"
     )

@@ -10,6 +10,7 @@ import msgspec
 
 from aggregator.cluster.invitation import ADDRESSES
 from aggregator.text import plural, rfc3339
+from node.api.client import Refused, Unreachable
 from node.cli.command import Answer, Cli, Problem, Usage, become_owner
 from node.cluster.fleet_file import NODE_KEY
 from node.cluster.join import make_invitation, own_fleet
@@ -17,6 +18,8 @@ from node.config.schema import Network
 from node.config.values import Duration, checked, multiaddr_of, split_peer
 from node.identity import load_or_make
 from node.upgrade.fleet import keep_port
+
+OTHERS = 3  # online members in an invitation
 
 
 class Invited(msgspec.Struct, frozen=True):
@@ -48,11 +51,24 @@ def invite(
     fleet = own_fleet(directory, node)
     network = keep_port(cli.loaded, fleet.port).network
     own = addresses_to_offer(network, address or [], node.peer, allow_loopback)
-    others = [each for each in (*network.seeds, *fleet.seeds) if each not in own]
-    offered = [*own[: ADDRESSES - min(len(others), 2)], *others][:ADDRESSES]
+    known = dict.fromkeys(
+        (*online_addresses(cli, allow_loopback), *map(str, network.seeds), *fleet.seeds)
+    )
+    others = [each for each in known if each not in own]
+    offered = [*own[: ADDRESSES - min(len(others), OTHERS + 1)], *others][:ADDRESSES]
     token = make_invitation(directory, fleet, end, uses, offered)
     invited = Invited(token, fleet.name, rfc3339(end), uses, offered)
     return Answer(invited, invited_text)
+
+
+def online_addresses(cli: Cli, loopback: bool) -> list[str]:
+    """The oldest members that are online. With them, the invitation also works while this machine is down."""
+    try:
+        rows = sorted(cli.node.peers(), key=lambda row: row.joined)
+    except (Unreachable, Refused):
+        return []
+    addresses = [row.listens for row in rows if row.state == "here" and row.listens and not row.reason]
+    return [each for each in addresses if is_reachable(each, loopback)][:OTHERS]
 
 
 def invited_text(invited: Invited) -> str:

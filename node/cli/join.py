@@ -22,7 +22,16 @@ from node.cli.tables import fields
 from node.cluster.fleet_file import NODE_KEY
 from node.cluster.join import ask_to_join, check_joinable, membership_for, save_fleet
 from node.config.typed import decode_file
-from node.identity import Identity, load_or_make, verify_key
+from node.identity import (
+    KEY_BYTES,
+    Identity,
+    from_seed,
+    load_or_make,
+    remedy_for_copy,
+    remember_machine,
+    save_identity,
+    verify_key,
+)
 
 TEST_SECONDS = 10.0  # for one address; all are tested at once
 RETRIES = 5  # a second apart: a node that has just started admits nobody until it has synced
@@ -56,9 +65,12 @@ class Joined(msgspec.Struct, frozen=True):
     running: bool  # a node runs here, and must be restarted
     member_before: bool
     let_in_by: str  # peer id; empty: the first member that the running node meets will do it
+    new_identity: bool = False  # because its disk is a copy
 
 
-def join(cli: Cli, arguments: list[str] | None = None, untested: bool = False) -> Answer:
+def join(
+    cli: Cli, arguments: list[str] | None = None, untested: bool = False, new_identity: bool = False
+) -> Answer:
     if arguments:
         raise Usage(EXPOSED)
     cli = cli.for_writing()
@@ -68,7 +80,9 @@ def join(cli: Cli, arguments: list[str] | None = None, untested: bool = False) -
     before = check_joinable(directory, token, time.time())
     missing = find_missing(directory, config)
     make_directory(directory)
-    node = load_or_make(directory / NODE_KEY)
+    is_copy = new_identity or bool(remedy_for_copy(directory))
+    # A copy keeps its old key until the fleet has accepted the new one.
+    node = from_seed(os.urandom(KEY_BYTES)) if is_copy else load_or_make(directory / NODE_KEY)
     tested = trio.run(test_addresses, token, node)
     if not untested:
         require_answer(tested)
@@ -77,6 +91,9 @@ def join(cli: Cli, arguments: list[str] | None = None, untested: bool = False) -
         member = trio.run(ask_members, member, token, node, tested)
     seeds = sorted(tested, key=lambda each: not each.answered)
     fleet = save_fleet(directory, token, member, [each.address for each in seeds], time.time())
+    if is_copy:
+        save_identity(directory / NODE_KEY, node)
+    remember_machine(directory)
     make_config(config)
     joined = Joined(
         node=node.peer,
@@ -88,7 +105,8 @@ def join(cli: Cli, arguments: list[str] | None = None, untested: bool = False) -
         made=[str(each) for each in missing if each.exists()],
         addresses=tested,
         running=is_running(cli),
-        member_before=before is not None,
+        member_before=before is not None and not is_copy,
+        new_identity=is_copy,
         let_in_by=fleet.member.voucher,
     )
     return Answer(joined, joined_text)
@@ -209,6 +227,8 @@ def require_answer(tested: Sequence[Tested]) -> None:
 def joined_text(joined: Joined) -> str:
     state = "was already in" if joined.member_before else "has joined"
     lines = [f"This machine {state} the fleet {joined.name}."]
+    if joined.new_identity:
+        lines.append("It has a new identity, because its disk was copied from another machine.")
     lines += [
         f"No answer from {each.address}: {each.why}" for each in joined.addresses if not each.answered
     ]

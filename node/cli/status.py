@@ -62,16 +62,26 @@ def status_text(status: Status, lookback: str) -> str:
     return "\n\n".join(parts)
 
 
-def machines(cli: Cli) -> Answer:
+def machines(cli: Cli, all: bool = False) -> Answer:
     found = cli.node.peers()
     columns = ("MACHINE", "ID", "STATE", "LAST SEEN", "VERSION", "REMARK")
     rows: list[tuple[str, ...]] = []
     for row in found:
+        if row.former and not all:
+            continue
         is_behind = row.state == "here" and not row.settled
-        remark = why(row.reason) or ("is catching up" if is_behind else "")
+        remark = why(row.reason) or (
+            "is catching up" if is_behind else "outdated" if row.outdated else ""
+        )
         state = MACHINE_STATES.get(row.state, row.state)
         rows.append((row.machine, row.peer[-6:], state, ago(row.last_seen), row.version, remark))
-    return Answer(found, lambda _: table(columns, rows, "No machines."))
+    former = plural(len(found) - len(rows), "machine")
+    more = (
+        f"\n\n{former} left more than a day ago: aggregator machines --all"
+        if len(rows) < len(found)
+        else ""
+    )
+    return Answer(found, lambda _: table(columns, rows, "No machines.") + more)
 
 
 def leader(cli: Cli) -> Answer:

@@ -111,15 +111,15 @@ class Gossip:
     async def _send_presence(self) -> None:
         """Every period, and soon after something in it has changed."""
         sent = self._make_presence()
-        next_at = 0.0
+        sent_at, jitter = float("-inf"), 1.0
         while True:
             presence = self._make_presence()
             now = self._clock.elapsed()
-            if now >= next_at or replace(presence, at=sent.at) != sent:
+            # The period shrinks as soon as others leave, because the receivers then wait less.
+            pause = period(self._count_nodes(), self._replica.peers.pulse) * jitter
+            if now >= sent_at + pause or replace(presence, at=sent.at) != sent:
                 await self._publish(self._replica.outbox.encode_presence(presence))
-                sent = presence
-                pause = period(self._count_nodes(), self._replica.peers.pulse)
-                next_at = now + pause * self._random.uniform(0.8, 1.2)
+                sent, sent_at, jitter = presence, now, self._random.uniform(0.8, 1.2)
             await trio.sleep(LOOK)
 
     async def _receive(self) -> None:

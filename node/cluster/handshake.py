@@ -50,6 +50,7 @@ class Handshake:
         first_sync: FirstSync,
     ) -> None:
         self.refused: Counter[str] = Counter()  # by name of the reason
+        self.refusal: Reason | None = None  # why another node refused this one, until one accepts it
         self.own = replica.roster.admitted(file.member) or file.member
         self._replica = replica
         self._network = network
@@ -129,12 +130,13 @@ class Handshake:
         answer = await self._network.request(peer, PROTOCOL, self._make_hello(), DEADLINE)
         refused = read_refusal(answer)
         if refused:
+            self.refusal = Reason.__members__.get(refused, Reason.NOT_A_MEMBER)
             return refused
         hello = decode_hello(answer)
         found = await self._admit(peer, hello)
         if hello and isinstance(found, Member):
             await self._join(decode_member(hello.member))
-            self._accepted[peer] = None
+            self._accepted[peer] = self.refusal = None
             self._first_sync.on_neighbour()
         return ""
 

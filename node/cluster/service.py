@@ -20,8 +20,10 @@ from aggregator.cluster.replica import LocalNode, Replica
 from aggregator.issues.election import ranked
 from aggregator.reason import Reason
 from node.cluster import key_rotation, samples, sync
+from node.cluster.attendance import Attendance
 from node.cluster.fleet_file import KEY_NAME, FleetFile
 from node.cluster.gossip import Gossip, Intake
+from node.cluster.handover import Handover
 from node.cluster.handshake import Handshake
 from node.cluster.key_rotation import KeyRotation
 from node.cluster.network import Network, NetworkSettings
@@ -36,6 +38,7 @@ from node.store.counts import CountStore
 from node.store.state import StateStore
 
 ADDRESSES = 4  # at most, in one presence
+TWINS = 16  # likewise
 PURGE_EVERY = 10.0  # seconds between two looks for pages of banned nodes
 
 log = structlog.get_logger("cluster")
@@ -127,6 +130,7 @@ class Cluster:
         pulse = pulse_of(context.settings.config.filing.takeover_age)
         self.name = file.name
         self.network = network
+        self.is_running = False
         self._clock = clock
         self._counts = counts
         self._notifies: Callable[[], bool] = lambda: False
@@ -138,7 +142,9 @@ class Cluster:
         self.intake = Intake(self.replica, counts, state)
         self.gossip = Gossip(self.replica, network, self.intake, clock, self.make_presence)
         self.sync = Sync(self.replica, network, self.intake, clock, self.first_sync, self.neighbours)
-        self.samples = SampleExchange(context.store, network, self.neighbours)
+        self.samples = SampleExchange(context.store, network, self._neighbours_by_age)
+        self.attendance = Attendance(context, self.replica, network, state)
+        self.handover = Handover(context, self.replica, self.sync, self.samples)
         self.election = Election(self.replica, self.first_sync, context, eligibility)
         self.rotation = KeyRotation(directory, file, self.replica, self.handshake, network, clock)
 
@@ -164,9 +170,23 @@ class Cluster:
                         nursery.start_soon(part.run)
                     nursery.start_soon(self._purge_banned)
                     log.info("listening", addresses=self.network.addresses)
+                    self.is_running = True
                     task_status.started()
             finally:
                 network_scope.cancel()
+
+    async def leave(self, deadline: float) -> None:
+        """Hand counts and samples to a neighbour, until `deadline` on trio's clock at most. Then cancel `run`."""
+        absences = self.attendance.absences().values()
+        if not (self.neighbours() or absences or self.network.others):
+            return
+        may_come = not self.attendance.has_listened() or any(each.is_expected for each in absences)
+        await self.handover.finish(deadline if self.neighbours() or may_come else trio.current_time())
+        await self.attendance.say_goodbye()
+
+    def _neighbours_by_age(self) -> list[str]:
+        members = filter(None, map(self.replica.roster.member, self.neighbours()))
+        return [member.peer for member in sorted(members, key=lambda member: member.joined)]
 
     async def _run_network(self, task_status: trio.TaskStatus[trio.CancelScope]) -> None:
         """Ends after the others, because the last message says that this node leaves."""
@@ -212,6 +232,7 @@ class Cluster:
             notifies=self._notifies(),
             network_key=self.rotation.keys[0].generation,
             features=list(FEATURES),
+            twins=self.replica.peers.twins.find(self._clock.elapsed())[:TWINS],
         )
 
     def statistics(self) -> dict[str, int]:
@@ -238,7 +259,7 @@ class Cluster:
         found: dict[str, float] = {}
         for peer, presence in self.replica.peers.here(elapsed).items():
             received_at = now - (elapsed - self.replica.peers.seen[peer].received)
-            found[peer] = received_at - presence.at
+            found[peer] = received_at - (presence.at - presence.ahead)
         return found
 
 

@@ -7,7 +7,8 @@ answers make no sense, it is asked again after a minute.
 
 import random
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Generator
+from typing import TypeVar
 
 import msgspec
 import structlog
@@ -16,7 +17,8 @@ import trio
 from aggregator.cluster.messages import Answer, BadAnswer, Compare, Question
 from aggregator.cluster.presence import FirstSync
 from aggregator.cluster.replica import Replica
-from aggregator.cluster.sync import Pulled, Turns, answer, has_same_pages, pull, sums_for
+from aggregator.cluster.sync import Pulled, Turns, answer, fetch_pages, has_same_pages, pull, sums_for
+from aggregator.counts.page import Page, PageKey
 from aggregator.text import UNREADABLE, brief
 from node.clock import Clock
 from node.cluster.gossip import Intake
@@ -28,6 +30,8 @@ DEADLINE = 10.0  # seconds for one answer
 PATIENCE = 0.5  # seconds until the next neighbour is asked, although one has not answered everything
 LOOK = 0.5  # seconds between two rounds
 TIMEOUT = 60.0  # seconds until a neighbour is asked again whose answers make no sense
+
+T = TypeVar("T")
 
 log = structlog.get_logger("sync")
 
@@ -147,6 +151,13 @@ class Sync:
     async def _pull(self, peer: str) -> Pulled:
         replica = self._replica
         steps = pull(replica.digest, replica.state, self._clock.now(), peer in replica.legacy)
+        return await self._ask(peer, steps)
+
+    async def fetch_pages(self, peer: str, keys: list[PageKey]) -> list[Page]:
+        """A neighbour's versions of these pages, unchecked. Raises `OSError`, `BadAnswer` or one of `UNREADABLE`."""
+        return await self._ask(peer, fetch_pages(keys)) if keys else []
+
+    async def _ask(self, peer: str, steps: Generator[Question, Answer, T]) -> T:
         question = next(steps)
         while True:
             data = await self._network.request(

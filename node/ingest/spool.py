@@ -39,6 +39,7 @@ FILE_BYTES = 64 * 1024 * 1024  # more than any client writes
 CHUNK = 256 * 1024  # bytes that are read at once
 FILES = 1024  # of one user that wait at a time
 PAUSE_EVERY = 500  # names of a directory
+AGAIN = 0.1  # seconds between two looks of a node that stops
 STUCK = 4096  # paths that could not be removed and are left alone; then all are tried again
 SHARED = stat.S_IWGRP | stat.S_IWOTH
 NEVER = (errno.EACCES, errno.EPERM, errno.ELOOP, errno.ENXIO)  # the file cannot be opened now, nor later
@@ -72,16 +73,35 @@ class SpoolReader:
         async with trio.open_nursery() as nursery:
             while True:
                 self.looks += not self._users
-                found = await trio.to_thread.run_sync(find_spools, self._directories)
-                for user, paths in found.items():
-                    if user not in self._users:
-                        self._users.add(user)
-                        nursery.start_soon(self._read_files, user, paths)
+                await self._look(nursery)
                 await trio.sleep(interval)
                 # one line: users decide how many files there are
                 for event, (count, first) in self._problems.items():
                     log.warning(event, files=count, first=first)
                 self._problems.clear()
+
+    async def drain(self, seconds: float) -> None:
+        """Read the files that wait now, while `run` still runs. The machine may never start again."""
+        waiting: set[Path] | None = None
+        with trio.move_on_after(seconds):
+            while True:
+                is_busy = bool(self._users)
+                async with trio.open_nursery() as nursery:
+                    await self._look(nursery)
+                found = await trio.to_thread.run_sync(find_spools, self._directories)
+                before, waiting = waiting, {path for paths in found.values() for path in paths}
+                if not waiting or (waiting == before and not is_busy and not self._users):
+                    break
+                await trio.sleep(AGAIN)
+        if waiting is None or waiting:
+            log.warning("some spool files stay behind", remedy="the node reads them at its next start")
+
+    async def _look(self, nursery: trio.Nursery) -> None:
+        found = await trio.to_thread.run_sync(find_spools, self._directories)
+        for user, paths in found.items():
+            if user not in self._users:
+                self._users.add(user)
+                nursery.start_soon(self._read_files, user, paths)
 
     async def _read_files(self, user: int, paths: Sequence[Path]) -> None:
         for path in paths:

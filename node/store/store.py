@@ -310,6 +310,17 @@ def find_sample(db: Connection, sample_id: str) -> bytes | None:
     return row[0] if row else None
 
 
+def read_sample(db: Connection, sample_id: str) -> Sample | None:
+    row = db.execute("SELECT * FROM samples WHERE id = ?", (sample_id,)).fetchone()
+    return Sample(Origin(*row[:2]), *row[2:]) if row else None
+
+
+def list_samples(db: Connection, day: int) -> list[tuple[str, Origin]]:
+    """The id and origin of the samples from this day on, the oldest first."""
+    rows = db.execute("SELECT id, peer, incarnation FROM samples WHERE day >= ? ORDER BY day", (day,))
+    return [(name, Origin(peer, incarnation)) for name, peer, incarnation in rows]
+
+
 def newest_samples(db: Connection, signature: str) -> list[tuple[str, bytes]]:
     """(id, record) of five samples of a signature: the lowest user id first, then the newest."""
     query = "SELECT id, record FROM samples WHERE signature = ? ORDER BY user, day DESC, slot LIMIT 5"

@@ -20,6 +20,7 @@ from node.api.fleet import MemberList
 from node.api.schemas import PeerRow
 from node.cli.operate import ban, rotate_key
 from node.cli.queries import leader, machines
+from node.cluster.attendance import Attendance
 from node.cluster.service import Election
 from node.identity import IdentityError
 from node.store.state import Seal
@@ -98,7 +99,7 @@ class Situation:
             why_no_candidate=self.why_no_candidate,
             trouble=lambda: self.trouble,
         )
-        network: Any = SimpleNamespace(peers=lambda: self.links, addresses=[])
+        network: Any = SimpleNamespace(peers=lambda: self.links, addresses=[], others=[])
         sync: Any = SimpleNamespace(compared=self.compared)
         rotation: Any = SimpleNamespace(rotate=self.rotate, make_seal=self.make_seal)
         context: Any = SimpleNamespace(clock=FixedClock(), store=SimpleNamespace(trouble=None))
@@ -112,6 +113,7 @@ class Situation:
             election=election,
             neighbours=lambda: [link.peer_id for link in self.links],
             rotation=rotation,
+            attendance=Attendance(context, self.replica, network, None),
         )
 
     async def make_seal(self) -> Seal:

@@ -32,6 +32,7 @@ class KnownPeer:
     reached: float = 0.0  # Unix seconds of the last successful dial; 0: never
     failures: int = 0  # dials since the last link that held
     dials: int = 0  # since the last link that lasted long
+    rejections: int = 0  # dials in a row that something answered, but not with our network key
     dial_at: float = 0.0  # not to be dialled before, on trio's clock
     reasons: set[str] = field(default_factory=set[str])  # why dials have failed since the last success
 
@@ -45,6 +46,7 @@ class _Row(msgspec.Struct, frozen=True):
 class AddressBook:
     def __init__(self, path: Path, own_id: str, seeds: tuple[str, ...] = ()) -> None:
         self.peers: dict[str, KnownPeer] = {}
+        self.absent: set[str] = set()  # peers that have left the fleet, and may never return
         self._path = path
         self._own_id = own_id
         self._saved = b""
@@ -77,7 +79,7 @@ class AddressBook:
             return
         if peer_id not in self.peers and len(self.peers) >= MOST_PEERS:
             others = self.peers.keys() - self._seeds.keys()
-            oldest = min(others, key=lambda each: self.peers[each].reached)
+            oldest = min(others, key=lambda each: (each not in self.absent, self.peers[each].reached))
             del self.peers[oldest]
         peer = self.peers.setdefault(peer_id, KnownPeer())
         proven = peer.addresses[:1] if peer.reached else []
@@ -105,7 +107,7 @@ class AddressBook:
         """The best address of each peer that was reached or is linked. Invented and old addresses do not travel."""
         found: dict[str, str] = {}
         for peer_id, peer in self.peers.items():
-            if peer.addresses and (peer.reached or peer_id in linked):
+            if peer.addresses and (peer_id in linked or (peer.reached and peer_id not in self.absent)):
                 found[peer_id] = peer.addresses[0]
         return found
 

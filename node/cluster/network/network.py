@@ -38,6 +38,7 @@ from node.cluster.network.workarounds import MAX_MESSAGE, check_version
 # messages waiting for a neighbour at which publishing waits; well below the queue's end
 HIGH_WATER = 256
 FLUSH_SECONDS = 0.05  # what left a queue is on the wire by then
+REJECTIONS = 3  # dials in a row; a node that stops causes one
 PING_SECONDS = 10.0
 REBUILD_SECONDS = 1.0  # between the end of a stack and the next one
 OTHER_PORT = (
@@ -88,6 +89,21 @@ class Network:
         Only members hear messages and are heard. They find a place however many others are linked.
         """
         self._links.set_rules(may_link, is_member)
+
+    def set_absent(self, peers: set[str]) -> None:
+        """These peers have left. The node rarely dials them, and does not pass on their addresses."""
+        self._book.absent = peers
+
+    def meets_other_key(self) -> bool:
+        """Whether something keeps answering at a member's address, but not with this node's network key.
+
+        The address of a machine that has left may belong to a stranger now, so it counts only if it is a seed.
+        """
+        book = self._book
+        return any(
+            peer.rejections >= REJECTIONS and (name not in book.absent or book.is_seed(name))
+            for name, peer in book.peers.items()
+        )
 
     def set_key(self, psk: str) -> None:
         """Use another network key for new connections. Links that are up stay up."""

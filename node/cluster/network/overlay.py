@@ -24,7 +24,7 @@ from node.cluster import NetworkError
 from node.cluster.network.addressbook import AddressBook
 from node.cluster.network.host import Stack
 from node.cluster.network.links import Links, PeerLink, close_all
-from node.cluster.network.probe import explain_failure
+from node.cluster.network.probe import FOREIGN, explain_failure
 from node.cluster.network.settings import NetworkSettings, library_id
 
 TICK_SECONDS = 0.25
@@ -49,6 +49,7 @@ class Dialler:
         self._own_id = own_id
         self._book = book
         self._links = links
+        self._absent_at = 0.0  # when the next absent peer may be dialled
 
     def choose(self, wanted: int) -> list[str]:
         """At most `wanted` peers to dial now: a random choice, but seeds first if there is no link."""
@@ -57,13 +58,28 @@ class Dialler:
         if wanted <= 0:
             return []
         linked = {link.peer_id for link in self._links.all()}
+        absent = self._book.absent
         ready = [
-            peer_id for peer_id in self._book.peers if peer_id not in linked and self._may_dial(peer_id)
+            peer_id
+            for peer_id in self._book.peers
+            if (peer_id not in absent or self._book.is_seed(peer_id))
+            and peer_id not in linked
+            and self._may_dial(peer_id)
         ]
         random.shuffle(ready)
         if not linked:
             ready.sort(key=self._book.is_seed, reverse=True)
+        if len(ready) < wanted:
+            ready += self._choose_absent(linked.union(ready))
         return ready[:wanted]
+
+    def _choose_absent(self, taken: set[str]) -> list[str]:
+        """All absent peers share one dial now and then. One that returns dials this node itself."""
+        if trio.current_time() < self._absent_at:
+            return []
+        self._absent_at = trio.current_time() + self._settings.redial_longest
+        ready = list(filter(self._may_dial, (self._book.absent & self._book.peers.keys()) - taken))
+        return random.sample(ready, min(1, len(ready)))
 
     async def dial(self, swarm: Swarm, peer_id: str) -> None:
         """Try the peer's addresses one after the other."""
@@ -76,6 +92,7 @@ class Dialler:
         peer = self._book.peers.get(peer_id)
         if peer is None:
             return
+        peer.rejections = peer.rejections + 1 if reason and FOREIGN in reason else 0
         peer.failures += 1  # until the link has held for a while
         self._pause(peer_id, self._settings.redial_first * GROWTH ** min(peer.failures, 20))
         if reason is not None:

@@ -23,6 +23,7 @@ from node.cluster.network.settings import (
 )
 from node.config.values import split_peer
 
+FOREIGN = "something answers there, but not as a node of this fleet"
 _MAYBE = "a different network key, or another program on that port"
 
 
@@ -86,9 +87,7 @@ def explain_failure(error: BaseException, address: str, *, listens: bool = False
             return f"{address} cannot be reached: {failure}"
         if find(trio.TooSlowError):
             return f"no answer from {address} in time; the cause may be a firewall, {_MAYBE}"
-    return (
-        f"{address}: something answers there, but not as a node of this fleet: the cause may be {_MAYBE}"
-    )
+    return f"{address}: {FOREIGN}: the cause may be {_MAYBE}"
 
 
 def _causes(error: BaseException) -> list[BaseException]:

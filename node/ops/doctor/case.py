@@ -45,7 +45,9 @@ class NodeFacts:
     neighbours: Sequence[str] = ()  # peer ids of the members that it is connected with
     sentry: str = ""  # why Sentry SDKs cannot connect
     network: str = ""  # why other machines may not reach it
-    others: int = 0  # known members besides this node
+    others: int = 0  # members besides this node that should be online
+    gone: int = 0  # members that said goodbye, or have been absent for a day
+    fleet: Sequence[Finding] = ()  # problems that `status` shows, too
     crowded: bool = False  # by strangers that know the network key
     surplus: Sequence[str] = ()  # peer ids of members that joined with a used-up invitation
     addresses: Sequence[str] = ()  # of other members, with peer ids

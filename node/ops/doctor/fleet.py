@@ -13,7 +13,7 @@ from node.api.schemas import Finding
 from node.cluster.fleet_file import NODE_KEY, load_fleet
 from node.identity import COPIED, IdentityError, load, remedy_for_copy
 from node.notify import find_targets
-from node.ops.doctor.case import Case, ok, problem, unknown
+from node.ops.doctor.case import OK, Case, ok, problem, unknown
 
 CLOCK_OFF = 60.0  # seconds; GitHub refuses tokens of an app whose clock is a minute wrong
 LARGE = 200  # members; a fleet works well up to about this size
@@ -81,6 +81,13 @@ def check_key(case: Case) -> list[Finding]:
 
 
 async def check_machines(case: Case) -> list[Finding]:
+    found = await check_connections(case)
+    if case.node and case.node.fleet:
+        return [*case.node.fleet, *(each for each in found if each.state != OK)]
+    return found
+
+
+async def check_connections(case: Case) -> list[Finding]:
     """Whether this node can reach another one of its fleet."""
     directory, node = case.places.directory, case.node
     try:
@@ -113,6 +120,8 @@ async def check_machines(case: Case) -> list[Finding]:
         return [problem("machines", found, ROTATE)]
     if node and node.neighbours:
         return check_size(len(node.neighbours), node.others)
+    if node and node.gone and not node.others:
+        return [ok("machines", "all other machines have stopped or left")]
     addresses = node.addresses if node else [*case.config.network.seeds, *fleet.seeds]
     others = [each for each in addresses if not each.endswith(identity.peer)]
     if others:

@@ -1,0 +1,55 @@
+"""The members that are not online: since when, and whether they said goodbye."""
+
+from collections.abc import Mapping
+from typing import Literal, NamedTuple
+
+from aggregator.cluster.replica import Replica
+from aggregator.counts.history import DAY
+
+
+class LastHeard(NamedTuple):
+    at: float  # Unix seconds
+    left: bool  # it said goodbye
+
+
+class Absence(NamedTuple):
+    state: Literal["away", "left", "unknown"]  # unknown: this node has not heard it, and cannot tell why
+    since: float  # Unix seconds; 0 if this node never heard it
+    former: bool  # absent for more than a day
+
+    @property
+    def is_expected(self) -> bool:
+        """Whether the machine should be online."""
+        return self.state != "left" and not self.former
+
+
+def find_last_heard(replica: Replica, now: float, elapsed: float) -> dict[str, LastHeard]:
+    """When this process last heard each other node."""
+    return {
+        peer: LastHeard(now - (elapsed - seen.received), seen.presence.leaving)
+        for peer, seen in replica.peers.seen.items()
+    }
+
+
+def find_absences(
+    replica: Replica, earlier: Mapping[str, LastHeard], now: float, elapsed: float, has_listened: bool
+) -> dict[str, Absence]:
+    """By peer id. `earlier`: from before the start. `has_listened`: for long enough to hear every running node."""
+    heard = {**earlier, **find_last_heard(replica, now, elapsed)}
+    online = {replica.peer, *replica.peers.here(elapsed)}
+    found: dict[str, Absence] = {}
+    for member in replica.roster.members():
+        peer = member.peer
+        if peer in online:
+            continue
+        last = heard.get(peer, LastHeard(0.0, left=False))
+        goodbye: int = replica.state.value("goodbye", peer) or 0
+        if goodbye or last.left:
+            state = "left"
+        elif peer in replica.peers.seen or (last.at and has_listened):
+            state = "away"
+        else:
+            state = "unknown"
+        since = max(last.at, goodbye)
+        found[peer] = Absence(state, since, now - max(since, member.joined) > DAY)
+    return found

@@ -1,0 +1,112 @@
+"""The problems of the fleet that `status` and `doctor` both show. Each one ends with its cause."""
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from aggregator.cluster.features import FEATURES, find_missing
+from aggregator.reason import Reason
+from aggregator.state import machine_name
+from aggregator.text import count_machines, plural
+from node.api.schemas import Finding
+from node.clock import Clock
+
+if TYPE_CHECKING:
+    from node.cluster.service import Cluster
+
+NAMED = 3  # machines in one finding; further ones are counted
+JOIN_AGAIN = (
+    "run `aggregator invite` on the first machine and `aggregator join` here, then restart this node"
+)
+
+
+def find_fleet_problems(cluster: "Cluster", clock: Clock) -> list[Finding]:
+    if not cluster.is_running:
+        return []
+    twins = _find_twins(cluster, clock.elapsed())
+    if cut_off := _why_cut_off(cluster, clock.now()):
+        cause, remedy = cut_off
+        return [*twins, _problem(f"this machine's errors do not reach the fleet: {cause}", remedy)]
+    return [*twins, *_find_offline(cluster), *_find_outdated_filers(cluster, clock.elapsed())]
+
+
+def _why_cut_off(cluster: "Cluster", now: float) -> tuple[str, str] | None:
+    """The cause and the remedy."""
+    replica, own, refusal = cluster.replica, cluster.handshake.own, cluster.handshake.refusal
+    if cluster.neighbours():
+        return None
+    if Reason.BANNED in (refusal, replica.roster.why_not(replica.peer)):
+        return f"it {Reason.BANNED.value}", f"on the first machine: aggregator ban --lift {replica.peer}"
+    if refusal is Reason.OTHER_PROTOCOL:
+        return "it has an incompatible version", "install the same version on all machines"
+    if refusal and refusal is not Reason.NOT_LET_IN:
+        return f"it {refusal.value}", JOIN_AGAIN
+    if not own.signature and now > own.invitation.expires:
+        return "its invitation expired before the fleet admitted it", JOIN_AGAIN
+    if cluster.network.meets_other_key():
+        return (
+            "other machines answer, but do not accept it. It probably missed a change of the network key",
+            JOIN_AGAIN,
+        )
+    if not cluster.attendance.has_listened():
+        return None
+    reach = "start the node on another machine, and open its port for this one"
+    if not own.signature:
+        return "no machine has admitted it yet", reach
+    # The first machine outlives its workers. Any other one should reach at least the first.
+    states = {each.state for each in cluster.attendance.absences().values()}
+    if not cluster.first_sync.has_fleet_key and states != {"left"} and not cluster.attendance.offline():
+        return "no other machine answers", reach
+    return None
+
+
+def _find_offline(cluster: "Cluster") -> list[Finding]:
+    offline = cluster.attendance.offline()
+    if not offline:
+        return []
+    found = f"{_name(cluster, offline)} went offline without stopping cleanly"
+    return [_problem(found, "start the node there, or check the network. This warning ends after a day")]
+
+
+def _find_twins(cluster: "Cluster", elapsed: float) -> list[Finding]:
+    replica = cluster.replica
+    twins = replica.peers.find_twins(elapsed)
+    if not twins:
+        return []
+    who = "this machine" if replica.peer in twins else _name(cluster, twins)
+    found = (
+        f"{who} and a copy of its disk run with the same identity, so they cut each other's connections"
+    )
+    remedy = (
+        "run `aggregator join --new-identity` on the copy, with a new invitation, and restart its node"
+    )
+    return [_problem(found, remedy)]
+
+
+def _find_outdated_filers(cluster: "Cluster", elapsed: float) -> list[Finding]:
+    findings: list[Finding] = []
+    for peer, presence in sorted(cluster.replica.peers.here(elapsed).items()):
+        missing = find_missing(presence.features)
+        if not missing:
+            continue
+        rank = cluster.election.rank_candidates
+        if repositories := [each for each in presence.candidate if rank(each).order[:1] == [peer]]:
+            name = _name(cluster, [peer])
+            found = (
+                f"{name} creates the issues in {', '.join(repositories)}, but its version {presence.version} is "
+                f"outdated. It ignores {'; '.join(FEATURES[each] for each in missing)}"
+            )
+            remedy = f"upgrade {name}, or turn its filing off: run `aggregator disable` there"
+            findings.append(_problem(found, remedy))
+    return findings
+
+
+def _name(cluster: "Cluster", peers: Iterable[str]) -> str:
+    names = sorted(machine_name(cluster.replica.state, peer) for peer in peers)
+    first = list(dict.fromkeys(names))[:NAMED]
+    shown = [name for name in names if name in first]
+    text = ", ".join(count_machines(shown))
+    return text if shown == names else f"{text} and {plural(len(names) - len(shown), 'other machine')}"
+
+
+def _problem(found: str, remedy: str) -> Finding:
+    return Finding("machines", "", "problem", found, remedy)

@@ -1,0 +1,106 @@
+"""Makes sure that a neighbour has this node's counts and samples before it stops, because it may never return.
+
+Gossip and sync move the pages. This file only asks a neighbour whether they have arrived. The store remembers the
+incarnations that were handed over completely, so the next start continues with the others.
+"""
+
+from collections.abc import Iterable
+from contextlib import suppress
+
+import structlog
+import trio
+
+from aggregator.cluster.messages import BadAnswer
+from aggregator.cluster.replica import Replica
+from aggregator.counts.history import DAY
+from aggregator.counts.page import PageKey, read_body
+from aggregator.text import UNREADABLE
+from node.cluster.samples import SampleExchange
+from node.cluster.sync import Sync
+from node.context import Context
+from node.store import StoreError
+from node.store.store import list_samples, put_value, read_value
+
+NAME = "handed_over"  # in the store
+QUIET = 2.0  # seconds without a new count until a running node asks
+LOOK = 0.2  # seconds between two questions of a node that stops
+
+log = structlog.get_logger("handover")
+
+
+class Handover:
+    def __init__(self, context: Context, replica: Replica, sync: Sync, samples: SampleExchange) -> None:
+        self._store, self._clock = context.store, context.clock
+        self._replica, self._sync, self._samples = replica, sync, samples
+        self._pages: set[PageKey] = set()  # own ones that no neighbour has confirmed
+        self._is_counting = False
+
+    def add_pages(self, keys: Iterable[PageKey]) -> None:
+        self._pages.update(keys)
+        self._is_counting = True
+
+    async def run(self, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
+        """Until cancelled. Raises `StoreError` before it has started."""
+        done: list[str] = await self._store.read(lambda db: read_value(db, NAME)) or []
+        self._pages.update(key for key in self._own_pages() if key.origin.incarnation not in done)
+        origins = {key.origin for key in self._pages}
+        samples = await self._store.read(lambda db: list_samples(db, 0))
+        self._samples.add_stored(name for name, origin in samples if origin in origins)
+        task_status.started()
+        while True:
+            self._is_counting = False
+            await trio.sleep(QUIET)
+            self._pages = set(filter(self._replica.ledger.page, self._pages))
+            if self._pages and not self._is_counting:
+                for peer in self._samples.find_keepers()[:1]:
+                    await self._confirm_pages(peer)
+
+    async def finish(self, deadline: float) -> None:
+        """Wait until a neighbour has everything, or until `deadline` on trio's clock. Log the rest."""
+        with suppress(StoreError), trio.move_on_at(deadline):
+            while self._pages or self._samples.waiting:
+                async with trio.open_nursery() as nursery:
+                    for peer in self._samples.find_keepers()[:2]:
+                        nursery.start_soon(self._confirm_pages, peer, nursery.cancel_scope)
+                await trio.sleep(LOOK)
+            await self._pass_on_copies()
+        if self._pages or self._samples.waiting:
+            self._log_rest()
+            return
+        done = sorted({key.origin.incarnation for key in self._own_pages()})
+        with suppress(StoreError):  # the next start hands them over again
+            await self._store.commit([put_value(NAME, done)])
+
+    async def _confirm_pages(self, peer: str, others: trio.CancelScope | None = None) -> None:
+        """Cancels the questions to the `others` if no page is left."""
+        with suppress(OSError, BadAnswer, *UNREADABLE):
+            for theirs in await self._sync.fetch_pages(peer, sorted(self._pages)):
+                ours = self._replica.ledger.page(theirs.key)
+                if ours is None or theirs.sequence >= ours.sequence:
+                    self._pages.discard(theirs.key)
+        if others and not self._pages:
+            others.cancel()
+
+    async def _pass_on_copies(self) -> None:
+        """This node may hold the last copy of a recent sample: its machine, or the other keepers, may have left."""
+        online = self._replica.peers.here(self._clock.elapsed())
+        yesterday = int(self._clock.now() // DAY) - 1
+        samples = await self._store.read(lambda db: list_samples(db, yesterday))
+        await self._samples.offer(
+            [name for name, origin in reversed(samples) if origin.peer not in online]
+        )
+
+    def _own_pages(self) -> list[PageKey]:
+        pages = self._replica.ledger.pages()
+        return [page.key for page in pages if page.key.origin.peer == self._replica.peer]
+
+    def _log_rest(self) -> None:
+        pages = filter(None, map(self._replica.ledger.page, self._pages))
+        errors = {tally.signature for page in pages for tally in read_body(page.body)}
+        log.warning(
+            "some errors stay behind on this machine",
+            errors=len(errors),
+            stack_traces=len(self._samples.waiting),
+            reason="no other machine confirmed them in time",
+            remedy="start this node again while another machine is online",
+        )

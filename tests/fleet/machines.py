@@ -1,0 +1,98 @@
+"""Machines on loopback that a test sets up with the command line, as an operator does. GitHub stays off."""
+
+import json
+import shutil
+import subprocess
+import sys
+import time
+
+from tests.fleet.fleet import PATIENCE, FleetNode
+from tests.fleet.founding import listening, reserve
+
+
+def wait_for(condition):
+    deadline = time.monotonic() + PATIENCE
+    while not (found := condition()):
+        assert time.monotonic() < deadline, "the condition never became true"
+        time.sleep(0.1)
+    return found
+
+
+class Machine(FleetNode):
+    """`stack` kills its node. It sends its presence every two seconds, and reads its spool once an hour."""
+
+    def __init__(self, directory, stack):
+        variables = {"AGGREGATOR_FILING_TAKEOVER_AGE": "8s", "AGGREGATOR_INGEST_SPOOL_INTERVAL": "1h"}
+        super().__init__(directory.name, "", directory, listening(reserve(stack)), variables)
+        self.state = directory / "state"
+        stack.callback(self.kill)
+
+    def run(self, *arguments, given="", check=True):
+        command = [sys.executable, "-m", "node.cli", "--config", str(self.config), *arguments]
+        done = subprocess.run(
+            command,
+            env=self.environment,
+            cwd=self.directory,
+            input=given,
+            capture_output=True,
+            text=True,
+            timeout=PATIENCE,
+        )
+        assert not check or done.returncode == 0, done.stderr
+        return done.stdout
+
+    def found(self):
+        self.peer = json.loads(self.run("init", "--json"))["node"]
+        self.start()
+        return self
+
+    def invite(self, *options):
+        return self.run("invite", "--allow-loopback", *options)
+
+    def join(self, invitation, *options):
+        self.peer = json.loads(self.run("join", "--json", *options, given=invitation))["node"]
+        return self
+
+    def copy_disk(self, original):
+        shutil.copytree(original.state, self.state)
+        self.peer = original.peer
+        return self
+
+    def crash(self, word):
+        """A program fails, and reports through the spool. Only its stack trace has `before_WORD`."""
+        program = self.directory / "job.py"
+        program.write_text(
+            "import aggregator\naggregator.install(service='job')\n"
+            f"def fail():\n    raise LookupError('no {word} today')\n"
+            f"def before_{word}():\n    fail()\nbefore_{word}()\n"
+        )
+        variables = {
+            "AGGREGATOR_SOCKET": str(self.directory / "none"),
+            "AGGREGATOR_SPOOL": str(self.spool),
+        }
+        subprocess.run([sys.executable, program], env=self.environment | variables, capture_output=True)
+
+    def has_stack_trace(self, word):
+        rows = [row for row in self.control.errors() if f"no {word} " in row.title]
+        return [row.count for row in rows] == [1] and f"before_{word}" in self.run(
+            "show", rows[0].signature
+        )
+
+    def sees(self, other, state="here"):
+        return any((row.peer, row.state) == (other.peer, state) for row in self.control.peers())
+
+    def wait_linked(self, other):
+        wait_for(lambda: self.sees(other) and other.peer in self.control.status().peers)
+        wait_for(lambda: other.sees(self) and self.peer in other.control.status().peers)
+
+    def warnings(self):
+        return " ".join(self.control.status().warnings)
+
+    def problems(self):
+        """The findings of `doctor` about the fleet."""
+        found = json.loads(self.run("doctor", "--offline", "--json", check=False))
+        return " ".join(
+            each["found"]
+            for each in found
+            if each["check"] in ("machines", "key") and each["state"] != "ok"
+        )

@@ -8,7 +8,7 @@ from aggregator.redact import redact_public, redact_strictly
 from aggregator.signature.cause import find_cause
 from aggregator.state.outages import PREFIX
 from aggregator.steps import finish
-from aggregator.text import clock_time, join_with_and, plural, word
+from aggregator.text import clock_time, count_machines, join_with_and, plural, word
 
 LISTED = 40  # errors
 LIST_BYTES = 5_000
@@ -36,7 +36,7 @@ def describe_outage(bundle: Bundle) -> str:
         "Errors with this cause began together, so they share this issue. When it was created:\n",
         f"- **Errors:** {len(bundle.members):,}",
         *([f"- **Services:** {_list_names(services, NAMES)}"] if services else []),
-        f"- **Machines:** {_list_names(bundle.machines, NAMES)}",
+        f"- **Machines:** {_list_names(count_machines(bundle.machines), NAMES)}",
         # The readers of a later outage need the date.
         f"- **Time:** {clock_time(total.first, 0)} to {clock_time(total.last, total.first)} UTC",
         "\n| Error | Caller | Service | Times |\n|---|---|---|--:|",

@@ -44,7 +44,16 @@ from aggregator.records.record import ErrorRecord
 from aggregator.records.traceback_text import describe_frame, request_and_task, trace
 from aggregator.redact import redact_public, redact_strictly, redact_text, redact_value
 from aggregator.signature import raised_at, sign
-from aggregator.text import clock_time, fenced, inline, join_with_and, one_line, plural, word
+from aggregator.text import (
+    clock_time,
+    count_machines,
+    fenced,
+    inline,
+    join_with_and,
+    one_line,
+    plural,
+    word,
+)
 from aggregator.upgrade import upgrade_status
 
 BODY_CHARS = 65_536  # of an issue or a comment: GitHub takes no more
@@ -109,7 +118,7 @@ def summary(bundle: Bundle, status: IssueStatus) -> str:
     if now - total.last < bundle.lookback:
         hours = bundle.lookback / 3600
         often += f" in {hours:.3g} h" if hours < 48 else f" in {hours / 24:.3g} days"
-    where = enumerated(bundle.machines) or plural(len(total.nodes), "machine")
+    where = enumerated(count_machines(bundle.machines)) or plural(len(total.nodes), "machine")
     hit = f", {users(estimate(total.affected))}," if total.affected else ""
     parts = [f"**{often}**{hit} on {where}", _programs(total)]
     since, last = clock_time(status.first, now), clock_time(status.last, now)

@@ -21,7 +21,7 @@ PURE = {
     "__future__", "aggregator", "ast", "base64", "binascii", "bisect", "codecs",
     "collections", "configparser", "dataclasses",
     "datetime", "enum", "fnmatch", "functools", "hashlib", "heapq", "hmac", "itertools", "json", "math", "msgspec",
-    "re", "shlex", "tomllib", "types", "typing", "urllib.parse",
+    "re", "shlex", "tomllib", "types", "typing", "unicodedata", "urllib.parse",
 }  # fmt: skip
 CLIENT = ("aggregator/client/", "aggregator/__init__.py", "aggregator/__main__.py")
 CLIENT_USES = {

@@ -20,10 +20,12 @@ from msgspec.structs import replace
 
 from aggregator import limits
 from aggregator.output.raised import flatten
+from aggregator.records.typed import tidy
 from aggregator.text import UNREADABLE, brief
 
 Severity = Literal["low", "medium", "high", "critical"]
 Link = Literal["", "cause", "context", "member"]
+MESSAGE = "<message>"  # the type of an exception that only holds the stack trace of a message
 
 # The decoder checks these limits itself. A record has room for 260,000 empty frames, and to build them takes 0.5 s.
 FEW_FRAMES = msgspec.Meta(max_length=limits.FRAMES)
@@ -182,9 +184,8 @@ _json_decoder = msgspec.json.Decoder(ErrorRecord, float_hook=float)
 
 def decode(data: bytes | memoryview, *, json: bool = False) -> ErrorRecord:
     """The record in `data`, which is MessagePack or JSON, cut to the limits. Raises `BadRecord`."""
-    decoder = _json_decoder if json else _decoder
     try:
-        record = decoder.decode(_limit_cost(data, json))
+        record = _decode_json(data) if json else _decoder.decode(_limit_cost(data, json))
     except UNREADABLE as error:
         if found := _TOO_MANY.match(str(error)):
             raise BadRecord(f"{found[2]}: at most {found[1]}") from None
@@ -192,6 +193,13 @@ def decode(data: bytes | memoryview, *, json: bool = False) -> ErrorRecord:
     if record.stack_trace:
         record = _read_stack_trace(record)
     return record.check().cut()
+
+
+def _decode_json(data: bytes | memoryview) -> ErrorRecord:
+    try:
+        return _json_decoder.decode(_limit_cost(data, json=True))
+    except msgspec.DecodeError:
+        return _json_decoder.decode(_limit_cost(tidy(data), json=True))
 
 
 class _Stack(msgspec.Struct):

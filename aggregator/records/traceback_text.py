@@ -57,12 +57,14 @@ def _exception(exception: ExceptionInfo, message: str) -> Iterator[str]:
             yield f"    {frame.source.strip()}"
         for name, value in frame.variables.items():
             yield f"      {name} = {value}"
-    is_builtin = exception.module in ("", "builtins")
-    name = exception.type if is_builtin else f"{exception.module}.{exception.type}"
+    # The type may name its module itself. As the module, .NET sends the full name of an assembly.
+    is_complete = exception.type.startswith((f"{exception.module}.", f"{exception.module}::", "System."))
+    is_complete = is_complete or exception.module in ("", "builtins") or "," in exception.module
+    name = exception.type if is_complete else f"{exception.module}.{exception.type}"
     yield f"{name}: {message}" if message else name
 
 
 def describe_frame(frame: Frame) -> str:
     """Other languages may leave out the file or the function."""
     place = f'File "{frame.file}", line {frame.line}' if frame.file else frame.module
-    return f"{place}, in {frame.function}" if frame.function else place
+    return f"{place}, in {frame.function}".removeprefix(", ") if frame.function else place

@@ -6,7 +6,17 @@ from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_text
 from aggregator.signature.frames import Place, place_of
 from aggregator.signature.message import READ, replaced_values
-from aggregator.signature.s1 import Signed, describe, find_chain, locate, sign, template_of, type_of
+from aggregator.signature.s1 import (
+    Signed,
+    describe,
+    find_chain,
+    has_exception,
+    locate,
+    sign,
+    template_of,
+    type_of,
+)
+from aggregator.signature.wrappers import with_worker_frames
 from aggregator.steps import finish
 
 RANKS = ("interpreter", "framework", "library", "program")
@@ -24,9 +34,10 @@ class Explanation(NamedTuple):
 
 def explain(record: ErrorRecord) -> Explanation:
     """How the names of `record` are made. The text is redacted, but as hostile as the record."""
+    record = with_worker_frames(record)
     described = finish(describe(record))
     signed = sign(record)
-    if record.exceptions:
+    if has_exception(record):
         steps = _explain_types(record) + _explain_frames(record)
     else:
         steps = [Step("type", f"{record.type_name}, without exceptions: grouped by message")]

@@ -14,6 +14,13 @@ from functools import lru_cache
 import msgspec
 
 from aggregator.records.record import Frame
+from aggregator.signature.generated import (
+    find_bundle_hash,
+    is_jvm_library,
+    raises_for_runtime,
+    without_numbers,
+    without_proxy,
+)
 
 # Plain numbers, because the frames of every record are compared.
 INTERPRETER, FRAMEWORK, LIBRARY, APP = range(4)
@@ -138,7 +145,13 @@ def place_of(frame: Frame) -> Place:
 def _make_place(module: str, file: str, function: str, in_app: bool | None) -> Place:
     file = file.replace("\\", "/")
     rank = _rank(module, file, function, in_app)
-    module, function = _module_name(module, file), _function_name(function)
+    if not file.endswith(".py"):
+        if (proxied := without_proxy(module)) != module:
+            module, rank = proxied, min(rank, LIBRARY)
+        if hash := find_bundle_hash(file):  # the name of a file loses a long number anyway
+            module, file = module.replace(hash, "<n>"), file.replace(hash, "00000000")
+        module = without_numbers(module)
+    module, function = _module_name(module, file), _function_name(without_numbers(function))
     is_middleware = bool(_MIDDLEWARE.search(f"{module}.{function}"))
     around = rank == APP and (is_middleware or function.rpartition(".")[2] in _AROUND)
     return Place(rank, module, function, around)
@@ -146,8 +159,12 @@ def _make_place(module: str, file: str, function: str, in_app: bool | None) -> P
 
 def _rank(module: str, file: str, function: str, in_app: bool | None) -> int:
     """The record may know the rank. Otherwise the file decides, or the module if there is no file."""
+    if in_app is not False and raises_for_runtime(module, file, function):
+        return INTERPRETER
     if in_app:
         return APP
+    if is_jvm_library(module, file):
+        return LIBRARY
     rank = _rank_by_file(file, module, function) if file else _rank_by_module(module)
     return min(rank, LIBRARY) if in_app is False else rank
 
@@ -267,6 +284,17 @@ def choose_path(places: list[Place], is_recursion: bool) -> list[Place]:
         start = next(index for index, place in enumerate(path) if place in repeated)
         return [*path[:start], *sorted(repeated)]
     return _remove_loops(path)
+
+
+def choose_cycle(places: list[Place]) -> list[Place]:
+    """The frames that count in a stack overflow outside Python. Its trace may also begin at a random place."""
+    rank = max((place.rank for place in places), default=APP)
+    path = [place for place in places if place.rank == rank and place.function]
+    counts = Counter(path)
+    repeated = [index for index, place in enumerate(path) if counts[place] > 1]
+    if not repeated:
+        return choose_path(places, is_recursion=False)
+    return sorted(set(path[repeated[0] : repeated[-1] + 1]))
 
 
 def _remove_loops(places: list[Place]) -> list[Place]:

@@ -3,14 +3,16 @@
 Other versions of Python and other operating systems say some things in other words, so the wording is made equal first.
 Then values are replaced. Lists of values and plurals are folded at the end, so one item and twenty give one template.
 
-All of this is part of version s1 of the signature. After its release it must not change.
+All of this is part of version s1 of the signature. A change may rename only errors that were grouped wrongly.
 """
 
 import re
 from collections.abc import Callable
 from functools import lru_cache
+from itertools import groupby
 from typing import NamedTuple
 
+from aggregator.signature.dumps import fold_dumps
 from aggregator.signature.values import N, Q, compile_values, replace_identifier
 
 # ruff: noqa: E501 - an expression reads better on one line than in pieces
@@ -72,6 +74,13 @@ _WORDINGS: tuple[tuple[str, re.Pattern[str], str | Callable[[re.Match[str]], str
     ("Failing row", re.compile(r"(Failing row contains) \(.*?(?:\)\.(?= |$)|$)"), rf"\1 {Q}."),
     ("[SQL: ", re.compile(rf"({_PARAMETER})(?>(?:\)?, ?\(?{_PARAMETER}){{1,1000}})"), r"\1"),
     ("[parameters: ", re.compile(r"(\[parameters:) .*?(?=\](?: \(Background|$)|$)"), rf"\1 {Q}"),
+    # PyTorch has a sentence for each process on the GPU. In a container, it does not know which one is its own.
+    (
+        " has a total capac",
+        re.compile(r"(?<= is free\.)(?>(?: (?:Process \d{1,12}|Including non-PyTorch memory, this process) has [\d.]{1,24} \w{1,5} memory in use\.)*)"),
+        " Including non-PyTorch memory, this process has 1 GiB memory in use.",
+    ),
+    ("$", re.compile(r"(\$(?:HibernateProxy|ByteBuddy|MockitoMock|auxiliary|EnhancerBy\w{1,20}\$)\$)\w{1,32}"), r"\1<n>"),
     ("id you mean", re.compile(r"[.:;]? ?\(?[Dd]id you mean:? [^?]{0,200}\?\)?\.?"), ""),
     (
         "referenced before assignment",
@@ -213,7 +222,7 @@ def make_template(message: str) -> str:
     for value in find_values(text):
         parts += (text[end : value.start], value.stands)
         end = value.end
-    template = "".join((*parts, text[end:]))
+    template = fold_dumps("".join((*parts, text[end:])))
     if "<" in template:
         template = _fold(template)
     return template[:KEPT].strip()
@@ -281,6 +290,8 @@ def _fold(template: str) -> str:
         template = _REPEATED.sub(r"\1", _CONTAINER.sub(_fold_container, template))
         if template == before:
             break
+    if ". " in template:  # a sentence for each item
+        template = ". ".join(each for each, _ in groupby(f"{template} ".split(". "))).rstrip()
     return _PLURAL.sub(r"\1", template).replace(f"{N} were given", f"{N} was given")
 
 

@@ -4,8 +4,8 @@
     exceptions with frames     ->  types and templates of the chain, frames of the root exception
     neither                    ->  type and template of the message
 
-Line numbers, source lines, absolute paths and values in messages are never hashed. Neither are frames of libraries if
-the program has frames of its own.
+Source lines, absolute paths and values in messages are never hashed. Neither are frames of libraries if the program has
+frames of its own. A line number counts only in a Rust panic that names no function.
 
 The chain runs from the exception that was raised to its explicit causes (`raise … from …`), and then to contexts. The
 last cause is the *root exception*, which says where the error is. If it has no frame of the program, the nearest
@@ -20,14 +20,19 @@ from collections.abc import Iterable
 from functools import lru_cache
 from hashlib import blake2b
 from typing import NamedTuple
+from unicodedata import normalize
 
 import msgspec
 
-from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, bare_name
+from aggregator.records.record import MESSAGE, ErrorRecord, ExceptionInfo, Frame, bare_name
 from aggregator.redact import REDACTED, redact_for_signature, redact_text
-from aggregator.signature.frames import APP, NOWHERE, Place, choose_path, place_of
+from aggregator.signature import browsers
+from aggregator.signature.commands import find_command
+from aggregator.signature.frames import APP, NOWHERE, Place, choose_cycle, choose_path, place_of
 from aggregator.signature.message import READ, make_template
-from aggregator.signature.title import make_title, name_place
+from aggregator.signature.source import has_format, replace_words
+from aggregator.signature.title import make_title, name_file, name_place
+from aggregator.signature.wrappers import find_telling, with_worker_frames
 from aggregator.steps import Slowly, finish
 
 VERSION = "s1"
@@ -37,6 +42,17 @@ NAME_BYTES = 16
 RELATED_KEY_BYTES = 8
 
 _KEY = re.compile(r"'.{1,64}'", re.DOTALL)
+_SYNTAX_ERRORS = ("SyntaxError", "IndentationError", "TabError")
+_SYNTAX_PLACE = re.compile(r" \(([^<>()]{1,200}), line \d{1,9}\)\Z")
+_LONG_NUMBER = re.compile(r"(?=[a-f]{0,8}\d)[0-9a-f]{6,}+|\d{3,}+")
+_OVERFLOW_TYPES = ("StackOverflowError", "StackOverflowException")
+_OVERFLOW_TEXTS = (
+    "Maximum call stack size",
+    "too much recursion",
+    "stack overflow",
+    "Maximum function nesting",
+)
+_NO_FRAME = Frame()
 _WITHOUT_PACKAGE = ("", "builtins", "exceptions", "__main__", "__mp_main__")
 
 Lines = list[tuple[str, str]]  # (label, text)
@@ -80,8 +96,13 @@ class Description(NamedTuple):
     missing: Missing | None
 
 
+def has_exception(record: ErrorRecord) -> bool:
+    """The stack trace of a mere message is shown, but does not name it."""
+    return bool(record.exceptions) and record.exceptions[0].type != MESSAGE
+
+
 def describe(record: ErrorRecord) -> Slowly[Description]:
-    if record.exceptions:
+    if has_exception(record):
         described = yield from _describe_chain(record, find_chain(record.exceptions))
         if record.type and bare_name(record.type) != bare_name(record.exceptions[0].type):
             described.lines.append(("called", record.type))
@@ -90,6 +111,7 @@ def describe(record: ErrorRecord) -> Slowly[Description]:
         is_phrase = " " in record.type
         kind = record.type if is_phrase else type_of(ExceptionInfo(record.type_name))
         lines = [("type", kind), ("message", template_of(record, 0))]
+        lines += _describe_subject(ExceptionInfo(record.type), record.message)
         described = Description(lines, NOWHERE, find_missing(record.type, record.message, ()))
     if described.missing:
         described.lines.append(("missing", f"{described.missing.kind} {described.missing.name}"))
@@ -102,6 +124,7 @@ def sign(record: ErrorRecord) -> Signed:
 
 def sign_in_steps(record: ErrorRecord) -> Slowly[Signed]:
     """A step reads one message at most, or a few frames."""
+    record = with_worker_frames(record)
     for exception in record.exceptions:
         for number, frame in enumerate(exception.frames, 1):
             place_of(frame)  # it has a cache, so the later calls are quick
@@ -117,16 +140,29 @@ def sign_in_steps(record: ErrorRecord) -> Slowly[Signed]:
     related_key = ""
     if module or function:
         related_key = digest([bare_name(record.type_name), module, function], RELATED_KEY_BYTES)
-    where = name_place(module, function)
     yield
-    title = make_title(record.type_name, _redact_for_title(record.message), where)
+    title, where = _choose_title(record, described.place)
     return Signed(name, group, title, related_key, where)
+
+
+def _choose_title(record: ErrorRecord, place: Place) -> tuple[str, str]:
+    """The title, and the place that it names."""
+    index = find_telling(record)
+    kind = record.exceptions[index].type if index else record.type_name
+    if index and (path := locate(record, find_chain(record.exceptions, index))[1]):
+        place = path[-1] if path[-1].rank >= place.rank else place
+    message, where = _without_values(record, index, "…"), name_place(place.module, place.function)
+    if broken := _find_broken_file(kind, message):
+        message, where = message[: broken.start()], name_file(broken[1])
+    elif record.exceptions and (frame := _find_bare_panic(record.exceptions[index])):
+        where = name_file(f"{frame.file}:{frame.line}")
+    return make_title(kind, _redact_for_title(message), where), where
 
 
 def digest(parts: list[str], size: int) -> str:
     """A hash over `parts` and their lengths, as hex digits."""
     text = "".join([f"{len(part)}:{part}\n" for part in parts])
-    return blake2b(text.encode(errors="surrogatepass"), digest_size=size).hexdigest()
+    return blake2b(normalize("NFC", text).encode(errors="surrogatepass"), digest_size=size).hexdigest()
 
 
 def _hash_lines(lines: Lines) -> str:
@@ -167,10 +203,12 @@ def _describe_chain(record: ErrorRecord, chain: Chain) -> Slowly[Description]:
     lines: Lines = []
     for index in chain.causes:
         yield
-        lines.append(("type", types[index]))
+        is_firefox = (types[index], record.message_of(index)) == ("InternalError", "too much recursion")
+        lines.append(("type", "RangeError" if is_firefox else types[index]))
         lines.append(("message", template_of(record, index)))
+        lines += _describe_subject(record.exceptions[index], record.message_of(index))
         if index != root:
-            raised = _last_place(_path_of(record.exceptions[index]))
+            raised = _last_place(_path_of(record, index))
             lines.append(("raised in", f"{raised.module} {raised.function}"))
     lines += [("context", types[index]) for index in chain.contexts]
     lines += [("frame", f"{place.module} {place.function}") for place in path]
@@ -191,11 +229,34 @@ def _describe_chain(record: ErrorRecord, chain: Chain) -> Slowly[Description]:
     return Description(lines, place, None)
 
 
+def _describe_subject(exception: ExceptionInfo, message: str) -> Lines:
+    """The command, file or line that failed, if the frames do not tell."""
+    if command := find_command(message):
+        return [("command", _redact(command.name))]
+    if broken := _find_broken_file(exception.type, message):
+        file = "<n>" if broken[1].startswith("tmp") else broken[1]
+        return [("file", _LONG_NUMBER.sub("<n>", file))]
+    frame = _find_bare_panic(exception)
+    return [("line", str(frame.line))] if frame else []
+
+
+def _find_broken_file(type_name: str, message: str) -> re.Match[str] | None:
+    return _SYNTAX_PLACE.search(message) if type_name in _SYNTAX_ERRORS else None
+
+
+def _find_bare_panic(exception: ExceptionInfo) -> Frame | None:
+    """The place of a Rust panic without a backtrace."""
+    frames = exception.frames
+    return (
+        frames[0] if exception.type == "panic" and len(frames) == 1 and not frames[0].function else None
+    )
+
+
 def locate(record: ErrorRecord, chain: Chain) -> tuple[int, list[Place]]:
     """The exception that says where the error is, and its frames. Without any frames, the exception is -1."""
     found: tuple[int, list[Place]] = (-1, [])
     for index in reversed(chain.causes):
-        path = _path_of(record.exceptions[index])
+        path = _path_of(record, index)
         if path and path[-1].rank == APP:
             return index, path
         if path and found[0] < 0:
@@ -216,9 +277,12 @@ def raised_at(record: ErrorRecord) -> tuple[int, Frame | None]:
     return index, None
 
 
-def _path_of(exception: ExceptionInfo) -> list[Place]:
+def _path_of(record: ErrorRecord, index: int) -> list[Place]:
+    exception = record.exceptions[index]
     places = [place_of(frame) for frame in exception.frames]
-    return choose_path(places, is_recursion=exception.type == "RecursionError")
+    if exception.type.endswith(_OVERFLOW_TYPES) or record.message_of(index).startswith(_OVERFLOW_TEXTS):
+        return choose_cycle(places)
+    return choose_path(places, is_recursion=exception.type in ("RecursionError", "SystemStackError"))
 
 
 def _last_place(path: list[Place]) -> Place:
@@ -243,7 +307,30 @@ def template_of(record: ErrorRecord, index: int) -> str:
         return ""
     if index < len(record.exceptions) and _names_key(record.exceptions[index], message):
         return message
+    message = _without_values(record, index, "0")
+    kind = record.exceptions[index].type if record.exceptions else record.type
+    if kind in browsers.TYPES and not _last_frame(record, index).file.endswith(".py"):
+        message = browsers.in_words_of_v8(message)
     return _make_template(message[: READ if index < WHOLE_MESSAGES else READ // 4])
+
+
+def _without_values(record: ErrorRecord, index: int, placeholder: str) -> str:
+    """A message without the values that their form does not show: words, and the arguments of a command."""
+    message = normalize("NFC", record.message_of(index))
+    if command := find_command(message):
+        return command.message
+    frame = _last_frame(record, index)
+    if not has_format(frame.source) or place_of(frame).rank != APP:
+        return message
+    # Programs redact before they send, and SDKs do not. Both must get one name.
+    redacted = _redact(message[:READ])
+    replaced = replace_words(redacted, normalize("NFC", frame.source), placeholder)
+    return message if replaced == redacted else replaced
+
+
+def _last_frame(record: ErrorRecord, index: int) -> Frame:
+    frames = record.exceptions[index].frames if has_exception(record) else ()
+    return frames[-1] if frames else _NO_FRAME
 
 
 def _names_key(exception: ExceptionInfo, message: str) -> bool:

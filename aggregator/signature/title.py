@@ -8,8 +8,9 @@ become `<n>`, as in `order <n> not found`. A number that says what went wrong st
 import re
 from functools import lru_cache
 
-from aggregator.redact import REDACTED, redact_strictly, redact_text
+from aggregator.redact import REDACTED, hide_personal, redact_public, redact_strictly
 from aggregator.signature.message import FROM_MYSQL, SAID, Value, find_values, unquote
+from aggregator.signature.structures import find_words
 from aggregator.signature.values import N
 from aggregator.text import one_line
 
@@ -112,6 +113,15 @@ _WORD_CHARS = 16  # a longer word with digits was made by a program
 _SEPARATOR = re.compile(r"([\-_/+])")
 _DIGITS = re.compile(r"\d++")
 _SHORT_PATH = re.compile(r"['\"`\u2018]?(?!/home/|/Users/|/root/)[A-Za-z_./\-]+['\"`\u2019]?")
+_TRAIT = re.compile(r"\A<([\w:]{1,200}+).{0,200}? as .{1,200}>(?=::)")  # Rust
+_PARAMETERS = re.compile(r"(?<=\w)(?:<[^<>]{0,200}+>|\([^()]{0,200}+\)(?: const)?)|::\{\{closure\}\}")
+_NESTING = 4
+_NAMESPACE_END = re.compile(r"(?:::|->|[.# ])(?=.)")
+# A file of a program. Documents and pictures are often named after people.
+_PROGRAM_FILE = re.compile(
+    r"\A/?[A-Za-z_][A-Za-z_.\-]{0,30}\.(?:txt|json|ya?ml|toml|ini|cfg|conf|env|lock|xml|html|css|py|[cm]?js|[jt]sx?|sh|sql"
+    r"|so|dll|exe|jar|sock|pid|md)\Z"
+)
 _SAME = re.compile(r"<n>(?:[\-_/+]<n>)+")
 
 
@@ -119,11 +129,11 @@ _SAME = re.compile(r"<n>(?:[\-_/+]<n>)+")
 def make_title(type_name: str, message: str, place: str) -> str:
     """`<Type>: <message> in <place>` in at most `BYTES` bytes. `message` must be redacted."""
     is_command = " " in type_name and not place  # `backup.sh failed`, as `aggregator exec` says
-    name = type_name if is_command else type_name.rpartition(".")[2]
+    name = type_name if is_command else _shorten(hide_personal(type_name).rpartition(".")[2])
     kind = _cut(_escape_name(name) or "Error", COMMAND_CHARS if is_command else PART_CHARS)
     end = f" in {place}" if place else ""
-    text = _replace_values(_choose_words(message[:READ]), with_paths=is_command)
-    text = one_line(text).rstrip(".:;, ")
+    text = _replace_values(_choose_words((find_words(message) or message)[:READ]), with_paths=is_command)
+    text = one_line(hide_personal(text)).rstrip(".:;, ")
     if not text:
         return _cut_bytes(f"{kind}{end}")
     room = min(MESSAGE_CHARS, BYTES - len(kind) - len(end) - 2)
@@ -141,20 +151,41 @@ def _cut_bytes(title: str) -> str:
 @lru_cache(maxsize=1_024)
 def name_place(module: str, function: str) -> str:
     """`cart.total` for a function in the module `shop.cart`, and `Cart.total` for a method."""
-    parts = [part for part in module.split(".") if part not in ("__init__", "__main__")]
+    parts = [
+        part for part in module.replace("$", ".").split(".") if part not in ("__init__", "__main__")
+    ]
     last = parts[-1] if parts and parts[-1].isidentifier() else ""
     if function in ("", "<module>", "?", "Object.?"):
         return _cut(last, PART_CHARS)
+    if function.startswith("+0x"):  # a place in a library without symbols
+        return _cut(_escape_name(module + function), PART_CHARS)
     name = f"{last}.{function}" if last and "." not in function else function
     if len(name) > PART_CHARS:
-        name = function
+        name = _shorten(function)
     return _cut(_escape_name(name), PART_CHARS)
+
+
+def name_file(path: str) -> str:
+    return _escape_name(path.replace("\\", "/").rpartition("/")[2])[-PART_CHARS:]
+
+
+def _shorten(name: str) -> str:
+    """A long name without its parameters and namespaces, because its end says most."""
+    if len(name) <= PART_CHARS:
+        return name
+    name = _TRAIT.sub(r"\1", hide_personal(name))
+    for _ in range(_NESTING):
+        name = _PARAMETERS.sub("", name)
+    name = name.replace("\\", "/").rpartition("/")[2] or name
+    starts = [0, *(found.end() for found in _NAMESPACE_END.finditer(name))]
+    with_class = name[starts[-2:][0] :]
+    return with_class if len(with_class) <= PART_CHARS else name[starts[-1] :]
 
 
 def _escape_name(name: str) -> str:
     if name.isascii() and name.replace(".", "").isidentifier():
         return name
-    return one_line(redact_text(name[:READ]))
+    return one_line(redact_public(name[:READ]))
 
 
 def _choose_words(message: str) -> str:
@@ -212,6 +243,8 @@ def _replace_value(text: str, value: Value) -> str:
             return _replace_word(found, value.stands)
         case "number" | "duration" | "size":
             return found if _is_code(text, value) else _replace_number(found)
+        case "path" if _PROGRAM_FILE.match(found):
+            return found
         case "hex" if len(found) <= _CODE_CHARS:
             return found
         case _:

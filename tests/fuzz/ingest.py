@@ -79,7 +79,8 @@ def event(data: bytes) -> None:
         short(str(error))
         return
     assert record.check().cut() == record
-    sign(decode(msgspec.json.encode(record), json=True))
+    record = decode(msgspec.json.encode(record), json=True)
+    sign(record)
     redacted = finish(redact_in_steps(record, {"uid": 1}))
     assert decode(encode(redacted)) == redacted
 

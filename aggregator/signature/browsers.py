@@ -1,0 +1,47 @@
+"""Each JavaScript engine has its own words for the same error. The signature uses those of V8 (Chrome, Node.js)."""
+
+import re
+
+TYPES = frozenset(
+    {"TypeError", "ReferenceError", "RangeError", "SyntaxError", "URIError", "InternalError"}
+)
+OVERFLOW = "Maximum call stack size exceeded"
+
+_READING = r"Cannot read properties of \g<nothing> (reading '\g<name>')"
+_NOTHING = r"(?P<nothing>null|undefined)"
+_NAME = r"(?P<name>[\w$#\-]{1,100}+)"
+_WORDINGS = {
+    rf"can't access property \"?{_NAME}\"?(?:, .{{1,300}} is| of) {_NOTHING}": _READING,
+    rf"{_NOTHING} is not an object \(evaluating '.{{0,300}}[.\[][\"']?{_NAME}[\"']?\]?'\)": _READING,
+    rf"Cannot read property '{_NAME}' of {_NOTHING}": _READING,
+    r"(.{1,200} is not a (?:function|constructor))(?:\. \(In| \(evaluating) '.{1,600}\)": r"\1",
+    rf"(?:Can't find variable:|assignment to undeclared variable) {_NAME}": r"\1 is not defined",
+    rf"(?:can't access lexical declaration|Cannot access) [`']{_NAME}' before initialization\.?": (
+        r"Cannot access '\1' before initialization"
+    ),
+    r"invalid assignment to const .{1,100}": "Assignment to constant variable.",
+    r"(?:NetworkError when attempting to fetch resource\.|Load failed)( \(.{1,200}\))?": r"Failed to fetch\1",
+    r"error loading dynamically imported module.{0,600}|Importing a module script failed\.": (
+        "Failed to fetch dynamically imported module: <url>"
+    ),
+    rf"too much recursion|{OVERFLOW}\.": OVERFLOW,
+    r"JSON\.parse: unexpected end of data.{0,99}|JSON Parse error: Unexpected EOF": "Unexpected end of JSON input",
+    r"JSON\.parse: unexpected character at.{0,99}|JSON Parse error: Unrecognized token.{0,9}": (
+        "Unexpected token '<', \"text\"... is not valid JSON"
+    ),
+    r"can't convert (?:null|undefined) to object": "Cannot convert undefined or null to object",
+    r"invalid array length|Array (?:size is not a small enough|length must be a) positive integer.{0,30}": (
+        "Invalid array length"
+    ),
+    r"invalid date|Invalid Date": "Invalid time value",
+    r"malformed URI sequence|URI error": "URI malformed",
+    r"reduce of empty array with no initial value": "Reduce of empty array with no initial value",
+}
+_PATTERNS = [(re.compile(rf"\A(?:{pattern})\Z"), words) for pattern, words in _WORDINGS.items()]
+
+
+def in_words_of_v8(message: str) -> str:
+    for pattern, words in _PATTERNS:
+        if found := pattern.match(message):
+            return found.expand(words)
+    return message

@@ -1,0 +1,61 @@
+"""The command in a message such as `Command '['git', 'push']' returned non-zero exit status 1`.
+
+Many commands fail in one helper function, so the program tells the errors apart. Its arguments are values.
+"""
+
+import re
+from typing import NamedTuple
+
+_FAILED = re.compile(
+    r"\A(?:.{0,120}?\b)??(?:[Cc]ommand|The process):? (?P<quoted>['\"`].{1,8000}?['\"`\]])"
+    r"(?= (?:returned non-zero|timed out|died with|failed|exited with|exceeded the timeout)|\s{1,4}Exit code)",
+    re.DOTALL,
+)
+_ARGUMENT = re.compile(r"(?:\bb(?=['\"])|\w{0,12}Path\()|([^\s'\"`,\[\]()\\]++)")
+_PREPARATION = re.compile(r"\b(?:cd|set|export|source) [^;&]{1,200}+(?:&&|;)")
+_CHANGING = re.compile(r"\Atmp[\w.]{6,}|[\d.]{0,20}\d[0-9a-f]{0,64}")
+_SUBCOMMAND = re.compile(r"\A[a-z][a-z\-]{1,24}\Z")
+_READ = 400  # characters of a command
+# These start the program that follows them.
+_STARTERS = frozenset(
+    "sudo env nice nohup time timeout exec xargs sh bash dash zsh python node ruby perl php npx".split()  # noqa: SIM905
+)
+_WITH_SUBCOMMANDS = frozenset(
+    """
+    apt apt-get aws az cargo composer conda dnf docker dotnet gcloud gh git go helm ipfs kubectl make npm pip pnpm
+    podman poetry rclone restic systemctl terraform uv yarn
+    """.split()  # noqa: SIM905
+)
+_WITH_VALUE = ("-C", "-n", "-H", "--namespace", "--context", "--profile", "--prefix", "--repo")
+
+
+class Command(NamedTuple):
+    name: str  # `git push`
+    message: str  # with the name in place of the whole command
+
+
+def find_command(message: str) -> Command | None:
+    found = ("ommand" in message or "The process" in message) and _FAILED.match(message)
+    if not found:
+        return None
+    text = _PREPARATION.sub("", found["quoted"][:_READ])
+    name = _name_command(list(filter(None, _ARGUMENT.findall(text))))
+    return Command(name, f"{message[: found.start('quoted')]}'{name}'{message[found.end() :]}")
+
+
+def _name_command(arguments: list[str]) -> str:
+    program = ""
+    for before, argument in zip(["", *arguments], arguments, strict=False):
+        is_value = before in _WITH_VALUE or (program, before) == ("sudo", "-u")
+        if argument in ("-c", "-e") and program in ("python", "node", "ruby", "perl"):
+            break  # source code follows
+        if is_value or argument[0] == "-" or "=" in argument or (program and argument[0].isdigit()):
+            continue
+        if program in _WITH_SUBCOMMANDS:
+            return f"{program} {argument}" if _SUBCOMMAND.match(argument) else program
+        name = argument.rpartition("/")[2]
+        program = _CHANGING.sub("", name)
+        if program not in _STARTERS and program not in _WITH_SUBCOMMANDS:
+            is_chosen = sum(map(str.isdigit, name)) <= 2 and not name.startswith("tmp")
+            return name if is_chosen else program
+    return program

@@ -1,0 +1,85 @@
+"""Exceptions that only carry another one: groups, wrappers of frameworks, and answers of worker processes."""
+
+import re
+
+from msgspec.structs import replace
+
+from aggregator import limits
+from aggregator.records.record import ErrorRecord, bare_name, parse_traceback
+
+_TRACEBACK = "Traceback (most recent call last):\n"
+# PyTorch puts the traceback of a worker into the message.
+_FROM_WORKER = re.compile(
+    r"\A\s{0,4}(?:Caught \w{1,99} in [^\n]{1,99}\nOriginal |-- Process \d{1,9} terminated with the following error:\n)"
+)
+_WRAPPERS = frozenset(
+    """
+    AggregateException CompletionException ExceptionInInitializerError ExecutionException InvocationTargetException
+    NestedServletException PrivilegedActionException ProcessRaisedException RetryError TargetInvocationException
+    TypeInitializationException UncheckedExecutionException UndeclaredThrowableException
+    """.split()  # noqa: SIM905
+)
+_FIXED_TEXT = re.compile(
+    r"(?i)\A(?:unhandled errors in a TaskGroup|Exceptions from Trio nursery|multiple (?:errors|exceptions)"
+    r"|All promises were rejected|One or more errors occurred|(?:Request processing|Handler dispatch) failed"
+    r"|Failed to execute \w{1,20}Runner|Caught \w{1,99} in |An error occurred while generating the dataset"
+    r"|.{0,200}See (?:the )?inner exception|(?:fetch failed|null| ?\(\d{1,9} sub-exceptions?\))\Z)"
+)
+
+
+def with_worker_frames(record: ErrorRecord) -> ErrorRecord:
+    """`record` with the exception of a worker process as a cause. A pool hands over its traceback only as text."""
+    for index, exception in enumerate(record.exceptions):
+        message = record.message_of(index)
+        if _TRACEBACK not in message:
+            continue
+        if index and exception.type.endswith("RemoteTraceback"):
+            return _add_cause(record, index, message.strip().strip('"'), None)
+        if found := _FROM_WORKER.match(message):
+            return _add_cause(record, index, message[found.end() :], found[0].removesuffix("Original "))
+    return record
+
+
+def _add_cause(record: ErrorRecord, index: int, text: str, words: str | None) -> ErrorRecord:
+    """The exception at `index` keeps `words` as its message. Without any, the cause takes its place."""
+    trace = parse_traceback(text)
+    if trace is None:
+        return record
+    exceptions = list(record.exceptions)
+    messages = [record.message_of(number) for number in range(len(exceptions))]
+    first, *others = trace.exceptions
+    if words is None:
+        exceptions[index] = replace(first, link="cause", parent=exceptions[index].parent)
+        messages[index] = trace.messages[0]
+    else:
+        exceptions.append(replace(first, link="cause", parent=index))
+        messages[index] = words.strip()
+        messages.append(trace.messages[0])
+        index = len(exceptions) - 1
+    shift = len(exceptions) - 1
+    exceptions += [
+        replace(each, parent=each.parent + shift if each.parent else index) for each in others
+    ]
+    message, *messages = (messages + trace.messages[1:])[: limits.EXCEPTIONS]
+    return replace(
+        record, message=message, messages=messages, exceptions=exceptions[: limits.EXCEPTIONS]
+    ).cut()
+
+
+def find_telling(record: ErrorRecord) -> int:
+    """The index of the outermost exception that says what failed."""
+    exceptions, index = record.exceptions, 0
+    while inner := [
+        number
+        for number in range(index + 1, len(exceptions))
+        if exceptions[number].parent == index and exceptions[number].link in ("cause", "member")
+    ]:
+        first, message = exceptions[inner[0]], record.message_of(index)
+        is_only_member = first.link == "member" and len(inner) == 1
+        repeats_cause = bare_name(message.partition(": ")[0]) == bare_name(first.type)
+        is_wrapper = bare_name(exceptions[index].type) in _WRAPPERS or _FIXED_TEXT.match(message)
+        is_silent = not message and (first.link == "member" or record.message_of(inner[0]))
+        if not (is_only_member or repeats_cause or is_wrapper or is_silent):
+            break
+        index = inner[0]
+    return index

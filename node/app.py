@@ -40,6 +40,7 @@ from node.identity import (
 from node.ingest.sentry import SentryReceiver
 from node.ingest.service import IngestService
 from node.ingest.sockets import CONTROL_MODE, NOTHING, Bound, Passed, bind, bind_loopback
+from node.jobs.comments import CommentService
 from node.jobs.issues import IssueService, OtherNodes
 from node.jobs.pulls import PullService, Workshop
 from node.notify import Notifier
@@ -102,7 +103,7 @@ async def run(
             membership = Membership(paths.directory, identity, fleet)
             network = make_network(membership, keep_port(loaded, fleet.port), clock.now())
             cluster = Cluster(context, membership, network, counts, state, github)
-            others = OtherNodes(cluster.election.why_not, cluster.samples.read, TICK_DELAY)
+            others = OtherNodes(cluster.election.why_not, cluster.samples.read, TICK_DELAY, window)
         issues = IssueService(context, known, state, others, github, issue_key)
         ingest = IngestService(config, paths, store, counts, clock, issues.url_of)
         notifier = Notifier(context, known, window, cluster)
@@ -137,6 +138,7 @@ async def run(
                     await inner.start(cluster.handover.run)
                 inner.start_soon(loop.run)
                 inner.start_soon(issues.run)
+                inner.start_soon(CommentService(context, known.shared, issues).run)
                 inner.start_soon(pulls.run)
                 await inner.start(notifier.run)
                 await inner.start(serve_socket, passed.get("control"), paths.control, control)

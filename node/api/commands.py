@@ -2,7 +2,7 @@
 
 | action | stored decisions |
 |---|---|
-| mute | `mute` group: forever, until a rate or until a release |
+| mute | `mute` group: forever, or until a time, a rate, a release or an environment |
 | unmute | `mute` group: withdrawn |
 | forget | `forget` group: now; only later occurrences can make it due again |
 | refile | in each of its repositories: `suppress` withdrawn; `generation` one higher, so that it gets a new issue |
@@ -19,11 +19,13 @@ from typing import Any
 from aggregator.cluster.membership import BAN_KIND, Member
 from aggregator.counts.tally import counted_name
 from aggregator.issues.due import Verdict
+from aggregator.issues.orders import Change, merge_groups, mute_groups, mute_until
 from aggregator.pulls.fixers import FIXERS
 from aggregator.pulls.restraint import records
 from aggregator.reason import Reason
-from aggregator.state import generation_of, issue_subject, joined, machine_name, merge_subject
+from aggregator.state import generation_of, issue_subject, joined, machine_name
 from aggregator.state.outages import is_outage
+from aggregator.steps import Slowly
 from aggregator.text import rfc3339
 from node.api.error_index import ErrorIndex, UnknownNameError
 from node.api.queries import NoFleetError, summary_of
@@ -47,7 +49,7 @@ from node.config.live import needs_restart
 SHORTEST = 6
 
 ACTIONS = ("mute", "unmute", "forget", "refile", "merge", "split", "approve", "reset")
-Change = tuple[str, str, Any]  # kind, subject and value of a decision
+FOR_MANY = ("mute", "unmute", "forget", "merge")
 Examine = Callable[[list[str], bool], Awaitable[list[Finding]]]
 
 
@@ -69,32 +71,46 @@ class Commands:
             change = ("breaker", request.subject, since)
             await self._services.state.decide_for_operator("reset", request.subject, [change])
             return Ruled("reset", request.subject, since, [f"breaker {request.subject}"])
-        group = self._errors.find(request.subject)
-        # these are about the groups as they were before any merge
-        if request.action not in ("merge", "split"):
-            group = self._errors.canonical(group)
-        verdicts = await run_in_slices(self._errors.judge(group))
-        changes = self._changes(group, verdicts, request)
+        if request.further and request.action not in FOR_MANY:
+            raise BadRequestError(f"only {', '.join(FOR_MANY)} take further errors")
+        groups = await run_in_slices(self._find_groups(request))
+        group, changes = groups[0], list[Change]()
+        if request.action == "merge":
+            changes = self._merge(groups)
+        else:
+            for each in groups:
+                changes += self._changes(each, await run_in_slices(self._errors.judge(each)), request)
         await self._services.state.decide_for_operator(request.action, group, changes)
         return Ruled(
             request.action, group, changes[0][2], [f"{kind} {subject}" for kind, subject, _ in changes]
         )
 
+    def _find_groups(self, request: DecisionRequest) -> Slowly[list[str]]:
+        other = [request.other] if request.action == "merge" else []
+        groups = list[str]()
+        for name in (request.subject, *other, *request.further):
+            yield
+            group = self._errors.find(name)
+            # these are about the groups as they were before any merge
+            groups.append(
+                group if request.action in ("merge", "split") else self._errors.canonical(group)
+            )
+        return list(dict.fromkeys(groups))
+
     def _changes(self, group: str, verdicts: list[Verdict], request: DecisionRequest) -> list[Change]:
         match request.action:
             case "mute":
-                return self._mute(joined(self._state, group), _end_of_mute(request))
+                mute = _end_of_mute(request, self._services.context.clock.now())
+                return mute_groups(self._state, [group], mute)
             case "unmute":
                 reason = verdicts[0].reason
                 if reason in (Reason.NOT_PLANNED, Reason.GONE) and not self._state.value("mute", group):
-                    raise BadRequestError(f"{request.subject} is not muted: {reason.value}")
-                return self._mute(joined(self._state, group), None)
+                    raise BadRequestError(f"{group} is not muted: {reason.value}")
+                return mute_groups(self._state, [group], None)
             case "forget":
                 return [("forget", group, int(self._services.context.clock.now()))]
             case "refile":
                 return self._refile(group, verdicts)
-            case "merge":
-                return self._merge(group, self._errors.find(request.other))
             case "split":
                 return self._split(group, self._errors.find(request.other) if request.other else "")
             case "approve" | "reset":
@@ -104,24 +120,14 @@ class Commands:
                     f"{request.action} is not a decision: expected one of {', '.join(ACTIONS)}"
                 )
 
-    def _mute(self, groups: frozenset[str], value: dict[str, Any] | None) -> list[Change]:
-        """Each merged group gets the order, so that it survives a split."""
-        return [("mute", group, value) for group in sorted(groups)]
-
-    def _merge(self, group: str, other: str) -> list[Change]:
-        """If one error is muted, the merged one is, too. A mute without a condition wins."""
-        if is_outage(group) or is_outage(other):
+    def _merge(self, groups: list[str]) -> list[Change]:
+        if any(map(is_outage, groups)):
             raise BadRequestError(
                 "an outage cannot be merged: errors with its cause join it by themselves"
             )
-        if other in joined(self._state, group):
-            raise BadRequestError("these two errors are already merged")
-        changes: list[Change] = [("merge", merge_subject(group, other), True)]
-        first, second = (
-            self._state.value("mute", each) for each in (group, self._errors.canonical(other))
-        )
-        if mute := second if second == {"until": "forever"} else first or second:
-            changes += self._mute(joined(self._state, group) | joined(self._state, other), mute)
+        changes = merge_groups(self._state, groups)
+        if not changes:
+            raise BadRequestError("these errors are already merged")
         return changes
 
     def _refile(self, group: str, verdicts: list[Verdict]) -> list[Change]:
@@ -248,7 +254,9 @@ def _names(member: Member) -> tuple[str, str]:
     return member.peer, member.invitation.key.hex()
 
 
-def _end_of_mute(request: DecisionRequest) -> dict[str, Any]:
+def _end_of_mute(request: DecisionRequest, now: float) -> dict[str, Any]:
+    if request.until in ("time", "forever") and request.seconds:
+        return mute_until(now + request.seconds)
     if request.until == "rate" and request.count:
         return {"until": "rate", "count": request.count}
     if request.until == "release" and request.release:
@@ -258,5 +266,6 @@ def _end_of_mute(request: DecisionRequest) -> dict[str, Any]:
     if request.until == "forever":
         return {"until": "forever"}
     raise BadRequestError(
-        "until: expected forever, rate with a count above 0, or release or environment with its name"
+        "until: expected forever, time with seconds, rate with a count above 0, "
+        "or release or environment with its name"
     )

@@ -12,6 +12,7 @@ from aggregator.github import STOP
 from aggregator.issues import schedule
 from aggregator.issues.due import Policy, Verdict, filed_number, find_issue, judge
 from aggregator.issues.election import LASTING
+from aggregator.issues.orders import groups_of_issue, read_issue_name
 from aggregator.issues.task import Outcome
 from aggregator.reason import Reason
 from aggregator.state import FactKey, canonical, generation_of, is_stopped, issue_subject
@@ -42,10 +43,12 @@ class ErrorIndex:
         return self._context.settings.policy
 
     def find(self, name: str) -> str:
-        """The group of a signature or group, or of its unambiguous beginning. Raises `UnknownNameError`."""
+        """The group of a signature, a group, their unambiguous beginning, or an issue. Raises `UnknownNameError`."""
         ledger, history, _ = self.known
         if name in ledger:
             return ledger.group_of(name)
+        if issue := read_issue_name(name):
+            return self._find_by_issue(*issue)
         if len(name) < SHORTEST:
             raise UnknownNameError(f"the name {name} is too short: {SEE_NAMES}")
         found = ledger.groups_with([each for each in ledger.signatures() if each.startswith(name)])
@@ -61,6 +64,17 @@ class ErrorIndex:
         if len(found) > 1:
             raise UnknownNameError(f"{len(found):,} errors begin with {name}: type more of the name")
         return found.pop()
+
+    def _find_by_issue(self, repository: str, number: int) -> str:
+        found = groups_of_issue(self.known.shared, repository, number)
+        if not found:
+            raise UnknownNameError(
+                f"no error has the issue {repository}#{number}: `aggregator issues` lists them"
+            )
+        if len(set(found.values())) > 1:
+            names = " or ".join(f"{each}#{number}" for each in sorted(found))
+            raise UnknownNameError(f"several repositories have an issue #{number}: write {names}")
+        return found.popitem()[1]
 
     def canonical(self, group: str) -> str:
         return canonical(self.known.shared, group)

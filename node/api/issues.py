@@ -14,6 +14,7 @@ from aggregator.issues.due import (
 from aggregator.issues.schedule import Waiting, canonical_names, in_turns, waiting
 from aggregator.pulls.restraint import records
 from aggregator.state import Fact, FactKey
+from aggregator.state.lookups import first_name
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
 from node.api.error_index import UnknownNameError
@@ -60,13 +61,15 @@ class IssueQueries(Reader):
         return rows
 
     def _find_filed(self) -> list[tuple[FactKey, Fact]]:
-        """The facts with an issue. Machines may spell a repository in different case; this one's spelling wins."""
+        """The facts with an issue. A repository may have several spellings and names; this machine's wins."""
         policy = self._errors.policy
-        spelling = {each.lower(): each for each in (policy.repository, *policy.routes.values())}
+        spelling = {
+            first_name(self._state, each): each for each in (policy.repository, *policy.routes.values())
+        }
         filed: dict[tuple[str, str, int], tuple[FactKey, Fact]] = {}
         for key, fact in self._state.facts():
             if fact.number:
-                place = spelling.setdefault(key.repository.lower(), key.repository)
+                place = spelling.setdefault(first_name(self._state, key.repository), key.repository)
                 filed[place, key.group, fact.number] = key._replace(repository=place), fact
         return list(filed.values())
 

@@ -35,7 +35,9 @@ class DecisionRequest(msgspec.Struct, frozen=True, kw_only=True):
     action: str
     subject: str
     other: str = ""  # merge, split
-    until: str = "forever"  # mute: forever, rate, release, environment
+    further: list[str] = []  # mute, unmute, forget, merge: more errors
+    until: str = "forever"  # mute: forever, time, rate, release, environment
+    seconds: Annotated[float, msgspec.Meta(ge=0, le=366 * 86_400)] = 0.0  # mute for this time
     # mute until more than this occur in one window
     count: Annotated[int, msgspec.Meta(ge=0, le=2**53)] = 0
     # mute until it is seen in this release

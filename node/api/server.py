@@ -78,8 +78,8 @@ def control_application(queries: Queries, commands: Commands, metrics: Metrics) 
         ("GET", "errors"): lambda request: queries.errors(_filter_of(request)),
         ("GET", "search"): lambda request: queries.search(_filter_of(request)),
         ("GET", "decisions"): lambda _: queries.decisions(),
-        ("GET", "errors/{name}"): lambda request: queries.show(request.path_params["name"]),
         ("GET", "errors/{name}/preview"): lambda request: queries.preview(request.path_params["name"]),
+        ("GET", "errors/{name}"): lambda request: queries.show(request.path_params["name"]),
         ("GET", "bundles"): lambda _: queries.bundles(),
         ("GET", "issues"): lambda _: queries.issues(),
         ("GET", "pulls"): lambda _: queries.pulls(),
@@ -98,7 +98,8 @@ def control_application(queries: Queries, commands: Commands, metrics: Metrics) 
         ("POST", "doctor"): lambda request: commands.doctor(bool(request.query_params.get("offline"))),
     }
     routes = [
-        Route(f"/v1/{path}", _endpoint(run), methods=[method])
+        # the name of an issue may have slashes
+        Route(f"/v1/{path}".replace("{name}", "{name:path}"), _endpoint(run), methods=[method])
         for (method, path), run in handlers.items()
     ]
     return Starlette(routes=[*routes, Route("/metrics", _endpoint(exposition))])

@@ -7,6 +7,7 @@ from datetime import datetime
 from typing import Any, cast
 
 from aggregator.reason import Reason
+from aggregator.text import clock_time
 from node.api.schemas import ErrorRow, Runner, Shares, Status
 
 NAME = 11  # characters of the name of an error that people see
@@ -138,6 +139,8 @@ def mute_text(mute: dict[str, Any] | None) -> str:
     match mute:
         case None:
             return ""
+        case {"ends": int(ends)} if 0 < ends < 2**37:
+            return f"until {clock_time(ends, time.time())} UTC"
         case {"until": "rate", "count": count}:
             return f"until it occurs more than {count:,} times in 15 minutes"
         case {"until": "release", "release": name} | {"until": "environment", "environment": name}:

@@ -17,6 +17,7 @@ from node.cli.encoding import escape_output
 from node.upgrade.commands import current_arguments, explain_retired
 
 STATES = ("new", "due", "waiting", "filed", "muted", "refused")
+ERROR = "a name from `aggregator errors`, its first characters, or its issue, such as '#6' or 6"
 JSON_LINES = "a name from `aggregator errors` (default: read errors as JSON lines from standard input)"
 
 
@@ -49,6 +50,9 @@ class Verb(argparse.ArgumentParser):
         self.text(
             name, f"{text}: {', '.join(choices)}", choices=choices, metavar=metavar, type=str.lower
         )
+
+    def further_errors(self) -> None:
+        self.text("further", "more errors", metavar="ERROR", nargs="*", default=[])
 
     def places(self, default: str | None = argparse.SUPPRESS) -> None:
         """These options may stand before or after the verb."""
@@ -91,7 +95,7 @@ class Verbs:
     def add_decision(self, name: str, text: str) -> Verb:
         verb = self.add(name, "operate.decide", text)
         verb.set_defaults(action=name)
-        verb.text("name", "a name from `aggregator errors`, or its first characters", metavar="ERROR")
+        verb.text("name", ERROR, metavar="ERROR")
         return verb
 
     def add_bare(self, name: str, run: str, text: str, **options: Any) -> Verb:
@@ -148,7 +152,7 @@ def add_queries(verbs: Verbs) -> None:
         "show", "errors.show", "show one error: where it occurs, when it began, and its stack trace"
     )
     verb.flag("--markdown", "print Markdown, for a chat or a coding agent")
-    verb.text("name", "a name from `aggregator errors`, or its first characters", metavar="ERROR")
+    verb.text("name", ERROR, metavar="ERROR")
     verb = verbs.add(
         "explain",
         "preview.explain",
@@ -165,18 +169,24 @@ def add_queries(verbs: Verbs) -> None:
 def add_decisions(verbs: Verbs) -> None:
     verbs.title("Triage an error")
     verb = verbs.add_decision("mute", "do not create an issue for an error")
+    verb.further_errors()
+    verb.text("--for", "for this time, such as 2h or 7d", dest="duration", metavar="TIME", default=None)
     verb.number("--until-rate", "until it occurs more than N times in 15 minutes")
     verb.text("--until-release", "until it occurs in this release", metavar="RELEASE")
     verb.text(
         "--until-environment", "until it occurs in this environment, such as production", metavar="NAME"
     )
-    verbs.add_decision("unmute", "undo `mute`")
-    verbs.add_decision("forget", "make an error reach its threshold again before it gets an issue")
+    verbs.add_decision("unmute", "undo `mute`").further_errors()
+    verb = verbs.add_decision(
+        "forget", "make an error reach its threshold again before it gets an issue"
+    )
+    verb.further_errors()
     verbs.add_decision(
         "refile", "create a new issue, if the old one was deleted or closed as not planned"
     )
-    verb = verbs.add_decision("merge", "treat two errors as one bug, with one issue")
+    verb = verbs.add_decision("merge", "treat several errors as one bug, with one issue")
     verb.text("other", "the other error", metavar="OTHER")
+    verb.further_errors()
     verb = verbs.add_decision("split", "undo `merge`")
     verb.text(
         "other", "separate ERROR from this error only (default: from all)", metavar="OTHER", nargs="?"

@@ -83,7 +83,7 @@ def list_routes():
     """The server has the routes, and the methods of its client have the types of their bodies and answers."""
     parts = [Mock() for _ in inspect.signature(control_application).parameters]
     for route in control_application(*parts).routes:
-        yield from (f"route {method} {route.path}" for method in route.methods - {"HEAD"})
+        yield from (f"route {method} {route.path_format}" for method in route.methods - {"HEAD"})
     for _, function in inspect.getmembers(Client, inspect.isfunction):
         source = inspect.getsource(function)
         method = re.search(r'"(GET|POST|PUT|DELETE)"', source)

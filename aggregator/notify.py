@@ -19,13 +19,13 @@ from aggregator import limits
 from aggregator.cluster.messages import Presence
 from aggregator.counts.history import DAY
 from aggregator.counts.writer import OVERFLOW
-from aggregator.issues.due import Knowledge, known_total
+from aggregator.issues.due import Knowledge, first_release, known_total
 from aggregator.issues.election import LASTING, ranked
 from aggregator.issues.outages import FEWEST
 from aggregator.issues.periods import TOGETHER
 from aggregator.issues.task import Outcome
 from aggregator.reason import Reason
-from aggregator.redact import redact_strictly, redact_text
+from aggregator.redact import redact_public, redact_strictly, redact_text
 from aggregator.state import canonical
 from aggregator.state.outages import all_outages, is_outage, members_of, outage_of
 from aggregator.steps import Slowly
@@ -60,6 +60,7 @@ class Event(msgspec.Struct, frozen=True, kw_only=True):
     severity: str = ""
     count: int = 0  # occurrences within the lookback; for failure and breaker the errors that wait
     services: list[str] = []  # the most frequent ones
+    first_release: str = ""  # in which the error was first seen
     root: str = ""  # the old name of `group`
 
     def __post_init__(self) -> None:
@@ -146,6 +147,10 @@ def _describe(event: Event, known: Knowledge) -> Slowly[Event]:
     frequent = sorted(total.services, key=lambda name: (-total.services[name], name))
     services = [_harmless(name) for name in frequent[:SERVICES]]
     about = ", ".join([severity, plural(total.count, "time"), *services])
+    release = (
+        "" if is_outage(event.group) else _harmless(redact_public(first_release(event.group, known)))
+    )
+    about += f", first seen in release {release}" if release else ""
     text = f"{event.text}: {title} ({about})"
     return replace(
         event,
@@ -154,6 +159,7 @@ def _describe(event: Event, known: Knowledge) -> Slowly[Event]:
         severity=severity,
         count=total.count,
         services=services,
+        first_release=release,
     )
 
 

@@ -268,7 +268,8 @@ def body(bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings, n
         *(_sections(record, settings.stack_trace) if record else ()),
         _related(bundle),
         "---\nerror-aggregator created this issue and keeps its first line up to date. You may edit everything else.\n"
-        f"To mute this error, close the issue as not planned, or run `aggregator mute {bundle.group[:MUTE_CHARS]}`.",
+        "To mute this error, comment `/mute` or `/mute 2h`, close the issue as not planned, "
+        f"or run `aggregator mute {bundle.group[:MUTE_CHARS]}`.",
     ]
     return "\n\n".join(part for part in parts if part)
 

@@ -9,8 +9,10 @@ from aggregator.issues.orders import FOREVER, mute_until
 from aggregator.issues.render import read_status
 from aggregator.issues.review import POLLED
 from aggregator.issues.task import OWN_LABEL, Caps
+from aggregator.notify import new_error
 from aggregator.reason import Reason
 from aggregator.state import issue_subject, merge_subject
+from aggregator.steps import finish
 from tests.unit.desk import WINDOW, Desk, github
 from tests.unit.factories import name
 
@@ -247,3 +249,10 @@ def test_issue_says_while_its_error_is_muted(desk, text):
     desk.tick()
     assert issue(desk).body.endswith(before)
     assert "Muted" not in issue(desk).body
+
+
+def test_notification_names_the_first_release_also_days_later(desk):
+    fails(desk, "0.9", 100, after=3 * DAY)
+    event = finish(new_error(name(1), desk.known, "acme/app", desk.world.now))
+    assert event.first_release == "1.0"
+    assert "first seen in release 1.0" in event.text

@@ -1,4 +1,4 @@
-"""The command `aggregator`. `exec` and `--version` need only the standard library; the rest is in `node`."""
+"""The command `aggregator`. `exec`, `follow` and `--version` need only the standard library; the rest is in `node`."""
 
 from __future__ import annotations
 
@@ -42,7 +42,8 @@ def main() -> None:
         node_main()
     except ImportError as error:  # a command imports what it needs
         sys.exit(
-            f"aggregator: only `aggregator exec` works without the node ({error}). To install the node: {INSTALL}"
+            f"aggregator: only `aggregator exec` and `follow` work without the node ({error}). "
+            f"To install the node: {INSTALL}"
         )
 
 

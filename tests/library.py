@@ -44,7 +44,7 @@ logged errors as log lines.
 
 The functions below never raise an exception, and only `flush` waits.
 
-Programs in other languages use [`aggregator exec`](ingest.md#commands-and-scripts) or a [Sentry SDK](sentry.md).
+Programs in other languages use [`aggregator exec`](jobs.md#commands-and-scripts) or a [Sentry SDK](sentry.md).
 """
 
 

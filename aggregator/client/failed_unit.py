@@ -1,5 +1,6 @@
 """Makes the record of a systemd unit that failed, from its result and the end of its journal."""
 
+import re
 import signal
 from collections.abc import Sequence
 from typing import NamedTuple
@@ -14,6 +15,7 @@ SAME_SECONDS = (
     10.0  # before the last line, in which the same error from an SDK or `follow` is this failure
 )
 
+_STEP = re.compile(r"^(?:\S{1,256} )?Failed at step EXEC spawning ")
 # Results for which the output does not say why.
 _RESULTS = {
     "timeout": ("timed out", "systemd stopped it"),
@@ -37,7 +39,9 @@ def report_unit(client: Client, ending: Ending, entries: Sequence[Entry]) -> boo
         return False
     last = entries[-1].time if entries else 0
     recent = [entry for entry in entries if entry.time >= last - RECENT_SECONDS and not entry.reported]
-    failure = read_outputs([line for entry in recent for line in entry.lines])
+    failure = read_outputs(
+        [_STEP.sub("cannot start ", line) for entry in recent for line in entry.lines]
+    )
     name = name_service(ending.unit)
     was_killed = signal.SIGKILL in (-status, status - BY_SIGNAL)
     if ending.result in _RESULTS:

@@ -58,6 +58,10 @@ def read_at(lines: list[str], head: int, start: int) -> Read:
             break
     if first.type == "SyntaxError":
         first.frames = javascript.find_shown_line(lines[max(0, head - BEFORE) : head]) or first.frames
+    if first.type == "UnhandledPromiseRejection":  # a long, fixed text comes before the reason
+        first.message = (
+            first.message.partition('with the reason "')[2].removesuffix('".') or first.message
+        )
     reverse_frames(first)
     return first, index
 
@@ -68,9 +72,11 @@ def _ends_message(line: str) -> bool:
 
 def find_head(lines: list[str], first: int, frame: int) -> int:
     """The number of the line, from `first` on, in which the message before a frame begins."""
-    begin = frame
-    while begin > max(first, frame - MESSAGE_LINES) and not is_other(lines[begin]):
-        begin -= 1
+    window = range(max(first, frame - MESSAGE_LINES), frame)
+    for index in reversed(window):
+        if _is_uncaught(lines, index):
+            return index
+    begin = max((index for index in window if is_other(lines[index])), default=window.start)
     typed = [(index, found) for index in range(begin, frame) if (found := _HEAD.match(lines[index]))]
     sure = [index for index, found in typed if found["before"] or _is_type(found["type"])]
     # A message may have empty lines, but more often they separate it from earlier output.
@@ -80,10 +86,30 @@ def find_head(lines: list[str], first: int, frame: int) -> int:
         [index for index in sure if index in near]
         or [index for index in near[-1:] if _WITHIN.search(lines[index])]
         or sure[-1:]
-        or [index for index, found in typed if index in near and found["type"][0].isupper()]
-        or [index for index, _ in typed if any(map(javascript.is_pointer, lines[index - 2 : index]))]
+        or [
+            index
+            for index, found in typed
+            if index in near and found["type"][0].isupper() and not is_other(lines[index])
+        ]
+        # The message may quote the log of another program.
+        or [n for n in window[-BEFORE:] if (found := _HEAD.match(lines[n])) and _is_type(found["type"])][
+            -1:
+        ]
     )
     return choices[0] if choices else max(near.start, frame - 1)
+
+
+def _is_uncaught(lines: list[str], index: int) -> bool:
+    """Whether Java or Node announce that the error in this line was not caught."""
+    if lines[index].startswith('Exception in thread "'):
+        return True
+    above = [line for line in lines[max(0, index - 2) : index] if line]
+    is_shown = (
+        bool(above)
+        and javascript.is_pointer(above[-1])
+        and any(map(javascript.is_place, lines[max(0, index - 4) : index]))
+    )
+    return is_shown and bool(_HEAD.match(lines[index]))
 
 
 def _is_type(name: str) -> bool:

@@ -9,7 +9,7 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from aggregator.output.log_line import read_log_line
-from aggregator.output.noise import says_error
+from aggregator.output.noise import says_error, says_problem
 from aggregator.output.prefixes import remove_prefix
 from aggregator.output.reason import ERROR, PLAIN, WARNING, Reason, find_reason, weigh
 from aggregator.output.runners import find_failed_test
@@ -146,4 +146,4 @@ def _is_message(line: str, is_last: bool) -> bool:
         return False
     if logged := read_log_line(line):
         return logged.is_error
-    return bool(_DIAGNOSTIC.match(line)) or (is_last and " " in line and says_error(line))
+    return bool(_DIAGNOSTIC.match(line)) or (is_last and " " in line and says_problem(line))

@@ -30,6 +30,11 @@ def find_shown_line(lines: list[str]) -> list[Frame]:
     return [Frame("<module>", "", found["file"], int(found["line"])) for found in shown[-1:]]
 
 
+def is_place(line: str) -> bool:
+    """Whether `line` is a file and a line number, as Node prints them above the code that threw."""
+    return ":" in line and line.rpartition(":")[2].isdecimal()
+
+
 def is_pointer(line: str) -> bool:
     """Whether `line` points at the code above it."""
     return "^" in line and not line.strip("^ \t")

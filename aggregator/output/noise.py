@@ -38,14 +38,22 @@ _NOISE = re.compile(
     r"|stack traceback:|\S{1,255}: in (?:function|main chunk|local|upvalue|field|method|\?)|Execution halted|Calls: "
     r"|\S.{0,300} called at \S{1,255} line \d|Compilation failed in require|Execution of \S{1,255} aborted"
     r"|\.\.\.propagated at "
+    r"|Task was destroyed |Unclosed (?:client session|connector)|(?:task|client_session|connections|connector): [<\[]"
     r"|File \"|Extension modules: |(?:Current thread|Thread) 0x|\w{1,40}Warning: Enable tracemalloc|warnings\.warn\("
     r"|The error aggregator will attempt|An error occurred and has been automatically|aggregator exec: |[\W_]*+$)"
+)
+# Programs and launchers print many such lines while they end.
+_SHUTDOWN = re.compile(
+    r"^(?:Task was destroyed |Task exception was |Unclosed |Exception ignored |frame #\d|srun: |slurmstepd: "
+    r"|(?:task|future|client_session|connections|connector): [<\[]|\S{1,255} \w{0,40}Warning: "
+    r"|(?:\[rank\d{1,6}\]:)?\[?[IWE]\d{3,4} \d\d:|.{0,60}\[launch\.py:|.{0,60} NCCL (?:INFO|WARN) )"
 )
 
 # The following expressions read text in small letters.
 _JOB = re.compile(
     r"\b(?:job|script|build|run|task|step|stage|command|process|program|pipeline|backup|deploy|deployment|release"
-    r"|nightly|cron|batch|tests?|setup|install|installation|compilation|execution|operation|sh|py|clean ?up|cleaning)\b"
+    r"|nightly|cron|batch|tests?|setup|install|installation|compilation|execution|operation|sh|py|clean ?up|cleaning"
+    r"|rolling back|see|notifying)\b"
 )
 _CAUSE = re.compile(r"authentication|connect|assertion|verif|login|allocation|handshake|lookup|checksum")
 _FAILED = re.compile(
@@ -93,6 +101,9 @@ _STATES = re.compile(
     r"|differs?|mismatch"
     r"|unavailable|timeout|exhausted|reached|disabled|revoked|bad|wrong)\b|n't\b"
 )
+_PROBLEM = re.compile(
+    r"\b(?:no|not|must|full|empty|down|gone|locked|rejected|unavailable|timeout|mismatch|wrong|bad|out of)\b|n't\b"
+)
 _NAMES = re.compile(
     r"(?<!\S)[\w.\-]{0,99}(?:[/_]|\w\.\w)\S{0,255}|\b0 (?:errors|fail\w{1,4})|\b(?:errors|failed)[=:] ?0"
 )
@@ -106,6 +117,16 @@ def is_other(line: str) -> bool:
 def is_noise(line: str) -> bool:
     """Whether `line` is never the reason of a failure."""
     return bool(_NOISE.match(line.strip()))
+
+
+def is_aftermath(line: str) -> bool:
+    """Whether `line` may follow a stack trace without showing that the program went on."""
+    return is_noise(line) or bool(_SHUTDOWN.match(line))
+
+
+def says_problem(line: str) -> bool:
+    """Like `says_error`, but weaker words count too: `the disk is full`."""
+    return says_error(line) or bool(_PROBLEM.search(line[:CHARS].lower()))
 
 
 def says_error(line: str) -> bool:

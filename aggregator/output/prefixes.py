@@ -14,8 +14,8 @@ MIXED_LINES = 64  # of other processes, between two lines of one
 
 _KNOWN_LINE = re.compile(
     r"(?P<python>(?:  \+ Exception Group )?Traceback \(most recent call last\):$)|╭─{1,200} Traceback "
-    r"|(?:    |\t)at \S(?=.{1,400}+(?<=[\d)\]{])$)|goroutine \d{1,18} \[running|thread '[^']{0,99}' .{0,22}panicked at "
-    r"|\tfrom \S{1,400}:in "
+    r"|(?:    |\t)at \S(?=.{1,400}+(?<=[\d)\]{])$)|goroutine \d{1,18} \[|thread '[^']{0,99}' .{0,22}panicked at "
+    r"|\tfrom \S{1,400}:in |(?:(?<=[:|)\]] )|(?<=>:))[^\s:]{1,255}\.rb:\d{1,9}:in [`'][^']{1,99}': "
 )
 _NO_PREFIX = re.compile(
     r"^(?:E? [\s|+]*+$|[\s|+]*+$|.*(?:[\"'{]\s*+$|\\n|\\t))"
@@ -53,7 +53,7 @@ def _learn(lines: Sequence[str]) -> list[re.Pattern[str]]:
     prefixes: list[re.Pattern[str]] = []
     tried: set[str] = set()
     for index, line in enumerate(lines):
-        if not ("at " in line or "Traceback " in line or "goroutine " in line or "\tfrom " in line):
+        if not ("at " in line or "Traceback " in line or "goroutine " in line or ":in " in line):
             continue
         found = _KNOWN_LINE.search(line, 0, 3 * PREFIX_CHARS)
         prefix = line[: found.start()] if found else ""

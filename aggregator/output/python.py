@@ -8,6 +8,7 @@ import re
 from aggregator import limits
 from aggregator.output.noise import is_closing, is_other
 from aggregator.output.raised import (
+    AT,
     CAUSE,
     CONTEXT,
     Frame,
@@ -193,7 +194,11 @@ def count_foreign_lines(raised: Raised, is_running: bool) -> int:
         line, above = lines[index], lines[index - 1]
         if not line or _DETAIL.match(line) or above.endswith(":") or not lines[0]:
             continue
-        is_heading = index + 1 < len(lines) and lines[index + 1].startswith("  ")
+        is_heading = (
+            index + 1 < len(lines)
+            and lines[index + 1].startswith("  ")
+            and not AT.match(lines[index + 1])
+        )
         if is_closing(line) or ((is_running or is_short) and not is_heading):
             return len(lines) - index
     return 0

@@ -18,6 +18,9 @@ _BEFORE = re.compile(
     r"|(?i:\[?(?:error|fatal|critical)\]?:? ))(?=\S)"
 )
 _TIME = re.compile(r"\[?\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d[\d.,]{0,12}(?:Z|[+-]\d\d:?\d\d)?\]?:? ")
+_CLOCK = re.compile(
+    r"^\[?[\w/ ]{0,16}\d\d:\d\d:\d\d[\d.,]{0,10}(?: [A-Z]{2,5}){0,2}(?: \d{4})?\]?:? (?:- )?"
+)
 _WARNING = re.compile(r"Warning: |^npm (?i:warn) |\b(?:[Rr]etrying|ignored|ignoring|continuing)\b")
 _CRASH = re.compile(r"\d (?:Segmentation fault|Bus error)|^what\(\): ")
 
@@ -74,7 +77,7 @@ def weigh(line: str) -> Reason:
     logged = read_log_line(line)
     level = logged.level if logged else ""
     timeless = _TIME.sub("", line, count=1)
-    said = logged.message if logged else timeless
+    said = logged.message if logged else _CLOCK.sub("", timeless)
     text = said if logged and logged.is_structured else _BEFORE.sub("", timeless, count=1)
     is_error = level in ("error", "fatal") or says_error(said) or bool(_CRASH.search(line))
     if is_closing(said):

@@ -9,7 +9,6 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from aggregator.output.log_line import Level, LogLine, read_log_line
-from aggregator.output.noise import is_other
 from aggregator.output.prefixes import remove_prefix
 from aggregator.output.traces import Trace, find_last_trace, find_traces
 
@@ -98,10 +97,9 @@ class LogReader:
             ):
                 continue  # prose that begins with `at`
             for index in trace.numbers:
-                if index == trace.numbers[0] or trace.source or not is_other(lines[index]):
-                    errors.pop(index, None)
+                errors.pop(index, None)
             above = self._find_announcement(trace.numbers[0])
-            logged = errors.pop(above, None)
+            logged = errors.pop(above) if above in errors and not errors[above].stack else None
             yield [above, *trace.numbers] if logged else trace.numbers, logged or LogLine("", ""), trace
         for index, logged in errors.items():
             trace = find_last_trace(logged.stack.split("\n")) if logged.stack else None

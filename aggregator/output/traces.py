@@ -7,7 +7,7 @@ from typing import NamedTuple
 from aggregator import limits
 from aggregator.output import at_frames, go, javascript, launchers, python, ruby, rust
 from aggregator.output.lines import TAIL_LINES, clean
-from aggregator.output.noise import is_noise
+from aggregator.output.noise import is_aftermath
 from aggregator.output.prefixes import Numbered, split_sources
 from aggregator.output.pretty import make_plain
 from aggregator.output.raised import AT, BEFORE, Raised, Read
@@ -23,7 +23,9 @@ class Trace(NamedTuple):
     numbers: list[int]  # the index of each of them in the text
     source: str  # the prefix that names its process
     is_secondary: bool  # it follows from an earlier failure, or did not end the program
-    later: int  # lines of its process until the next stack trace or the end; counting stops above LAUNCHER_LINES
+    later: (
+        int  # lines of its process until the next stack trace or the end; only the first 400 are counted
+    )
 
 
 def find_traces(lines: Sequence[str], *, is_running: bool = False) -> list[Trace]:
@@ -106,7 +108,7 @@ def _read_source(source: str, numbered: Numbered, is_running: bool) -> Iterator[
     for index, (raised, start, end, after) in enumerate(found, 1):
         following = found[index][1] if index < len(found) else len(lines)
         between = lines[after : min(following, after + 2 * LAUNCHER_LINES)]
-        later = sum(not is_noise(line) for line in between)
+        later = sum(not is_aftermath(line) for line in between)
         is_ignored = start > 0 and python.is_ignored(lines[start - 1])
         is_secondary = is_ignored or rust.is_echo(raised) or launchers.is_launcher(raised)
         launchers.summarise(raised)

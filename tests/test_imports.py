@@ -13,13 +13,14 @@ LAYERS = (
     {"redact", "output"},
     {"records", "counts", "state"},
     {"signature", "cluster", "github"},
-    {"issues"},
+    {"issues", "ci"},
     {"pulls"},
     {"notify"},
 )
 PURE = {
     "__future__", "aggregator", "ast", "base64", "binascii", "bisect", "codecs",
     "collections", "configparser", "dataclasses",
+    "difflib", "ruamel.yaml",
     "datetime", "enum", "fnmatch", "functools", "hashlib", "heapq", "hmac", "itertools", "json", "math", "msgspec",
     "re", "shlex", "tomllib", "types", "typing", "unicodedata", "urllib.parse",
 }  # fmt: skip

@@ -33,7 +33,7 @@ def test_model_is_small():
 
 
 def test_rules_take_linear_time():
-    for module in ("aggregator.pulls.rules", "aggregator.pulls.classify"):
+    for module in ("aggregator.output.categories", "aggregator.pulls.classify"):
         for name, pattern in expressions_of(module).items():
             for text in hostile_texts(pattern, SIZE):
                 assert is_linear(pattern, text), f"{name} with {text[:40]!r}"

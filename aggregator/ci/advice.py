@@ -1,0 +1,28 @@
+"""What to do about each category of CI failure."""
+
+ADVICE = {
+    "formatting": "Run the project's formatter on the named files, and commit the result.",
+    "lint": "Run the linter locally, and correct the lines that it names.",
+    "type_error": "Correct the first type error. If that code did not change, look for a new release of a dependency.",
+    "compile_error": "Correct the first error of the compiler. The later ones often follow from it.",
+    "test_failure": "Run the first failing test locally, at the commit of this run.",
+    "timeout": "Look at the last output. If the job was still making progress, raise its time limit.",
+    "dependency_missing": "Check the name and version of the package, and install it before this step.",
+    "vulnerability": "Update the named package to a version without the vulnerability.",
+    "outdated_files": "Generate or format the changed files locally, and commit the result.",
+    "import_error": "Check the imported name against the installed version, and look for a circular import.",
+    "syntax_error": "Correct the syntax at the named line, and check the version of the language in this job.",
+    "environment_variable": "Set the variable or secret, and pass it to this step with `env`.",
+    "configuration_error": "Correct the named setting or option.",
+    "api_contract_mismatch": "Adapt the call to the new version of the library or service, or pin the old one.",
+    "file_missing": "Check the path and the working directory, and that an earlier step provides the file.",
+    "command_missing": "Install the command before this step.",
+    "permission_denied": "Check the job's `permissions`, the rights of its token, and the mode of the file.",
+    "network_timeout": "Run the job again. If this happens often, retry or cache the download.",
+    "rate_limited": "Authenticate the requests, or make fewer of them.",
+    "resource_exhausted": "Free disk space, run less in parallel, or use a larger runner.",
+    "docker_build": "Build the image locally, and correct the named instruction of the Dockerfile.",
+    "yaml_syntax": "Correct the indentation or the quotes at the named line.",
+    "no_output": "The step printed nothing. If it only checks the results of other jobs, look at those.",
+    "unknown": "Run the command of the step locally, and look at the commits since the last green run.",
+}

@@ -1,0 +1,173 @@
+"""The forms of the lines in which test runners, compilers, linters and build tools report a failure."""
+
+import re
+from typing import NamedTuple
+
+# How well a line explains a failure. A failed test comes first, because tests also print the errors that they expect.
+OWN, TEST, DIAGNOSTIC, FATAL, ERROR, SUMMARY, LAST_WORDS = 1_000, 100, 80, 70, 60, 40, 20
+
+
+class Form(NamedTuple):
+    weight: int
+    category: str
+    line: re.Pattern[str]  # without its indentation; the first group names a test
+    detail: re.Pattern[str] | None = None  # a line below it that says more
+
+
+def _form(weight: int, category: str, line: str, detail: str = "") -> Form:
+    return Form(weight, category, re.compile(line), re.compile(detail) if detail else None)
+
+
+def _test(line: str, detail: str = "", weight: int = TEST) -> Form:
+    return _form(weight, "test_failure", line, detail)
+
+
+_FILE = r"(?:[A-Z]:)?[^\s:(]{1,255}+(?<=[A-Za-z])"
+_PLACE = rf"{_FILE}:\d++(?::\d++)?"
+_RAISED = r"(?:\w++(?:\.|::|\$))*+\w*(?:Error|Exception|Failure)(?: \[\w+\])?(?::|$)"
+_WHY = rf"{_RAISED}|(?i:expected|received|assert|thrown:|failed asserting|cannot |timed? ?out|error:)"
+_ANY = r".*\w"
+
+# The first form that matches counts.
+FORMS = (
+    # pytest, unittest
+    _test(rf"E {{3,}}(?:{_RAISED}|assert |Failed: |fixture '|(?:\w++\.)*+[A-Z]\w+: )", weight=TEST + 12),
+    _test(r"(?:FAILED|ERROR) ([^\s:]++(?:::[^\s\[]++(?:\[.*?\])?|(?<=\.py)))(?: - .*)?$"),
+    _test(r"(?:FAIL|ERROR): (\w+ \([\w.]+\))", _RAISED),
+    # Jest, Vitest, Playwright, Mocha, Bun, TAP, Node.js
+    _test(r"● Test suite failed to run", _ANY),
+    _test(r"● (?!Console|\w+ Warning|Validation Error|Cannot log)(.+)", _WHY),
+    _test(r"FAIL  +((?:\S+ +){1,3}> .+|\S+(?= \[ ))", _WHY),
+    _test(r"\d+\) ((?:\[[^\]]+\] \u203a )?\S+:\d+:\d+ \u203a [^─]+)", _WHY),
+    _test(r"[1-9]\d* failing$", _WHY, TEST - 5),
+    _test(r"\(fail\) (.+?)(?: \[[\d.]+m?s\])?$"),
+    _test(r"not ok \d+ (?:- )?([^#]++)$", rf"(?:error|message): [^|>]|{_RAISED}"),
+    _test(r"[✖✕\u00d7✗✘] (.+?) \(?[\d.]+ ?m?s\)?$", _RAISED, TEST - 12),
+    # Go, Ginkgo, Rust
+    _test(r"(?:--- FAIL:|=== FAIL: \S+) (\S+) \(", r"\S+\.go:\d+: \S|Error: |panic: "),
+    _test(r"\[(?:FAIL|FAILED|PANICKED)\] \w", weight=TEST - 8),
+    _test(r"thread '(?!main')[^']+' (?:\(\d+\) )?panicked at ", _ANY),
+    _test(r"test (\S+(?: - .+)?) \.\.\. FAILED", weight=TEST - 6),
+    _test(r"(?:FAIL|TIMEOUT|SIG[A-Z]+) \[ *[\d.]+s\] (?:\([ \d/]+\) )?\S+ (\S+)", weight=TEST - 6),
+    # Surefire, Gradle, .NET, RSpec, Minitest, PHPUnit, ExUnit, GoogleTest, CTest, Bazel, Automake and lit
+    _test(r"(?:\[ERROR\] )?(\S++) +(?:-- )?Time elapsed: .*<<< (?:FAILURE|ERROR)!", _ANY),
+    _test(r"(\w[^>]{0,200}> .+) FAILED$", _ANY),
+    _test(r"Failed (\S+(?:\(.*\))?) \[[<\d]", r"(?!Error Message)\w"),
+    _test(r"Failure/Error: ", _WHY, TEST + 5),
+    _test(r"rspec \S+ # (.+)"),
+    _test(r"([A-Z][\w:]++#test_\S+?)(?: \[\S+\])?:$", _ANY),
+    _test(r"\d+\) ([\w\\]+::\w+|test .+ \([\w.]+\)$)", _ANY),
+    _test(r"\[  FAILED  \] ([\w/]+\.[\w/]+)"),
+    _test(r"\d+ - (\S+) \((?:Failed|Timeout|SEGFAULT|Subprocess aborted)\)", weight=TEST - 12),
+    _test(r"(//\S+) +(?:FAILED|TIMEOUT) in ", weight=TEST - 12),
+    _test(r"FAIL: (\S+(?: :: \S+)?)(?:$| \()", weight=TEST - 15),
+    _test(r"No tests? (?:files )?(?:were )?found|=* ?no tests ran", weight=DIAGNOSTIC + 5),
+    # Formatters
+    _form(
+        DIAGNOSTIC, "formatting", r"[Ww]ould reformat:? \S|reformatted \S|\[warn\] \S+\.\w+$|Diff in \S+"
+    ),
+    _form(DIAGNOSTIC, "formatting", r"unformatted: ", r"--> "),
+    _form(
+        DIAGNOSTIC, "formatting", r"ERROR: \S+ Imports are incorrectly|\S++ format ━|Fixing \S+\.\w+$"
+    ),
+    # Type checkers, compilers and linters
+    _form(DIAGNOSTIC, "type_error", rf"{_FILE}(?:(?<=\.py)|(?<=\.pyi)):[\d:]+ error: "),
+    _form(DIAGNOSTIC, "type_error", rf"(?:\S++ (?:- )?)?error TS\d+: |{_PLACE} - error: |Type error: "),
+    _form(DIAGNOSTIC, "compile_error", r"error\[[\w-]+\]: ", r"--> "),
+    _form(
+        DIAGNOSTIC, "compile_error", rf"(?:{_PLACE}|{_FILE}\([\d,]+\)) ?: (?:fatal )?(?:error|ERROR)\b"
+    ),
+    _form(DIAGNOSTIC, "compile_error", rf"\[(?:ERROR|error)\] {_FILE}:\[?\d|e: \S+\.kts?:"),
+    _form(
+        DIAGNOSTIC,
+        "compile_error",
+        r"(?:\S++ ){1,3}undefined (?:reference to|symbol:)|Undefined symbols ",
+    ),
+    _form(DIAGNOSTIC, "compile_error", rf"(?:vet: )?{_FILE}(?<=\.go):\d+:\d+: "),
+    _form(DIAGNOSTIC, "", r"CMake Error|ERROR in \S|Module not found: |error during build:", _ANY),
+    _form(DIAGNOSTIC, "lint", rf"{_PLACE}:? (?:[A-Z]{{1,5}}\d{{3,4}}\b|[CEF]: |lint/|error |\S+ ==> )"),
+    _form(DIAGNOSTIC, "lint", r"\d+:\d+ +(?:error|✖) |\^[-^]* SC\d{4}"),
+    _form(FATAL - 5, "lint", rf"{_FILE}:\d+:\d+: (?!warning|note|info| )"),
+    # Package managers and build tools
+    _form(
+        DIAGNOSTIC,
+        "dependency_missing",
+        r"ERROR: (?:Could not find a version|Cannot install |Package '.*requires)",
+    ),
+    _form(
+        DIAGNOSTIC,
+        "dependency_missing",
+        r"\S No solution found|E: (?:Unable to locate|Package ')",
+        r"╰─▶",
+    ),
+    _form(
+        DIAGNOSTIC,
+        "dependency_missing",
+        r"npm (?:ERR!|error) (?:notarget No|404 Not|ERESOLVE |Missing: |Invalid: )",
+    ),
+    _form(
+        FATAL,
+        "vulnerability",
+        r"│ (?:critical|high|moderate|low) +│|Severity: \w+$|Vulnerability #\d",
+        r".*[a-z]",
+    ),
+    _form(FATAL, "", r"Execution failed for task |A problem occurred \w+ing ", r"> "),
+    _form(FATAL, "", r"\[ERROR\] (?:Failed to execute goal|Plugin \S+ or one|Non-\w+ )"),
+    _form(
+        FATAL, "", r"\S++ \*\*\* (?!\[|Waiting)\w.*Stop\.$|\[?ERR_PNPM_(?!RECURSIVE)|configure: error: "
+    ),
+    _form(FATAL, "docker_build", r"(?:ERROR|error): failed to (?:solve|build)"),
+    _form(FATAL - 4, "lint", r"[^.].{0,120}?\.{3}Failed$", r"(?!- (?:hook id|duration|exit code))\S"),
+    _form(ERROR, "outdated_files", r"diff --git |modified: +\S", r"[-+](?![-+])"),
+    _form(ERROR, "", r"npm (?:ERR!|error) (?!syscall )\S"),
+    # Any program
+    _form(
+        TEST + 5,
+        "timeout",
+        r"panic: test timed out|The (?:action|job) .*(?:has timed out|maximum execution time)",
+    ),
+    _form(
+        DIAGNOSTIC + 5,
+        "",
+        r"panic: |fatal error: |Fatal Python error|==\d+==ERROR: |WARNING: DATA RACE|FATAL ERROR",
+    ),
+    _form(FATAL + 5, "", r"thread 'main' .*panicked at ", _ANY),
+    _form(FATAL + 3, "", rf"(?:Caused by: |Exception in thread \S+ |Uncaught )?(?!Error:){_RAISED}"),
+    _form(ERROR + 4, "", r"(?:[\w./-]++: |│ )?(?i:error|fatal)(?:\(\w+\))?: +\S", r"Caused by: \S|╰─▶"),
+    _form(
+        ERROR - 4,
+        "",
+        r"(?i:\[(?:error|fatal)\]) +\w|(?:ERROR|FATAL|error|E:) +\w|[❌✖✗✘\u00d7] +(?!\d+ problem)\S",
+    ),
+    # Lines that only count or name what failed
+    _form(
+        SUMMARY + 10, "", r"FAIL\s+\S|FAILED: |> Task \S+ FAILED|_{3,} \S.* _{3,}$|\S*Dockerfile\S*:\d+$"
+    ),
+    _form(
+        SUMMARY,
+        "",
+        r"(?:=+ |Tests:? +|Found |✖ )?[1-9]\d* (?:failed|errors?|problems?|vulnerabilit)|test result: FAILED",
+    ),
+    _form(SUMMARY - 5, "lint", rf"{_PLACE}: (?i:warning)|\d+:\d+ +warning "),
+)
+
+# rustc, Clippy and Ruff put the place below the message.
+ABOVE_PLACE = _form(DIAGNOSTIC, "lint", r"(?!warning|note|help|info)[\w-]+[: ]", r"--> ")
+ANNOTATION = _form(FATAL + 2, "", _ANY)  # a line that the step itself marked as an error
+# This form is searched anywhere in a line, in small letters.
+CAUSE = _form(
+    FATAL,
+    "",
+    r"command not found|: not found$|no such file or dir|permission denied|no space left|out of memory"
+    r"|not accessible by|connection (?:refused|reset|timed out)|could not resolve |rate limit exceeded"
+    r"|segmentation fault|no module named |cannot find module |returned error: |bad gateway|service unavailable"
+    r"|is not recognized as |unbound variable|bad credentials|denied to |too ?many ?requests"
+    r"|timed out (?:after|waiting)",
+)
+
+_ALL = re.compile("|".join(f"(?P<f{index}>{form.line.pattern})" for index, form in enumerate(FORMS)))
+
+
+def find_form(line: str) -> Form | None:
+    found = _ALL.match(line)
+    return FORMS[int(found.lastgroup[1:])] if found and found.lastgroup else None

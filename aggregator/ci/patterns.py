@@ -1,0 +1,39 @@
+"""The operator's own patterns for CI logs: a TOML file with one table for each category."""
+
+import re
+import tomllib
+from typing import Annotated
+
+import msgspec
+
+
+class Pattern(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+    pattern: str  # a regular expression that is searched in each line of the failed step
+    category: str = ""  # by default the name of the table
+    confidence: Annotated[float, msgspec.Meta(ge=0, le=1)] = 0.9
+    advice: str = ""
+    fix: bool = True  # whether the failure may get a pull request
+
+
+def read_patterns(text: str) -> tuple[Pattern, ...]:
+    """Raises `ValueError` with the place and the reason."""
+    try:
+        tables = tomllib.loads(text.removeprefix("\ufeff"))
+    except tomllib.TOMLDecodeError as error:
+        raise ValueError(f"not valid TOML: {error}; put each pattern in 'single quotes'") from None
+    return tuple(read_pattern(name, table) for name, table in tables.items())
+
+
+def read_pattern(name: str, table: object) -> Pattern:
+    """Raises `ValueError`."""
+    try:
+        found = msgspec.convert(table, Pattern)
+        matches_all = re.search(found.pattern, "")
+    except msgspec.ValidationError as error:
+        keys = "pattern, and may have category, confidence (0 to 1), advice and fix"
+        raise ValueError(f"[{name}]: {error}; each table has {keys}") from None
+    except (re.error, OverflowError) as error:
+        raise ValueError(f"[{name}]: the pattern is not a regular expression: {error}") from None
+    if matches_all:
+        raise ValueError(f"[{name}]: the pattern matches an empty line; make it more specific")
+    return msgspec.structs.replace(found, category=found.category or name)

@@ -17,6 +17,7 @@ from starlette.applications import Starlette
 from aggregator.issues.due import Knowledge
 from aggregator.pulls.fixers import find_fix
 from node import sandbox
+from node.api import filers, remote_runs
 from node.api.commands import Commands
 from node.api.fleet_health import find_fleet_problems
 from node.api.metrics import Metrics
@@ -24,6 +25,7 @@ from node.api.queries import Queries, find_losses
 from node.api.schemas import Finding
 from node.api.server import control_application, serve
 from node.api.services import Services
+from node.api.settings import find_setting_problems, offer_repository
 from node.clock import Clock, LoopDelay, SystemClock
 from node.cluster.fleet_file import load_fleet
 from node.config import Config, ConfigError, Loaded, Places, SetupError, places
@@ -92,6 +94,7 @@ async def run(
         counts = await open_counts(store, identity.peer, window, config.bundle.lookback, clock)
         state = await open_state(store, identity.peer, clock)
         await state.publish_machine_name()
+        settings.follow_fleet(state.shared)
         known = Knowledge(counts.ledger, counts.history, state.shared)
         github = GitHubAccess(settings, clock)
         await github.find_token()
@@ -103,7 +106,13 @@ async def run(
             membership = Membership(paths.directory, identity, fleet)
             network = make_network(membership, keep_port(loaded, fleet.port), clock.now())
             cluster = Cluster(context, membership, network, counts, state, github)
-            others = OtherNodes(cluster.election.why_not, cluster.samples.read, TICK_DELAY, window)
+            others = OtherNodes(
+                cluster.election.why_not,
+                cluster.samples.read,
+                TICK_DELAY,
+                cluster.election.may_mark_due,
+                window,
+            )
         issues = IssueService(context, known, state, others, github, issue_key)
         ingest = IngestService(config, paths, store, counts, clock, issues.url_of)
         notifier = Notifier(context, known, window, cluster)
@@ -117,6 +126,9 @@ async def run(
             queries, Commands(services, partial(examine, services, paths)), metrics
         )
 
+        requested_runs = remote_runs.RemoteRuns(services)
+
+        state.on_commit(lambda _facts, _decisions: settings.follow_fleet(state.shared))
         issues.on_outcomes(notifier.on_outcomes)
         issues.on_outcomes(pulls.on_outcomes)
         state.on_commit(pulls.on_commit)
@@ -126,6 +138,9 @@ async def run(
             counts.on_samples(cluster.samples.add)
             state.on_commit(cluster.gossip.add_state)
             cluster.set_notifier(lambda: bool(notifier.targets))
+            cluster.direct.serve(filers.TOPIC, bytes, services.filers.answer)
+            cluster.direct.serve(remote_runs.TOPIC, str, requested_runs.answer)
+            await offer_repository(services)
 
         # The inner nursery stops first. So all accepted records are stored, and the other nodes hear of them.
         async with trio.open_nursery() as outer:
@@ -138,6 +153,7 @@ async def run(
                     await inner.start(cluster.handover.run)
                 inner.start_soon(loop.run)
                 inner.start_soon(issues.run)
+                inner.start_soon(requested_runs.run)
                 inner.start_soon(CommentService(context, known.shared, issues).run)
                 inner.start_soon(pulls.run)
                 await inner.start(notifier.run)
@@ -294,4 +310,5 @@ async def examine(
             addresses=[each for each in cluster.network.others if each.rpartition("/")[2] not in gone],
             clocks=cluster.clocks(),
         )
-    return await doctor.examine(doctor.make_case(services.issues.github, paths, offline, facts))
+    found = await doctor.examine(doctor.make_case(services.issues.github, paths, offline, facts))
+    return found + find_setting_problems(services)

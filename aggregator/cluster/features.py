@@ -11,6 +11,8 @@ FEATURES = {
     "kinds": "decisions that later releases add",
     "outages": "outages and jobs that fail every night",
     "triage": "commands in comments, stale bots, and releases from before a fix",
+    "settings": "the settings of the fleet",
+    "direct": "requests from other machines",
 }
 
 

@@ -49,6 +49,7 @@ class Presence(msgspec.Struct, frozen=True, tag="presence", kw_only=True):
     features: list[str] = []  # see `features.py`
     ahead: int = 0  # seconds by which `at` is ahead of the sender's clock, after that was set back
     twins: list[str] = []  # peer ids that several running nodes use
+    settings: Mapping[str, str] = {}  # its own values of settings that a fleet can share, in short
 
 
 Message = PageMessage | StateMessage | Presence

@@ -33,6 +33,11 @@ class Mute(TypedDict):
     until: str
 
 
+class SettingValue(TypedDict):
+    value: Any  # as in the configuration file; the node checks it
+    at: Annotated[int, msgspec.Meta(ge=0, lt=2**37)]  # Unix seconds
+
+
 def has_type(expected: Any) -> Callable[[Any], bool]:
     """A check for values of this type. A map may have further fields."""
 
@@ -72,6 +77,8 @@ KINDS = {
     "merge": Kind(2, has_type(bool)),
     # group: the outage that covers it
     "outage": Kind(1, has_type(Cover)),
+    # key, and for an entry of a table its quoted name: a setting of the whole fleet
+    "setting": Kind(None, has_type(SettingValue)),
     # These two are signed, and `cluster/replica.py` checks them when they arrive.
     "member": Kind(None, has_type(Any)),
     "ban": Kind(None, has_type(Any)),

@@ -4,7 +4,7 @@ import re
 import socket
 from pathlib import Path
 from typing import TypeVar
-from urllib.parse import quote, urlencode
+from urllib.parse import quote, unquote, urlencode
 
 import msgspec
 
@@ -21,6 +21,7 @@ from node.api.schemas import (
     ErrorPage,
     ErrorRow,
     Finding,
+    FleetSetting,
     IssueRow,
     Leading,
     Notified,
@@ -32,6 +33,7 @@ from node.api.schemas import (
     Rotate,
     Rotated,
     Ruled,
+    SettingChange,
     Stats,
     Status,
     Summary,
@@ -46,6 +48,7 @@ BUNDLE_SECONDS = 600.0  # the node talks to GitHub, which may ask for a pause
 DOCTOR_SECONDS = 120.0  # the node asks GitHub about each repository
 NOTIFY_SECONDS = 900.0  # the node may try several times
 ROTATE_SECONDS = 60.0  # the node waits for the members to confirm
+NOTE_HEADER = "aggregator-note"
 REMEDY = "start a node with `aggregator node`, or specify its socket with --socket"
 OTHER_USER = "run this as the user that runs the node, or as root"
 SEE_LOG = "read the node's log (service: journalctl -u error-aggregator), and restart the node if this continues"
@@ -80,6 +83,7 @@ class Client:
 
     def __init__(self, path: Path) -> None:
         self.socket = path
+        self.note = ""  # why an answer was not the filer's; it stays until the caller clears it
 
     def status(self) -> Status:
         return self._ask("GET", "status", Status)
@@ -105,10 +109,16 @@ class Client:
     def bundles(self) -> list[BundleRow]:
         return self._ask("GET", "bundles", list[BundleRow])
 
-    def bundle(self, *, dry_run: bool) -> Summary:
-        return self._ask(
-            "POST", "bundle?dry_run=1" if dry_run else "bundle", Summary, seconds=BUNDLE_SECONDS
-        )
+    def bundle(self, *, dry_run: bool, fleet: bool = False) -> Summary:
+        """`fleet`: other machines that create issues run, too."""
+        path = "bundle?dry_run=1" if dry_run else "bundle?fleet=1" if fleet else "bundle"
+        return self._ask("POST", path, Summary, seconds=BUNDLE_SECONDS)
+
+    def settings(self) -> list[FleetSetting]:
+        return self._ask("GET", "settings", list[FleetSetting])
+
+    def change_setting(self, change: SettingChange) -> list[FleetSetting]:
+        return self._ask("POST", "settings", list[FleetSetting], change)
 
     def issues(self) -> list[IssueRow]:
         return self._ask("GET", "issues", list[IssueRow])
@@ -191,6 +201,8 @@ class Client:
         length = re.search(rb"(?i)\ncontent-length: *(\d+)", head)
         if not status or (length and len(content) < int(length[1])):
             raise Silent(self.socket, "the node stopped in the middle of its answer", SEE_LOG)
+        if note := re.search(rf"(?i)\n{NOTE_HEADER}: *([^\r]*)", head.decode("latin-1")):
+            self.note = unquote(note[1])
         return int(status[1]), content
 
 

@@ -29,19 +29,23 @@ from aggregator.steps import Slowly
 from aggregator.text import rfc3339
 from node.api.error_index import ErrorIndex, UnknownNameError
 from node.api.queries import NoFleetError, summary_of
+from node.api.remote_runs import run_everywhere
 from node.api.schemas import (
     Ban,
     Banned,
     DecisionRequest,
     Finding,
+    FleetSetting,
     Panic,
     Reloaded,
     Rotate,
     Rotated,
     Ruled,
+    SettingChange,
     Summary,
 )
 from node.api.services import Services
+from node.api.settings import change_setting
 from node.clock import run_in_slices
 from node.config.live import needs_restart
 
@@ -177,9 +181,15 @@ class Commands:
         await self._services.state.decide_for_operator(action, "fleet", [("panic", "fleet", value)])
         return request
 
-    async def bundle(self) -> Summary:
-        """File what is due now. Raises `StoreError`."""
+    async def bundle(self, fleet: bool = False) -> Summary:
+        """File what is due now. `fleet`: ask the filers to do so, too. Raises `StoreError`."""
+        if fleet:
+            return await run_everywhere(self._services)
         return summary_of(await self._services.issues.bundle())
+
+    async def change_setting(self, change: SettingChange) -> list[FleetSetting]:
+        """Raises `ConfigError` and `StoreError`."""
+        return await change_setting(self._services, change)
 
     async def reload(self) -> Reloaded:
         """Read the settings and the token again. Raises `ConfigError`; then the old ones stay."""

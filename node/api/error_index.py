@@ -8,12 +8,9 @@ from collections.abc import Iterable
 
 from aggregator import limits
 from aggregator.counts.writer import OVERFLOW_NAME
-from aggregator.github import STOP
 from aggregator.issues import schedule
 from aggregator.issues.due import Policy, Verdict, filed_number, find_issue, judge
-from aggregator.issues.election import LASTING
 from aggregator.issues.orders import groups_of_issue, read_issue_name
-from aggregator.issues.task import Outcome
 from aggregator.reason import Reason
 from aggregator.state import FactKey, canonical, generation_of, is_stopped, issue_subject
 from aggregator.state.outages import all_outages, cover_of, outage_of
@@ -24,8 +21,6 @@ from node.config.live import issue_address
 
 SHORTEST = 4  # characters of a name that may stand for it
 SEE_NAMES = "`aggregator errors` lists the names in its first column"
-# obstacles that stop a whole run, and that a person can remove
-REMOVABLE = (LASTING & STOP) | {Reason.STOPPED, Reason.FILING_OFF, Reason.NO_TOKEN}
 
 
 class UnknownNameError(LookupError):
@@ -36,11 +31,11 @@ class ErrorIndex:
     def __init__(self, services: Services) -> None:
         self.known = services.known
         self._issues, self._context = services.issues, services.context
-        self._cluster = services.cluster
+        self._cluster, self._filers = services.cluster, services.filers
 
     @property
     def policy(self) -> Policy:
-        return self._context.settings.policy
+        return self._filers.policy
 
     def find(self, name: str) -> str:
         """The group of a signature, a group, their unambiguous beginning, or an issue. Raises `UnknownNameError`."""
@@ -156,10 +151,11 @@ class ErrorIndex:
         """The verdict, with the reason why the issue was not created or updated, or cannot be."""
         if verdict.state == "covered":
             return self._as_part_of_outage(group, verdict.repository)
-        if verdict.state == "due" and not self._context.settings.config.filing.is_on:
+        is_on = self._context.settings.config.filing.is_on or self._filers.is_remote(verdict.repository)
+        if verdict.state == "due" and not is_on:
             return verdict._replace(reason=Reason.FILING_OFF)
-        outcome = self._issues.outcomes.get((verdict.repository, group))
-        if outcome is None or self._is_outdated(outcome, verdict):
+        outcome = self._filers.outcome(verdict.repository, group)
+        if outcome is None or (verdict.state == "due" and outcome.number):  # refiled since that run
             reason = self._why_stuck(verdict.repository) if verdict.state == "due" else None
             return verdict._replace(state="waiting", reason=reason) if reason else verdict
         if verdict.state == "due" and outcome.state != "filed":
@@ -168,15 +164,6 @@ class ErrorIndex:
             state = "refused" if outcome.state == "refused" else "filed"
             return verdict._replace(state=state, reason=outcome.reason)
         return verdict
-
-    def _is_outdated(self, outcome: Outcome, verdict: Verdict) -> bool:
-        """Whether a person has refiled the error or removed its obstacle since the last run."""
-        if verdict.state == "due" and outcome.number:
-            return True
-        return outcome.reason in REMOVABLE and outcome.reason not in (
-            self._issues.why_not(outcome.repository),
-            self._issues.github.troubles.known.get(outcome.repository.lower()),
-        )
 
     def _why_stuck(self, repository: str) -> Reason | None:
         """Why no machine can create issues in this repository; None: one can."""

@@ -12,6 +12,7 @@ from aggregator.issues.due import (
     known_total,
 )
 from aggregator.issues.schedule import Waiting, canonical_names, in_turns, waiting
+from aggregator.issues.task import FilingSettings
 from aggregator.pulls.restraint import records
 from aggregator.state import Fact, FactKey
 from aggregator.state.lookups import first_name
@@ -28,6 +29,7 @@ from node.api.schemas import (
     Summary,
 )
 from node.clock import run_in_slices
+from node.config.live import settings_of
 from node.store import StoreError
 from node.store.store import read_audit_log
 
@@ -110,7 +112,7 @@ class IssueQueries(Reader):
             await self._issues.outages.cover_new_errors()
         due = await run_in_slices(self._find_due())
         groups = await run_in_slices(canonical_names(self._state, self._known.ledger.groups()))
-        now, caps = self._clock.now(), self._issues.filing_settings.caps
+        now, caps = self._clock.now(), self._filing_settings().caps
         planned: list[Planned] = []
         by_repository = Counter[str]()
         for key, verdict, total in due:
@@ -138,9 +140,13 @@ class IssueQueries(Reader):
             raise UnknownNameError(f"{name}: the node no longer has data for this error")
         return plan
 
+    def _filing_settings(self) -> FilingSettings:
+        own = self._issues.filing_settings
+        return settings_of(self._services.filers.config, own.node, own.login, own.marker_key)
+
     async def _plan(self, group: str, verdict: Verdict) -> Planned | None:
         """The text of an issue; None if no service of its repository is known any more."""
-        now, settings, policy = self._clock.now(), self._issues.filing_settings, self._errors.policy
+        now, settings, policy = self._clock.now(), self._filing_settings(), self._errors.policy
         since = verdict.since or now
         made = await run_in_slices(bundle(group, verdict.repository, since, self._known, policy))
         if made is None:

@@ -58,6 +58,14 @@ class Rotate(OldRotate, msgspec.Struct, frozen=True, kw_only=True):
     now: bool = False
 
 
+class SettingChange(msgspec.Struct, frozen=True):
+    """Change a setting of the whole fleet."""
+
+    key: str  # also an entry of a table, such as bundle.services.web
+    value: Any  # None removes it
+    offer: bool = False  # only if the fleet has no value yet
+
+
 # Errors and issues
 
 
@@ -262,6 +270,8 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
     calls: int = 0  # to GitHub
     reason: str = ""  # why nothing was filed, if all errors have the same reason
     planned: list[Planned] = []
+    asked: list[str] = []  # other machines whose runs are included
+    problems: list[str] = []  # why other machines did not run
 
 
 class Stats(msgspec.Struct, frozen=True, kw_only=True):
@@ -339,6 +349,8 @@ class Status(msgspec.Struct, frozen=True, kw_only=True):
     max_log_lines: int
     issue_labels: list[str]
     config_files: list[str] = []  # the node reads the first one that exists
+    online: int = 1  # machines, including this one
+    offline: int = 0  # machines that fell silent within a day, without a goodbye
 
 
 class Delivery(msgspec.Struct, frozen=True):
@@ -364,6 +376,23 @@ class Notified(msgspec.Struct, frozen=True, kw_only=True):
 # The fleet
 
 
+class FleetSetting(msgspec.Struct, frozen=True, kw_only=True):
+    key: str
+    value: Any
+    author: str  # the machine on which it was changed last
+    at: str
+    overridden_by: str  # the file or variable that overrides it on this machine
+
+
+class Difference(msgspec.Struct, frozen=True, order=True):
+    """A setting in which a machine differs. Values are JSON, and long ones are cut."""
+
+    key: str
+    value: str
+    expected: str
+    filer: str  # the machine that has the expected value; empty: it is the fleet's
+
+
 class PeerRow(msgspec.Struct, frozen=True, kw_only=True):
     """One node of the fleet, as this node sees it."""
 
@@ -386,6 +415,7 @@ class PeerRow(msgspec.Struct, frozen=True, kw_only=True):
     former: bool = False  # absent for more than a day
     features: list[str] = []
     outdated: bool = False  # it lacks a feature of this node
+    settings: list[Difference] = []  # known while it is online
 
 
 class Runner(OldRunner, msgspec.Struct, frozen=True, kw_only=True):

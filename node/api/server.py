@@ -9,6 +9,7 @@ import socket
 from collections.abc import Awaitable, Callable
 from contextlib import aclosing
 from typing import Any, TypeVar, cast
+from urllib.parse import quote
 
 import msgspec
 import structlog
@@ -24,11 +25,12 @@ from starlette.types import Receive, Scope, Send
 
 from aggregator.steps import Slowly
 from aggregator.text import UNREADABLE, brief
+from node.api.client import NOTE_HEADER
 from node.api.commands import BadRequestError, Commands
 from node.api.error_index import UnknownNameError
 from node.api.metrics import CONTENT_TYPE, Metrics
 from node.api.queries import NoFleetError, Queries
-from node.api.schemas import Ban, DecisionRequest, ErrorFilter, Panic, Rotate
+from node.api.schemas import Ban, DecisionRequest, ErrorFilter, Panic, Rotate, SettingChange
 from node.api.search import BadFilterError
 from node.clock import run_in_slices
 from node.config import SetupError
@@ -38,6 +40,15 @@ BODY_BYTES = 64 * 1024  # of a request; a decision is far smaller
 GRACE = 2.0  # seconds that open requests get at the end
 PART = 100  # rows of a list that are encoded and sent at once
 BACKLOG = 512  # connections that wait to be accepted
+ABOUT_ERRORS = (
+    "status",
+    "errors",
+    "search",
+    "bundles",
+    "issues",
+    "stats",
+    "decisions",
+)  # get the filer's answer
 
 Handler = Callable[[Request], Awaitable[object]]
 Serve = Callable[..., Awaitable[None]]  # hypercorn's own type leaves parts unknown
@@ -64,7 +75,19 @@ async def serve(
 
 def control_application(queries: Queries, commands: Commands, metrics: Metrics) -> Starlette:
     async def bundle(request: Request) -> object:
-        return await (queries.dry_run() if request.query_params.get("dry_run") else commands.bundle())
+        if request.query_params.get("dry_run"):
+            return await as_filer(lambda _: queries.dry_run())(request)
+        return await commands.bundle(bool(request.query_params.get("fleet")))
+
+    def as_filer(run: Handler) -> Handler:
+        async def handler(request: Request) -> object:
+            note = await queries.consult_filers()
+            response = await _respond(await run(request))
+            if note:
+                response.headers[NOTE_HEADER] = quote(note, safe=" ,:;'")
+            return response
+
+        return handler
 
     async def notify(_request: Request) -> object:
         await commands.test_notifications()
@@ -89,6 +112,8 @@ def control_application(queries: Queries, commands: Commands, metrics: Metrics) 
         ("GET", "notify"): lambda _: queries.notifications(),
         ("GET", "peers"): lambda _: queries.peers(),
         ("GET", "leader"): lambda _: queries.leader(),
+        ("GET", "settings"): lambda _: queries.settings(),
+        ("POST", "settings"): _with_body(SettingChange, commands.change_setting),
         ("POST", "bundle"): bundle,
         ("POST", "notify"): notify,
         ("POST", "decisions"): _with_body(DecisionRequest, commands.decide),
@@ -99,7 +124,11 @@ def control_application(queries: Queries, commands: Commands, metrics: Metrics) 
     }
     routes = [
         # the name of an issue may have slashes
-        Route(f"/v1/{path}".replace("{name}", "{name:path}"), _endpoint(run), methods=[method])
+        Route(
+            f"/v1/{path}".replace("{name}", "{name:path}"),
+            _endpoint(as_filer(run) if path.startswith(ABOUT_ERRORS) else run),
+            methods=[method],
+        )
         for (method, path), run in handlers.items()
     ]
     return Starlette(routes=[*routes, Route("/metrics", _endpoint(exposition))])
@@ -125,10 +154,7 @@ def _with_body(body: type[T], run: Callable[[T], Awaitable[object]]) -> Handler:
 def _endpoint(run: Handler) -> Callable[[Request], Awaitable[Response]]:
     async def endpoint(request: Request) -> Response:
         try:
-            answer = await run(request)
-            if isinstance(answer, list):
-                return ListResponse(await run_in_slices(_encode(cast("list[object]", answer))))
-            return answer if isinstance(answer, Response) else _json(answer)
+            return await _respond(await run(request))
         except UnknownNameError as error:
             status, text = 404, brief(error)
         except (BadFilterError, BadRequestError, NoFleetError, *UNREADABLE) as error:
@@ -147,6 +173,12 @@ def _endpoint(run: Handler) -> Callable[[Request], Awaitable[Response]]:
         return _json({"error": text}, status)
 
     return endpoint
+
+
+async def _respond(answer: object) -> Response:
+    if isinstance(answer, list):
+        return ListResponse(await run_in_slices(_encode(cast("list[object]", answer))))
+    return answer if isinstance(answer, Response) else _json(answer)
 
 
 class ListResponse(Response):

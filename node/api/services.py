@@ -1,9 +1,11 @@
 """The services of the running node that the API reads and commands."""
 
 from dataclasses import dataclass
+from functools import cached_property
 from typing import TYPE_CHECKING
 
 from aggregator.issues.due import Knowledge
+from node.api.filers import Filers
 from node.clock import LoopDelay
 from node.context import Context
 from node.store.state import StateStore
@@ -29,3 +31,7 @@ class Services:
     notifier: "Notifier"
     loop: LoopDelay
     sentry: "SentryReceiver | None" = None  # None in tests
+
+    @cached_property
+    def filers(self) -> Filers:
+        return Filers(self.context, self.issues, self.cluster)

@@ -1,13 +1,17 @@
 """Queries about the node and its fleet: status, machines, filers and notifications."""
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from shlex import quote
 from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
 
 from aggregator import __version__
 from aggregator.counts.history import DAY
 from aggregator.counts.writer import OVERFLOW_NAME
+from aggregator.issues.due import Verdict
+from aggregator.pulls.restraint import records, why_off, why_rest
 from aggregator.reason import Reason
 from aggregator.redact import redact_command
 from aggregator.state import is_stopped
@@ -19,6 +23,7 @@ from node.api.schemas import (
     Delivery,
     Filing,
     Finding,
+    FleetSetting,
     Leading,
     Notified,
     PeerRow,
@@ -27,6 +32,7 @@ from node.api.schemas import (
     Summary,
     TokenStatus,
 )
+from node.api.settings import find_differences, find_setting_problems, list_settings
 from node.clock import run_in_slices
 from node.identity import COPIED, remedy_for_copy
 from node.upgrade.fields import with_old_keys
@@ -86,6 +92,7 @@ class StatusQueries(Reader):
         due = await run_in_slices(self._errors.due())
         remedy, sentry = remedy_for_copy(self._store.path.parent), self._services.sentry
         problems = find_fleet_problems(cluster, self._clock) if cluster else []
+        problems += find_setting_problems(self._services)
         return Status(
             node=node,
             machines={peer: self._machine(peer) for peer in (node, *neighbours, *leaders.values())},
@@ -113,6 +120,8 @@ class StatusQueries(Reader):
                 *([cluster.network.trouble] if cluster and cluster.network.trouble else []),
                 *(f"{each.found}. To fix it: {each.mend}" for each in problems),
                 *self._warn_of_overflow(),
+                *self._warn_of_limits(verdict for _, verdict in due),
+                *self._warn_of_fixers(),
             ],
             gossip=with_old_keys(cluster.statistics()) if cluster else {},
             filing=Filing(
@@ -132,7 +141,37 @@ class StatusQueries(Reader):
             max_log_lines=config.client.max_log_lines,
             issue_labels=list(config.filing.labels),
             config_files=[str(each) for each in self._settings.loaded.places],
+            online=len(cluster.replica.peers.here(self._clock.elapsed())) + 1 if cluster else 1,
+            offline=len(cluster.attendance.offline()) if cluster else 0,
         )
+
+    async def consult_filers(self) -> str:
+        """Call this before a query about errors. Returns a note if the answer is not the filer's."""
+        return await self._services.filers.consult()
+
+    async def settings(self) -> list[FleetSetting]:
+        return await list_settings(self._services)
+
+    def _warn_of_limits(self, due: Iterable[Verdict]) -> list[str]:
+        held, filing = Counter(each.reason for each in due), self._services.filers.config.filing
+        warnings: list[str] = []
+        if count := held[Reason.CAP_REACHED]:
+            warnings.append(
+                f"the limit on new issues ({filing.issues_per_hour:,} an hour, {filing.issues_per_day:,} a day) "
+                f"holds back {plural(count, 'error')}. "
+                "To fix it: wait, or raise filing.issues_per_hour or filing.issues_per_day"
+            )
+        if count := held[Reason.RATE_LIMITED]:
+            warnings.append(f"GitHub's rate limit holds back {plural(count, 'error')}")
+        return warnings
+
+    def _warn_of_fixers(self) -> list[str]:
+        fixers = sorted({each.fixer for each in records(self._state).values()} - {""})
+        causes = (
+            why_off(each, self._state) or why_rest(each, self._state, self._clock.now())
+            for each in fixers
+        )
+        return [f"a fixer has stopped: {cause}" for cause in causes if cause]
 
     def _warn_of_overflow(self) -> list[str]:
         """A warning if errors found no room in the last hour, because nobody can see which ones they were."""
@@ -161,7 +200,9 @@ class StatusQueries(Reader):
         """All nodes of the fleet, this one first. Raises `NoFleetError`."""
         if self._cluster is None:
             raise NoFleetError
-        return MemberList(self._cluster, self._clock).peers()
+        differences = find_differences(self._services)
+        rows = MemberList(self._cluster, self._clock).peers()
+        return [replace(row, settings=differences.get(row.peer, [])) for row in rows]
 
     async def leader(self) -> list[Leading]:
         """The node that files, for each repository."""

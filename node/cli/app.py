@@ -329,6 +329,10 @@ def add_operation(verbs: Verbs) -> None:
     verb = verbs.add("set", "settings.set_setting", "change one setting, and reload the running node")
     verb.text("key", "such as filing.issues, or bundle.services.web", metavar="KEY")
     verb.text("value", "lists as a,b,c; tables as a=1,b=2", metavar="VALUE")
+    verb.flag("--fleet", "change it for all machines")
+    verb = verbs.add("unset", "settings.unset_setting", "remove one setting from the file")
+    verb.text("key", "such as bundle.threshold, or bundle.services.web", metavar="KEY")
+    verb.flag("--fleet", "remove the fleet's value instead")
     verbs.add(
         "check", "settings.check_settings", "check the configuration file and environment variables"
     )

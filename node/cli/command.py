@@ -5,6 +5,7 @@
 
 import os
 import sys
+import textwrap
 import time
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
@@ -84,8 +85,11 @@ def execute(
             if sys.stdout.isatty():
                 print(CLEAR_SCREEN, end="")
             print_answer(verb(cli, **options), as_json)
+            print_note(cli)
             time.sleep(WATCH_SECONDS)
-        return print_answer(verb(cli, **options), as_json)
+        code = print_answer(verb(cli, **options), as_json)
+        print_note(cli)
+        return code
     except Unreachable as error:
         return complain(error, UNREACHABLE)
     except Usage as error:
@@ -123,6 +127,13 @@ def print_answer(answer: Answer | Iterator[Answer] | int, as_json: bool) -> int:
         print(text, flush=True)
         code = max(code, each.code)
     return code
+
+
+def print_note(cli: Cli) -> None:
+    """Say on standard error if the answer was not the filer's."""
+    if "node" in vars(cli) and cli.node.note:  # only if the verb asked the node
+        print(textwrap.fill(escape_controls(cli.node.note), 80, break_on_hyphens=False), file=sys.stderr)
+        cli.node.note = ""
 
 
 def format_json(value: Any, indent: int = 2) -> str:

@@ -37,7 +37,8 @@ def node(cli: Cli) -> int:
 def bundle(cli: Cli, now: bool = False, dry_run: bool = False) -> Answer:
     if now == dry_run:
         raise Usage("give either --now or --dry-run")
-    return Answer(cli.node.bundle(dry_run=dry_run), summary_text)
+    summary = cli.node.bundle(dry_run=dry_run, fleet=True)
+    return Answer(summary, summary_text, PROBLEM if summary.problems else DONE)
 
 
 def summary_text(summary: Summary) -> str:
@@ -51,6 +52,9 @@ def summary_text(summary: Summary) -> str:
         )
     if summary.reason and (summary.waiting or summary.refused):
         lines.append(f"no issue was created: {why(summary.reason)}")
+    if summary.asked:
+        lines.append(f"The issues are created by {safe(summary.asked)}.")
+    lines += map(safe, summary.problems)
     return "\n\n".join(["\n".join(lines), *map(planned_text, summary.planned)])
 
 

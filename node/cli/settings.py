@@ -1,4 +1,4 @@
-"""Verbs that show and change the configuration: config show, get, set and check; enable, disable and resume.
+"""Verbs that show and change the configuration: config show, get, set, unset and check; enable, disable and resume.
 
 A running node may read another file than this command finds, because it was started with `--config` or as another user.
 So a change first asks the node which file it reads. If that is another one, and no file was named, nothing is written.
@@ -14,10 +14,20 @@ from typing import Any
 import msgspec
 
 from node.api.client import Refused, Silent, Unreachable
+from node.api.schemas import FleetSetting
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage, become_owner
-from node.cli.tables import literal, table
-from node.config import SETTINGS, ConfigError, Setting, value_of
-from node.config.edit import check, set_values
+from node.cli.fleet_settings import (
+    REPOSITORY,
+    change_fleet,
+    in_force,
+    is_in_fleet,
+    offer_repository,
+    read_fleet,
+)
+from node.cli.tables import literal, safe, table
+from node.config import SETTINGS, ConfigError, Loaded, Setting, value_of
+from node.config.edit import check, find_place, set_values
+from node.config.fleet import SHARED
 from node.config.load import SYSTEM_FILE, display, find_entry, show, standard_files, warn_of_unit
 from node.config.schema import SENTRY_ADDRESS
 from node.upgrade.settings import explain_retired
@@ -30,6 +40,11 @@ NOT_STORED = (
     "ways: `gh auth login` as the node's user; GITHUB_TOKEN in the node's environment; or, under systemd, "
     "LoadCredential=github-token:/path/to/file (mode 0600)"
 )
+NO_TOKEN = (
+    "the node has no GitHub token, so this machine creates no issues. Run `gh auth login` as the node's "  # noqa: S105  # a text about tokens
+    "user, then `aggregator reload`. For other ways: aggregator doctor"
+)
+FLEET_UNKNOWN = "The node does not answer, so this list lacks the settings of the fleet."
 NEXT_RUN = "To create the first issues without waiting: aggregator bundle --now"
 NO_REPOSITORY = "no repository is configured yet: aggregator enable --github-repo owner/repository"
 
@@ -37,8 +52,9 @@ NO_REPOSITORY = "no repository is configured yet: aggregator enable --github-rep
 class Entry(msgspec.Struct, frozen=True):
     key: str
     value: Any
-    source: str  # default, the file, or a variable of the environment
+    source: str  # default, fleet, the file, or a variable of the environment
     effect: str
+    fleet: FleetSetting | None = None  # the fleet's value with author and date, even if it is overridden
 
 
 class Checked(msgspec.Struct, frozen=True):
@@ -58,14 +74,23 @@ class Changed(msgspec.Struct, frozen=True):
 
 
 def show_settings(cli: Cli) -> Answer:
-    entries = [entry_of(cli, setting) for setting in SETTINGS.values()]
+    fleet = read_fleet(cli)
+    loaded = in_force(cli, fleet)
+    entries = [entry_of(loaded, fleet, setting) for setting in SETTINGS.values()]
     rows = [(each.key, os.path.basename(each.source), literal(each.value)) for each in entries]
-    return Answer(entries, table(("SETTING", "SOURCE", "VALUE"), rows, ""))
+    parts = [table(("SETTING", "SOURCE", "VALUE"), rows, "")]
+    if fleet:
+        shared = [(each.key, each.author, each.at, literal(each.value)) for each in fleet.values()]
+        parts.append(table(("FLEET SETTING", "SET ON", "DATE", "VALUE"), shared, ""))
+    elif fleet is None and is_in_fleet(cli):
+        parts.append(FLEET_UNKNOWN)
+    return Answer(entries, "\n\n".join(parts))
 
 
-def entry_of(cli: Cli, setting: Setting) -> Entry:
-    value = display(setting, value_of(cli.loaded.config, setting.key))
-    return Entry(setting.key, value, cli.loaded.sources[setting.key], setting.effect)
+def entry_of(loaded: Loaded, fleet: Mapping[str, FleetSetting] | None, setting: Setting) -> Entry:
+    key = setting.key
+    value = display(setting, value_of(loaded.config, key))
+    return Entry(key, value, loaded.sources[key], setting.effect, (fleet or {}).get(key))
 
 
 def get_setting(cli: Cli, key: str) -> Answer:
@@ -73,7 +98,8 @@ def get_setting(cli: Cli, key: str) -> Answer:
         setting, name = find_entry(key)
     except ConfigError as error:
         raise Usage(str(error)) from None
-    entry = entry_of(cli, setting)
+    fleet = read_fleet(cli) if setting.key in SHARED else None
+    entry = entry_of(in_force(cli, fleet), fleet, setting)
     if name:
         if name not in entry.value:
             raise Usage(
@@ -83,12 +109,28 @@ def get_setting(cli: Cli, key: str) -> Answer:
     return Answer(entry, literal(entry.value))
 
 
-def set_setting(cli: Cli, key: str, value: str) -> Answer:
+def set_setting(cli: Cli, key: str, value: str, fleet: bool = False) -> Answer:
+    if fleet:
+        return change_fleet(cli, key, value)
     cli = cli.for_writing()
     if retired := show(explain_retired(key)):  # a script that sets up a machine must go on
         unchanged = Changed(str(target(cli)), {}, "not reloaded, because nothing changed", [retired])
         return Answer(unchanged, f"warning: {retired}\nNothing was changed.")
-    return change(cli, {key: value})
+    answer = change(cli, {key: value})
+    whole = find_entry(key)[0]
+    shared = (read_fleet(cli) or {}).get(whole.key) if whole.key in SHARED else None
+    if shared and answer.value.node == RELOADED:
+        theirs = f"the fleet's value ({safe(literal(shared.value))})"
+        answer.value.warnings.append(
+            f"this overrides {theirs} on this machine. To change all machines, use --fleet"
+            if shared.overridden_by
+            else f"a default in the file does not override {theirs}. Use --fleet, or set {whole.variable}"
+        )
+    return answer
+
+
+def unset_setting(cli: Cli, key: str, fleet: bool = False) -> Answer:
+    return change_fleet(cli, key, None) if fleet else change(cli.for_writing(), {key: None})
 
 
 def check_settings(cli: Cli) -> Answer:
@@ -111,7 +153,7 @@ def enable(cli: Cli, github_repo: str = "", github_token: str = "", sentry: bool
                 "--sentry cannot be combined with GitHub options: run `aggregator enable` once for each"
             )
         return enable_sentry(cli)
-    filing, github = cli.loaded.config.filing, cli.loaded.config.github
+    filing, github = cli.loaded.config.filing, in_force(cli, read_fleet(cli)).config.github
     values: dict[str, object] = {}
     if filing.paused:
         values["filing.paused"] = False
@@ -123,9 +165,31 @@ def enable(cli: Cli, github_repo: str = "", github_token: str = "", sentry: bool
     if not (github_repo or github.repository or github.routes):
         warnings.append(NO_REPOSITORY)
     answer = change(cli, values, warnings)
-    if answer.value.node != RELOADED or answer.value.warnings:
+    changed: Changed = answer.value
+    if answer.code != DONE:
         return answer
-    return Answer(answer.value, f"{changed_text(answer.value)}\n{NEXT_RUN}")
+    if not github_token and not has_token(cli):
+        changed.warnings.append(NO_TOKEN)
+    lines: list[str] = []
+    if github_repo and (shared := offer_repository(cli, changed.values[REPOSITORY])):
+        if shared.lower() == changed.values[REPOSITORY].lower():
+            lines.append("The whole fleet uses this repository.")
+        else:
+            changed.warnings.append(
+                f"the fleet uses {shared}. To change that: "
+                f"aggregator config set --fleet {REPOSITORY} {changed.values[REPOSITORY]}"
+            )
+    if changed.node == RELOADED and not changed.warnings:
+        lines.append(NEXT_RUN)
+    return Answer(changed, "\n".join([changed_text(changed), *lines]))
+
+
+def has_token(cli: Cli) -> bool:
+    """False only if the running node has none. A node that starts later may have another environment."""
+    try:
+        return cli.node.status().github_token.present
+    except (Unreachable, Refused):
+        return True
 
 
 def enable_sentry(cli: Cli) -> Answer:
@@ -185,13 +249,16 @@ def target(cli: Cli) -> Path:
 
 
 def change(cli: Cli, values: Mapping[str, object], warnings: Sequence[str] = ()) -> Answer:
-    """Write settings by key into the file, and let a running node read them.
+    """Write settings by key into the file, and let a running node read them. None removes a setting.
 
     Raises `Usage` if a value is not valid, and `Problem` if no file was named and the node reads another one. In both
     cases nothing is written.
     """
     try:
-        checked = {key: check(key, value) for key, value in values.items()}
+        checked = {
+            key: (*find_place(key), None) if value is None else check(key, value)
+            for key, value in values.items()
+        }
     except ConfigError as error:
         raise Usage(str(error)) from None
     path = target(cli)
@@ -242,7 +309,10 @@ def reload_node(cli: Cli) -> str:
 
 
 def changed_text(changed: Changed) -> str:
-    lines = [f"{key} = {literal(value)}" for key, value in changed.values.items()]
+    lines = [
+        f"{key} is not set in the file now" if value is None else f"{key} = {literal(value)}"
+        for key, value in changed.values.items()
+    ]
     verb = "is" if changed.node == NOT_RUNNING else "was"
     lines += [f"Saved in {changed.path}", f"The node {verb} {changed.node}."]
     lines += [f"warning: {warning}" for warning in changed.warnings]

@@ -19,7 +19,7 @@ from aggregator.cluster.presence import FirstSync, pulse_of
 from aggregator.cluster.replica import LocalNode, Replica
 from aggregator.issues.election import ranked
 from aggregator.reason import Reason
-from node.cluster import key_rotation, samples, sync
+from node.cluster import direct, key_rotation, samples, sync
 from node.cluster.attendance import Attendance
 from node.cluster.fleet_file import KEY_NAME, FleetFile
 from node.cluster.gossip import Gossip, Intake
@@ -78,7 +78,7 @@ class Election:
         self._replica = replica
         self._first_sync = first_sync
         self._eligibility = eligibility
-        self._clock, self._store = context.clock, context.store
+        self._clock, self._store, self._settings = context.clock, context.store, context.settings
 
     def is_synced(self) -> bool:
         """Whether this node knows enough of the fleet to file."""
@@ -112,6 +112,35 @@ class Election:
             return Reason.NOT_ELECTED
         return reason
 
+    def find_filers(self) -> dict[str, str]:
+        """Peer ids by repository in lower case."""
+        names = {name.lower() for name in (*self.candidates(), *self.find_last_filers())}
+        return {name: order[0] for name in sorted(names) if (order := self.rank_candidates(name).order)}
+
+    def find_last_filers(self) -> dict[str, str]:
+        """The first of the other candidates of each repository, including those that are not online."""
+        candidates: dict[str, list[str]] = {}
+        for peer, seen in self._replica.peers.seen.items():
+            for name in seen.presence.candidate:
+                candidates.setdefault(name.lower(), []).append(peer)
+        return {name: ranked(name, peers)[0] for name, peers in candidates.items()}
+
+    def may_mark_due(self, repository: str) -> bool:
+        """A due error binds the filer. So a node with other thresholds or routes leaves that decision to it."""
+        order = self.rank_candidates(repository).order
+        if not order and not self._settings.config.filing.is_on:
+            order = [self.find_last_filers().get(repository.lower(), "")]
+        filer = self._replica.peers.seen.get(order[0]) if order else None
+        if filer is None:
+            return True
+        if "settings" not in filer.presence.features:
+            return not self._settings.fleet
+        theirs, own = (
+            self._settings.summaries(filer.presence.settings),
+            self._settings.summaries(self._settings.own),
+        )
+        return all(theirs[key] == own[key] for key in own if key.startswith(("bundle.", "github.")))
+
 
 class Cluster:
     """Make it, subscribe it to the commits of `counts` and `state`, then `await nursery.start(cluster.run)`."""
@@ -132,7 +161,7 @@ class Cluster:
         self.network = network
         self.is_running = False
         self._clock = clock
-        self._counts = counts
+        self._counts, self._settings = counts, context.settings
         self._notifies: Callable[[], bool] = lambda: False
         node = LocalNode(counts.origin, file.length, identity.sign)
         self.replica = Replica(node, file.roster(), counts.ledger, state.shared, pulse)
@@ -145,8 +174,16 @@ class Cluster:
         self.samples = SampleExchange(context.store, network, self._neighbours_by_age)
         self.attendance = Attendance(context, self.replica, network, state)
         self.handover = Handover(context, self.replica, self.sync, self.samples)
+        self.direct = direct.Direct(
+            identity.peer, network, lambda: list(filter(self.answers_directly, self.neighbours()))
+        )
         self.election = Election(self.replica, self.first_sync, context, eligibility)
         self.rotation = KeyRotation(directory, file, self.replica, self.handshake, network, clock)
+
+    def answers_directly(self, peer: str) -> bool:
+        """Whether the version of another node knows direct requests."""
+        seen = self.replica.peers.seen.get(peer)
+        return seen is not None and "direct" in seen.presence.features
 
     def set_notifier(self, has_targets: Callable[[], bool]) -> None:
         """`has_targets` says whether this node sends notifications now. The other nodes must know it."""
@@ -159,6 +196,7 @@ class Cluster:
         self.network.handle(HANDSHAKE, self.handshake.handle)
         self.network.handle(sync.PROTOCOL, self._for_members(self.sync.handle))
         self.network.handle(key_rotation.PROTOCOL, self._for_members(self.rotation.handle))
+        self.network.handle(direct.PROTOCOL, self._for_members(self.direct.handle))
         self.network.handle(samples.PROTOCOL, self._for_members(self.samples.handle))
         async with trio.open_nursery() as outer:
             network_scope = await outer.start(self._run_network)
@@ -232,6 +270,7 @@ class Cluster:
             notifies=self._notifies(),
             network_key=self.rotation.keys[0].generation,
             features=list(FEATURES),
+            settings=self._settings.own,
             twins=self.replica.peers.twins.find(self._clock.elapsed())[:TWINS],
         )
 

@@ -15,13 +15,14 @@ import textwrap
 import tomllib
 from collections.abc import Generator, Iterable, Mapping, MutableMapping
 from pathlib import Path
-from typing import Any, cast
+from typing import Any, cast, get_args
 
 import msgspec
 import tomlkit
 
 from node.config.load import ConfigError, convert, find_entry, parse, read_text, read_toml
 from node.config.schema import SECTIONS, SETTINGS, Setting
+from node.config.typed import clean_value
 from node.config.values import to_toml
 
 
@@ -36,9 +37,17 @@ def check(key: str, value: object) -> tuple[Setting, str, Any]:
     return setting, "", to_toml(convert(setting, value))
 
 
+def find_place(key: str) -> tuple[Setting, str]:
+    """The setting, and the entry of its table in the spelling that `check` gives it. Raises `ConfigError`."""
+    setting, entry = find_entry(key)
+    return setting, entry and str(clean_value(get_args(setting.type.__origin__)[0], entry))
+
+
 def set_values(path: Path, values: Mapping[str, object]) -> None:
-    """Write settings by key, all or none. Raises `ConfigError`."""
-    changes = [check(key, value) for key, value in values.items()]
+    """Write settings by key, all or none. None removes a setting. Raises `ConfigError`."""
+    changes = [
+        (*find_place(key), None) if value is None else check(key, value) for key, value in values.items()
+    ]
     if values.get("notify.webhook") and path.exists() and path.stat().st_mode & stat.S_IROTH:
         raise ConfigError(
             f"{path}: other users can read this file, and notify.webhook is a secret. "
@@ -63,6 +72,10 @@ def set_values(path: Path, values: Mapping[str, object]) -> None:
 def put(changes: Iterable[tuple[Setting, str, Any]], document: MutableMapping[str, Any]) -> None:
     """Change settings, or entries of their tables, in the content of a file."""
     for setting, entry, value in changes:
+        if value is None:
+            table = document.get(setting.section, {})
+            (table.get(setting.name, {}) if entry else table).pop(entry or setting.name, None)
+            continue
         table = document.setdefault(setting.section, {})
         if not entry:
             table[setting.name] = value
@@ -77,9 +90,18 @@ def put(changes: Iterable[tuple[Setting, str, Any]], document: MutableMapping[st
 def is_toml_of(text: str, wanted: Mapping[str, Any]) -> bool:
     """Whether `text` has this content. tomlkit misplaces some tables beside keys with dots."""
     try:
-        return tomllib.loads(text) == wanted
+        return _without_empty(tomllib.loads(text)) == _without_empty(wanted)
     except tomllib.TOMLDecodeError:
         return False
+
+
+def _without_empty(table: Mapping[str, Any]) -> dict[str, Any]:
+    """A table without a heading of its own disappears with its last key."""
+    inner = {
+        name: _without_empty(cast("Mapping[str, Any]", each)) if isinstance(each, Mapping) else each
+        for name, each in table.items()
+    }
+    return {name: each for name, each in inner.items() if each != {}}
 
 
 @contextlib.contextmanager

@@ -1,10 +1,14 @@
 """The settings of a running node, which a reload changes, in the types that `aggregator` uses."""
 
 from collections.abc import Mapping
+from typing import Any
 
 from aggregator.counts.tally import counted_name
 from aggregator.issues.due import Policy
 from aggregator.issues.task import Caps, FilingSettings
+from aggregator.state import SharedState
+from aggregator.state.settings import FleetValue, fleet_values
+from node.config.fleet import SHARED, check_values, combine, is_own, summarise
 from node.config.load import Loaded, load
 from node.config.schema import SETTINGS, Config, value_of
 
@@ -71,6 +75,8 @@ class LiveSettings:
 
     def __init__(self, loaded: Loaded, environment: Mapping[str, str]) -> None:
         self.environment = environment
+        self.fleet: Mapping[str, Any] = {}  # the fleet's values by key
+        self._followed: tuple[FleetValue, ...] = ()
         self._at_start = loaded.config
         self._replace(loaded)
 
@@ -85,12 +91,30 @@ class LiveSettings:
         """
         new = load(self.loaded.path, self.environment)
         in_use = {key: self._at_start if needs_restart(key) else self.config for key in SETTINGS}
-        changed = [key for key in SETTINGS if value_of(new.config, key) != value_of(in_use[key], key)]
         self._replace(new)
-        return changed
+        return [key for key in SETTINGS if value_of(self.config, key) != value_of(in_use[key], key)]
 
-    def _replace(self, loaded: Loaded) -> None:
-        self.loaded = loaded
+    def follow_fleet(self, shared: SharedState) -> None:
+        """Take over the fleet's settings. This is cheap if they have not changed."""
+        values = fleet_values(shared)
+        if values is not self._followed:
+            self._followed, self.fleet = values, check_values(values)
+            self._replace(self.local)
+
+    def summaries(self, own: Mapping[str, str]) -> dict[str, str]:
+        """All shared settings in short, on a machine whose presence names these own values."""
+        return {
+            key: own.get(key) or summarise(key, self.fleet.get(key, SETTINGS[key].default))
+            for key in SHARED
+        }
+
+    def _replace(self, local: Loaded) -> None:
+        self.local = local  # without the fleet's values
+        self.loaded = loaded = combine(local, self.fleet)
+        # the shared settings that this machine chose itself, for its presence
+        self.own = {
+            key: summarise(key, value_of(local.config, key)) for key in SHARED if is_own(local, key)
+        }
         self.policy = policy_of(loaded.config)  # made once, because each record needs it
         self.repositories = repositories_of(loaded.config)
 

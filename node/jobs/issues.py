@@ -14,7 +14,7 @@ import contextlib
 from collections import Counter, defaultdict
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from functools import partial
+from functools import cache, partial
 from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
@@ -64,6 +64,7 @@ class OtherNodes(NamedTuple):
     why_not: Callable[[str], Reason | None] = lambda _: None
     read_sample: SampleReader = read_no_sample
     delay: float = 0.0  # seconds after a tick until all nodes know what was counted before it
+    may_mark_due: Callable[[str], bool] = lambda _: True  # errors of a repository
     window: int = 0  # seconds; 0: as in the settings
 
 
@@ -172,8 +173,10 @@ class IssueService:
             )
             try:
                 await self.outages.cover_new_errors()  # those that arrived during the review
+                may_mark_due = cache(self._others.may_mark_due)
                 for key, fact in await run_in_slices(self._schedule.newly_due(tick)):
-                    await self._state.put_fact(key, fact)
+                    if may_mark_due(key.repository):
+                        await self._state.put_fact(key, fact)
                 self._schedule.on_committed(tick)
                 if ended := await run_in_slices(end_mutes(self._known, tick.policy)):
                     await self._state.merge([], ended)

@@ -71,6 +71,8 @@ STATUS_KEYS = {
     ),
     *("configured", "repository", "github_token", "auto_create_issues", "max_log_lines", "issue_labels"),
     "config_files",
+    "online",
+    "offline",
 }
 COMMON = {"help", "config", "socket", "as_json", "watch"}  # options that no function receives
 READING = ("status", "errors", "bundles", "issues", "stats")

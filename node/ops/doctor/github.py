@@ -3,6 +3,7 @@
 from aggregator.github import Failure
 from aggregator.reason import Reason
 from node.api.schemas import Finding
+from node.config.fleet import FLEET
 from node.config.live import policy_of
 from node.github.access import GitHub
 from node.github.errors import LIMIT_WAIT
@@ -26,7 +27,11 @@ async def check_token(case: Case) -> Finding:
     if case.token_trouble:
         return problem("token", case.token_trouble, LOG_IN)
     if not case.token:
-        if case.config.filing.is_on or case.config.github.repositories:
+        is_shared = FLEET in (
+            case.loaded.sources["github.repository"],
+            case.loaded.sources["github.routes"],
+        )
+        if case.config.filing.is_on or (case.config.github.repositories and not is_shared):
             return problem("token", "no GitHub token was found", LOG_IN)
         return ok("token", "not found; not needed before `aggregator enable`")
     if case.github is None:

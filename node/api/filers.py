@@ -1,0 +1,193 @@
+"""Every machine gives the filer's answer about an error.
+
+All nodes have the counts and the decisions. Only the filer has its own settings and the results of its runs. So a node
+fetches these before it answers, and judges with them. Whole lists would be too large to fetch.
+"""
+
+import hashlib
+from collections.abc import Iterable, Mapping
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+import msgspec
+import trio
+
+from aggregator.github import STOP
+from aggregator.issues.due import Policy
+from aggregator.issues.election import LASTING
+from aggregator.issues.task import Outcome
+from aggregator.reason import Reason
+from aggregator.state import machine_name
+from aggregator.state.settings import FleetValue
+from node.config import Config, value_of
+from node.config.fleet import SHARED, check_values, with_values
+from node.config.live import policy_of
+from node.config.values import to_toml
+from node.context import Context
+
+if TYPE_CHECKING:
+    from node.cluster.service import Cluster
+    from node.jobs.issues import IssueService
+
+TOPIC = "view"
+DEADLINE = 3.0  # seconds for the filer's answer
+PAUSE = 5.0  # seconds in which a filer that did not answer is not asked again
+OUTCOMES = 15_000  # in one answer, which has at most 1 MiB
+# obstacles that stop a whole run, and that a person can remove
+REMOVABLE = (LASTING & STOP) | {Reason.STOPPED, Reason.FILING_OFF, Reason.NO_TOKEN}
+
+
+class SameOutcome(NamedTuple):
+    repository: str
+    state: str
+    reason: str  # name
+    numbers: dict[str, int]  # of the issues, by group; 0: none
+
+
+class View(msgspec.Struct, frozen=True):
+    """The filer's answer. It has only the digest if the asking node named that one."""
+
+    digest: bytes
+    settings: dict[str, Any] = {}
+    outcomes: list[SameOutcome] = []
+
+
+class CheckedView(NamedTuple):
+    digest: bytes
+    settings: dict[str, Any]
+    outcomes: dict[tuple[str, str], Outcome]  # by repository in lower case, and group
+
+
+class Filers:
+    """Settings and outcomes as of the last `consult`. They are this node's own wherever no other filer answered."""
+
+    def __init__(self, context: Context, issues: "IssueService", cluster: "Cluster | None") -> None:
+        self._context, self._issues, self._cluster = context, issues, cluster
+        self._views: dict[str, CheckedView] = {}  # by peer id
+        self._filers: dict[str, str] = {}  # peer ids by repository in lower case
+        self._failed: dict[str, float] = {}  # when, by peer id
+        self._combined: tuple[Config, Policy] | None = None
+
+    @property
+    def config(self) -> Config:
+        return self._combined[0] if self._combined else self._context.settings.config
+
+    @property
+    def policy(self) -> Policy:
+        return self._combined[1] if self._combined else self._context.settings.policy
+
+    def is_remote(self, repository: str) -> bool:
+        """Whether another machine creates the issues there."""
+        return self._filers.get(repository.lower(), self._context.peer) != self._context.peer
+
+    def outcome(self, repository: str, group: str) -> Outcome | None:
+        """The result of the last run, unless its obstacle is gone."""
+        if view := self._views.get(self._filers.get(repository.lower(), "")):
+            return view.outcomes.get((repository.lower(), group))
+        own = self._issues.outcomes.get((repository, group))
+        if own is None or self._is_removed(own):
+            return None
+        return None if self.is_remote(repository) and own.reason in REMOVABLE else own
+
+    def _is_removed(self, outcome: Outcome) -> bool:
+        return (
+            outcome.reason in REMOVABLE or outcome.reason is Reason.NOT_ELECTED
+        ) and outcome.reason not in (
+            self._issues.why_not(outcome.repository),
+            self._issues.github.troubles.known.get(outcome.repository.lower()),
+        )
+
+    async def consult(self) -> str:
+        """Ask the filers. Returns a note for people if this machine has to give its own answer."""
+        cluster = self._cluster
+        if cluster is None:
+            return ""
+        filers = cluster.election.find_filers()
+        views: dict[str, CheckedView] = {}
+        others = set(filers.values()) - {self._context.peer}
+        async with trio.open_nursery() as nursery:
+            for peer in others:
+                nursery.start_soon(self._fetch, cluster, peer, views)
+        self._filers, self._views, self._combined = filers, views, None
+        if views:
+            config = self._combine()
+            self._combined = config, policy_of(config)
+        causes = {peer: why_unanswered(cluster, peer) for peer in others - views.keys()}
+        for repository, peer in cluster.election.find_last_filers().items():
+            if repository not in filers:
+                causes[peer] = "is offline"
+        named = sorted(
+            f"{machine_name(cluster.replica.state, peer)}, which creates the issues, {cause}"
+            for peer, cause in causes.items()
+        )
+        return f"This is this machine's own answer: {'; '.join(named)}." if named else ""
+
+    async def _fetch(self, cluster: "Cluster", peer: str, views: dict[str, CheckedView]) -> None:
+        clock, known = self._context.clock, self._views.get(peer)
+        is_paused = peer in self._failed and clock.elapsed() - self._failed[peer] < PAUSE
+        if is_paused or not cluster.answers_directly(peer):
+            return
+        try:
+            view = await cluster.direct.ask(peer, TOPIC, known.digest if known else b"", View, DEADLINE)
+        except OSError:
+            self._failed[peer] = clock.elapsed()
+        else:
+            views[peer] = known if known and known.digest == view.digest else _check(view)
+
+    def _combine(self) -> Config:
+        own = self._context.settings.config
+        configs = {peer: with_values(own, view.settings) for peer, view in self._views.items()}
+        return combine_filers(own, {name: configs.get(peer, own) for name, peer in self._filers.items()})
+
+    async def answer(self, known_digest: bytes) -> View:
+        """This node's view, for another one."""
+        config = self._context.settings.config
+        settings = {key: to_toml(value_of(config, key)) for key in SHARED}
+        telling = [
+            each for each in self._issues.outcomes.values() if each.reason is not Reason.UP_TO_DATE
+        ]
+        outcomes = [
+            each
+            for each in _gather(telling[-OUTCOMES:])
+            if not self._is_removed(Outcome("", each.repository, each.state, Reason[each.reason]))
+        ]
+        digest = hashlib.sha256(msgspec.msgpack.encode((settings, outcomes))).digest()
+        return View(digest) if digest == known_digest else View(digest, settings, outcomes)
+
+
+def why_unanswered(cluster: "Cluster", peer: str) -> str:
+    return "does not answer" if cluster.answers_directly(peer) else "is outdated"
+
+
+def combine_filers(own: Config, filers: Mapping[str, Config]) -> Config:
+    """One set of settings, in which the filer of each repository decides about the services it routes there."""
+    defaults = {name: each for name, each in filers.items() if each.github.repository.lower() == name}
+    main = defaults.get(own.github.repository.lower()) or filers[min(defaults or filers)]
+    routes, services = dict(main.github.routes), dict(main.bundle.services)
+    for repository, config in sorted(filers.items()):
+        for service, place in config.github.routes.items():
+            if place.lower() != repository:
+                continue
+            routes[service] = place
+            services.pop(service, None)
+            if service in config.bundle.services or config.bundle.threshold != main.bundle.threshold:
+                services[service] = config.bundle.services.get(service, config.bundle.threshold)
+    return with_values(main, {"github.routes": routes, "bundle.services": services})
+
+
+def _gather(outcomes: Iterable[Outcome]) -> list[SameOutcome]:
+    numbers: dict[tuple[str, str, str], dict[str, int]] = {}
+    for each in outcomes:
+        numbers.setdefault((each.repository, each.state, each.reason.name), {})[each.group] = each.number
+    return [SameOutcome(*key, groups) for key, groups in numbers.items()]
+
+
+def _check(view: View) -> CheckedView:
+    """A later version may send settings and reasons that this one ignores."""
+    outcomes = {
+        (repository.lower(), group): Outcome(group, repository, state, Reason[reason], number)
+        for repository, state, reason, numbers in view.outcomes
+        if reason in Reason.__members__
+        for group, number in numbers.items()
+    }
+    values = (FleetValue(key, "", value, "", 0) for key, value in view.settings.items())
+    return CheckedView(view.digest, check_values(values), outcomes)

@@ -32,13 +32,15 @@ def describe_outage(bundle: Bundle) -> str:
         return ""
     total = bundle.total
     services = sorted(total.services, key=lambda name: (-total.services[name], name))
+    span = clock_time(total.first, 0)  # with the date, for the readers of a later outage
+    if total.last // 60 > total.first // 60:
+        span += f" to {clock_time(total.last, total.first)}"
     lines = [
         "Errors with this cause began together, so they share this issue. When it was created:\n",
         f"- **Errors:** {len(bundle.members):,}",
         *([f"- **Services:** {_list_names(services, NAMES)}"] if services else []),
         f"- **Machines:** {_list_names(count_machines(bundle.machines), NAMES)}",
-        # The readers of a later outage need the date.
-        f"- **Time:** {clock_time(total.first, 0)} to {clock_time(total.last, total.first)} UTC",
+        f"- **Time:** {span} UTC",
         "\n| Error | Caller | Service | Times |\n|---|---|---|--:|",
     ]
     text, members, shown = "\n".join(lines), bundle.members[:LISTED], 0

@@ -99,6 +99,14 @@ def test_later_outage_reopens_the_issue_and_a_single_error_does_not(desk, pause)
     assert len(desk.github.issues) == 1
 
 
+def test_every_later_outage_reopens_the_issue_whatever_the_release(desk):
+    strike(desk, range(5), release="1.0")
+    for _ in range(5):
+        desk.github.close(1, "completed")
+        strike(desk, [], 2 * HOUR)
+        assert strike(desk, range(5), HOUR, release="1.0")[OUTAGE].reason is Reason.REOPENED
+
+
 def test_error_whose_counts_arrive_after_the_end_is_covered(desk):
     began = desk.world.now
     strike(desk, range(5))

@@ -15,6 +15,7 @@ from shlex import quote
 import aggregator
 from aggregator import limits
 from aggregator.client.capture import is_library
+from aggregator.output.statement import is_unfinished, join_statement
 from aggregator.redact import (
     ALLOWED,
     find_secret_values,
@@ -116,7 +117,7 @@ class Builder:
             "module": str(module or "")[: limits.NAME_CHARS],
             "file": home_to_tilde(file, home())[: limits.NAME_CHARS],
             "line": line or 0,
-            "source": self._redact(linecache.getline(file, line or 0).strip(), SOURCE_CHARS),
+            "source": self._redact(_read_statement(file, line or 0), SOURCE_CHARS),
         }
         if is_library(file):
             frame["in_app"] = False
@@ -159,6 +160,11 @@ class Builder:
                 line.sent = line.sent or self._redact(_format_line(line), limits.LOG_LINE_CHARS)
                 redacted.append(line.sent)
         return redacted
+
+
+def _read_statement(file: str, line: int) -> str:
+    text = linecache.getline(file, line).strip()
+    return join_statement(text, linecache.getlines(file)[line:]) if is_unfinished(text) else text
 
 
 def is_own(code: CodeType) -> bool:

@@ -19,6 +19,7 @@ from types import FrameType, TracebackType
 
 from aggregator.client.capture import LogLine, find_caller, is_library, members_of
 from aggregator.client.frameworks import Frameworks
+from aggregator.client.reraise import find_reraised, with_callers
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -207,6 +208,10 @@ class Hooks:
                 "extra": extra,
             }
             exception = _find_exception(exc_info, text)
+            if exception is None and (reraised := find_reraised(text)):
+                with with_callers(reraised):
+                    self.capture("logging", reraised, extra=extra)
+                return
             if exception is None:
                 place = TracebackType(None, caller, caller.f_lasti, caller.f_lineno)
                 exception = Error(text).with_traceback(place)

@@ -11,6 +11,7 @@ import re
 import stat
 
 from aggregator.client.build import working_directory
+from aggregator.output.statement import is_unfinished, join_statement
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -38,7 +39,7 @@ def complete_names(lines: Sequence[str]) -> list[str]:
     seen: dict[str, int] = {}
     is_quoted = False  # the traceback of another process, as a message
     has_frames = is_left_out = False
-    for line in lines:
+    for before, line in zip(("", *lines), lines, strict=False):
         text = line.lstrip(" |+")
         is_quoted = is_quoted != (line == '"""')
         if text in HEADERS and not is_quoted:
@@ -50,6 +51,8 @@ def complete_names(lines: Sequence[str]) -> list[str]:
             seen[line] = seen.get(line, 0) + 1
             is_left_out = seen[line] > REPEATS
             line = frame[1] + names.complete(frame[2], int(frame[3]), frame[4])
+        elif is_unfinished(text) and (frame := _FRAME.match(before)):
+            line = line.removesuffix(text) + names.complete_statement(frame[2], int(frame[3]), text)
         if not is_left_out:
             completed.append(line)
     return completed
@@ -104,6 +107,12 @@ class _Names:
             function = qualify(source, line, function)
         module = "__main__" if file == self._main else name_module(file, self._root)
         return f"{module}:{function}"
+
+    def complete_statement(self, file: str, line: int, text: str) -> str:
+        """Python may print only the first line, `text`. The file must agree, because output can name any file."""
+        source = self._files.get(file)
+        lines = source.lines[line - 1 :] if source and file.endswith(".py") else []
+        return join_statement(text, lines[1:]) if lines and lines[0].strip() == text else text
 
 
 def _read_text(path: str) -> str:

@@ -18,6 +18,7 @@ import msgspec
 from msgspec.structs import replace
 
 from aggregator import limits
+from aggregator.output.statement import is_unfinished, join_statement
 from aggregator.records.fields import (
     Map,
     as_list,
@@ -262,9 +263,17 @@ def _read_frame(frame: Map, is_python: bool, is_marked: bool) -> Frame:
         file=file,
         line=line if isinstance(line, int) and abs(line) < limits.INTEGER else 0,
         in_app=in_app if isinstance(in_app, bool) else None,
-        source=as_long_text(frame.get("context_line"), limits.NAME_CHARS).strip(),
+        source=_read_source(frame),
         variables=_read_variables(frame),
     )
+
+
+def _read_source(frame: Map) -> str:
+    line = as_long_text(frame.get("context_line"), limits.NAME_CHARS).strip()
+    if not is_unfinished(line):
+        return line
+    following = (as_long_text(each, SOURCE_CHARS) for each in as_list(frame.get("post_context")))
+    return as_long_text(join_statement(line, following), limits.NAME_CHARS)
 
 
 def _add_class(function: str, frame: Map) -> str:

@@ -3,6 +3,7 @@
 Without a name they read records as JSON lines from standard input, need no node, and answer each line at once.
 """
 
+import codecs
 import os
 import secrets
 import sys
@@ -63,17 +64,26 @@ def read_records() -> Iterator[ErrorRecord | BadRecord]:
         raise Usage(
             "name an error, or send records to standard input: `aggregator errors` lists the names"
         )
-    for line in read_lines():
+    for line, size in read_lines():
         try:
+            if size > LINE_BYTES:
+                raise BadRecord(f"line has {size} bytes: at most {LINE_BYTES}")
             yield decode(line, json=True)
         except BadRecord as error:
             yield error
 
 
-def read_lines() -> Iterator[bytes]:
-    while line := sys.stdin.buffer.readline(LINE_BYTES):
-        if line.strip():
-            yield line.strip()
+def read_lines() -> Iterator[tuple[bytes, int]]:
+    """Each line that is not blank, and its size. Only the beginning of a long one is kept."""
+    while line := sys.stdin.buffer.readline(LINE_BYTES + 1):
+        if line.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+            raise Usage("the input is UTF-16: save it as UTF-8, or pipe it through `iconv -f utf-16`")
+        size, rest = len(line), line
+        while rest and not rest.endswith(b"\n"):
+            rest = sys.stdin.buffer.readline(LINE_BYTES)
+            size += len(rest)
+        if line.removeprefix(codecs.BOM_UTF8).strip() or size > LINE_BYTES:
+            yield line.strip(), size - bool(rest)
 
 
 def explain(cli: Cli, name: str = "") -> Answer | Iterator[Answer]:

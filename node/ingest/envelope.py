@@ -7,10 +7,11 @@ fills memory nor blocks the node.
 
 import zlib
 from collections.abc import AsyncGenerator, Callable, Iterator
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from functools import partial
 from itertools import islice
 from typing import Any
+from urllib.parse import unquote
 
 import brotli as untyped
 import msgspec
@@ -26,6 +27,7 @@ BODY_BYTES = 20 * 1024 * 1024  # of a request
 UNPACKED_BYTES = 100 * 1024 * 1024  # of the same after decompression
 EVENT_BYTES = 1024 * 1024  # of all wanted items; SDKs send one event at a time, and keep it smaller
 HEADER_BYTES = 2_048  # of an item; it may name a file
+FIRST_LINE_BYTES = 16 * 1024  # that are read without a key
 LINES = 1_000  # of an envelope, without payloads; SDKs send a few items at a time
 WANTED = ("event", "client_report")
 
@@ -35,6 +37,10 @@ Unpack = Callable[[bytes], Iterator[bytes]]
 class _ItemHeader(msgspec.Struct, frozen=True):
     type: str = ""
     length: int | None = None  # None: the payload ends with the line
+
+
+class _Header(msgspec.Struct, frozen=True):
+    dsn: str = ""
 
 
 class Body:
@@ -54,6 +60,15 @@ class Body:
             if end:
                 break
         return bytes(line)
+
+    async def peek_line(self, most: int) -> bytes:
+        """Up to `most` bytes of the line, which stays unread."""
+        while b"\n" not in self._rest and len(self._rest) < most:
+            piece = await anext(self._pieces, None)
+            if piece is None:
+                break
+            self._rest += piece
+        return self._rest[:most].partition(b"\n")[0]
 
     async def read(self, size: int, keep: bool = True) -> bytes:
         """The next `size` bytes."""
@@ -87,6 +102,13 @@ class Body:
             self._kept += len(part)
             if self._kept > EVENT_BYTES:
                 raise BadRequest(413, f"event is too large: at most {EVENT_BYTES} bytes")
+
+
+async def read_dsn(body: Body, deadline: float) -> str:
+    """The DSN in the header of an envelope, or an empty text."""
+    with trio.move_on_at(deadline), suppress(*UNREADABLE):
+        return unquote(msgspec.json.decode(await body.peek_line(FIRST_LINE_BYTES), type=_Header).dsn)
+    return ""
 
 
 async def read_items(body: Body) -> list[tuple[str, bytes]]:

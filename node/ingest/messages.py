@@ -8,10 +8,11 @@ import msgspec
 
 from aggregator import limits
 from aggregator.records.record import REPEAT_BYTES, BadRecord, Head
+from aggregator.records.typed import BOM, tidy
 from aggregator.text import UNREADABLE, brief
 
 LENGTH = struct.Struct(">I")
-BRACE = ord("{")  # the first byte of a connection that speaks JSON lines
+JSON_STARTS = b"{ \t\r\n" + BOM[:1]  # no frame and no map of MessagePack begins with one of these bytes
 
 Answer = dict[str, Any]
 
@@ -53,6 +54,13 @@ _decode_fields = msgspec.json.Decoder(msgspec.defstruct("Raw", _RAW_FIELDS, omit
 
 
 def decode_json(line: bytes | memoryview) -> Sent:
+    try:
+        return _decode_line(line)
+    except msgspec.DecodeError:
+        return _decode_line(tidy(line))
+
+
+def _decode_line(line: bytes | memoryview) -> Sent:
     """If a long line repeats a field, only its last value is parsed."""
     return _decode_json(msgspec.json.encode(_decode_fields(line)) if len(line) > REPEAT_BYTES else line)
 
@@ -74,7 +82,7 @@ def session_in(frame: memoryview, json: bool) -> bytes | None:
     """The session that a hello names; None if the frame is not a hello. Raises `BadRecord`."""
     try:
         if json:
-            hello = msgspec.json.decode(frame, type=_JsonHello)
+            hello = msgspec.json.decode(bytes(frame).removeprefix(BOM), type=_JsonHello)
             session = (
                 bytes.fromhex(hello.session) if re.fullmatch(r"[0-9a-fA-F]{32}", hello.session) else b""
             )
@@ -109,7 +117,7 @@ def service_in(frame: memoryview, json: bool) -> str:
 def is_json(line: bytes) -> bool:
     """Whether the line is complete."""
     try:
-        msgspec.json.decode(line, type=msgspec.Raw)
+        msgspec.json.decode(line.lstrip().removeprefix(BOM), type=msgspec.Raw)
     except UNREADABLE:
         return False
     return True

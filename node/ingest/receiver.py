@@ -25,7 +25,7 @@ from aggregator.text import UNREADABLE
 from node.clock import Slice
 from node.ingest.batcher import Batcher, Reply
 from node.ingest.known_errors import KnownError
-from node.ingest.messages import BRACE, LENGTH, Answer, decode, decode_json, encode, service_in
+from node.ingest.messages import JSON_STARTS, LENGTH, Answer, decode, decode_json, encode, service_in
 from node.ingest.record_stream import RecordStream
 from node.ingest.sampler import FairQueue
 from node.ingest.sockets import (
@@ -331,7 +331,7 @@ class Receiver:
             return None
         self._batcher.counters["datagrams"] += 1
         return Datagram(
-            room[:size], room[0] == BRACE, peer_in(ancillary), bool(flags & socket.MSG_TRUNC)
+            room[:size], room[0] in JSON_STARTS, peer_in(ancillary), bool(flags & socket.MSG_TRUNC)
         )
 
     def _take_datagram(self, datagram: Datagram, time: Slice) -> bool:

@@ -8,11 +8,12 @@ from typing import Any
 
 from aggregator import limits
 from aggregator.records.record import BadRecord, not_a_record
+from aggregator.records.typed import BOM
 from aggregator.text import UNREADABLE
 from node.clock import Slice
 from node.ingest.batcher import Batcher, Reply
 from node.ingest.messages import (
-    BRACE,
+    JSON_STARTS,
     Answer,
     decode,
     decode_json,
@@ -53,7 +54,7 @@ class RecordStream:
     def feed(self, buffer: bytearray, end: int, time: Slice) -> None:
         """Take the whole frames in `buffer[:end]` until `time` is over or the batch is full. Keep the rest."""
         if self.json is None:
-            self.json = buffer[0] == BRACE
+            self.json = buffer[0] in JSON_STARTS
         find = find_line if self.json else find_frame
         most = limits.FRAME_BYTES + self.json  # a line contains its end
         batch, last = self._batcher.batch, self._last
@@ -163,7 +164,7 @@ class RecordStream:
     def _take_unreadable(self, frame: memoryview, reason: str) -> None:
         """A hello, an empty line, or no record at all."""
         json, session = self.json is True, self.session
-        if json and bytes(frame).isspace():
+        if json and bytes(frame).removeprefix(BOM).isspace():
             return
         try:
             hello = session_in(frame, json)

@@ -29,7 +29,7 @@ from node.http_server import BadRequest, Request, Response
 from node.identity import KEY_BYTES, read_key, write_key
 from node.ingest.batcher import Batcher
 from node.ingest.delivery import Delivery, Packed, deliver, pack
-from node.ingest.envelope import Body, read_items, read_pieces
+from node.ingest.envelope import Body, read_dsn, read_items, read_pieces
 
 KEY_FILE = "sentry.key"
 KEY_CHARS = 32  # as in other DSNs
@@ -46,12 +46,13 @@ DIGITS = 500  # in a row, also in strings; converting a number takes quadratic t
 REMEMBERED = 100_000  # ids of events
 Map = dict[str, Any]
 
-UNKNOWN = "address is unknown: this node accepts only envelopes and events"
+UNKNOWN = "address is unknown: this node accepts only envelopes, events and OTLP"
 BUSY, NOT_STORED = 429, 503  # the SDK is not at fault
 
 # The DSN names the service: `http://KEY@127.0.0.1:9465/SERVICE/1`, or with the name in place of the number.
 _PATH = re.compile(r"(?:/(?P<service>[^/]+))?/api/(?P<project>[^/]+)/(?P<kind>[^/]+)/?")
-_KEY = re.compile(r"sentry_key=([^,&\s]+)")
+_DSN = re.compile(r"https?://(?P<key>\w+)(?::\w*)?@[^/]+(?:/(?P<service>[^/]+))?/(?P<project>[^/]+)/?")
+_KEY = re.compile(r"sentry_key ?= ?\"?([^,&\s\"]+)")
 _HALF_CHARACTER = re.compile(
     rb"\\u[dD](?:[89abAB]..(?!\\u[dD][c-fC-F]..)|(?<!\\u[dD][89abAB]..\\u[dD])[c-fC-F]..)"
 )
@@ -97,11 +98,15 @@ class SentryReceiver:
         service = ""  # a program without the key cannot blame a service
         self._batcher.begin_round()
         try:
-            self._check_key(request)
-            self._batcher.load.on_request()
-            service = path["service"] or ("" if path["project"].isdecimal() else path["project"])
-            async with self._take_place(user):
-                events = await self._read_events(request, path["kind"], service)
+            key = find_key(request)
+            if key or path["kind"] != "envelope":
+                service = self._admit(key, path)
+            async with self._take_place(user), aclosing(read_pieces(request)) as pieces:
+                body, deadline = Body(pieces), trio.current_time() + PATIENCE
+                if not key:  # a tunnel passes on only the envelope
+                    dsn = _DSN.fullmatch(await read_dsn(body, deadline))
+                    service = self._admit(dsn["key"] if dsn else "", path, dsn)
+                events = await self._read_events(request, body, path["kind"], service, deadline)
                 taken = [await self._take(event, service, request) for event in events]
             names = [name for name in taken if name]
             for name in names:
@@ -116,11 +121,20 @@ class SentryReceiver:
             return _refuse(BadRequest(status, str(error)))
         return Response(200, {"id": names[0]} if names else {})
 
-    def _check_key(self, request: Request) -> None:
-        found = _KEY.search(request.headers.get("x-sentry-auth", "")) or _KEY.search(request.query)
-        key = found[1] if found else ""
+    def _admit(self, key: str, *addresses: re.Match[str] | None) -> str:
+        """Check the key. Returns the service that the first of the addresses names."""
+        self._check_key(key, "key is wrong: `aggregator enable --sentry` prints the DSN")
+        self._batcher.load.on_request()
+        for address in filter(None, addresses):
+            if service := address["service"] or (
+                "" if address["project"].isdecimal() else address["project"]
+            ):
+                return service
+        return ""
+
+    def _check_key(self, key: str, reason: str) -> None:
         if not hmac.compare_digest(key.encode(errors="replace"), self._key):
-            raise BadRequest(403, "key is wrong: `aggregator enable --sentry` prints the DSN")
+            raise BadRequest(403, reason)
 
     @asynccontextmanager
     async def _take_place(self, user: int) -> AsyncGenerator[None]:
@@ -148,18 +162,19 @@ class SentryReceiver:
             with load.step(request.user):
                 yield
 
-    async def _read_events(self, request: Request, kind: str, service: str) -> list[bytes]:
+    async def _read_events(
+        self, request: Request, body: Body, kind: str, service: str, deadline: float
+    ) -> list[bytes]:
         """The events in a request, as JSON. Reports of lost events are counted here."""
         items: list[tuple[str, bytes]] = []
-        with trio.move_on_after(PATIENCE) as reading:
-            async with aclosing(read_pieces(request)) as pieces:
-                match kind:
-                    case "envelope":
-                        items = await read_items(Body(pieces))
-                    case "store":
-                        items = [("event", await Body(pieces).read_all())]
-                    case _:
-                        raise BadRequest(404, UNKNOWN)
+        with trio.move_on_at(deadline) as reading:
+            match kind:
+                case "envelope":
+                    items = await read_items(body)
+                case "store":
+                    items = [("event", await body.read_all())]
+                case _:
+                    raise BadRequest(404, UNKNOWN)
         if reading.cancelled_caught:
             raise BadRequest(408, "request took too long")
         events: list[bytes] = []
@@ -175,10 +190,16 @@ class SentryReceiver:
         """Count an event in the growing batch, unless it was sent before. Returns its id; empty for a transaction."""
         async with self._compute(request, len(payload)):
             name, record = self._read(payload, service)
+        if record:
+            await self._count_once(name, record, request)
+        return name
+
+    async def _count_once(self, name: str, record: Packed, request: Request) -> None:
+        """Count a record in the growing batch, unless its user has sent one with this name before."""
         key = request.user, name
         known = self._events.get(key)
-        if not record or (key in self._events and not (known and known.failure)):
-            return name
+        if key in self._events and not (known and known.failure):
+            return
         delivery = self._events[key] = Delivery(request.user, partial(self._mark_stored, key))
         if len(self._events) > REMEMBERED:
             self._events.popitem(last=False)
@@ -190,7 +211,6 @@ class SentryReceiver:
             self._events.pop(key, None)
             delivery.on_failure("not counted")
             raise
-        return name
 
     def _read(self, payload: bytes, service: str) -> tuple[str, Packed | None]:
         """Id and record of an event. The decoded event needs 30 times as much memory, and is forgotten here."""
@@ -219,6 +239,23 @@ class SentryReceiver:
             self._events[key] = None
 
 
+def find_key(request: Request) -> str:
+    """The key in the headers or the query, or an empty text."""
+    places = (
+        request.headers.get("x-sentry-auth", ""),
+        request.headers.get("authorization", ""),
+        request.query,
+    )
+    found = _KEY.search("\n".join(places))
+    return found[1] if found else ""
+
+
+def repair_characters(data: bytes) -> bytes:
+    """JSON of an SDK may contain half an emoji, or bytes of a file name."""
+    data = _HALF_CHARACTER.sub(b"?", data.replace(rb"\\", b"\0"))
+    return data.replace(b"\0", rb"\\").decode(errors="replace").encode()
+
+
 def decode_map(data: bytes) -> Map:
     """The JSON map in `data`. Raises `BadRequest`."""
     if data.count(b"{") + data.count(b"[") > BRACKETS:
@@ -230,10 +267,8 @@ def decode_map(data: bytes) -> Map:
     data = data.replace(rb"\\", b"\0")
     if (quotes := data.count(b'"')) > 2 * STRINGS and quotes - data.count(rb"\"") > 2 * STRINGS:
         raise BadRequest(413, f"event is too large: at most {STRINGS} strings")
-    # the event may contain half an emoji, or bytes of a file name
-    text = _HALF_CHARACTER.sub(b"?", data).replace(b"\0", rb"\\").decode(errors="replace").encode()
     try:
-        found = decoder.decode(text)
+        found = decoder.decode(repair_characters(data))
     except UNREADABLE as error:
         raise BadRequest(400, f"event cannot be read: {error}") from None
     return cast("Map", found) if isinstance(found, dict) else {}

@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.fuzz import ingest, issues, nodes, requests, settings
+from tests.fuzz import ingest, issues, nodes, otlp, requests, settings
 
 KEPT = Path(__file__).parent / "kept"
 
@@ -17,6 +17,7 @@ class Target(NamedTuple):
 TARGETS: Mapping[str, Target] = {
     "conversation": Target(ingest.conversation, tuple(b"\xff" + seed for seed in ingest.SEEDS)),
     "event": Target(ingest.event, ingest.EVENTS),
+    "otlp": Target(otlp.batch, otlp.BATCHES),
     "spool": Target(ingest.spool, ingest.SEEDS),
     "page": Target(nodes.page, nodes.PAGES),
     "gossip": Target(nodes.gossip, nodes.GOSSIP),

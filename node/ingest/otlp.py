@@ -1,0 +1,145 @@
+"""The endpoint for OpenTelemetry (`docs/opentelemetry.md`). It shares its port, key and limits with Sentry's."""
+
+from collections import OrderedDict
+from collections.abc import Iterator
+from contextlib import aclosing
+from hashlib import blake2b
+from pathlib import Path
+from secrets import token_hex
+
+import trio
+from msgspec.structs import replace
+
+from aggregator.records.fields import Map, as_text
+from aggregator.records.otlp import find_events, read_exception
+from aggregator.records.record import BadRecord, ErrorRecord
+from node.http_server import BadRequest, Request, Response
+from node.ingest.batcher import Batcher
+from node.ingest.delivery import pack
+from node.ingest.envelope import BODY_BYTES, read_pieces
+from node.ingest.otlp_batch import Item, Signal, encode_failure, encode_success, read_batch
+from node.ingest.python_modules import ModuleNames
+from node.ingest.sentry import BUSY, NOT_STORED, PATIENCE, RETRY_AFTER, SentryReceiver, find_key
+
+JSON, PROTOBUF = "application/json", "application/x-protobuf"
+# None: accepted and ignored
+SIGNALS: dict[str, Signal | None] = {
+    "/v1/logs": "logs",
+    "/v1/traces": "traces",
+    "/v1/metrics": None,
+    "/v1development/profiles": None,
+}
+SPANS = 20_000  # with an exception, that are remembered
+WRONG_KEY = "key is wrong: `aggregator enable --otlp` prints the header"
+
+
+class Echoes:
+    """An SDK records one exception in each span that it passes, and perhaps in a log record. It must count once."""
+
+    def __init__(self) -> None:
+        self._first = OrderedDict[int, str]()  # who reported it first, by a hash of span and exception
+
+    def is_echo(self, record: ErrorRecord, item: Map, signal: Signal, user: int) -> bool:
+        """A span ends before its parent, so it arrives first."""
+        trace, span, parent = (as_text(item.get(name)) for name in ("traceId", "spanId", "parentSpanId"))
+        if not span.strip("0"):
+            return False
+        while len(self._first) > SPANS:
+            self._first.popitem(last=False)
+        exception = user, trace, record.service, record.type.rpartition(".")[2], record.message
+        if parent:
+            self._first.setdefault(hash((exception, parent)), "child")
+        return self._first.setdefault(hash((exception, span)), signal) != signal
+
+
+class SdkReceiver(SentryReceiver):
+    """Answers the SDKs of both OpenTelemetry and Sentry."""
+
+    def __init__(self, batcher: Batcher, directory: Path, salt: bytes) -> None:
+        super().__init__(batcher, directory, salt)
+        self._echoes = Echoes()
+        self._modules = ModuleNames()
+
+    async def answer(self, request: Request) -> Response:
+        path = "/" + request.path.strip("/")
+        if path not in SIGNALS or request.method != "POST":
+            return await super().answer(request)
+        kind = request.headers.get("content-type", "").partition(";")[0].strip().lower()
+        is_json = kind not in (PROTOBUF, "application/protobuf")
+        headers = {"Content-Type": JSON if is_json else PROTOBUF}
+        self._batcher.begin_round()
+        try:
+            bearer = request.headers.get("authorization", "").replace("%20", " ").rpartition(" ")[2]
+            self._check_key(find_key(request) or bearer, WRONG_KEY)
+            if is_json and kind != JSON:
+                raise BadRequest(415, f"content type is not supported: use {PROTOBUF} or {JSON}")
+            return Response(200, await self._export(request, SIGNALS[path], is_json), headers)
+        except BadRequest as error:
+            await request.wait_turn()
+            if error.status in (BUSY, NOT_STORED):  # the SDK sends the batch again
+                headers["Retry-After"] = str(RETRY_AFTER)
+            else:
+                self._batcher.count_refused(str(error))
+            return Response(error.status, encode_failure(is_json, str(error)), headers)
+
+    async def _export(self, request: Request, signal: Signal | None, is_json: bool) -> bytes:
+        """Count the exceptions of a batch. Returns the answer when they are on disk."""
+        async with self._take_place(request.user):
+            body, batch_id = await _read_body(request)
+            if signal is None:
+                return encode_success("logs", is_json, 0, "")
+            names: list[str] = []
+            rejected, reason = 0, ""
+            steps = self._read_records(body, signal, is_json, request.user)
+            while True:
+                async with self._compute(request, 0):
+                    number, found = next(steps, (-1, None))
+                if number < 0:
+                    break
+                if isinstance(found, ErrorRecord):
+                    # A batch that is sent again has the same bytes. Without times, a new one may have them, too.
+                    names.append(f"{batch_id}-{number}" if found.time else token_hex(16))
+                    found = await self._count(found, names[-1], request)
+                if found:
+                    rejected, reason = rejected + 1, str(found)
+                    self._batcher.count_refused(reason)
+        for name in names:
+            await self._wait_stored((request.user, name))
+        return encode_success(signal, is_json, rejected, reason)
+
+    def _read_records(
+        self, body: bytes, signal: Signal, is_json: bool, user: int
+    ) -> Iterator[tuple[int, ErrorRecord | BadRequest | None]]:
+        """The results of small steps, each with the number of exceptions so far."""
+        number = 0
+        for item in read_batch(body, signal, is_json):
+            if not isinstance(item, Item):
+                yield number, item
+                continue
+            yield number, None
+            for event in find_events(item.fields):
+                number += 1
+                record = read_exception(event, item.fields, item.resource, self._salt)
+                yield number, None if self._echoes.is_echo(record, item.fields, signal, user) else record
+
+    async def _count(self, record: ErrorRecord, name: str, request: Request) -> BadRecord | None:
+        stack_trace = await self._modules.complete(record.stack_trace, request.user)
+        try:
+            await self._count_once(name, pack(replace(record, stack_trace=stack_trace)), request)
+        except BadRecord as error:
+            return error
+        return None
+
+
+async def _read_body(request: Request) -> tuple[bytes, str]:
+    """The decompressed body and its hash."""
+    body, hashed = bytearray(), blake2b(digest_size=12)
+    with trio.move_on_after(PATIENCE):
+        async with aclosing(read_pieces(request)) as pieces:
+            async for piece in pieces:
+                body += piece
+                hashed.update(piece)
+                if len(body) > BODY_BYTES:
+                    raise BadRequest(413, f"batch is too large: at most {BODY_BYTES} bytes unpacked")
+        return bytes(body), hashed.hexdigest()
+    raise BadRequest(408, "request took too long")

@@ -1,0 +1,28 @@
+"""The port for SDKs on a running ingest service."""
+
+from contextlib import asynccontextmanager
+
+import httpx
+import trio
+
+from node.http_server import HttpServer
+from node.ingest.otlp import SdkReceiver
+from node.ingest.sentry import load_key
+from node.ingest.sockets import bind_loopback
+from tests.integration.kit import PATIENCE, ingesting
+
+
+@asynccontextmanager
+async def sdk_port(folder):
+    """The node, an HTTP client, and the key."""
+    async with ingesting(folder) as node, trio.open_nursery() as nursery:
+        receiver = SdkReceiver(node.ingest.batcher, node.places.directory, b"salt")
+        receiver.load_key()
+        bound = bind_loopback("127.0.0.1:0")
+        url = f"http://127.0.0.1:{bound.getsockname()[1]}"
+        await nursery.start(HttpServer(receiver.answer).run, bound)
+        async with httpx.AsyncClient(
+            base_url=url, trust_env=False, verify=False, timeout=PATIENCE
+        ) as http:
+            yield node, http, load_key(node.places.directory)
+        nursery.cancel_scope.cancel()

@@ -160,7 +160,7 @@ async def run(
                 await inner.start(serve_socket, passed.get("control"), paths.control, control)
                 if config.control.metrics:
                     await inner.start(serve_port, config.control.metrics, metrics)
-                await inner.start(ingest.run, passed)
+                await inner.start(ingest.run, passed, pulls.may_fix)
                 await inner.start(serve_sentry, settings, sentry, passed.get("sentry"))
                 if reloads:
                     inner.start_soon(reload, reloads, github, manager)

@@ -148,6 +148,11 @@ class PullService:
         if is_stopped(self._shared):
             self._checking.cancel()
 
+    def may_fix(self, service: str) -> bool:
+        """Whether pull requests are on for the errors of `service`."""
+        is_on = self._settings.config.filing.is_on and not is_stopped(self._shared)
+        return is_on and self._is_allowed(self._settings.policy.repository_of(service))
+
     def _is_allowed(self, repository: str) -> bool:
         return repository.lower() in map(str.lower, self._settings.config.pulls.repositories)
 

@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.fuzz import ingest, issues, nodes, otlp, requests, settings
+from tests.fuzz import ingest, issues, nodes, otlp, output, requests, settings
 
 KEPT = Path(__file__).parent / "kept"
 
@@ -18,6 +18,7 @@ TARGETS: Mapping[str, Target] = {
     "conversation": Target(ingest.conversation, tuple(b"\xff" + seed for seed in ingest.SEEDS)),
     "event": Target(ingest.event, ingest.EVENTS),
     "otlp": Target(otlp.batch, otlp.BATCHES),
+    "output": Target(output.output, output.SEEDS),
     "spool": Target(ingest.spool, ingest.SEEDS),
     "page": Target(nodes.page, nodes.PAGES),
     "gossip": Target(nodes.gossip, nodes.GOSSIP),

@@ -120,7 +120,7 @@ def test_services_of_the_node_do_not_import_each_other() -> None:
         own = name.split("/")[1].removesuffix(".py")
         if name.startswith(FRONT_ENDS) or own == "__init__":
             continue
-        allowed = FOR_ALL | (SERVICES & {own})
+        allowed = FOR_ALL | ({"api", "web"} if own == "web" else SERVICES & {own})
         used = {each.split(".")[1] for each in modules(name) if each.startswith("node.")}
         if used - allowed:
             found[name] = used - allowed

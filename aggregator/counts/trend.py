@@ -4,6 +4,7 @@ A tally knows its window and its machine. A day of the history knows only the se
 releases and environments combine. Where that is too little to count, a filter selects the occurrences that may match.
 """
 
+import math
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
@@ -90,6 +91,12 @@ class Bins(NamedTuple):
     def between(cls, start: float, end: float, step: int) -> "Bins":
         """Whole steps, of which the first contains `start` and the last contains `end`."""
         return cls(start // step * step, step, max(int(end // step - start // step), 0) + 1)
+
+    @classmethod
+    def ending(cls, start: float, end: float, step: int) -> "Bins":
+        """Steps back from `end`. An hour that has just begun would make every error look as if it were falling."""
+        number = max(math.ceil((end - start) / step), 1)
+        return cls(end - number * step, step, number)
 
     def fill(self, selected: Iterable[tuple[Part, int]]) -> list[int]:
         """Occurrences in each bar. Those of a machine whose clock is ahead go into the last one."""

@@ -24,6 +24,7 @@ from aggregator.issues.due import (
     signatures_of,
     threshold_for,
 )
+from aggregator.issues.filed import is_closed
 from aggregator.reason import Reason
 from aggregator.records.record import BadRecord, ErrorRecord, decode
 from aggregator.redact import redact_value
@@ -102,12 +103,14 @@ class ErrorQueries(Reader):
         parts = yield from self._parts_of(entry.members or [entry.signature])
         selected, is_exact = scope.select(parts)
         if entry.members:
+            peers = {peer for part, _ in selected for peer in part.peers}
             shares = yield from shares_of([part for part, _ in selected], self._state)
             row = replace(
                 row,
                 members=len(entry.members),
                 services=shares.services,
-                machines=sorted(shares.machines),
+                nodes=sorted(peers),
+                machines=sorted(map(self._machine, peers)),
                 severity=limits.SEVERITIES[entry.severity],
                 first_seen=rfc3339(entry.first),
                 last_seen=rfc3339(entry.last),
@@ -182,7 +185,8 @@ class ErrorQueries(Reader):
                 further_issues=issues[1:],
                 outage=outage,
                 counted=month.count if month else 0,
-                closed=verdicts[0].reason in CLOSED,
+                closed=verdicts[0].reason in CLOSED
+                or any(is_closed(self._state, outage or group, each.repository) for each in issues[:1]),
             )
             rows.append(row)
         return rows

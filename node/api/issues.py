@@ -183,6 +183,7 @@ class IssueQueries(Reader):
                 checks=record.checks,
                 files=record.files,
                 why="the fix is approved and queued" if is_approved else record.why,
+                needs_approval=record.state == "waiting" and not record.after and not is_approved,
             )
             rows.append(row)
         return sorted(rows, key=lambda row: row.at)

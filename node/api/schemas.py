@@ -150,6 +150,7 @@ class Shares(msgspec.Struct, frozen=True):
     releases: dict[str, int] = {}
     environments: dict[str, int] = {}
     services: dict[str, int] = {}
+    namesakes: dict[str, int] = {}  # the number of machines, for each host name that several have
 
 
 class Event(msgspec.Struct, frozen=True):
@@ -223,6 +224,7 @@ class PullRow(msgspec.Struct, frozen=True):
     checks: str  # green, red; empty: undecided
     files: tuple[str, ...]
     why: str
+    needs_approval: bool = False
 
 
 class Action(msgspec.Struct, frozen=True):

@@ -24,6 +24,7 @@ from node.config.values import Duration
 from node.store.sample_index import SampleIndex
 
 RELEASES = 3  # that a page names for its new errors
+QUARTER = HOUR // 4
 WORDS = 12  # of one search
 _WORD = re.compile(r'["“]([^"”]+)["”]|([^\s"“”]+)')
 
@@ -100,7 +101,9 @@ class Search:
         start = now - config.lookback if start is None else max(start, now - KEPT_DAYS * DAY)
         if now - start > 2 * DAY or start < self._known.ledger.horizon:
             return Bins.between(start, now, DAY)
-        return Bins.between(start, now, HOUR if now - start > 7 * HOUR else HOUR // 4)
+        return Bins.ending(
+            start, (now // QUARTER + 1) * QUARTER, HOUR if now - start > 7 * HOUR else QUARTER
+        )
 
     def _find_peers(self, machine: str, entries: Iterable[Entry]) -> frozenset[str] | None:
         """The peer ids with this host name or ID. Several machines may have one name."""

@@ -61,12 +61,14 @@ async def serve(
     listening: socket.socket,
     application: Starlette,
     task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
+    tls: tuple[str, str] | None = None,
 ) -> None:
-    """Answer on `listening`, which the caller closes, until cancelled."""
+    """Answer on `listening`, which the caller closes, until cancelled. `tls`: the files of certificate and key."""
     config = ServerConfig()
     config.bind = [f"fd://{os.dup(listening.fileno())}"]  # hypercorn closes what it was given
     config.backlog = BACKLOG  # the default is smaller
     config.graceful_timeout = GRACE
+    config.certfile, config.keyfile = tls or (None, None)
     config.accesslog = None
     config.errorlog = None
     cast("Any", TCPServer).run = _run_alone  # for the whole process

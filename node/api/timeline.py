@@ -38,9 +38,17 @@ def shares_of(parts: Sequence[Part], shared: SharedState) -> Slowly[Shares]:
         services[part.service] += count
     for peer, count in peers.items():
         machines[machine_name(shared, peer)] += count
+    names = Counter(machine_name(shared, peer) for peer in peers)
     total = services.total()
     del services[""]
-    return Shares(total, *map(most_frequent, (machines, releases, environments, services)))
+    return Shares(
+        total,
+        most_frequent(machines),
+        most_frequent(releases),
+        most_frequent(environments),
+        most_frequent(services),
+        namesakes={name: count for name, count in names.items() if count > 1},
+    )
 
 
 def events_of(parts: Sequence[Part], groups: Iterable[str], shared: SharedState) -> list[Event]:

@@ -7,8 +7,8 @@ from datetime import datetime
 from typing import Any, cast
 
 from aggregator.reason import Reason
-from aggregator.text import clock_time
-from node.api.schemas import ErrorRow, Runner, Shares, Status
+from aggregator.text import clock_time, count_machines
+from node.api.schemas import DecisionRow, ErrorRow, Runner, Shares, Status
 
 NAME = 11  # characters of the name of an error that people see
 UNITS = (("d", 86_400), ("h", 3_600), ("min", 60))
@@ -167,11 +167,19 @@ def percent(count: int, total: int) -> str:
     return "<1%" if 0 < share < 0.01 else f"{share:.0%}"
 
 
+def machine_text(name: str, shares: Shares) -> str:
+    return count_machines([name] * shares.namesakes.get(name, 1))[0]
+
+
 def share_texts(shares: Shares) -> list[tuple[str, str]]:
     """Such as `Releases` and `2.1: 30 (75%), 2.0: 10 (25%)`."""
     texts: list[tuple[str, str]] = []
     for label, counts, total in (
-        ("Machines", shares.machines, sum(shares.machines.values())),
+        (
+            "Machines",
+            {machine_text(name, shares): n for name, n in shares.machines.items()},
+            sum(shares.machines.values()),
+        ),
         ("Services", shares.services, shares.total),
         ("Releases", shares.releases, shares.total),
         ("Environments", shares.environments, shares.total),
@@ -182,3 +190,17 @@ def share_texts(shares: Shares) -> list[tuple[str, str]]:
         if names:
             texts.append((label, ", ".join(names[:SHARES]) + more + partly))
     return texts
+
+
+def decision_text(decision: DecisionRow) -> str:
+    match decision.kind:
+        case "mute":
+            return f"muted {mute_text(decision.value)}"
+        case "merge":
+            return f"merged {' and '.join(name[:NAME] for name in decision.subject.split(' '))}"
+        case "suppress":
+            return why(decision.value)
+        case "panic":
+            return Reason.STOPPED.value
+        case kind:
+            return {"forget": "forgotten", "approve": "fix approved", "ban": "banned"}.get(kind, kind)

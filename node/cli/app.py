@@ -164,6 +164,17 @@ def add_queries(verbs: Verbs) -> None:
     verbs.add_query("issues", "issues.issues", "list the issues")
     verbs.add_query("bundles", "issues.bundles", "list the errors that are waiting for an issue")
     verbs.add_query("stats", "errors.stats", "show totals by severity and service")
+    verb = verbs.add("web", "web.web", "show the whole fleet on a web page")
+    verb.text(
+        "--listen", "a port, or an address and a port (default: 127.0.0.1:7780)", metavar="ADDRESS"
+    )
+    verb.text("--tls-cert", "serve HTTPS with this certificate", metavar="FILE")
+    verb.text("--tls-key", "the key of that certificate", metavar="FILE")
+    verb.text("--name", "the host name in that certificate", metavar="HOST")
+    verb.text("--proxy", "the https address of your reverse proxy", metavar="URL")
+    verb.flag("--quiet", "do not print the secret addresses")
+    verb.flag("--show-address", "print the addresses of the running page, and exit")
+    verbs.add_bare("mcp", "mcp.mcp", "let a coding agent read the errors, as an MCP server").places()
 
 
 def add_decisions(verbs: Verbs) -> None:

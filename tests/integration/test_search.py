@@ -208,3 +208,12 @@ async def test_show_has_hours_days_shares_and_history(world):
         assert "gpu2: 30 (75%), gpu1: 10 (25%)" in text
         assert "production: 30 (75%)" in text
     assert error_markdown(detail).endswith("# Heading\n````")
+
+
+async def test_machines_with_one_host_name_are_counted(world):
+    world.decide("machine", "bob", "gpu1")
+    world.occur(1, 1)
+    world.occur(2, 2, origin=BOB)
+    world.decide("merge", merge_subject(name(1), name(2)), True)
+    assert (await world.page(machine="gpu1")).rows[0].machines == ["gpu1", "gpu1"]
+    assert "gpu1 (2 machines): 3" in detail_text(await world.queries.show(name(1)))

@@ -1,0 +1,43 @@
+"""What the buttons do. A form names each error, so it never changes one that arrived after the page was shown."""
+
+from starlette.datastructures import QueryParams
+from starlette.responses import RedirectResponse, Response
+
+from node.api.client import Client, Refused
+from node.api.schemas import DecisionRequest
+from node.web.render import NOTICES, link
+
+
+def decide(node: Client, form: QueryParams) -> Response:
+    """Carry out a form, and lead back to its page. Raises `Refused` and `Unreachable`."""
+    action, _, seconds = form.get("action", "").partition(" ")
+    names = list(dict.fromkeys(filter(None, map(str.strip, form.getlist("error")))))
+    if action not in NOTICES or (seconds and not (seconds.isdecimal() and len(seconds) < 9)):
+        raise Refused("The form names no action. Reload the page and try again.")
+    if len(names) < (2 if action == "merge" else 1):
+        raise Refused(
+            "Select at least two errors to merge." if action == "merge" else "Select an error first."
+        )
+    if action == "file":
+        _file_now(node, names[0])
+    elif action == "merge":
+        node.decide(DecisionRequest(action=action, subject=names[0], other=names[1], further=names[2:]))
+    else:
+        length = int(seconds or 0)
+        until = "time" if length else "forever"
+        node.decide(
+            DecisionRequest(
+                action=action, subject=names[0], further=names[1:], until=until, seconds=length
+            )
+        )
+    path, _, query = form.get("back", "").partition("?")
+    return RedirectResponse(link(path, QueryParams(query), done=action), 303)
+
+
+def _file_now(node: Client, name: str) -> None:
+    """`refile` makes an error due however rare it is. One with an issue is left alone, or it would get a second."""
+    rows = node.show(name).errors
+    if rows and rows[0].state in ("new", "refused") and not rows[0].issues:
+        node.decide(DecisionRequest(action="refile", subject=name))
+    if problems := node.bundle(dry_run=False).problems:
+        raise Refused(f"The issue was requested, but it has to wait: {'; '.join(problems)}")

@@ -1,0 +1,123 @@
+"""Each page asks the node, and chooses a template with its values."""
+
+import contextlib
+import math
+from collections import Counter
+from typing import NamedTuple
+
+import msgspec
+from starlette.requests import Request
+
+from aggregator.counts.history import KEPT_DAYS
+from aggregator.records.record import ErrorRecord
+from aggregator.records.traceback_text import request_and_task
+from aggregator.signature import explain
+from node.api.client import Client, Refused
+from node.api.markdown import error_markdown
+from node.api.schemas import ErrorFilter, PeerRow
+from node.web.render import View, problem
+from node.web.stack import stack_of
+
+ROWS = 50  # on one page of errors
+ACTIVITY_ROWS = 15  # on one page of each list
+
+
+class Paging(NamedTuple):
+    key: str  # in the address
+    number: int
+    pages: int
+    rows: slice
+
+
+def paging(request: Request, key: str, total: int, size: int) -> Paging:
+    """A number that is wrong or too high leads to the nearest page."""
+    given, pages = request.query_params.get(key, "")[:9], max(math.ceil(total / size), 1)
+    number = min(max(int(given), 1), pages) if given.isdecimal() else 1
+    return Paging(key, number, pages, slice((number - 1) * size, number * size))
+
+
+def errors(node: Client, request: Request) -> View:
+    given = {key: value.strip() for key, value in request.query_params.items() if value.strip()}
+    tab = given.get("state", "unmuted")
+    fields = (
+        {"sort": "trend", "since": "30d" if "text" in given else "24h"}
+        | given
+        | {"limit": ROWS, "state": "" if tab == "all" else tab}
+    )
+    wanted = msgspec.convert(fields, ErrorFilter, strict=False)
+    found = node.search(wanted)
+    pages = paging(request, "page", found.total, ROWS)
+    if pages.number != wanted.page:  # its last rows were just muted
+        found = node.search(msgspec.structs.replace(wanted, page=pages.number))
+    is_empty = not found.rows and not node.search(ErrorFilter(since=f"{KEPT_DAYS}d", limit=1)).total
+    return View(
+        "errors", {"wanted": wanted, "tab": tab, "found": found, "pages": pages, "is_empty": is_empty}
+    )
+
+
+def error(node: Client, request: Request) -> View:
+    try:
+        detail = node.show(request.path_params["name"])
+    except Refused as refusal:
+        return problem(404, "This error cannot be shown", str(refusal))
+    if not detail.errors:
+        return problem(404, "This error cannot be shown", f"Counts are kept for {KEPT_DAYS} days.")
+    rows = sorted(detail.errors, key=lambda row: (-row.count, -row.total))
+    samples = paging(request, "sample", len(detail.records), 1)
+    shown = detail.records[samples.rows]
+    record = msgspec.convert(shown[0], ErrorRecord) if shown else None
+    values = {
+        "detail": detail,
+        "rows": rows,
+        "row": rows[0],
+        "pulls": [each for each in node.pulls() if each.group in (detail.group, *detail.joined)],
+        "samples": samples,
+        "record": record,
+        "stack": stack_of(record) if record else [],
+        "doing": request_and_task(record) if record else {},
+        "steps": explain(record).steps if record else [],
+        "markdown": error_markdown(msgspec.structs.replace(detail, records=shown)),
+    }
+    return View("error", values)
+
+
+def machines(node: Client, request: Request) -> View:
+    peers: list[PeerRow] = []
+    with contextlib.suppress(Refused):  # this machine is in no fleet
+        peers = sorted(
+            node.peers(), key=lambda row: (row.state != "self", row.state != "here", row.machine)
+        )
+    shown = [row for row in peers if not row.former or request.query_params.get("all")]
+    return View(
+        "machines",
+        {
+            "hidden": len(peers) - len(shown),
+            "settings": node.settings(),
+            "status": node.status(),
+            "peers": shown,
+            "leading": node.leader(),
+        },
+    )
+
+
+def activity(node: Client, request: Request) -> View:
+    pulls = node.pulls()[::-1]
+    lists = {
+        "waiting": [each for each in pulls if each.state == "waiting"],
+        "issues": node.issues()[::-1],
+        "pulls": [each for each in pulls if each.number],
+        "decisions": node.decisions()[::-1],
+        "log": node.actions()[::-1],
+    }
+    pages = {key: paging(request, key, len(rows), ACTIVITY_ROWS) for key, rows in lists.items()}
+    outcomes = Counter(each.state for each in pulls if each.number)
+    return View("activity", {**lists, "pages": pages, "outcomes": outcomes})
+
+
+def health(node: Client, _request: Request) -> View:
+    """The corner of each page. It loads by itself, because it takes long if very many errors are due."""
+    return View("health", {"status": node.status()})
+
+
+def missing(_node: Client, _request: Request) -> View:
+    return problem(404, "There is no such page", "Check the address.")

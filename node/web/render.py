@@ -1,0 +1,137 @@
+"""Turns a view into HTML. Jinja escapes every value, and nothing here or in a template marks text as safe."""
+
+import hashlib
+import json
+import re
+from collections.abc import Mapping, Sequence
+from datetime import datetime, timedelta
+from functools import partial
+from pathlib import Path
+from typing import Any, NamedTuple, cast
+from urllib.parse import quote, urlencode
+
+import jinja2
+from starlette.requests import Request
+from starlette.responses import HTMLResponse
+
+from aggregator import limits
+from aggregator.counts.affected import users
+from aggregator.counts.history import DAY
+from aggregator.text import plural
+from node.api import words
+from node.api.schemas import Series
+
+HERE = Path(__file__).parent
+STATIC = {path.name: path.read_bytes() for path in sorted((HERE / "static").iterdir())}
+NOTICES = {  # after each action
+    "mute": "Muted on all machines.",
+    "unmute": "No longer muted.",
+    "merge": "Merged. These errors now share one issue.",
+    "split": "Split. The error is separate again.",
+    "file": "The issue was requested.",
+    "approve": "Approved. The fix will be proposed soon.",
+}
+_TITLE = re.compile(r"(?:([\w.$]{1,60}): )?(.+?)( in \w+\.\S+)?")
+_COLOUR = re.compile(r"\x1b\[[0-9;]*m")
+
+
+class View(NamedTuple):
+    template: str
+    values: Mapping[str, Any]
+    status: int = 200
+
+
+def problem(status: int, title: str, text: str, cause: str = "") -> View:
+    return View("problem", {"title": title, "text": text, "cause": cause, "code": status}, status)
+
+
+def render(
+    view: View, request: Request, role: str | None = None, form: str = "", note: str = ""
+) -> HTMLResponse:
+    """`form`: the token of the forms; without it, the page has none."""
+    query = {key: value for key, value in request.query_params.items() if key not in ("done", "token")}
+    html = _templates.get_template(f"{view.template}.html").render(
+        view.values,
+        role=role,
+        form=form,
+        note=note,
+        query=query,
+        here=partial(link, request.url.path if request.method != "POST" else "/", query),
+        notice=NOTICES.get(request.query_params.get("done", "")),
+    )
+    return HTMLResponse(html, view.status)
+
+
+def link(path: str, query: Mapping[str, object] | None = None, /, **changes: object) -> str:
+    """An address on this site, whatever `path` is. Empty values are left out."""
+    kept = {key: value for key, value in {**(query or {}), **changes}.items() if value}
+    return f"/{quote(path.lstrip('/'))}" + (f"?{urlencode(kept)}" if kept else "")
+
+
+def spark_path(counts: Sequence[int]) -> str:
+    """An SVG path with one vertical line for each count, in a box of `len(counts)` by 24."""
+    peak = max([*counts, 5])  # a single occurrence must not look like a storm
+    return "".join(f"M{x}.5 24v-{max(round(24 * n / peak), 2)}" for x, n in enumerate(counts) if n)
+
+
+def labels_of(series: Series) -> list[str]:
+    start, form = datetime.fromisoformat(series.start), "%-d %b" if series.step >= DAY else "%H:%M"
+    return [f"{start + timedelta(seconds=n * series.step):{form}}" for n in range(len(series.counts))]
+
+
+def split_title(title: str) -> tuple[str, ...]:
+    """The type, the message and the place in a title. Each may be empty."""
+    match = _TITLE.fullmatch(title)
+    return match.groups("") if match else ("", title, "")
+
+
+def short_number(count: int) -> str:
+    """Exact below 100,000, then `123k` and `1.2M`."""
+    for unit, size in (("T", 10**12), ("B", 10**9), ("M", 10**6)):
+        if count >= size:
+            return f"{count / size:.1f}{unit}"
+    return f"{count // 1_000}k" if count >= 100_000 else f"{count:,}"
+
+
+def date_text(moment: str) -> str:
+    return f"{datetime.fromisoformat(moment):%-d %b, %H:%M} UTC"
+
+
+def sentence(text: str) -> str:
+    return text[:1].upper() + text[1:]
+
+
+def _readable(value: object) -> object:
+    """Text without characters that hide or reorder it. The output of a macro is a subclass, and stays."""
+    if type(value) is not str or value.isprintable():
+        return value
+    return "".join(each if each.isspace() else words.printable(each) for each in _COLOUR.sub("", value))
+
+
+_templates = jinja2.Environment(
+    loader=jinja2.FileSystemLoader(HERE / "templates"),
+    autoescape=True,
+    undefined=jinja2.StrictUndefined,
+    finalize=_readable,
+    trim_blocks=True,
+    lstrip_blocks=True,
+    auto_reload=False,
+)
+cast("Any", _templates).filters.update(
+    number="{:,}".format,
+    short=short_number,
+    plural=plural,
+    date=date_text,
+    sentence=sentence,
+    users=users,
+    spark_path=spark_path,
+    labels=labels_of,
+    split_title=split_title,
+    from_json=json.loads,
+)
+cast("Any", _templates).globals.update(
+    words=words,
+    link=link,
+    severities=limits.SEVERITIES,
+    static_version=hashlib.sha256(b"".join(STATIC.values())).hexdigest()[:8],
+)

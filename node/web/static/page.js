@@ -1,0 +1,72 @@
+// Keys, the copy button, and rules for the parts that htmx renews. The page works without all of this.
+"use strict";
+
+const one = (selector) => document.querySelector(selector);
+const all = (selector) => [...document.querySelectorAll(selector)];
+const on = (name, listener) => document.addEventListener(name, listener);
+
+on("htmx:load", () => all("[data-scripted]").forEach((each) => (each.hidden = false)));
+
+// A reload or a shared link must not repeat the notice of an action.
+const address = new URL(location);
+for (const [key, value] of [...address.searchParams]) {
+  if (key === "done" || !value) address.searchParams.delete(key);
+}
+history.replaceState(null, "", address);
+
+// Nothing moves while somebody works with it.
+function isInUse() {
+  const search = one("#search");
+  if (search && search.value !== search.defaultValue) return true;
+  return one("#live :is(input:checked, details[open], :focus-visible, li:hover)") || String(getSelection());
+}
+on("htmx:beforeRequest", (event) => {
+  if (event.target.id === "live" && (document.hidden || isInUse())) event.preventDefault();
+});
+on("htmx:beforeSwap", (event) => {
+  if (event.target.id === "live" && isInUse()) event.detail.shouldSwap = false;
+});
+on("htmx:afterRequest", (event) => (one("#stale").hidden = event.detail.xhr.status === 200));
+
+function move(step) {
+  const rows = all("li.row");
+  const now = rows.indexOf(document.activeElement.closest("li.row"));
+  rows[Math.max(now + step, 0)]?.querySelector(".title").focus();
+}
+
+const KEYS = {
+  "/": () => one("#search")?.focus(),
+  j: () => move(1),
+  k: () => move(-1),
+  x: () => one("li.row:focus-within input")?.click(),
+  a: () => one("#selected :is(summary, button)")?.focus(),
+};
+
+on("keydown", (event) => {
+  // Enter in a checkbox would press the first button of its form, which mutes.
+  if (event.key === "Enter" && event.target.type === "checkbox") event.preventDefault();
+  if (event.key === "Escape") {
+    const summary = one(".menu[open] summary");
+    summary?.click();
+    summary?.focus();
+  }
+  const isTyping = event.target.matches("input:not([type=checkbox]), textarea, select");
+  if (isTyping || event.ctrlKey || event.metaKey || event.altKey || !one("#search") || !KEYS[event.key]) return;
+  event.preventDefault();
+  KEYS[event.key]();
+});
+
+on("click", (event) => all(".menu[open]").forEach((menu) => (menu.open = menu.contains(event.target))));
+
+one("#copy")?.addEventListener("click", async ({ target }) => {
+  const text = one("#markdown");
+  try {
+    await navigator.clipboard.writeText(text.value);
+    target.textContent = "Copied";
+    target.addEventListener("blur", () => (target.textContent = "Copy as Markdown"), { once: true });
+  } catch {
+    text.closest("details").open = true;
+    text.focus();
+    text.select();
+  }
+});

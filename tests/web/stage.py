@@ -1,0 +1,87 @@
+"""A real fleet with a month of errors, `aggregator web` in front of it, and a browser."""
+
+import json
+import shutil
+import subprocess
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
+
+import trio
+from playwright.sync_api import sync_playwright
+
+from node.store import open_store
+from tests.fleet.fleet import SETTINGS, make_node, new_repository
+from tests.fleet.founding import found
+from tests.fleet.harness import PATIENCE
+from tests.integration.standin import started
+from tests.web.month import WINDOW, month
+
+# All nodes run on one machine, so each gets a host name of its own.
+NAMED = """import os, runpy
+named = os.uname_result((os.uname()[0], {!r}, *os.uname()[2:]))
+os.uname = lambda: named
+runpy.run_module("node", run_name="__main__")"""
+
+
+async def fill(directory, operations):
+    async with open_store(directory) as store:
+        await store.commit(operations)
+
+
+@contextmanager
+def shop_fleet(directory, names, threshold=20):
+    """Running nodes with these names. They create their issues on the GitHub stand-in, when they are asked to."""
+    settings = SETTINGS.replace(
+        "[filing]", f"threshold = {threshold}\n[filing]\nissues_per_hour = 60\nissues_per_day = 200"
+    )
+    with ExitStack() as stack:
+        hub = new_repository(stack.enter_context(started()), "webshop")
+        founded = found(directory / "founded", stack, names, WINDOW)
+        operations, token = (
+            month(time.time(), founded.peers, hub.repository),
+            {"login": "errors", "permission": "push"},
+        )
+        nodes = [make_node(founded, hub, directory, name, settings, False, token) for name in names]
+        for node in nodes:
+            trio.run(fill, node.database.parent, operations)
+            node.program = ("-c", NAMED.format(node.name))
+            stack.callback(node.kill)
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(lambda node: node.start(), nodes))
+        yield nodes
+
+
+def command(node, *arguments):
+    return [sys.executable, "-m", "aggregator", "--config", str(node.config), *arguments]
+
+
+@contextmanager
+def web_process(node, *options):
+    """Runs `aggregator web`. Yields what it prints, and its `pid`."""
+    line = command(node, "web", "--listen", "0", "--json", *options)
+    with subprocess.Popen(line, env=node.environment, stdout=subprocess.PIPE, text=True) as process:
+        try:
+            printed = ""
+            while not printed.endswith("}\n"):
+                more = process.stdout.readline()
+                assert more, "`aggregator web` has ended"
+                printed += more
+            yield json.loads(printed) | {"pid": process.pid}
+        finally:
+            process.terminate()
+            process.wait(PATIENCE)
+
+
+@contextmanager
+def chromium():
+    path = next(filter(None, map(shutil.which, ("chromium", "google-chrome", "chromium-browser"))), None)
+    assert path, "Chromium is missing: apt-get install chromium"
+    with sync_playwright() as playwright:
+        rules = "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost"
+        browser = playwright.chromium.launch(executable_path=path, args=[rules, "--no-proxy-server"])
+        try:
+            yield browser
+        finally:
+            browser.close()

@@ -39,6 +39,7 @@ from node.identity import (
     load_or_make_marker_key,
     remember_machine,
 )
+from node.ingest.otlp import SdkReceiver
 from node.ingest.sentry import SentryReceiver
 from node.ingest.service import IngestService
 from node.ingest.sockets import CONTROL_MODE, NOTHING, Bound, Passed, bind, bind_loopback
@@ -119,7 +120,7 @@ async def run(
         workshop = Workshop(sandbox.read_checkout, find_fix, sandbox.check, sandbox.SandboxError)
         pulls = PullService(context, known, issues, paths.directory, workshop, notifier.on_pull)
         loop = LoopDelay()
-        sentry = SentryReceiver(ingest.batcher, paths.directory, issue_key)
+        sentry = SdkReceiver(ingest.batcher, paths.directory, issue_key)
         services = Services(context, known, state, issues, cluster, ingest, notifier, loop, sentry)
         queries, metrics = Queries(services), Metrics(services)
         control = control_application(

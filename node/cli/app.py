@@ -321,6 +321,7 @@ def add_operation(verbs: Verbs) -> None:
     verb = verbs.add("enable", "settings.enable", "create issues on GitHub")
     verb.text("--github-repo", "the repository for the issues", metavar="OWNER/REPO")
     verb.flag("--sentry", "accept errors from Sentry SDKs and print the DSN; does not turn on issues")
+    verb.flag("--otlp", "accept errors from OpenTelemetry SDKs and print their variables")
     verb.text(
         "--github-token", "show how to give the token to the node; does not store TOKEN", metavar="TOKEN"
     )

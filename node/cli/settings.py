@@ -71,6 +71,7 @@ class Changed(msgspec.Struct, frozen=True):
     node: str  # reloaded, not running, or why it does not use them
     warnings: list[str] = []
     sentry_dsn: str = ""  # for programs with a Sentry SDK
+    otlp: dict[str, str] = {}  # variables for programs with OpenTelemetry
 
 
 def show_settings(cli: Cli) -> Answer:
@@ -145,14 +146,17 @@ def check_settings(cli: Cli) -> Answer:
     return Answer(checked, "\n".join(lines))
 
 
-def enable(cli: Cli, github_repo: str = "", github_token: str = "", sentry: bool = False) -> Answer:
+def enable(
+    cli: Cli, github_repo: str = "", github_token: str = "", sentry: bool = False, otlp: bool = False
+) -> Answer:
     cli = cli.for_writing()
-    if sentry:
+    if sentry or otlp:
+        flag = "--sentry" if sentry else "--otlp"
         if github_repo or github_token:
             raise Usage(
-                "--sentry cannot be combined with GitHub options: run `aggregator enable` once for each"
+                f"{flag} cannot be combined with GitHub options: run `aggregator enable` once for each"
             )
-        return enable_sentry(cli)
+        return enable_sentry(cli, sentry, otlp)
     filing, github = cli.loaded.config.filing, in_force(cli, read_fleet(cli)).config.github
     values: dict[str, object] = {}
     if filing.paused:
@@ -192,8 +196,8 @@ def has_token(cli: Cli) -> bool:
         return True
 
 
-def enable_sentry(cli: Cli) -> Answer:
-    """Open the port for Sentry SDKs, and print the DSN."""
+def enable_sentry(cli: Cli, sentry: bool = True, otlp: bool = False) -> Answer:
+    """Open the port for SDKs, and print the variables for those of Sentry or OpenTelemetry."""
     from node.ingest.sentry import load_key  # takes a moment
     from node.ingest.sockets import SocketError, bind_loopback
 
@@ -203,7 +207,8 @@ def enable_sentry(cli: Cli) -> Answer:
         try:
             bind_loopback(address, "sentry.listen").close()
         except SocketError as error:
-            raise Problem(f"{error}. Then run `aggregator enable --sentry` again") from None
+            flag = "--sentry" if sentry else "--otlp"
+            raise Problem(f"{error}. Then run `aggregator enable {flag}` again") from None
     answer = change(cli, {"sentry.listen": address})
     if answer.value.path == str(SYSTEM_FILE) and not let_systemd_keep_port(address):
         answer.value.warnings.append(PORT_NOT_KEPT)
@@ -211,7 +216,13 @@ def enable_sentry(cli: Cli) -> Answer:
     become_owner(directory)
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     key = load_key(directory)
-    changed = msgspec.structs.replace(answer.value, sentry_dsn=f"http://{key}@{address}/1")
+    variables = {
+        "OTEL_EXPORTER_OTLP_ENDPOINT": f"http://{address}",
+        "OTEL_EXPORTER_OTLP_PROTOCOL": "http/protobuf",
+        "OTEL_EXPORTER_OTLP_HEADERS": f"Authorization=Bearer%20{key}",
+    }
+    dsn = f"http://{key}@{address}/1" if sentry else ""
+    changed = msgspec.structs.replace(answer.value, sentry_dsn=dsn, otlp=variables if otlp else {})
     return Answer(changed, changed_text, answer.code)
 
 
@@ -316,6 +327,7 @@ def changed_text(changed: Changed) -> str:
     verb = "is" if changed.node == NOT_RUNNING else "was"
     lines += [f"Saved in {changed.path}", f"The node {verb} {changed.node}."]
     lines += [f"warning: {warning}" for warning in changed.warnings]
-    if changed.sentry_dsn:
-        lines += ["", f"SENTRY_DSN={changed.sentry_dsn}"]
+    variables = {**changed.otlp, "SENTRY_DSN": changed.sentry_dsn}
+    if any(variables.values()):
+        lines += ["", *(f"{name}={value}" for name, value in variables.items() if value)]
     return "\n".join(lines)

@@ -17,6 +17,7 @@ PATIENCE = 2.0  # seconds; the sender chooses the paths, and a file system may h
 REMEMBERED = 4_096  # files; then all are forgotten
 
 _FRAME = re.compile(r'(?m)^([ |]{2,80}File "(/[^"\n\0]{1,512}\.py)", line \d{1,9}, in )([\w<>]{1,256})$')
+_AROUND = re.compile(r"/opentelemetry/|/contextlib\.py")  # a span puts its own frames first
 _HEADER = "Traceback (most recent call last):\n"
 
 
@@ -31,7 +32,8 @@ class ModuleNames:
         """`text` with `shop.cart:total` in place of `total`."""
         if _HEADER not in text:
             return text
-        first = _FRAME.match(text.rpartition(_HEADER)[2])
+        frames = _FRAME.finditer(text.rpartition(_HEADER)[2])
+        first = next((each for each in frames if not _AROUND.search(each[2])), None)
         main = first[2] if first and first[3] == "<module>" else ""
         root = "" if main.endswith("/__main__.py") else os.path.dirname(main)
         names = {main: "__main__"}

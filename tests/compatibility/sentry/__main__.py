@@ -31,6 +31,7 @@ SERVER = {
     "RangeError: order <n> is too heavy in Object.deliver": 2,
     "TypeError: the server has no time in Timeout._onTimeout": 1,
 }
+TUNNEL = {"Error: the road is closed in tunnel.deliver": 1}
 BROWSER = {"TypeError: Cannot read properties of undefined (reading 'name') in page.show": 1}
 
 
@@ -55,6 +56,7 @@ def main() -> None:
     programs: dict[str, Program] = {
         "sentry-sdk": ([sys.executable, "program.py"], {}, PYTHON),
         "@sentry/node": ([*node, "server.mjs"], {}, SERVER),
+        "@sentry/node through a tunnel": ([*node, "tunnel.mjs"], {}, TUNNEL),
         "@sentry/browser": ([*node, "page.mjs"], {}, BROWSER),
     }
     if (older := PACKAGES / "sentry-2").exists():

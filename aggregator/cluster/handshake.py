@@ -32,6 +32,7 @@ class Hello(msgspec.Struct, frozen=True):
     protocol: int = NUMBER
     path: Annotated[list[bytes], msgspec.Meta(max_length=DEPTH)] = []  # memberships of its vouchers
     member: bytes = b""  # in an answer: the membership that the asking node got here
+    incarnation: str = ""  # of a running node
 
 
 class Refused(msgspec.Struct, frozen=True):

@@ -47,7 +47,7 @@ class Peers:
 
     def receive(self, peer: str, presence: Presence, now: float) -> bool:
         """Take in a presence. Returns False if it is older than the known one."""
-        self.twins.on_presence(peer, presence, now)
+        self.twins.on_message(peer, presence.incarnation, now, presence.leaving)
         known = self.seen.get(peer)
         if known and presence.at <= known.presence.at:
             # After a restart with the clock set back every presence seems old. It counts when the known one is away.

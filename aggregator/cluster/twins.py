@@ -1,9 +1,8 @@
 """Finds twins: two running nodes with one identity, as after a disk was copied.
 
 Each process has its own incarnation. After a restart one incarnation follows the other, but those of twins overlap.
+Gossip carries only one twin at a time, so a hello counts, too.
 """
-
-from aggregator.cluster.messages import Presence
 
 OVERLAP = 8.0  # seconds; a late message of a stopped process causes less
 MEMORY = 60.0  # seconds until a silent process is forgotten; twins cut each other's links for less
@@ -17,11 +16,11 @@ class Twins:
         self._heard: dict[str, dict[str, tuple[float, float]]] = {}
         self._suspects: set[str] = set()  # peers with several incarnations
 
-    def on_presence(self, peer: str, presence: Presence, now: float) -> None:
-        first, _ = self._heard.get(peer, {}).pop(presence.incarnation, (now, now))
+    def on_message(self, peer: str, incarnation: str, now: float, leaving: bool = False) -> None:
+        first, _ = self._heard.get(peer, {}).pop(incarnation, (now, now))
         running = self._heard[peer] = self._running(peer, now)
-        if not presence.leaving:
-            running[presence.incarnation] = first, now
+        if not leaving:
+            running[incarnation] = first, now
         if len(running) > 1:
             self._suspects.add(peer)
 
@@ -38,7 +37,7 @@ class Twins:
     def _overlaps(self, peer: str, now: float) -> bool:
         latest = float("-inf")
         for first, last in sorted(self._running(peer, now).values()):
-            if min(latest, last) - first > OVERLAP:
+            if latest - first > OVERLAP:
                 return True
             latest = max(latest, last)
         return False

@@ -168,6 +168,8 @@ class Handshake:
         is_synced = self._first_sync.may_admit(self._clock.elapsed())
         found = admit(self._replica, peer, hello, self._clock.now(), is_synced)
         if isinstance(found, Member):
+            if hello and hello.incarnation:
+                self._replica.peers.twins.on_message(peer, hello.incarnation, self._clock.elapsed())
             await self._publish([found, *self._replica.roster.path(peer)])
             return found
         self.refused[found.reason.name] += 1
@@ -192,5 +194,12 @@ class Handshake:
     def _make_hello(self, member: bytes = b"") -> bytes:
         _, *vouchers = self._replica.roster.path(self._replica.peer) or [self.own]
         path = [encode(voucher) for voucher in vouchers]
-        hello = Hello(encode(self.own), __version__, self._length, path=path, member=member)
+        hello = Hello(
+            encode(self.own),
+            __version__,
+            self._length,
+            path=path,
+            member=member,
+            incarnation=self._replica.node.origin.incarnation,
+        )
         return encode(hello)

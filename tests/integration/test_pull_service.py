@@ -591,3 +591,9 @@ async def test_pull_requests_of_a_stranger_from_leftover_branches_do_not_use_up_
         node.hub.pulls[number] = replace(ours, number=number, branch=branch, outsider="mallory")
     await node.work(2)
     assert node.states(1, 2) == ["merged", "draft"]
+
+
+async def test_a_fix_is_promised_only_where_pull_requests_are_on(node: Repairing) -> None:
+    assert node.pulls.may_fix("shop")
+    node.allow("acme/other")
+    assert not node.pulls.may_fix("shop")

@@ -45,8 +45,10 @@ from aggregator.state.outages import is_outage
 UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}  # in seconds
 LONGEST_MUTE = 365 * UNITS["d"]
 
-_COMMAND = re.compile(r"[\s\ufeff]*/([A-Za-z]+)(?!\S)([^\r\n]*)")
-_TIME = r"([0-9]{1,9}(?:\.[0-9]{1,3})?)\s*((?:second|sec|minute|min|hour|hr|day|week)s?|[smhdw])\s*"
+_COMMAND = re.compile(r"\A[\s\ufeff]*/([A-Za-z]+)(?!\S)([^\r\n]*)")
+_TIME = re.compile(
+    r"([0-9]{1,9}(?:\.[0-9]{1,3})?) {0,3}((?:second|sec|minute|min|hour|hr|day|week)s?|[smhdw])"
+)
 
 
 class NewComment(NamedTuple):
@@ -189,6 +191,6 @@ def find_groups(shared: SharedState, repository: str, number: int) -> list[str]:
 def read_seconds(text: str) -> float:
     """5400 for `1h30m` or `for 90 minutes`; 0 for a text that is no time."""
     text = text.lower().removeprefix("--").removeprefix("for").strip()
-    if not re.fullmatch(f"(?:{_TIME}){{1,5}}", text):
+    if _TIME.sub("", text).strip():
         return 0.0
-    return sum(float(number) * UNITS[unit[0]] for number, unit in re.findall(_TIME, text))
+    return sum(float(number) * UNITS[unit[0]] for number, unit in _TIME.findall(text))

@@ -15,7 +15,7 @@ Change = tuple[str, str, Any]  # kind, subject and value of a decision
 FOREVER = {"until": "forever"}
 # `#6`, `acme/shop#6`, or the address of the issue
 _ISSUE = re.compile(
-    r"(?:https?://[^/\s]+/)?(?:([\w.-]+/[\w.-]+)(?:#|/issues/)|#)?([0-9]{1,12})/?(?:#issue[\w-]+)?"
+    r"\A(?:https?://[^/\s]+/)?(?:([\w.-]+/[\w.-]+)(?:#|/issues/)|#)?([0-9]{1,12})/?(?:#issue[\w-]+)?"
 )
 
 

@@ -44,6 +44,8 @@ class ErrorIndex:
             return ledger.group_of(name)
         if issue := read_issue_name(name):
             return self._find_by_issue(*issue)
+        if not name:
+            raise UnknownNameError(f"an error with an empty name does not exist: {SEE_NAMES}")
         if len(name) < SHORTEST:
             raise UnknownNameError(f"the name {name} is too short: {SEE_NAMES}")
         found = ledger.groups_with([each for each in ledger.signatures() if each.startswith(name)])

@@ -42,8 +42,9 @@ from aggregator.issues.releases import UNNAMED, Recurrence
 from aggregator.issues.task import OWN_LABEL, FilingSettings
 from aggregator.records.record import ErrorRecord
 from aggregator.records.traceback_text import describe_frame, request_and_task, trace
-from aggregator.redact import redact_public, redact_strictly, redact_text, redact_value
+from aggregator.redact import hide_personal, redact_public, redact_strictly, redact_value
 from aggregator.signature import raised_at, sign
+from aggregator.signature.wrappers import find_telling, with_worker_frames
 from aggregator.text import (
     clock_time,
     count_machines,
@@ -222,7 +223,7 @@ def title(bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings) 
     }
     text = fill(settings.title if message else _MESSAGE.sub("", settings.title), values)
     return (
-        short(one_line(redact_text(_DANGLING.sub("", text) or values["type"])), TITLE_CHARS)
+        short(one_line(redact_public(_DANGLING.sub("", text) or values["type"])), TITLE_CHARS)
         or bundle.group
     )
 
@@ -279,10 +280,11 @@ def _error(bundle: Bundle, record: ErrorRecord | None, stack_trace: bool) -> str
     if record is None:
         return f"{_fence(bundle.total.title, ERROR_BYTES)}\n\nNo machine that saw this error could send a stack trace."
     lines = [f"{record.type_name}: {record.message}" if record.message else record.type_name]
-    index, frame = raised_at(record)
+    record = with_worker_frames(record)
+    index, frame = raised_at(record, find_telling(record))
     if index > 0 and stack_trace:
         lines.append(
-            f"caused by {record.exceptions[index].type}: {short(record.message_of(index), 1_000)}"
+            f"caused by {record.exceptions[index].type}: {short(hide_personal(record.message_of(index)), 1_000)}"
         )
     if frame and stack_trace:
         lines += [

@@ -41,7 +41,7 @@ from aggregator.pulls.calls import (
 from aggregator.pulls.fix import Checked, Command, Fix, show
 from aggregator.pulls.restraint import find_conflict, records, why_ask
 from aggregator.reason import Reason
-from aggregator.redact import redact_strictly, redact_text
+from aggregator.redact import redact_public, redact_strictly
 from aggregator.state import PullRecord, SharedState, issue_subject
 from aggregator.text import (
     brief,
@@ -231,7 +231,7 @@ def create_draft(proposal: Proposal, login: str) -> Steps[Pull]:
 def commit_of(proposal: Proposal, previous: str = "") -> PushCommit:
     """`previous`: our commit on the branch, whose checks on GitHub failed."""
     task = proposal.task
-    reason = plain(redact_text(proposal.fix.reason.replace("`", "")))
+    reason = plain(redact_public(proposal.fix.reason.replace("`", "")))
     return PushCommit(
         repository=task.repository,
         branch=branch_of(task.group),
@@ -286,7 +286,7 @@ def save(group: str, repository: str, record: PullRecord) -> Steps[PullRecord]:
 
 
 def title(proposal: Proposal) -> str:
-    return truncate(_keep_checks(one_line(redact_text(proposal.fix.title))), TITLE_CHARS)
+    return truncate(_keep_checks(one_line(redact_public(proposal.fix.title))), TITLE_CHARS)
 
 
 def _keep_checks(text: str) -> str:
@@ -304,13 +304,16 @@ def body(proposal: Proposal) -> str:
     extra = [command for command in proposal.extra if command not in fix.check]
     parts = [
         f"{'Fixes' if fix.closes else 'Related to'} #{proposal.task.number}",
-        f"{prose(redact_text(fix.reason))} This changes {where}, and nothing else.",
+        f"{prose(redact_public(fix.reason))} This changes {where}, and nothing else.",
         explanation and f"The tool that wrote this change explains it:\n\n> {prose(explanation)}",
         "This check ran in a fresh copy of the repository:",
-        fenced(truncate(redact_text("\n".join(map(show, fix.check))), OUTPUT_BYTES)),
+        fenced(truncate(redact_public("\n".join(map(show, fix.check))), OUTPUT_BYTES)),
         _with_output(f"{without}, it **fails**", checked.output_before),
         _with_output("With the change, it **passes**", checked.output),
-        *(f"{code_span(redact_text(show(command)))} also passes with the change." for command in extra),
+        *(
+            f"{code_span(redact_public(show(command)))} also passes with the change."
+            for command in extra
+        ),
         "---\nerror-aggregator proposes this change. It stays a draft until all checks are green, and only a person "
         "merges it. To reject the fix for good, close this pull request. To edit the fix, push to this branch.",
     ]

@@ -1,5 +1,6 @@
 """The exceptions in a log record or span of OpenTelemetry become records. All maps have the form of OTLP's JSON."""
 
+import re
 from collections.abc import Iterator
 from itertools import islice
 from typing import Any
@@ -39,6 +40,10 @@ _LEFT_OUT = (
     ),
     *("session.", "db.statement", "db.query.", "db.connection_string", "gen_ai.", "rpc.grpc.request."),
 )
+# A span adds frames of the SDK. They look like the program's if an agent has put the SDK into a folder of its own.
+_SDK_FRAME = re.compile(
+    r'(?m)^  File "[^"\n]{0,256}/opentelemetry/(?:sdk/)?trace/.*+\n(?>(?:    .*+\n)*)'
+)
 _READABLE = ('File "', "\tat ", "  at ", ":in ")
 
 
@@ -56,7 +61,7 @@ def read_exception(event: Map, item: Map, resource: Map, salt: bytes = b"") -> E
     """The record of an event that `find_events` found in `item`. `resource`: its attributes."""
     found = {**read_attributes(item), **read_attributes(event)}
     level, service = _read_level(event), as_text(resource.get("service.name"))
-    stack_trace = _cut_middle(found.get("exception.stacktrace"))
+    stack_trace = _SDK_FRAME.sub("", _cut_middle(found.get("exception.stacktrace")))
     logs = [as_long_text(as_map(event.get("body")).get("stringValue"), limits.LOG_LINE_CHARS)]
     if not any(mark in stack_trace for mark in _READABLE):  # people can still read it
         logs += stack_trace.splitlines()[:TRACE_LINES]

@@ -172,7 +172,7 @@ def _find_thread_stack(event: Map, thread_id: object) -> list[Map]:
         *(each for mark in ("crashed", "current", "main") for each in threads if each.get(mark) is True),
         *(threads if len(threads) == 1 else ()),
     )
-    return next(filter(None, map(_find_stack, candidates)), [])
+    return next((frames for each in candidates if (frames := _find_stack(each))), list[Map]())
 
 
 def _read_value(exception: Map, event: Map) -> str:

@@ -24,7 +24,11 @@ def name_addresses(frames: list[Map], event: Map) -> list[Map]:
     if not any(map(_is_unnamed, frames)):
         return frames
     images = [
-        (_number(image.get("image_addr")), _number(image.get("image_size")), image.get("code_file"))
+        (
+            _number(image.get("image_addr")),
+            _number(image.get("image_size")),
+            as_text(image.get("code_file")),
+        )
         for image in as_maps(as_map(event.get("debug_meta")).get("images"))[:IMAGES]
     ]
     frames = [_add_image(frame, images) for frame in frames]
@@ -50,7 +54,7 @@ def _is_unnamed(frame: Map) -> bool:
     return is_native and as_text(frame.get("function")) in _UNKNOWN and not frame.get("filename")
 
 
-def _add_image(frame: Map, images: list[tuple[int, int, object]]) -> Map:
+def _add_image(frame: Map, images: list[tuple[int, int, str]]) -> Map:
     address = _number(frame.get("instruction_addr"))
     for start, size, file in images:
         if start <= address < start + size:

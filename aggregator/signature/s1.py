@@ -264,11 +264,13 @@ def locate(record: ErrorRecord, chain: Chain) -> tuple[int, list[Place]]:
     return found
 
 
-def raised_at(record: ErrorRecord) -> tuple[int, Frame | None]:
-    """The exception that says where the error is, and the frame that raised it."""
+def raised_at(record: ErrorRecord, start: int = 0) -> tuple[int, Frame | None]:
+    """The exception that says where the error is, and the frame that raised it. It is `start` or one of its causes."""
     if not record.exceptions:
         return 0, None
-    index, path = locate(record, find_chain(record.exceptions))
+    index, path = locate(record, find_chain(record.exceptions, start))
+    if start and (index < 0 or path[-1].rank != APP):
+        return start, raised_at(record)[1]
     if index < 0:
         return 0, None
     for frame in reversed(record.exceptions[index].frames):
@@ -320,7 +322,7 @@ def _without_values(record: ErrorRecord, index: int, placeholder: str) -> str:
     if command := find_command(message):
         return command.message
     frame = _last_frame(record, index)
-    if not has_format(frame.source) or place_of(frame).rank != APP:
+    if not frame.source or place_of(frame).rank != APP or not has_format(frame.source):
         return message
     # Programs redact before they send, and SDKs do not. Both must get one name.
     redacted = _redact(message[:READ])

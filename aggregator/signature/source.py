@@ -8,7 +8,7 @@ import re
 from functools import lru_cache
 from typing import NamedTuple
 
-from aggregator.signature.message import find_values, unquote
+from aggregator.signature.message import find_values
 
 VALUE_WORDS = 4  # more are a sentence
 VALUE_CHARS = 80
@@ -20,6 +20,7 @@ _LITERAL = re.compile(
 _GAP = re.compile(
     r"[$#]?\{([^{}]{0,80}+)\}|%(?:\((\w{1,40}+)\))?[\-+#\d.]{0,6}+[sdrvfqw]|\$([A-Za-z_][\w>\-]{0,60}+)"
 )
+_MAY_FORMAT = re.compile(r"[{%$+]| \. ")
 _ADDED_BEFORE = re.compile(r"([\w.\[\]\"'$]{1,60}+\)?) ?(?:\+| \.) ?\Z")
 _ADDED_AFTER = re.compile(r"\A ?(?:\+|\. ) ?([^+,]{1,80})")
 _ARGUMENTS = re.compile(r"\A(?: ?% ?[(\[]?|\.format(?:ted)?\(|, ?)(.*)")
@@ -42,13 +43,14 @@ class Format(NamedTuple):
 
 
 def has_format(source: str) -> bool:
-    return bool(_find_formats(source))
+    return bool(_MAY_FORMAT.search(source) and _find_formats(source))
 
 
 def replace_words(message: str, source: str, placeholder: str) -> str:
     """`message` with `placeholder` for each word that the line `source` has filled in."""
+    quote = message[:1] if message[:1] == message[-1:] in "'\"" else ""  # of a KeyError
     for format in _find_formats(source):
-        values = _read_gaps(unquote(message), format.texts)
+        values = _read_gaps(message.strip(quote), format.texts) or _read_gaps(message, format.texts)
         if values is None:
             continue
         parts, is_changed = [format.texts[0]], False

@@ -36,7 +36,7 @@ _COMPLAINT = re.compile(
 
 def find_words(message: str) -> str:
     """`amount: expected a number` for a structure that says so. An empty text if the first lines begin none."""
-    start = _START.search(message)
+    start = _START.search(message) if "{" in message or "[" in message else None
     before = message[: start.start()] if start else ""
     if not start or "\n" in before.strip() or "[type=" in before:
         return ""

@@ -115,6 +115,7 @@ _DIGITS = re.compile(r"\d++")
 _SHORT_PATH = re.compile(r"['\"`\u2018]?(?!/home/|/Users/|/root/)[A-Za-z_./\-]+['\"`\u2019]?")
 _TRAIT = re.compile(r"\A<([\w:]{1,200}+).{0,200}? as .{1,200}>(?=::)")  # Rust
 _PARAMETERS = re.compile(r"(?<=\w)(?:<[^<>]{0,200}+>|\([^()]{0,200}+\)(?: const)?)|::\{\{closure\}\}")
+_MAY_BE_PERSONAL = re.compile(r"[@%]|\d{4}")
 _NESTING = 4
 _NAMESPACE_END = re.compile(r"(?:::|->|[.# ])(?=.)")
 # A file of a program. Documents and pictures are often named after people.
@@ -129,11 +130,12 @@ _SAME = re.compile(r"<n>(?:[\-_/+]<n>)+")
 def make_title(type_name: str, message: str, place: str) -> str:
     """`<Type>: <message> in <place>` in at most `BYTES` bytes. `message` must be redacted."""
     is_command = " " in type_name and not place  # `backup.sh failed`, as `aggregator exec` says
-    name = type_name if is_command else _shorten(hide_personal(type_name).rpartition(".")[2])
+    name = type_name if is_command else _name_type(type_name)
     kind = _cut(_escape_name(name) or "Error", COMMAND_CHARS if is_command else PART_CHARS)
     end = f" in {place}" if place else ""
+    message = message.replace("%40", "@")  # an e-mail address from a URL
     text = _replace_values(_choose_words((find_words(message) or message)[:READ]), with_paths=is_command)
-    text = one_line(hide_personal(text)).rstrip(".:;, ")
+    text = one_line(hide_personal(text) if _MAY_BE_PERSONAL.search(text) else text).rstrip(".:;, ")
     if not text:
         return _cut_bytes(f"{kind}{end}")
     room = min(MESSAGE_CHARS, BYTES - len(kind) - len(end) - 2)
@@ -142,6 +144,11 @@ def make_title(type_name: str, message: str, place: str) -> str:
         room -= 1
         title = f"{kind}: {_cut(text, room)}{end}"
     return _cut_bytes(title)
+
+
+@lru_cache(maxsize=1_024)
+def _name_type(name: str) -> str:
+    return _shorten(hide_personal(name).rpartition(".")[2])
 
 
 def _cut_bytes(title: str) -> str:

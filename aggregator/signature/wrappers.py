@@ -69,6 +69,8 @@ def _add_cause(record: ErrorRecord, index: int, text: str, words: str | None) ->
 def find_telling(record: ErrorRecord) -> int:
     """The index of the outermost exception that says what failed."""
     exceptions, index = record.exceptions, 0
+    if len(exceptions) < 2:
+        return 0
     while inner := [
         number
         for number in range(index + 1, len(exceptions))

@@ -63,7 +63,7 @@ def is_own(local: Loaded, key: str) -> bool:
     """Whether this machine chose a value. Old files list every default, so a default in a file is no choice."""
     setting = SETTINGS[key]
     defaults = (setting.default, *EARLIER_DEFAULTS.get(key, ()))
-    return local.sources[key] == setting.variable or value_of(local.config, key) not in defaults
+    return local.sources.get(key) == setting.variable or value_of(local.config, key) not in defaults
 
 
 def combine(local: Loaded, fleet: Mapping[str, Any]) -> Loaded:

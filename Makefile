@@ -20,7 +20,7 @@ LOG ?=
 MINUTES ?= 60
 SITUATION ?=
 
-.PHONY: help demo unit test test-all trace faults slow soak compatibility fuzz check surface format types setup upgrade clean simulate install uninstall show-install
+.PHONY: help demo unit test test-all trace faults slow soak compatibility compatibility-chat fuzz check surface format types setup upgrade clean simulate install uninstall show-install
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 14
@@ -55,6 +55,15 @@ compatibility: $(FRAMEWORKS) ## count errors from real frameworks and Sentry SDK
 	@$(BIN)/python -m tests.compatibility $(SITUATION)
 	@$(if $(SITUATION),,$(BIN)/python -m tests.compatibility.sentry)
 	@$(if $(SITUATION),,$(BIN)/python -m tests.compatibility.issues)
+	@$(if $(SITUATION),,$(MAKE) --no-print-directory compatibility-chat)
+
+compatibility-chat: $(STAMP) $(VENV)/chat/bin/mailpit ## notify a real ntfy and a real mail server
+	@PATH="$(abspath $(VENV))/chat/bin:$$PATH" $(BIN)/python -m tests.compatibility.chat
+
+$(VENV)/chat/bin/mailpit: | $(STAMP)
+	@command -v micromamba >/dev/null || { echo "install micromamba: it fetches ntfy and mailpit"; exit 1; }
+	@echo "installing ntfy and mailpit from conda-forge into $(VENV)/chat (once)"
+	@micromamba create --yes --quiet --prefix "$(abspath $(VENV))/chat" --channel conda-forge ntfy mailpit
 
 # The frameworks have their own environment, and each version of sentry-sdk has a folder.
 $(FRAMEWORKS): $(STAMP) $(wildcard $(REQUIREMENTS)/*.lock)

@@ -13,6 +13,7 @@ FEATURES = {
     "triage": "commands in comments, stale bots, and releases from before a fix",
     "settings": "the settings of the fleet",
     "direct": "requests from other machines",
+    "events": "notification targets on other machines",
 }
 
 

@@ -229,6 +229,8 @@ class StatusQueries(Reader):
         shown = {
             "command": " ".join(redact_command(targets.command)),  # an argument may be a secret
             "webhook": targets.source if targets.webhook else "",
+            "chat": targets.chat_source if targets.chat else "",
+            "machine": self._machine(relay) if (relay := notifier.find_relay()) else "",
         }
         return Notified(
             targets={name: text for name, text in shown.items() if text},
@@ -238,7 +240,7 @@ class StatusQueries(Reader):
             waiting=len(notifier.waiting),
             dropped=notifier.dropped,
             last=[Delivery(target, trouble) for target, trouble in sorted(notifier.last.items())],
-            trouble=targets.trouble,
+            trouble=targets.trouble or targets.chat_trouble,
         )
 
 

@@ -23,7 +23,7 @@ from node.config import ConfigError
 from node.config.values import Duration
 
 HIDDEN = re.compile(r" ?<!--.*?-->")
-TO_NOTIFY = "set notify.command or notify.webhook"
+TO_NOTIFY = "set notify.command or notify.webhook, or notify.chat for a chat"
 
 
 def node(cli: Cli) -> int:
@@ -106,7 +106,7 @@ def notified_text(state: Notified) -> str:
     if state.dropped:
         pairs.append(("Dropped", f"{state.dropped:,}, because too many were waiting"))
     if state.trouble:
-        pairs.append(("Webhook", state.trouble))
+        pairs.append(("Problem", state.trouble))
     pairs += [(f"Last {each.target}", each.trouble or "arrived") for each in state.last]
     return fields(pairs)
 

@@ -30,6 +30,7 @@ from node.config.edit import check, find_place, set_values
 from node.config.fleet import SHARED
 from node.config.load import SYSTEM_FILE, display, find_entry, show, standard_files, warn_of_unit
 from node.config.schema import SENTRY_ADDRESS
+from node.config.values import Secret
 from node.upgrade.settings import explain_retired
 
 RELOADED, NOT_RUNNING = "reloaded", "not running"
@@ -272,6 +273,11 @@ def change(cli: Cli, values: Mapping[str, object], warnings: Sequence[str] = ())
         }
     except ConfigError as error:
         raise Usage(str(error)) from None
+    if values.get("notify.chat"):
+        from node.notify.chat import find_mistake  # takes a moment
+
+        if mistake := find_mistake(Secret(checked["notify.chat"][2])):
+            raise Usage(mistake)
     path = target(cli)
     other = other_file(cli, path)
     if other and not cli.config_path:

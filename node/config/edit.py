@@ -23,7 +23,7 @@ import tomlkit
 from node.config.load import ConfigError, convert, find_entry, parse, read_text, read_toml
 from node.config.schema import SECTIONS, SETTINGS, Setting
 from node.config.typed import clean_value
-from node.config.values import to_toml
+from node.config.values import Secret, to_toml
 
 
 def check(key: str, value: object) -> tuple[Setting, str, Any]:
@@ -48,11 +48,17 @@ def set_values(path: Path, values: Mapping[str, object]) -> None:
     changes = [
         (*find_place(key), None) if value is None else check(key, value) for key, value in values.items()
     ]
-    if values.get("notify.webhook") and path.exists() and path.stat().st_mode & stat.S_IROTH:
-        raise ConfigError(
-            f"{path}: other users can read this file, and notify.webhook is a secret. "
-            "Use the systemd credential notify-webhook, or AGGREGATOR_NOTIFY_WEBHOOK"
-        )
+    for setting, _, value in changes:
+        if (
+            value
+            and isinstance(setting.default, Secret)
+            and path.exists()
+            and path.stat().st_mode & stat.S_IROTH
+        ):
+            raise ConfigError(
+                f"{path}: other users can read this file, and {setting.key} is a secret. "
+                f"Use the systemd credential {setting.section}-{setting.name}, or {setting.variable}"
+            )
     with locked(path):
         wanted = read_toml(path) if path.exists() else {}  # its errors say more than those of tomlkit
         document = tomlkit.parse(read_text(path)) if path.exists() else tomlkit.document()

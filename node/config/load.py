@@ -20,7 +20,7 @@ from aggregator.redact import REDACTED, redact_command, redact_text
 from aggregator.text import brief
 from node.config.schema import SECTIONS, SETTINGS, Config, Setting
 from node.config.typed import clean_value, decode_file, explain_line
-from node.config.values import Duration, Webhook, decode, is_bare_number, to_toml
+from node.config.values import Duration, Secret, decode, is_bare_number, to_toml
 from node.upgrade import settings as old
 
 SYSTEM_FILE = Path("/etc/error-aggregator/config.toml")
@@ -211,7 +211,7 @@ def convert(setting: Setting, value: object) -> Any:
 
 def display(setting: Setting, value: object) -> Any:
     """`value` for people. Secrets are hidden, also among the arguments of a command."""
-    if value and setting.type.__origin__ is Webhook:
+    if value and isinstance(setting.default, Secret):
         return "(hidden)"
     if isinstance(value, list | tuple):
         return redact_command([str(each) for each in cast("list[Any]", value)])

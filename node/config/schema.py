@@ -15,6 +15,7 @@ from msgspec.structs import fields
 from aggregator import limits
 from aggregator.issues.task import FilingSettings
 from node.config.values import (
+    ChatAddresses,
     Days,
     Duration,
     Interval,
@@ -39,7 +40,9 @@ Threshold = Annotated[int, Meta(ge=1, le=2**31)]
 Number = Annotated[int, Meta(ge=0, le=2**31)]
 Severity = Annotated[str, Meta(pattern=rf"^({'|'.join(limits.SEVERITIES)})\Z")]
 SENTRY_ADDRESS = "127.0.0.1:9465"  # unless the operator chooses another one
-EventKind = Literal["first", "regression", "filed", "failure", "breaker", "human", "pull"]
+EventKind = Literal[
+    "first", "regression", "filed", "failure", "breaker", "human", "pull", "spike", "offline", "workflow"
+]
 
 
 class Node(Struct, frozen=True):
@@ -228,7 +231,7 @@ class Pulls(Struct, frozen=True):
 
 
 class Notify(Struct, frozen=True):
-    """Notifications by command or webhook."""
+    """Notifications by chat, e-mail, command or webhook."""
 
     command: Annotated[
         tuple[Text, ...],
@@ -246,6 +249,11 @@ class Notify(Struct, frozen=True):
     timeout: Annotated[Duration, "Maximum time for the command, or for one attempt to post."] = Duration(
         "10s"
     )
+    chat: Annotated[
+        ChatAddresses,
+        "Addresses of chats, pagers and e-mail in the form of Apprise, separated by blanks. They are secrets, so "
+        "prefer the systemd credential notify-chat, which takes precedence, or AGGREGATOR_NOTIFY_CHAT.",
+    ] = ChatAddresses("")
 
 
 class Client(Struct, frozen=True):

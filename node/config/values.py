@@ -219,8 +219,29 @@ class Webhook(Secret):
         super().__init__(address)
 
 
+class ChatAddresses(Secret):
+    """Addresses in the form of Apprise, separated by blanks. They contain tokens."""
+
+    most = 10
+
+    def __init__(self, given: object) -> None:
+        text = re.sub(
+            r"(?m)^[ \t]*#.*|,\s*(?=\w+://)", " ", str(given)
+        )  # comments, and commas between addresses
+        addresses = [each.strip("\"'") for each in text.split()]
+        if len(addresses) > self.most or not all(
+            re.fullmatch(r"\w+://\S{1,2048}", each) for each in addresses
+        ):
+            raise ValueError(
+                f'expected up to {self.most} addresses such as "ntfys://ntfy.example.org/errors"'
+            )
+        super().__init__(" ".join(addresses))
+
+
 def decode(kind: Callable[[object], object], given: object) -> object:
     """Make one of the types above; msgspec calls this."""
+    if kind is ChatAddresses and isinstance(given, list):
+        given = " ".join(map(str, cast("list[object]", given)))
     if isinstance(given, bool) or not isinstance(given, str | int | float):
         raise ValueError("expected text")
     return kind(given)

@@ -73,9 +73,9 @@ def test_every_reason_for_closing_a_connection_is_documented() -> None:
 
 
 def test_every_kind_of_event_is_documented() -> None:
-    assert re.findall(
-        r"^\| `(\w+)` \|", section("configuration.md", "Notifications"), re.MULTILINE
-    ) == list(KINDS)
+    assert re.findall(r"^\| `(\w+)` \|", section("notifications.md", "Events"), re.MULTILINE) == list(
+        KINDS
+    )
 
 
 def test_library_page_matches_the_docstrings() -> None:

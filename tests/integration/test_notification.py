@@ -22,7 +22,6 @@ from aggregator.issues.task import Outcome
 from aggregator.notify import AGREEMENT, Event, notification
 from aggregator.reason import Reason
 from aggregator.state import SharedState
-from node import notify as service
 from node.cli.command import DONE, PROBLEM, USAGE, Cli, execute
 from node.cli.operate import notify
 from node.cli.settings import check_settings, get_setting, set_setting, show_settings
@@ -31,6 +30,7 @@ from node.config.live import LiveSettings
 from node.config.values import Secret
 from node.context import Context
 from node.notify import ROOM_OF_USER, Notifier, find_targets, post, run_command
+from node.notify import targets as delivery
 from node.store import Store, open_store
 from tests.integration.hook import SECRET, Hook, hook
 from tests.integration.kit import NOW, PATIENCE, WINDOW, FakeClock
@@ -52,7 +52,7 @@ def python(code: str) -> tuple[str, ...]:
 
 @pytest.fixture(autouse=True)
 def patience(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(service, "SECONDS", PATIENCE)
+    monkeypatch.setattr(delivery, "SECONDS", PATIENCE)
 
 
 async def test_command_receives_the_notification_but_no_token(tmp_path: Path) -> None:
@@ -70,7 +70,7 @@ async def test_a_command_that_hangs_is_killed_with_everything_it_started(
     started = tmp_path / "started"
     shell = f"sleep 600 & echo $! > {started}.new; mv {started}.new {started}; wait"
     for seconds in (1.5, 15.0, 60.0):  # a busy machine may not have started it by then
-        monkeypatch.setattr(service, "SECONDS", seconds)
+        monkeypatch.setattr(delivery, "SECONDS", seconds)
         reason = await run_command(("/bin/sh", "-c", shell), b"{}", FEW)
         assert reason == f"/bin/sh did not exit within {seconds:g} s and was killed"
         if started.exists():
@@ -86,8 +86,8 @@ async def test_a_command_that_the_node_may_not_kill_is_only_reported(
         raise PermissionError
 
     monkeypatch.setattr(os, "killpg", refuse)
-    monkeypatch.setattr(service, "SECONDS", 0.1)
-    monkeypatch.setattr(service, "KILLED", PATIENCE)
+    monkeypatch.setattr(delivery, "SECONDS", 0.1)
+    monkeypatch.setattr(delivery, "KILLED", PATIENCE)
     assert "did not exit" in await run_command(("/bin/sleep", "1"), b"", FEW)
 
 
@@ -120,7 +120,7 @@ async def test_a_failed_command_has_a_reason_without_its_output() -> None:
 
 @pytest.fixture
 def there(monkeypatch: pytest.MonkeyPatch) -> Generator[Hook]:
-    monkeypatch.setattr(service, "PAUSES", (0.0, 0.0, 0.0))
+    monkeypatch.setattr(delivery, "PAUSES", (0.0, 0.0, 0.0))
     for variable in ("HTTP_PROXY", "http_proxy", "ALL_PROXY", "all_proxy"):
         monkeypatch.delenv(variable, raising=False)
     with hook() as made:
@@ -148,7 +148,7 @@ async def test_temporary_fault_is_retried(there: Hook) -> None:
 async def test_a_lasting_fault_is_given_up(there: Hook) -> None:
     there.answer(503)
     assert await send(there) == "status 503"
-    assert len(there.got) == 1 + len(service.PAUSES)
+    assert len(there.got) == 1 + len(delivery.PAUSES)
 
 
 async def test_refusals_are_not_retried_and_redirects_not_followed(there: Hook) -> None:
@@ -162,8 +162,8 @@ async def test_refusals_are_not_retried_and_redirects_not_followed(there: Hook) 
 async def test_a_webhook_that_never_answers_is_given_up(
     there: Hook, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(service, "PAUSES", ())
-    monkeypatch.setattr(service, "SECONDS", 0.5)
+    monkeypatch.setattr(delivery, "PAUSES", ())
+    monkeypatch.setattr(delivery, "SECONDS", 0.5)
     there.answer(0)
     assert await send(there) == "no answer within 0.5 s"
 

@@ -15,7 +15,7 @@ from aggregator.counts.tally import Tally
 from aggregator.counts.writer import OVERFLOW
 from aggregator.issues.due import Knowledge
 from aggregator.issues.task import Outcome
-from aggregator.notify import (
+from aggregator.notify.events import (
     AGREEMENT,
     DAY,
     FRESH,

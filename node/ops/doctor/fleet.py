@@ -159,7 +159,7 @@ async def try_addresses(
 
 
 def check_notify(case: Case) -> list[Finding]:
-    """Whether the command can run and the webhook can be used. Nothing is sent."""
+    """Whether the command can run and the addresses can be used. Nothing is sent."""
     targets = find_targets(case.loaded, case.environment)
     found: list[Finding] = []
     if targets.command:
@@ -169,7 +169,16 @@ def check_notify(case: Case) -> list[Finding]:
         found.append(problem("notify", targets.trouble, remedy, "webhook"))
     elif targets.webhook:
         found.append(check_webhook(Path(targets.source), case))
-    return found or [ok("notify", "off: neither notify.command nor notify.webhook is set")]
+    if targets.chat_source:
+        from node.notify.chat import find_mistake  # takes a moment
+
+        if trouble := targets.chat_trouble or find_mistake(targets.chat):
+            found.append(problem("notify", trouble, f"correct it in {targets.chat_source}", "chat"))
+        else:
+            found.append(check_webhook(Path(targets.chat_source), case, "chat"))
+    return found or [
+        ok("notify", "off: this machine has no notify.chat, notify.command or notify.webhook")
+    ]
 
 
 def check_command(program: str, path: str) -> Finding:
@@ -182,11 +191,11 @@ def check_command(program: str, path: str) -> Finding:
     )
 
 
-def check_webhook(source: Path, case: Case) -> Finding:
+def check_webhook(source: Path, case: Case, target: str = "webhook") -> Finding:
     """`source`: the configuration file, if the address comes from there."""
     if source != case.loaded.path or not source.stat().st_mode & 0o044:
-        return ok("notify", "is configured; `aggregator notify --test` sends a test", "webhook")
-    remedy = "keep the address in the systemd credential notify-webhook, and remove it from the file"
+        return ok("notify", "is configured; `aggregator notify --test` sends a test", target)
+    remedy = f"keep the address in the systemd credential notify-{target}, and remove it from the file"
     if source.stat().st_uid == case.user:  # else the node could no longer read its configuration
         remedy = f"chmod 600 {source}"
-    return problem("notify", f"other users can read the webhook address in {source}", remedy, "webhook")
+    return problem("notify", f"other users can read the {target} address in {source}", remedy, target)

@@ -5,8 +5,8 @@ A node that dies at the wrong moment loses a notification. The issue is created 
 - Events: text that came with an error is redacted and made harmless. It fits on one line, without links or mentions.
 - Results of filing: a created or reopened issue is news at once. A problem of a whole repository, such as a refused
   token, is news if it lasts for its delay, and again each day. A problem of a single error is news once a month.
-- The sender: a node that created an issue reports it. If several nodes see the same, the first in rank among those that
-  notify reports it. Every node computes the same rank from the presences. If two nodes disagree, both report it.
+- The sender: a node that created an issue reports it, if need be through a node that has a target. If several nodes
+  see the same, the first in rank among those that notify reports it. If two nodes disagree about that, both report it.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
@@ -25,16 +25,16 @@ from aggregator.issues.outages import FEWEST
 from aggregator.issues.periods import TOGETHER
 from aggregator.issues.task import Outcome
 from aggregator.reason import Reason
-from aggregator.redact import redact_public, redact_strictly, redact_text
-from aggregator.state import canonical
+from aggregator.redact import redact_public, redact_strictly
+from aggregator.state import canonical, machine_name
 from aggregator.state.outages import all_outages, is_outage, members_of, outage_of
 from aggregator.steps import Slowly
 from aggregator.text import one_line, plain, plural, rfc3339, truncate
 
 TEXT_BYTES = 300
-SERVICES = 3  # named in an event
+SERVICES = 3  # named in an event; likewise releases and machines
 
-FIRST, REGRESSION, FILED, FAILURE, BREAKER, HUMAN, PULL = KINDS = (
+FIRST, REGRESSION, FILED, FAILURE, BREAKER, HUMAN, PULL, SPIKE, OFFLINE, WORKFLOW = KINDS = (
     "first",
     "regression",
     "filed",
@@ -42,6 +42,9 @@ FIRST, REGRESSION, FILED, FAILURE, BREAKER, HUMAN, PULL = KINDS = (
     "breaker",
     "human",
     "pull",
+    "spike",
+    "offline",
+    "workflow",
 )
 
 
@@ -61,6 +64,9 @@ class Event(msgspec.Struct, frozen=True, kw_only=True):
     count: int = 0  # occurrences within the lookback; for failure and breaker the errors that wait
     services: list[str] = []  # the most frequent ones
     first_release: str = ""  # in which the error was first seen
+    releases: list[str] = []  # the most frequent ones
+    machines: list[str] = []  # some on which it occurred; for offline: some that are silent
+    machine_count: int = 0  # including those that are not named
     root: str = ""  # the old name of `group`
 
     def __post_init__(self) -> None:
@@ -113,7 +119,7 @@ def new_error(group: str, known: Knowledge, repository: str, now: float) -> Slow
         errors = sum(not cover.until for cover in members_of(known.shared, group).values())
         text = f"{plural(errors, 'error')} with one cause"
     event = Event(kind=FIRST, at=rfc3339(now), text=text, repository=repository, group=group)
-    return (yield from _describe(event, known))
+    return (yield from describe(event, known))
 
 
 def filing_event(
@@ -133,10 +139,10 @@ def filing_event(
         return replace(event, text=text, count=news.waiting)
     url = url_of(repository, outcome.number) if outcome.number else ""
     event = replace(event, number=outcome.number, url=url, group=outcome.group)
-    return (yield from _describe(event, known))
+    return (yield from describe(event, known))
 
 
-def _describe(event: Event, known: Knowledge) -> Slowly[Event]:
+def describe(event: Event, known: Knowledge) -> Slowly[Event]:
     """Add what is known about the error to the event and its text."""
     where = event.url or event.repository
     total = yield from known_total(event.group, known)
@@ -146,10 +152,9 @@ def _describe(event: Event, known: Knowledge) -> Slowly[Event]:
     severity = limits.SEVERITIES[total.severity]
     frequent = sorted(total.services, key=lambda name: (-total.services[name], name))
     services = [_harmless(name) for name in frequent[:SERVICES]]
+    releases = sorted(filter(None, total.releases), key=lambda name: (-total.releases[name], name))
     about = ", ".join([severity, plural(total.count, "time"), *services])
-    release = (
-        "" if is_outage(event.group) else _harmless(redact_public(first_release(event.group, known)))
-    )
+    release = "" if is_outage(event.group) else _harmless(first_release(event.group, known))
     about += f", first seen in release {release}" if release else ""
     text = f"{event.text}: {title} ({about})"
     return replace(
@@ -160,11 +165,19 @@ def _describe(event: Event, known: Knowledge) -> Slowly[Event]:
         count=total.count,
         services=services,
         first_release=release,
+        releases=[_harmless(name) for name in releases[:SERVICES]],
+        machines=name_machines(total.nodes, known),
+        machine_count=len(total.nodes),
     )
 
 
+def name_machines(peers: Iterable[str], known: Knowledge) -> list[str]:
+    names = sorted({machine_name(known.shared, peer) for peer in peers})
+    return [_harmless(name) for name in names[:SERVICES]]
+
+
 def _harmless(text: str) -> str:
-    return truncate(plain(redact_text(text)), TEXT_BYTES)
+    return truncate(plain(redact_public(text)), TEXT_BYTES)
 
 
 # New errors

@@ -1,29 +1,22 @@
-"""Sends notifications to a command and a webhook.
+"""Gathers events and sends them. A node without a target hands its events to a node that has one.
 
 The first event is sent at once, then at most one notification per `notify.interval`. The node stores what it reported
 before it sends it, so a restart reports nothing twice. If a notification does not arrive, that is logged and counted,
 and the notification is lost.
 """
 
-import contextlib
-import logging
-import os
-import signal
-import subprocess
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
-import httpx
 import msgspec
 import structlog
 import trio
 
-from aggregator.client.settings import trim
 from aggregator.cluster.messages import Presence
 from aggregator.issues.due import Knowledge, judge, known_total
+from aggregator.issues.election import ranked
 from aggregator.issues.task import Outcome
 from aggregator.notify import (
     FIRST,
@@ -39,146 +32,37 @@ from aggregator.notify import (
     notification,
     reports_problem,
 )
+from aggregator.state import machine_name
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
 from node.clock import run_in_slices
 from node.config import Loaded
 from node.config.live import issue_address
-from node.config.load import find_credential
-from node.config.typed import decode_file
-from node.config.values import Secret, Webhook
 from node.context import Context
+from node.notify.alerts import Alerts
+from node.notify.targets import Targets, find_targets, post, run_command, send_to_chats
 from node.store import StoreError
 from node.store.store import put_value, read_value
 
 if TYPE_CHECKING:
     from node.cluster.service import Cluster
 
-CREDENTIAL = "notify-webhook"
-SECONDS = 10.0  # for the command, and for one attempt to post
-KILLED = 1.0  # seconds in which a killed command ends
-PAUSES = (1.0, 4.0, 15.0)  # seconds before the second, third and fourth attempt
-VARIABLES = ("PATH", "HOME", "USER", "LOGNAME", "LANG", "LC_ALL", "LC_CTYPE", "TZ", "TMPDIR")
-
-for _name in ("httpx", "httpcore"):  # they log addresses
-    logging.getLogger(_name).setLevel(logging.WARNING)
-
-
-@dataclass(frozen=True)
-class Targets:
-    """Both may be empty."""
-
-    command: tuple[str, ...] = ()
-    webhook: Secret = Secret("")  # noqa: RUF009  # immutable
-    source: str = ""  # of the webhook's address
-    trouble: str = ""  # why the webhook cannot be used
-
-    def __bool__(self) -> bool:
-        return bool(self.command or self.webhook)
-
-
-def find_targets(loaded: Loaded, environment: Mapping[str, str]) -> Targets:
-    """A systemd credential wins over the setting. Reads a small file."""
-    notify = loaded.config.notify
-    path = find_credential(environment, CREDENTIAL)
-    if path is None:
-        return Targets(
-            notify.command, notify.webhook, loaded.sources["notify.webhook"] if notify.webhook else ""
-        )
-    source = f"systemd credential {CREDENTIAL}"
-    try:
-        return Targets(notify.command, Webhook(trim(decode_file(path.read_bytes(), "replace"))), source)
-    except OSError as error:
-        return Targets(
-            notify.command, source=source, trouble=f"cannot read the credential ({error.strerror})"
-        )
-    except ValueError as error:
-        return Targets(notify.command, source=source, trouble=str(error))
-
-
-async def run_command(
-    command: Sequence[str], body: bytes, environment: Mapping[str, str], seconds: float | None = None
-) -> str:
-    """Run `command` once, without a shell and without the node's tokens. Returns why it failed, or nothing.
-
-    The program has a session of its own, so the node can also end what it started. Its output may hold
-    secrets, so it is thrown away.
-    """
-    try:
-        process = await trio.lowlevel.open_process(
-            list(command),
-            stdin=subprocess.PIPE,
-            stdout=subprocess.DEVNULL,
-            stderr=subprocess.DEVNULL,
-            start_new_session=True,
-            cwd="/",
-            env={name: environment[name] for name in VARIABLES if name in environment},
-        )
-    except (OSError, ValueError) as error:
-        return f"cannot start {command[0]} ({getattr(error, 'strerror', None) or error})"
-    seconds = seconds or SECONDS
-    with trio.move_on_after(seconds) as scope:
-        try:
-            async with trio.open_nursery() as nursery:
-                nursery.start_soon(_write, process, body)
-                await process.wait()
-                nursery.cancel_scope.cancel()
-        finally:
-            # `sudo` belongs to another user
-            with contextlib.suppress(ProcessLookupError, PermissionError):
-                os.killpg(process.pid, signal.SIGKILL)
-            with trio.move_on_after(KILLED, shield=True):
-                await process.wait()
-    if scope.cancelled_caught:
-        return f"{command[0]} did not exit within {seconds:g} s and was killed"
-    return f"{command[0]} exited with status {process.returncode}" if process.returncode else ""
-
-
-async def _write(process: trio.Process, body: bytes) -> None:
-    assert process.stdin
-    with contextlib.suppress(trio.BrokenResourceError):  # the program need not read
-        async with process.stdin:
-            await process.stdin.send_all(body)
-
-
-async def post(address: Secret, body: bytes, seconds: float | None = None) -> str:
-    """Post to a webhook, if need be several times. Returns why it failed, or nothing.
-
-    Redirections are not followed. No error text holds the address, which is a secret.
-    """
-    reason = ""
-    seconds = seconds or SECONDS
-    headers = {"content-type": "application/json"}
-    async with httpx.AsyncClient(headers=headers, follow_redirects=False, timeout=seconds) as http:
-        for pause in (0.0, *PAUSES):
-            await trio.sleep(pause)
-            try:
-                with trio.fail_after(seconds):  # httpx counts each read anew
-                    async with http.stream("POST", address.reveal(), content=body) as answer:
-                        status = answer.status_code
-            except trio.TooSlowError:
-                reason = f"no answer within {seconds:g} s"
-            # UnicodeError: an address such as `https://a..b`
-            except (httpx.HTTPError, httpx.InvalidURL, OSError, UnicodeError) as error:
-                reason = f"connection failed ({type(error).__name__})"
-            else:
-                if status < 300:
-                    return ""
-                reason = f"status {status}"
-                if status < 500 and status not in (408, 429):
-                    return reason
-    return reason
-
-
-# Gathering and sending
-
 LOOK = 2.0  # seconds between two searches for new errors
 ROOM = 50  # events in one notification
 # new errors that one user reported; less than half, because a user can also report as the unknown user
 ROOM_OF_USER = 20
+FEATURE = "events"
+TOPIC = "events"  # of direct requests
+HANDING_OVER = 10.0  # seconds
+TEST = "test"  # a kind that no setting turns off
 STORED = "notified"  # key in the store
 
 log = structlog.get_logger("notify")
+
+
+class HandedOver(msgspec.Struct, frozen=True):
+    events: list[Event]
+    omitted: int
 
 
 class Notifier:
@@ -202,6 +86,7 @@ class Notifier:
         self._pulls: list[News] = []
         self._dedup = Dedup()
         self._new = NewErrors(known, window)
+        self._alerts = Alerts(context, known, window, cluster)
         self._found: tuple[Loaded, Targets] | None = None
         self._wake = trio.Event()
         self._sending = trio.Lock()
@@ -215,7 +100,24 @@ class Notifier:
             self._found = settings.loaded, targets
             if targets.trouble:
                 log.error("cannot use the webhook", place=targets.source, reason=targets.trouble)
+            if targets.chat_trouble:
+                log.error("cannot use the chat", place=targets.chat_source, reason=targets.chat_trouble)
         return self._found[1]
+
+    def find_relay(self) -> str:
+        """The peer id of the node that sends for this one; empty if this one has a target, or none has."""
+        relays = [] if self.targets else self._current_speakers()
+        return ranked(TOPIC, relays)[0] if relays else ""
+
+    async def on_handed_over(self, handed: HandedOver) -> bool:
+        """Queue the events of another node. Returns False if the targets are gone: events never travel twice."""
+        if not self.targets:
+            return False
+        for event in handed.events:
+            self._put(event)
+        self._omitted += handed.omitted
+        self._wake.set()
+        return True
 
     def on_outcomes(self, outcomes: Sequence[Outcome]) -> None:
         """A run of filing has ended."""
@@ -227,9 +129,16 @@ class Notifier:
         self._pulls.append(News(PULL, outcome))
         self._wake.set()
 
+    def on_event(self, event: Event) -> None:
+        """Queue an event that another service made. Its text must be harmless."""
+        self._put(event)
+        self._wake.set()
+
     async def run(self, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Gather and send until cancelled. It has started when it knows which errors are old."""
         await self._load()
+        if self._cluster:
+            self._cluster.direct.serve(TOPIC, HandedOver, self.on_handed_over)
         await self._gather()
         task_status.started()
         next_at = 0.0
@@ -254,7 +163,7 @@ class Notifier:
         """Send a test to all targets. Returns when it has arrived, or the node has given up."""
         text = "This is a test. Notifications from error-aggregator arrive here."
         now = self._context.clock.now()
-        await self._send([Event(kind="test", at=rfc3339(now), text=text)])
+        await self._send([Event(kind=TEST, at=rfc3339(now), text=text)])
 
     async def _send(self, events: list[Event], omitted: int = 0) -> None:
         async with self._sending:
@@ -274,7 +183,16 @@ class Notifier:
             async def to_webhook() -> None:
                 troubles["webhook"] = await post(targets.webhook, body, seconds)
 
+            async def to_chat() -> None:
+                troubles["chat"] = await send_to_chats(targets.chat, note, seconds)
+
+            if self._cluster and (relay := self.find_relay()):
+                troubles["machine"] = await self._hand_over(
+                    self._cluster, relay, HandedOver(events, omitted)
+                )
             async with trio.open_nursery() as nursery:
+                if targets.chat:
+                    nursery.start_soon(to_chat)
                 if targets.command:
                     nursery.start_soon(to_command)
                 if targets.webhook:
@@ -290,6 +208,15 @@ class Notifier:
                     )
             self.last = troubles
 
+    async def _hand_over(self, cluster: "Cluster", relay: str, handed: HandedOver) -> str:
+        """Returns why it failed, or nothing."""
+        name = machine_name(self._known.shared, relay)
+        try:
+            is_taken = await cluster.direct.ask(relay, TOPIC, handed, bool, HANDING_OVER)
+        except OSError:
+            return f"{name} did not answer"
+        return "" if is_taken else f"{name} no longer has a target"
+
     async def _gather(self) -> None:
         """Find news in the outcomes of filing, new errors, and problems that last."""
         outcomes, self._outcomes = self._outcomes, None
@@ -297,10 +224,14 @@ class Notifier:
         filed = [] if outcomes is None else self._dedup.learn(outcomes, self._context.clock.now())
         for news in (*filed, *pulls):
             await self._put_news(news)
-        if not self.targets:
+        if self.targets:
+            await run_in_slices(self._find_new())
+            for event in await self._alerts.take(self._current_speakers()):
+                self._put(event)
+        else:  # the nodes with a target find those by themselves
             self._new.reset()
-            return
-        await run_in_slices(self._find_new())
+            if not self.find_relay():
+                return
         problems = self._dedup.due(self._context.clock.now())
         for news in problems:
             if self._reports_problem(news.outcome.repository, news.outcome.reason.name):
@@ -332,7 +263,8 @@ class Notifier:
 
     def _put(self, event: Event, user: int | None = None) -> None:
         """Queue an event. If the queue is full, new errors give way to all others. `user`: who reported a new error."""
-        if not self.targets or event.kind not in self._context.settings.config.notify.events:
+        is_wanted = event.kind in (TEST, *self._context.settings.config.notify.events)
+        if not is_wanted or not (self.targets or self.find_relay()):
             return
         self.events[event.kind] += 1
         if user is not None:
@@ -356,18 +288,23 @@ class Notifier:
         try:
             rows = await self._context.store.read(lambda db: read_value(db, STORED))
             self._dedup.restore(msgspec.convert(rows or [], list[tuple[Key, float]]))
+            await self._alerts.load()
         except (StoreError, msgspec.ValidationError) as error:
             log.error("cannot read which notifications were sent; some may repeat", reason=str(error))
 
-    # One node of the fleet sends each notification. `aggregator/notify.py` has the rules.
+    # One node of the fleet sends each notification. `aggregator/notify/events.py` has the rules.
 
     def _reports_problem(self, repository: str, reason: str) -> bool:
         if self._cluster is None:
             return True
         candidates = self._cluster.election.rank_candidates(repository).order
-        return reports_problem(
-            self._context.peer, repository, reason, candidates, self._other_speakers()
-        )
+        here = self._cluster.replica.peers.here(self._context.clock.elapsed())
+        able = {peer: each for peer, each in here.items() if each.notifies or FEATURE in each.features}
+        return reports_problem(self._context.peer, repository, reason, candidates, able)
+
+    def _current_speakers(self) -> list[str]:
+        """The other nodes that send notifications, and whose version takes over events and looks for alerts."""
+        return [peer for peer, each in self._other_speakers().items() if FEATURE in each.features]
 
     def _other_speakers(self) -> Mapping[str, Presence]:
         """The other nodes that send notifications."""

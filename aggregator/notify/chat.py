@@ -1,0 +1,82 @@
+"""A notification as a short text for a chat, a pager or an e-mail."""
+
+import re
+from typing import Literal
+
+from aggregator.notify.events import FIRST, Event, Notification
+from aggregator.text import plural
+
+EVENTS = 10  # in one notification; further ones are counted
+TITLE_CHARS, NAME_CHARS, SUBJECT_CHARS, TEXT_CHARS = 160, 40, 100, 400
+# Chats find mentions and commands in plain text, and so does Apprise. These look alike and do nothing.
+LOOK_ALIKES = str.maketrans("@<>`", "\uff20\u2039\u203a\u02cb")
+MARKDOWN = re.compile(r"[\\*_~|\[\]]")
+
+# escaped: the service shows lines and addresses as in plain text, but also renders Markdown
+Form = Literal["plain", "escaped", "markdown"]
+
+
+def chat_subject(note: Notification, names_error: bool) -> str:
+    """`names_error`: for an e-mail, whose subject stands alone in a list."""
+    count = len(note.events) + note.omitted
+    sender = _inert(note.fleet, NAME_CHARS) or "error-aggregator"
+    if not names_error:
+        return sender
+    more = f" (and {count - 1:,} more)" if count > 1 else ""
+    return f"[{sender}] {_inert(_headline(_by_urgency(note)[0]), SUBJECT_CHARS)}{more}"
+
+
+def chat_messages(note: Notification, room: int, form: Form) -> list[str]:
+    """As few messages of `room` characters as possible. An event is never split, so its link stays whole."""
+    paragraphs = [_paragraph(each, form) for each in _by_urgency(note)[:EVENTS]]
+    if more := len(note.events) + note.omitted - len(paragraphs):
+        paragraphs.append(f"And {more:,} more. To see them: aggregator errors")
+    messages = paragraphs[:1]
+    for paragraph in paragraphs[1:]:
+        if len(longer := f"{messages[-1]}\n\n{paragraph}") <= room:
+            messages[-1] = longer
+        else:
+            messages.append(paragraph)
+    return messages
+
+
+def _by_urgency(note: Notification) -> list[Event]:
+    return sorted(note.events, key=lambda each: (each.severity != "critical", each.kind == FIRST))
+
+
+def _headline(event: Event) -> str:
+    if not event.title:
+        return event.text.removesuffix(f": {event.url}")
+    happened = event.text.partition(f": {event.title}")[0]
+    return f"{happened[:1].upper()}{happened[1:]}: {_inert(event.title, TITLE_CHARS)}"
+
+
+def _paragraph(event: Event, form: Form) -> str:
+    lines = [_inert(_headline(event), TEXT_CHARS)]
+    if event.title:
+        others = event.machine_count - len(event.machines)
+        facts = [
+            f"{event.severity}, {plural(event.count, 'time')}",
+            _names("service", event.services),
+            _names("release", event.releases),
+            _names(
+                "first seen in", [] if event.releases == [event.first_release] else [event.first_release]
+            ),
+            _names("on", event.machines) + (f" and {others:,} more" if others > 0 else ""),
+        ]
+        lines.append(" · ".join(filter(None, facts)))
+    if form != "plain":
+        lines = [MARKDOWN.sub(r"\\\g<0>", line) for line in lines]
+    if event.url:
+        lines.append(f"[Open on GitHub]({event.url})" if form == "markdown" else event.url)
+    return ("\n\n" if form == "markdown" else "\n").join(lines)
+
+
+def _names(label: str, names: list[str]) -> str:
+    shown = [_inert(name, NAME_CHARS) for name in names if name]
+    return f"{label} {', '.join(shown)}" if shown else ""
+
+
+def _inert(text: str, most: int) -> str:
+    text = text.translate(LOOK_ALIKES)
+    return text if len(text) <= most else f"{text[: most - 1]}…"

@@ -1,0 +1,93 @@
+"""Sends to chats, pagers and e-mail through Apprise. Import this only when it is needed: Apprise is large.
+
+An address is a secret. Apprise logs addresses and the answers of servers, so its log is off.
+"""
+
+import logging
+
+import apprise
+import trio
+
+from aggregator.notify.chat import Form, chat_messages, chat_subject
+from aggregator.notify.events import Notification
+from node.config.values import Secret
+
+SHARE = 0.8  # of a service's limit that the text may fill; Apprise adds the subject and escapes
+MARKDOWN_IN_TEXT = ("Discord", "Mattermost")  # they render Markdown in what Apprise calls plain text
+FAILED = "did not accept the message, or cannot be reached"
+ASSET = apprise.AppriseAsset(
+    app_id="error-aggregator",
+    app_desc="error-aggregator",
+    image_url_mask="",
+    image_url_logo="",
+    http_redirects=False,
+    interpret_emojis=False,
+    async_mode=False,
+)
+
+for _name in ("apprise", "urllib3"):
+    logging.getLogger(_name).setLevel(logging.CRITICAL + 1)
+
+
+def find_mistake(addresses: Secret) -> str:
+    """Why an address cannot be used; empty: all can. Sends nothing."""
+    for number, address in enumerate(addresses.reveal().split(), 1):
+        if _open(address) is None:
+            return _explain(number)
+    return ""
+
+
+async def send(addresses: Secret, note: Notification, seconds: float) -> str:
+    """Send to all addresses at once, and once. Returns why some failed, or nothing."""
+    troubles: list[str] = []
+
+    async def send_one(number: int, address: str) -> None:
+        service = await trio.to_thread.run_sync(_open, address, abandon_on_cancel=True)
+        if service is None:
+            troubles.append(_explain(number))
+        elif trouble := await _send_to(service, note, seconds):
+            troubles.append(f"{service.service_name} {trouble}")
+
+    async with trio.open_nursery() as nursery:
+        for number, address in enumerate(addresses.reveal().split(), 1):
+            nursery.start_soon(send_one, number, address)
+    return "; ".join(sorted(troubles))
+
+
+async def _send_to(service: apprise.NotifyBase, note: Notification, seconds: float) -> str:
+    name = str(service.service_name)
+    service.socket_connect_timeout = service.socket_read_timeout = (
+        seconds  # so that the thread ends, too
+    )
+    subject = chat_subject(note, names_error=name == "E-Mail")
+    is_critical = any(each.severity == "critical" for each in note.events)
+    kind = apprise.NotifyType.FAILURE if is_critical else apprise.NotifyType.WARNING
+    sender = apprise.Apprise(service, asset=ASSET)
+    form: Form = "escaped" if name in MARKDOWN_IN_TEXT else "plain"
+    given = apprise.NotifyFormat.TEXT
+    if service.notify_format == apprise.NotifyFormat.MARKDOWN:  # Teams; Apprise would escape the link
+        form, given = "markdown", apprise.NotifyFormat.MARKDOWN
+
+    def post(text: str) -> bool:
+        return bool(sender.notify(text, subject, kind, body_format=given))
+
+    for text in chat_messages(note, int(service.body_maxlen * SHARE), form):
+        with trio.move_on_after(
+            seconds + service.request_rate_per_sec
+        ) as scope:  # that is Apprise's pause
+            if not await trio.to_thread.run_sync(post, text, abandon_on_cancel=True):
+                return FAILED
+        if scope.cancelled_caught:
+            return f"did not answer within {seconds:g} s"
+    return ""
+
+
+def _open(address: str) -> apprise.NotifyBase | None:
+    try:
+        return apprise.Apprise.instantiate(address, asset=ASSET)
+    except Exception:  # each service has its own parser, and its error may quote the address
+        return None
+
+
+def _explain(number: int) -> str:
+    return f"address {number} of notify.chat names no known service, or is incomplete. See docs/notifications.md"

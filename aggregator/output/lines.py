@@ -48,6 +48,7 @@ class LineSplitter:
             data = self._wide.decode(data).encode()
         *lines, rest = (self._rest + data).split(b"\n")
         self._rest = self._cut(rest)
+        self._is_first = self._is_first and not lines
         return [_decode(self._cut(line)) for line in lines]
 
     def close(self) -> list[str]:

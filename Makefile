@@ -20,7 +20,7 @@ LOG ?=
 MINUTES ?= 60
 SITUATION ?=
 
-.PHONY: help demo unit test test-all trace faults slow soak compatibility compatibility-chat fuzz check surface format types setup upgrade clean simulate install uninstall show-install
+.PHONY: help demo web-demo screenshot unit test test-all trace faults slow soak compatibility compatibility-chat fuzz check surface format types setup upgrade clean simulate install uninstall show-install
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 14
@@ -30,6 +30,12 @@ demo: $(STAMP) ## show with three local nodes that each bug gets exactly one iss
 
 unit: $(STAMP) ## run only the unit tests
 	@$(BIN)/python -m pytest -n $(TEST_WORKERS) -m '$(TESTS)' tests/unit $(TEST_ARGS)
+
+web-demo: $(STAMP) ## show the web page with a small fleet and four weeks of errors, until Ctrl-C
+	@$(BIN)/python -m tests.web
+
+screenshot: $(STAMP) ## renew the README's picture of the web page (needs Chromium, and the font Inter)
+	@$(BIN)/python -m tests.web --screenshot docs/web.png
 
 test: check ## check style and types, and run the quick tests (under 6 minutes)
 	@sh tools/check_namespaces.sh
@@ -126,4 +132,4 @@ uninstall: ## remove the service; keep data and settings
 	@PREFIX='$(PREFIX)' DESTDIR='$(DESTDIR)' sh tools/install.sh uninstall
 
 clean: ## remove the virtual environment and caches
-	rm -rf $(VENV) .pytest_cache .ruff_cache .hypothesis tests/javascript/node_modules
+	rm -rf $(VENV) .pytest_cache .ruff_cache .hypothesis tests/javascript/node_modules tests/web/node_modules

@@ -20,6 +20,7 @@ case $prefix in /usr | /usr/local) lib=$prefix/lib ;; *) lib=/etc ;; esac
 units=$lib/systemd/system
 user_units=$lib/systemd/user
 SERVICES="error-aggregator.service error-aggregator.socket error-aggregator-datagram.socket"
+WEB=error-aggregator-web.service
 SENTRY=error-aggregator-sentry.socket
 FAILED=error-aggregator-failed@.service
 SANDBOX="error-aggregator-sandbox.socket error-aggregator-sandbox@.service"
@@ -80,6 +81,7 @@ files() {
     put systemd/error-aggregator.socket "$units/error-aggregator.socket"
     put systemd/error-aggregator-datagram.socket "$units/error-aggregator-datagram.socket"
     put systemd/error-aggregator-sentry.socket "$units/$SENTRY"
+    fill systemd/$WEB "$units/$WEB"
     fill systemd/error-aggregator-sandbox.socket "$units/error-aggregator-sandbox.socket"
     fill systemd/error-aggregator-sandbox@.service "$units/error-aggregator-sandbox@.service"
     fill "systemd/$FAILED" "$units/$FAILED"
@@ -88,7 +90,7 @@ files() {
     put systemd/user/error-aggregator.socket "$user_units/error-aggregator.socket"
     put systemd/sysusers.conf "$lib/sysusers.d/error-aggregator.conf"
     put systemd/tmpfiles.conf "$lib/tmpfiles.d/error-aggregator.conf"
-    for each in README.md CHANGELOG.md NOTICES.md docs/*.md docs/third-party/*; do put "$each" "$docs/${each#docs/}"; done
+    for each in README.md CHANGELOG.md NOTICES.md docs/*.md docs/*.png docs/third-party/*; do put "$each" "$docs/${each#docs/}"; done
     find configs -type f | while read -r each; do put "$each" "$share/${each#configs/}"; done
     if [ -e "$dest$config" ]; then
         echo "kept: $config"
@@ -120,6 +122,7 @@ begin() {
     if [ -d /run/systemd/system ]; then
         systemctl daemon-reload
         restart
+        systemctl try-restart $WEB
     fi
     echo "next: systemctl enable --now $SERVICES   ($docs/install.md)"
 }
@@ -127,7 +130,7 @@ begin() {
 uninstall() {
     if here && [ -d /run/systemd/system ]; then
         # shellcheck disable=SC2086
-        systemctl disable --quiet --now $SERVICES $SENTRY error-aggregator-sandbox.socket 2>/dev/null || true
+        systemctl disable --quiet --now $SERVICES $WEB $SENTRY error-aggregator-sandbox.socket 2>/dev/null || true
     fi
     rm -rf "$dest$home" "$dest$home.new" "$dest$home.old" "$dest$docs" "$dest$share"
     rm -f "$dest$bin/aggregator" "$dest$lib/sysusers.d/error-aggregator.conf" "$dest$lib/tmpfiles.d/error-aggregator.conf"
@@ -136,7 +139,7 @@ uninstall() {
     for each in "$dest"/etc/systemd/system/*.d/error-aggregator-failed.conf; do # from `aggregator units enable`
         if [ -e "$each" ]; then rm "$each" && rmdir --ignore-fail-on-non-empty "${each%/*}"; fi
     done
-    for each in $SERVICES $SENTRY $SANDBOX; do rm -f "$dest$units/$each"; done
+    for each in $SERVICES $WEB $SENTRY $SANDBOX; do rm -f "$dest$units/$each"; done
     if here && [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
     if here; then rm -rf /run/error-aggregator; fi
     echo "left, to be removed by hand: /etc/error-aggregator (configuration), /var/lib/error-aggregator (key, fleet, counts),"

@@ -21,6 +21,8 @@ T = TypeVar("T")
 
 STEP = 2_000  # entries that one step looks at
 STALE = 200_000  # changed errors that wait for a search; with more, the catalog starts anew
+# Titles have full-width forms of characters such as @, so that GitHub does not act on them. People type the usual ones.
+NARROW = {code + 0xFEE0: code for code in range(ord("!"), ord("~") + 1)}
 FRESH = 900  # seconds for which the rise of an unchanged error holds
 
 
@@ -138,11 +140,12 @@ def summarise(signature: str, parts: Sequence[Part], now: float) -> Entry:
             names.update(counts)
             if sum(counts.values()) < counted.count:
                 names.add("")
+    text = "\n".join((*titles, *services)).casefold()
     times = [part.at for part in parts]
     return Entry(
         signature=signature,
         group=parts[0].group,
-        text="\n".join((*titles, *services)).casefold(),
+        text=text if text.isascii() else f"{text}\n{text.translate(NARROW)}",
         count=count,
         severity=max(part.counted.severity for part in parts if part.is_recent or not count),
         total=total,

@@ -11,7 +11,7 @@ from node.web.render import NOTICES, link
 def decide(node: Client, form: QueryParams) -> Response:
     """Carry out a form, and lead back to its page. Raises `Refused` and `Unreachable`."""
     action, _, seconds = form.get("action", "").partition(" ")
-    names = list(dict.fromkeys(filter(None, map(str.strip, form.getlist("error")))))
+    names = list(dict.fromkeys(each.strip() for each in form.getlist("error") if each.strip()))
     if action not in NOTICES or (seconds and not (seconds.isdecimal() and len(seconds) < 9)):
         raise Refused("The form names no action. Reload the page and try again.")
     if len(names) < (2 if action == "merge" else 1):

@@ -23,6 +23,7 @@ ELSEWHERE = {
     "cp systemd/user/": "needs systemd; tests/integration/test_units.py looks at the units",
     "sed -i ": "needs systemd; tests/integration/test_units.py looks at the units",
     "aggregator ban": "needs another member; tests/integration/test_members.py bans one",
+    "aggregator web": "runs for ever; tests/web starts it",
     "aggregator node": "runs for ever; the test starts it",
 }
 

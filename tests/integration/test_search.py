@@ -75,13 +75,13 @@ async def test_rising_errors_come_first_then_new_ones(world, step):
 
 
 async def test_search_covers_titles_and_samples_of_all_days(world):
-    world.occur(1, 1, 9 * DAY, title="ReadTimeout: Straße 100%")
+    world.occur(1, 1, 9 * DAY, title="ReadTimeout: Straße 100% \uff20scope")
     world.occur(2, 4)
     world.keep(2, encode(RECORD))
     world.keep(1, b"\xc1")
     world.age()
     assert await world.found() == [(2, 4)]
-    for text in ("timeout", " STRASSE  read ", "%", name(1)):
+    for text in ("timeout", " STRASSE  read ", "%", "@scope", name(1)):
         assert await world.found(text=text) == [(1, 1)], text
     for text in ("owner", "orders.load", "shop/orders.py number", '"no owner"'):
         assert await world.found(text=text) == [(2, 4)], text

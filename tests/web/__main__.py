@@ -12,13 +12,14 @@ import msgspec
 
 from node.api.schemas import DecisionRequest
 from tests.fleet.shop import eventually
-from tests.web.month import MACHINES, NOTABLE, name_of, record_of
+from tests.web.month import MACHINES, NOTABLE, name_of, outage, record_of
 from tests.web.stage import chromium, shop_fleet, web_process
 
 
 def triage(nodes):
-    """Mute one error, and let the fleet create its issues."""
+    """Report an outage, mute one error, and let the fleet create its issues."""
     first, *_, last = nodes
+    first.report_now(list(outage()))
     last.control.decide(DecisionRequest(action="mute", subject=name_of("assets.stream")))
     eventually(first.control.decisions, "the mute arrives")
     eventually(

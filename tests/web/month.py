@@ -6,6 +6,7 @@ from collections import Counter, defaultdict
 from itertools import product
 from typing import NamedTuple
 
+import msgspec
 from msgspec.structs import replace
 
 from aggregator import limits
@@ -240,3 +241,12 @@ def fixes(now, repository, peer):
     }.items():
         value = {"fixer": "python-package", "files": ["requirements.txt"], **fix}
         yield Decision("pull", f"{name_of(place)} {repository}", value, 1, peer)
+
+
+def outage():
+    """Records of eight callers that cannot reach one database."""
+    error = "ConnectionRefusedError: could not connect to db.internal:5432: Connection refused"
+    for service in ("checkout", "storefront"):
+        for thing in THINGS[service]:
+            bug = Bug(service, f"{thing}s.connect", error, "connection = pool.acquire()", 0)
+            yield msgspec.to_builtins(record_of(bug)) | {"count": 9 * len(thing)}

@@ -12,7 +12,7 @@ const address = new URL(location);
 for (const [key, value] of [...address.searchParams]) {
   if (key === "done" || !value) address.searchParams.delete(key);
 }
-history.replaceState(null, "", address);
+if (address.href !== location.href) history.replaceState(null, "", address);
 
 // Nothing moves while somebody works with it.
 function isInUse() {

@@ -1,0 +1,249 @@
+"""The page in a real Chromium, in front of two real nodes."""
+
+import threading
+from functools import partial
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+
+import pytest
+from playwright.sync_api import expect
+
+from node.api.schemas import DecisionRequest, ErrorFilter
+from node.web.render import STATIC
+from tests.fleet import javascript
+from tests.fleet.fleet import PATIENCE
+from tests.fleet.shop import eventually
+from tests.web.month import name_of, outage
+from tests.web.stage import chromium, shop_fleet, web_process
+
+pytestmark = pytest.mark.long
+expect.set_options(timeout=1000 * PATIENCE)
+
+
+@pytest.fixture(scope="module")
+def nodes(tmp_path_factory):
+    with shop_fleet(tmp_path_factory.mktemp("shop"), ("web1", "gpu1"), threshold=1_000) as nodes:
+        yield nodes
+
+
+@pytest.fixture(scope="module")
+def printed(nodes):
+    with web_process(nodes[0]) as printed:
+        yield printed
+
+
+@pytest.fixture(scope="module")
+def browser(printed):
+    with chromium() as browser:
+        yield browser
+
+
+@pytest.fixture(scope="module")
+def packages():
+    folder = Path(__file__).parent
+    javascript.install(javascript.commands()[1], folder)
+    return folder / "node_modules"
+
+
+@pytest.fixture
+def visit(browser, printed):
+    """Opens the page for a new visitor. No script may fail or break the security policy."""
+    faults = []
+
+    def open_page(secret="address", **options):
+        page = browser.new_page(base_url=printed["address"].partition("/?")[0], **options)
+        page.set_default_timeout(1000 * PATIENCE)
+        page.on("pageerror", lambda error: faults.append(error))
+        page.on("console", lambda line: "Security Policy" in line.text and faults.append(line.text))
+        page.goto(printed.get(secret, "/"))
+        return page
+
+    yield open_page
+    for context in browser.contexts:
+        context.close()
+    assert not faults
+
+
+def state_on(node, place):
+    return node.control.show(name_of(place)).errors[0].state
+
+
+def test_rising_error_is_found_and_muted_for_the_fleet_without_javascript(visit, nodes):
+    page = visit(java_script_enabled=False)
+    expect(page.locator("li.row").first).to_contain_text("Rising")
+    page.locator("li.row", has_text="Rising").get_by_role("link", name="CUDA out of memory").click()
+    expect(page.locator(".share", has_text="gpu1")).to_be_visible()
+    expect(page.locator(".share", has_text="2.1.0")).to_be_visible()
+    expect(page.locator(".source.failed")).to_contain_text("self.model(batch.to(device))")
+    page.locator("summary", has_text="Mute").click()
+    page.get_by_role("button", name="Forever").click()
+    expect(page.get_by_role("button", name="Unmute")).to_be_visible()
+    eventually(lambda: state_on(nodes[1], "ranker.embed") == "muted", "the other node has the mute")
+    page.locator(".share", has_text="gpu1").click()
+    expect(page.locator(".chips")).to_contain_text("gpu1")
+    expect(page.locator("li.row", has_not_text="inference")).to_have_count(0)
+
+
+def test_keyboard_searches_selects_and_merges(visit):
+    page = visit()
+
+    def press_until_focused(key, selector):
+        """A page that has only just loaded may miss a key."""
+        eventually(
+            lambda: page.keyboard.press(key) or page.locator(f"{selector}:focus").count(), f"{key} works"
+        )
+
+    press_until_focused("/", "#search")
+    page.keyboard.type("ZeroDivision billing\n")
+    expect(page.locator("li.row")).to_have_count(4)
+    press_until_focused("k", ".title")
+    page.keyboard.type("xjxa")
+    page.keyboard.press("Tab")
+    page.keyboard.press("Enter")
+    expect(page.locator("li.row", has_text="2 errors")).to_have_count(1)
+    expect(page.locator("li.row")).to_have_count(3)
+
+
+def test_buttons_copy_approve_and_file(visit, nodes):
+    page = visit(permissions=["clipboard-read", "clipboard-write"])
+    page.goto(f"/errors/{name_of('export.write')}")
+    page.get_by_role("button", name="Copy as Markdown").click()
+    expect(page.locator("#copy")).to_have_text("Copied")
+    assert page.evaluate("navigator.clipboard.readText()").startswith("## `OSError")
+    page.get_by_role("button", name="File now").click()
+    expect(page.locator("main")).to_contain_text("The issue was requested")
+
+    def is_filed():
+        for node in nodes:  # these nodes have no regular runs
+            node.control.bundle(dry_run=False)
+        return state_on(nodes[0], "export.write") == "filed"
+
+    eventually(is_filed, "the rare error has an issue")
+    page.goto("/activity")
+    expect(page.locator("#issues")).to_contain_text("No space left")
+    page.get_by_role("button", name="Approve").click()
+    expect(page.locator("#decisions")).to_contain_text("Fix approved")
+
+
+def test_outage_is_one_row_that_leads_to_its_errors(visit, nodes):
+    nodes[0].report_now(list(outage()))
+
+    def is_one_row():
+        nodes[0].control.bundle(dry_run=False)
+        return nodes[0].control.search(ErrorFilter(text="ConnectionRefused")).total == 1
+
+    eventually(is_one_row, "the outage is known")
+    page = visit()
+    page.locator("li.row", has_text="Outage: 8 errors").locator(".title").click()
+    expect(page.locator("section", has_text="8 errors with one cause").locator("li")).to_have_count(8)
+
+
+def test_list_renews_itself_unless_rows_are_selected(visit, nodes):
+    page = visit()
+    page.clock.install()
+    page.goto("/?service=live")
+    nodes[0].report_now([{"message": "arrived later", "service": "live"}])
+    eventually(
+        lambda: page.clock.fast_forward(16_000) or page.locator("li.row").count(), "the row appears"
+    )
+    page.get_by_label("Select").check()
+    page.mouse.move(0, 0)
+    assert page.evaluate("!htmx.trigger('#live', 'htmx:beforeRequest')")
+
+
+def test_markup_in_every_field_stays_text(visit, nodes):
+    used = []
+
+    def markup(field):
+        used.append(f"\"'></textarea><u {field}>{{{{7*7}}}}")
+        return used[-1]
+
+    def fields(*names):
+        return {name: markup(name) for name in names}
+
+    frame = fields("function", "file", "source") | {
+        "in_app": True,
+        "variables": {markup("local"): markup("held")},
+    }
+    record = fields("message", "type", "service", "release", "environment") | {
+        "exceptions": [
+            {"type": markup("type"), "frames": [fields("module") | {"in_app": False}, frame]},
+            {"type": markup("cause"), "link": "cause"},
+        ],
+        "messages": [markup("inner")],
+        "fingerprint": [markup("print")],
+        "logs": [markup("log")],
+        "context": {
+            markup("label"): [markup("item")],
+            "request": fields("method", "route", "more"),
+            "task": fields("name", "id"),
+        },
+    }
+    nodes[0].report_now([record | {"user": used[0], "id": used[0]}])
+    [row] = nodes[0].control.errors(ErrorFilter(text="textarea"))
+    page = visit()
+    page.goto(f"/errors/{row.signature}")
+    shown = page.locator("main").text_content().replace(page.locator("#markdown").text_content(), "")
+    assert [text for text in used if text not in shown] == []
+    nodes[0].control.decide(DecisionRequest(action="mute", subject=row.signature))
+    for path in (page.url, "/activity", f"/?state=all&service={record['service']}", f"/?text={used[0]}"):
+        assert page.goto(path).ok
+        assert "/textarea>" in page.locator("main").text_content()
+        assert page.locator("u").count() == 0
+
+
+def test_strangers_readers_and_other_sites_change_nothing(visit, nodes, tmp_path):
+    operator, reader, stranger = visit(), visit("read_only"), visit(None)
+    expect(stranger.locator("h1")).to_have_text("This page needs a secret")
+    expect(reader.locator("li.row")).to_have_count(50)
+    assert reader.locator("form[method=post]").count() == stranger.locator("li.row").count() == 0
+    form = {
+        "form": operator.locator("[name=form]").input_value(),
+        "action": "mute",
+        "error": name_of("cart.totals"),
+    }
+    for page in (reader, stranger):
+        post = "async form => (await fetch('/decide', {method: 'POST', body: new URLSearchParams(form)})).status"
+        assert page.evaluate(post, form) == 403
+    # another port is the same site, so the browser sends the cookie
+    inputs = "".join(f'<input name="{key}" value="{value}">' for key, value in form.items())
+    (tmp_path / "index.html").write_text(
+        f'<form method="post" action="{operator.url}decide">{inputs}<button>Go</button>'
+    )
+    with ThreadingHTTPServer(
+        ("127.0.0.1", 0), partial(SimpleHTTPRequestHandler, directory=tmp_path)
+    ) as other:
+        threading.Thread(target=other.serve_forever, daemon=True).start()
+        operator.goto(f"http://127.0.0.1:{other.server_port}/")
+        other.shutdown()
+    operator.get_by_role("button").click()
+    expect(operator.locator("body")).to_contain_text("other sites are refused")
+    assert state_on(nodes[0], "cart.totals") != "muted"
+
+
+@pytest.mark.parametrize(("scheme", "width"), [("light", 1440), ("dark", 390)])
+def test_pages_fit_the_screen_and_axe_finds_no_fault(visit, packages, scheme, width):
+    page = visit(color_scheme=scheme, viewport={"width": width, "height": 900})
+    axe, faults = (packages / "axe-core" / "axe.min.js").read_text(), []
+    for path in (
+        "/?service=checkout",
+        f"/errors/{name_of('payments.capture')}",
+        "/machines",
+        "/activity",
+    ):
+        assert page.goto(path).ok
+        assert page.evaluate("document.documentElement.scrollWidth") <= width, path
+        page.evaluate(
+            "document.querySelector('#live')?.addEventListener('htmx:confirm', e => e.preventDefault())"
+        )
+        page.evaluate(axe)
+        found = page.evaluate("async () => (await axe.run({preload: false})).violations")
+        faults += [
+            (path, each["id"], each["nodes"][0]["html"], each["nodes"][0]["failureSummary"])
+            for each in found
+        ]
+    assert not faults
+
+
+def test_vendored_script_is_the_one_of_the_lock_file(packages):
+    assert STATIC["htmx.min.js"] == (packages / "htmx.org" / "dist" / "htmx.min.js").read_bytes()

@@ -91,22 +91,25 @@ def problems_in(status: Status) -> list[str]:
     """Texts about everything that needs a person."""
     found = [status.storage] if status.storage else []
     found += status.warnings
-    found += [
-        f"cannot create issues in {repository}: {why(reason)}"
-        for repository, reason in status.filing.trouble.items()
-    ]
+    trouble = status.filing.trouble
+    for reason in dict.fromkeys(trouble.values()):
+        repositories = ", ".join(name for name in trouble if trouble[name] == reason)
+        found.append(f"cannot create issues in {repositories}: {why(reason)}")
     found += [
         f"{each.about or 'a program'} {each.found}. To fix it: {each.mend}" for each in status.losses
     ]
     if status.told_to_wait:
         found.append(f"programs have to wait ({safe(status.told_to_wait)}); they will retry")
-    return found
+    return list(dict.fromkeys(found))
 
 
 def issues_text(status: Status) -> str:
     if Reason.STOPPED.value in status.warnings:
-        return "stopped; to continue: aggregator panic --end"
-    names = [f"{status.machines.get(peer, peer)} for {name}" for name, peer in status.leader.items()]
+        return "stopped"  # the warning says how to continue
+    places: dict[str, list[str]] = {}
+    for repository, peer in status.leader.items():
+        places.setdefault(status.machines.get(peer, peer), []).append(repository)
+    names = [f"{machine} for {' and '.join(repositories)}" for machine, repositories in places.items()]
     if names:
         off = "paused on this machine" if status.filing.paused else "off on this machine"
         return f"{'on' if status.filing.enabled else off}; created by {', '.join(names)}"

@@ -1,5 +1,10 @@
 """Verbs about the node and its fleet: status, machines and leader."""
 
+import shutil
+import sys
+import textwrap
+from collections.abc import Sequence
+
 from aggregator.text import plural
 from node.api.schemas import Leading, Status
 from node.api.words import (
@@ -13,7 +18,11 @@ from node.api.words import (
     why,
 )
 from node.cli.command import Answer, Cli
-from node.cli.tables import BOLD, fields, paint, table
+from node.cli.tables import BOLD, GAP, fields, paint, table
+
+REMEDY = "To fix it: "
+SEE_DOCTOR = "For details: aggregator doctor"
+NARROWEST = 40  # columns of text
 
 
 def status(cli: Cli) -> Answer:
@@ -27,26 +36,25 @@ def status_text(status: Status, lookback: str) -> str:
     if status.storage:
         head = paint("This machine is not counting errors.", "1;31")
     elif problems:
-        head = paint("Working, but something needs your attention. To fix it: aggregator doctor", "1;33")
+        head = paint("Working, but something needs your attention.", "1;33")
     else:
         head = paint("Working.", "1;32")
     due = f", {status.filing.pending:,} without an issue yet" if status.filing.pending else ""
-    own = status.machines.get(status.node, "this one")
-    others = (
-        f"and {plural(len(status.peers), 'other')}"
-        if status.peers
-        else f"(to add one: aggregator {'invite' if status.gossip else 'init'})"
-    )
+    issues = issues_text(status)
+    if len(status.leader) == 1:  # the settings name the repository
+        issues = issues.removesuffix(f" for {status.repository.lower()}")
     parts = [
-        "\n".join([head, *(f"! {safe(each)}" for each in problems)]),
-        fields(
+        "\n".join(
+            [head, *map(problem_text, problems), *([SEE_DOCTOR] if status.filing.trouble else [])]
+        ),
+        wrap_fields(
             [
                 ("Errors", f"{status.errors:,} in the last {lookback}{due}"),
-                ("Issues", issues_text(status)),
-                ("Machines", f"{own} {others}"),
+                ("Issues", issues),
+                ("Machines", machines_text(status)),
             ]
         ),
-        fields(
+        wrap_fields(
             [
                 ("Enabled", status.enabled),
                 ("Configured", status.configured),
@@ -62,6 +70,38 @@ def status_text(status: Status, lookback: str) -> str:
     return "\n\n".join(parts)
 
 
+def machines_text(status: Status) -> str:
+    own, others = status.machines.get(status.node, "this one"), max(status.online - 1, len(status.peers))
+    if not others and not status.offline:
+        return f"{own} (to add one: aggregator {'invite' if status.gossip else 'init'})"
+    online = f"{own} and {plural(others, 'other')}" if others else own
+    return f"{online} online, {status.offline:,} offline" if status.offline else online
+
+
+def problem_text(problem: str) -> str:
+    """On a terminal, the remedy begins a line."""
+    cause, mark, remedy = safe(problem).partition(REMEDY)
+    parts = [cause, mark + remedy] if sys.stdout.isatty() else [safe(problem)]
+    return "! " + "\n  ".join(line for part in parts for line in wrap(part, 2))
+
+
+def wrap_fields(pairs: Sequence[tuple[str, object]]) -> str:
+    indent = max(len(name) for name, _ in pairs) + len(GAP)
+    return fields(
+        ("" if number else name, line)
+        for name, value in pairs
+        for number, line in enumerate(wrap(safe(value), indent))
+    )
+
+
+def wrap(text: str, indent: int) -> list[str]:
+    """Lines that fit the terminal. In a pipe, the text stays one line, for `grep`."""
+    if not sys.stdout.isatty():
+        return [text]
+    width = max(shutil.get_terminal_size().columns - indent, NARROWEST)
+    return textwrap.wrap(text, width, break_long_words=False, break_on_hyphens=False)
+
+
 def machines(cli: Cli, all: bool = False) -> Answer:
     found = cli.node.peers()
     columns = ("MACHINE", "ID", "STATE", "LAST SEEN", "VERSION", "REMARK")
@@ -73,6 +113,7 @@ def machines(cli: Cli, all: bool = False) -> Answer:
         remark = why(row.reason) or (
             "is catching up" if is_behind else "outdated" if row.outdated else ""
         )
+        remark = remark or ("other settings" if row.settings else "")
         state = MACHINE_STATES.get(row.state, row.state)
         rows.append((row.machine, row.peer[-6:], state, ago(row.last_seen), row.version, remark))
     former = plural(len(found) - len(rows), "machine")

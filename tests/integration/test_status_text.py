@@ -1,0 +1,50 @@
+"""`status` names everything that holds work back, once, and fits a terminal."""
+
+import sys
+
+import msgspec
+from msgspec.structs import replace
+
+from aggregator.reason import Reason
+from aggregator.state import PullRecord
+from node.api.queries import Queries
+from node.cli.status import status_text
+from tests.integration.view import some_view
+
+
+async def test_status_fits_80_columns_and_says_each_thing_once(tmp_path, monkeypatch):
+    status = await Queries(some_view(tmp_path).services).status()
+    trouble = {f"acme/repository-{n}": Reason.BAD_CREDENTIALS.name for n in range(5)}
+    warnings = [
+        Reason.STOPPED.value,
+        *["a long cause " * 9 + ". To fix it: " + "a long remedy " * 9] * 2,
+    ]
+    status = replace(
+        status,
+        filing=replace(status.filing, trouble=trouble),
+        warnings=warnings,
+        online=3,
+        offline=1,
+        config_files=["/a" * 20] * 2,
+    )
+    monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
+    monkeypatch.setenv("COLUMNS", "80")
+    monkeypatch.setenv("NO_COLOR", "1")
+    text = status_text(status, "24h")
+    assert max(map(len, text.splitlines())) <= 80
+    for part in ("panic --end", "To fix it", Reason.BAD_CREDENTIALS.value, "2 others online, 1 offline"):
+        assert " ".join(text.split()).count(part) == 1, text
+
+
+async def test_status_names_a_stopped_fixer_until_it_is_reset(tmp_path):
+    services = some_view(tmp_path).services
+    shared = services.known.shared
+    for n in range(1, 5):
+        record = PullRecord(state="failed", fixer="code_style", at=n, number=n, checks="red")
+        shared.put_decision(
+            shared.decide("pull", f"s1-{n} acme/shop", msgspec.to_builtins(record), "bob")
+        )
+    [warning] = (await Queries(services).status()).warnings
+    assert "aggregator pulls reset code_style" in warning
+    shared.put_decision(shared.decide("breaker", "code_style", 5, "bob"))
+    assert (await Queries(services).status()).warnings == []

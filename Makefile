@@ -57,9 +57,10 @@ simulate: $(STAMP) ## run the simulator with many seeds: make simulate SEEDS=200
 soak: $(STAMP) ## run valid, hostile and stalled clients against two nodes: make soak MINUTES=60
 	@$(BIN)/python -m tests.soak $(MINUTES)
 
-compatibility: $(FRAMEWORKS) ## count errors from real frameworks and Sentry SDKs (15 minutes)
+compatibility: $(FRAMEWORKS) ## count errors from real frameworks and SDKs (15 minutes)
 	@$(BIN)/python -m tests.compatibility $(SITUATION)
 	@$(if $(SITUATION),,$(BIN)/python -m tests.compatibility.sentry)
+	@$(if $(SITUATION),,$(BIN)/python -m tests.compatibility.otlp)
 	@$(if $(SITUATION),,$(BIN)/python -m tests.compatibility.issues)
 	@$(if $(SITUATION),,$(MAKE) --no-print-directory compatibility-chat)
 
@@ -71,12 +72,12 @@ $(VENV)/chat/bin/mailpit: | $(STAMP)
 	@echo "installing ntfy and mailpit from conda-forge into $(VENV)/chat (once)"
 	@micromamba create --yes --quiet --prefix "$(abspath $(VENV))/chat" --channel conda-forge ntfy mailpit
 
-# The frameworks have their own environment, and each version of sentry-sdk has a folder.
+# The frameworks have their own environment, and each SDK has a folder.
 $(FRAMEWORKS): $(STAMP) $(wildcard $(REQUIREMENTS)/*.lock)
 	@echo "installing the frameworks (about a minute, once)"
 	@$(PYTHON) -m venv $(VENV)/compatibility
 	@$(VENV)/compatibility/bin/pip install $(QUIET) --require-hashes -r $(REQUIREMENTS)/frameworks.lock
-	@for sdk in sentry-2 sentry-newest; do $(VENV)/compatibility/bin/pip install $(QUIET) --upgrade \
+	@for sdk in sentry-2 sentry-newest opentelemetry; do $(VENV)/compatibility/bin/pip install $(QUIET) --upgrade \
 		--target $(VENV)/compatibility/$$sdk --require-hashes -r $(REQUIREMENTS)/$$sdk.lock || exit 1; done
 	@touch $@
 
@@ -119,7 +120,7 @@ upgrade: ## update the lock files to the newest versions that pyproject.toml all
 	"$$scratch/bin/pip" install --quiet --disable-pip-version-check uv && \
 	compile="$$scratch/bin/uv pip compile --quiet --upgrade --universal --generate-hashes --python-version 3.11 --system-certs" && \
 	$$compile --all-extras --custom-compile-command 'make upgrade' --output-file requirements.lock pyproject.toml && \
-	for set in frameworks sentry-2 sentry-newest; do $$compile --no-annotate --custom-compile-command 'make upgrade' \
+	for set in frameworks sentry-2 sentry-newest opentelemetry; do $$compile --no-annotate --custom-compile-command 'make upgrade' \
 		--output-file $(REQUIREMENTS)/$$set.lock $(REQUIREMENTS)/$$set.txt || exit 1; done
 
 install: ## install the service on this machine: PREFIX (/usr/local), DESTDIR (docs/install.md)

@@ -34,8 +34,9 @@ _LOGIN = lazy_pattern(r":[^\s@/]{0,256}+@")
 _GAP = r"(?:[ .+_\-\u00a0\u2013\u202f]|%20| - |  )"
 _CARD = lazy_pattern(
     r"[2-6](?<![0-9].)[0-9]{3}"
-    rf"(?:(?<![0-9]\.....)[0-9]{{9,15}}+|({_GAP})(?:[0-9]{{6}}\1[0-9]{{4,5}}+|[0-9]{{4}}\1[0-9]{{4}}\1[0-9]{{1,4}}+))(?![0-9])"
+    rf"(?:[0-9]{{9,15}}+|({_GAP})(?:[0-9]{{6}}\1[0-9]{{4,5}}+|[0-9]{{4}}\1[0-9]{{4}}\1[0-9]{{1,4}}+))(?![0-9])"
 )
+_DECIMAL_POINT = lazy_pattern(r"[0-9]\.")
 _FIFTH_GROUP = lazy_pattern(r"[ \-][0-9]{3}(?![0-9])")
 _CALLED_CARD = lazy_pattern(
     r"(?i)(?<![a-z])(?:(?:credit|debit)?card|cc|pan)[ _\-]?(?:number|num|no)?\W{1,5}\Z"
@@ -72,6 +73,9 @@ def hide_cards(text: str) -> str:
     end = position = 0
     while found := _CARD().search(text, position):
         start, stop = found.span()
+        position = start + 4  # the card may begin at the next group
+        if not found[1] and _DECIMAL_POINT().search(text, max(end, start - 2), start):
+            continue
         fifth = found[1] and _FIFTH_GROUP().match(text, stop)
         if fifth and _has_check_digit(text[start : fifth.end()]):
             stop = fifth.end()
@@ -79,7 +83,6 @@ def hide_cards(text: str) -> str:
             if start >= end:
                 parts += (text[end:start], CARD)
             end = max(end, stop)
-        position = start + 4  # the card may begin at the next group
     return "".join((*parts, text[end:]))
 
 

@@ -141,6 +141,7 @@ async def backup_fails_every_night(day):
     script.chmod(0o755)
     command = [sys.executable, "-m", "aggregator", "exec", "--", str(script)]
     environment = {**node.environment, "AGGREGATOR_SOCKET": str(node.socket)}
+    environment["AGGREGATOR_SPOOL"] = str(node.spool)  # `exec` does not wait for a busy node
     for night in (1, 2, 3):
         assert not day.issues("backup.sh")
         if night > 1:

@@ -34,8 +34,9 @@ _ACTION = re.compile(r"Run (?:\S+/\S+@\S+|docker://\S+)$")
 _SETTINGS = ("shell: ", "with:", "env:")
 _CLEAN_UP = ("Post job cleanup.", "Cleaning up orphan processes")
 _FORMATTER = re.compile(
-    r"(?i)prettier|\b(?:go|rust)?fmt\b|\bformatt(?:ing|ed|er)\b|-format\b|spotless|^black\b"
+    r"(?i)prettier|\b(?:go|rust)?fmt\b|\bformatt(?:ing|ed|er)\b|(?:ruff|clang|dotnet)[ -]format\b|spotless|^black\b"
 )
+_OF_STYLE = ("formatting", "lint", "outdated_files")
 _SILENT = Form(0, "no_output", re.compile(""))
 _CONFIDENCE = ((forms.DIAGNOSTIC, 0.9), (forms.FATAL, 0.75), (forms.ERROR, 0.6), (0, 0.3))
 
@@ -198,7 +199,7 @@ class Analyzer:
             confidence=own.confidence if own else confidence,
             advice=(own and own.advice) or ADVICE.get(category, ADVICE["unknown"]),
             reason=re.sub(r"^E {3,}", "", why.bare),
-            style_report=tuple(step.clues.style_report) if category in ("formatting", "lint") else (),
+            style_report=tuple(step.clues.style_report) if category in _OF_STYLE else (),
             fix=own.fix if own else True,
         )
 

@@ -33,10 +33,11 @@ _HARMLESS = re.compile(
 )
 _ONLY_STATUS = re.compile(
     r"(?:failed|exited|completed|did not complete successfully:)(?: with)?(?: exit)? (?:code|status):? \(?\d+\W*$"
-    r"|non-zero exit status|Command failed|exited \(\d|operation was canceled|subprocess-exited-with-error"
+    r"|non-zero exit status|Command failed|exited \(\d|subprocess-exited-with-error"
 )
 _STYLE = re.compile(
     r"[Ww]ould reformat|reformatted |unformatted: |--> |\[warn\] |/\S+\.\w+$|\S++ [A-Z]+\d+ \[\*\]|- hook id: "
+    r"|diff --git |--- \S+\.pyi?$|\d+ .*(?:reformatted|`--fix`)|\[\*\] "
 )
 _PATH = re.compile(r"(?:[-*M] +)?[\w.@/-]+\.[A-Za-z]\w*$")
 _GO_MESSAGE = re.compile(r"\S+_test\.go:\d+: \S|Error: ")
@@ -62,9 +63,11 @@ class Clue(NamedTuple):
 
     def find_detail(self) -> Line | None:
         """The line nearby that says why the test failed, or where the error is."""
+        at = self.around.index(self.line)
+        if self.form.category == "lint" and self.line.bare[:1].isdigit():  # ESLint names the file above
+            return next((line for line in self.around[at::-1] if _PATH.match(line.bare)), None)
         if self.form.detail is None:
             return None
-        at = self.around.index(self.line)
         for line in self.around[at + 1 :]:
             if self.form.detail.match(line.bare):
                 return line
@@ -81,7 +84,7 @@ class Clues:
 
     def __init__(self, own: Sequence[Form]) -> None:
         self.lines: list[Line] = []  # the last ones
-        self.style_report: dict[str, None] = {}  # lines in which formatters and linters name files
+        self.style_report: list[str] = []  # lines in which formatters and linters name files
         self._own = own
         self._read = 0  # of `lines`
         self._kept: dict[int, list[Clue]] = {}  # by the id of the form
@@ -108,13 +111,15 @@ class Clues:
 
     def list_tests(self, ranked: Sequence[Clue]) -> tuple[str, ...]:
         """A runner may name a test in several forms, so only the best form counts."""
-        return next((tuple(names) for clue in ranked if (names := self._tests.get(id(clue.form)))), ())
+        names = next(filter(None, (self._tests.get(id(clue.form)) for clue in ranked)), ())
+        parents = {name.rpartition("/")[0] for name in names}  # in Go, they fail with their subtests
+        return tuple(name for name in names if name not in parents)
 
     def _scan(self, end: int) -> None:
         for index in range(self._read, end):
             text = self.lines[index].bare
             if len(self.style_report) < STYLE_LINES and _STYLE.match(text):
-                self.style_report[text] = None
+                self.style_report.append(text)
             if text and (form := self._find_form(index, text)):
                 self._keep(form, index, text)
         self._read = end
@@ -149,7 +154,7 @@ class Clues:
             names = self._tests.setdefault(key, {})
             if form.line.groups and len(names) < TESTS and (found := form.line.match(text)):
                 names[found[1].strip()] = None
-        elif form.category or form.weight >= forms.DIAGNOSTIC:
+        elif form.category or form.weight >= forms.DIAGNOSTIC or text.startswith("npm "):
             if distance > GAP:
                 kept.clear()
         elif distance > 1 or form is forms.CAUSE:  # otherwise the line continues a message

@@ -14,11 +14,16 @@ class JobFacts(msgspec.Struct, frozen=True, kw_only=True):
     command: str = ""
     category: str = ""
     branch: str = ""
-    timed_out: bool = False
-    green_seconds: tuple[float, ...] = ()  # how long the job took in recent green runs
-    flaky: bool = False
+    kind: str = "failure"  # or timeout, invalid, no-log
+    key_lines: tuple[str, ...] = ()
+    seconds: float = 0
+    earlier_seconds: tuple[float, ...] = ()  # how long the job took in recent green runs
     fix: bool = True  # False: a pattern of the operator forbids a pull request
     style_report: tuple[str, ...] = ()
+
+    @property
+    def message(self) -> str:
+        return self.key_lines[0] if self.key_lines else ""
 
 
 def read_facts(record: ErrorRecord) -> JobFacts | None:

@@ -24,19 +24,21 @@ def _test(line: str, detail: str = "", weight: int = TEST) -> Form:
 
 _FILE = r"(?:[A-Z]:)?[^\s:(]{1,255}+(?<=[A-Za-z])"
 _PLACE = rf"{_FILE}:\d++(?::\d++)?"
-_RAISED = r"(?:\w++(?:\.|::|\$))*+\w*(?:Error|Exception|Failure)(?: \[\w+\])?(?::|$)"
+_RAISED = r"(?>(?:\w++(?:\.|::|\$))*)\w*(?:Error|Exception|Failure)(?: \[\w+\])?(?::|$)"
 _WHY = rf"{_RAISED}|(?i:expected|received|assert|thrown:|failed asserting|cannot |timed? ?out|error:)"
 _ANY = r".*\w"
 
 # The first form that matches counts.
 FORMS = (
     # pytest, unittest
-    _test(rf"E {{3,}}(?:{_RAISED}|assert |Failed: |fixture '|(?:\w++\.)*+[A-Z]\w+: )", weight=TEST + 12),
+    _test(
+        rf"E {{3,}}(?:{_RAISED}|assert |Failed: |fixture '|(?>(?:\w++\.)*)[A-Z]\w+: )", weight=TEST + 12
+    ),
     _test(r"(?:FAILED|ERROR) ([^\s:]++(?:::[^\s\[]++(?:\[.*?\])?|(?<=\.py)))(?: - .*)?$"),
     _test(r"(?:FAIL|ERROR): (\w+ \([\w.]+\))", _RAISED),
     # Jest, Vitest, Playwright, Mocha, Bun, TAP, Node.js
     _test(r"● Test suite failed to run", _ANY),
-    _test(r"● (?!Console|\w+ Warning|Validation Error|Cannot log)(.+)", _WHY),
+    _test(r"● (?!Console|[ (/]|\S+\.service|\w+ Warning|Validation Error|Cannot log)(.+)", _WHY),
     _test(r"FAIL  +((?:\S+ +){1,3}> .+|\S+(?= \[ ))", _WHY),
     _test(r"\d+\) ((?:\[[^\]]+\] \u203a )?\S+:\d+:\d+ \u203a [^─]+)", _WHY),
     _test(r"[1-9]\d* failing$", _WHY, TEST - 5),
@@ -113,6 +115,7 @@ FORMS = (
     ),
     _form(FATAL, "", r"Execution failed for task |A problem occurred \w+ing ", r"> "),
     _form(FATAL, "", r"\[ERROR\] (?:Failed to execute goal|Plugin \S+ or one|Non-\w+ )"),
+    _form(FATAL, "configuration_error", r"\[(?:ERROR|FATAL)\] .* line \d+, column \d+$"),
     _form(
         FATAL, "", r"\S++ \*\*\* (?!\[|Waiting)\w.*Stop\.$|\[?ERR_PNPM_(?!RECURSIVE)|configure: error: "
     ),
@@ -121,6 +124,7 @@ FORMS = (
     _form(ERROR, "outdated_files", r"diff --git |modified: +\S", r"[-+](?![-+])"),
     _form(ERROR, "", r"npm (?:ERR!|error) (?!syscall )\S"),
     # Any program
+    _form(FATAL + 5, "timeout", r"The operation was canceled\.$"),
     _form(
         TEST + 5,
         "timeout",

@@ -29,6 +29,7 @@ class Checkout(NamedTuple):
 
     files: Mapping[str, str]  # by path; empty for a file that is not UTF-8, or is larger than 1 MiB
     executable: frozenset[str] = frozenset()  # paths
+    optional_jobs: tuple[str, ...] = ()  # of its workflows, as the operator lists them
 
     def change(self, path: str, text: str) -> "Change":
         """New text for a file, which keeps its mode."""
@@ -48,6 +49,7 @@ class Fix(msgspec.Struct, frozen=True, kw_only=True):
 
     The sandbox writes `changes` into a copy of the repository, runs `edit`, and notes which files differ now. Then
     `check` must fail in a new copy without these files, and pass in one with them. Each copy has its own `$TMPDIR`.
+    A fix of a workflow file has no `check`.
     """
 
     fixer: str  # its name, such as `python-package`

@@ -119,7 +119,7 @@ def try_again(
 ) -> Steps[PullRecord]:
     """Put another fix on the branch, if there is one that needs no new approval."""
     record = this.record
-    if proposal is None or why_wrong(proposal.checked):
+    if proposal is None or proposal.diff or why_wrong(proposal.checked):
         return (yield from give_up(this, settings))
     changes = proposal.checked.changes
     if why_ask(changes, protected) and any(change.path not in record.files for change in changes):

@@ -42,6 +42,7 @@ from aggregator.pulls.fix import Checked, Command, Fix, show
 from aggregator.pulls.restraint import find_conflict, records, why_ask
 from aggregator.reason import Reason
 from aggregator.redact import redact_public, redact_strictly
+from aggregator.signature.s1 import digest
 from aggregator.state import PullRecord, SharedState, issue_subject
 from aggregator.text import (
     brief,
@@ -65,6 +66,7 @@ RACES = 3  # pull requests of strangers that are closed for one fix
 TITLE_CHARS = 100
 OUTPUT_BYTES, OUTPUT_LINES, EXPLANATION_BYTES = 8_000, 25, 1_000
 FILES, PATH_CHARS = 10, 200  # that a record names, because other nodes refuse a large decision
+DIFF_BYTES = 30_000
 LAST_CHARS = 300  # of the output of a failed check that are kept
 
 
@@ -76,6 +78,9 @@ class Proposal(msgspec.Struct, frozen=True):
     checked: Checked
     head: Head  # that the fix changes
     extra: tuple[Command, ...] = ()  # commands of the operator that passed, too
+    diff: str = (
+        ""  # of the changed workflow files; GitHub runs them with secrets as soon as they are pushed
+    )
 
 
 def settle(
@@ -100,10 +105,12 @@ def settle(
             if failure.stops:
                 raise
             held = refusal(proposal, brief(word(str(failure))))
-    return (yield from explain(proposal.task, held, settings))
+    return (yield from explain(proposal.task, held, settings, proposal.diff))
 
 
-def explain(task: FilingTask, held: PullRecord, settings: FilingSettings) -> Steps[PullRecord]:
+def explain(
+    task: FilingTask, held: PullRecord, settings: FilingSettings, diff: str = ""
+) -> Steps[PullRecord]:
     """Record that a fix waits or is refused, and say why in the issue, once."""
     issue = yield from read_open(task.repository, task.number)
     if issue is not None:
@@ -114,6 +121,9 @@ def explain(task: FilingTask, held: PullRecord, settings: FilingSettings) -> Ste
             yield from ask(AddLabels(task.repository, task.number, (MANUAL,)))
         # A fix may wait for many pull requests in turn. One comment about that is enough.
         event = f"pull-{'queued' if held.after else held.state}-{task.number}"
+        if diff and held.state == "waiting" and not held.after:
+            event += f"-{digest([diff], 8)}"
+            text += f" The approval holds only for this diff:\n\n{fenced(diff)}"
         yield from comment_once(settings, issue, event, text, set())
     return (yield from save(task.group, task.repository, held))
 
@@ -137,11 +147,17 @@ def hold_back(proposal: Proposal, shared: SharedState, protected: Iterable[str])
     record = refusal(proposal, why_wrong(checked))
     if record.why:
         return record
+    if len(proposal.diff.encode()) > DIFF_BYTES:
+        return replace(
+            record, why="the change of the workflow files is too long to show for an approval"
+        )
     others = records(shared, bundle.repository).values()
     if number := find_conflict(checked.changes, others):
         why = f"waits for #{number}, which changes the same file"
         return replace(record, state="waiting", why=why, after=number)
     reason = why_ask(checked.changes, protected) or why_unwanted(proposal, others)
+    if proposal.diff:
+        reason += f" (diff {digest([proposal.diff], 8)})"
     why = f"waits for `aggregator pulls approve {bundle.group[:MUTE_CHARS]}`, because {reason}"
     # The fix is made again after the approval, and an engine may then change other files.
     if reason and why != shared.value("approve", issue_subject(bundle.group, bundle.repository)):
@@ -300,16 +316,15 @@ def body(proposal: Proposal) -> str:
     files = [code_span(change.path) for change in checked.changes]
     where = join_with_and(files) if len(files) <= FILES else plural(len(files), "file")
     explanation = truncate(redact_strictly(checked.explanation), EXPLANATION_BYTES)
-    without = "With this branch's tests and the old code" if fix.tests else "Without the change"
     extra = [command for command in proposal.extra if command not in fix.check]
     parts = [
         f"{'Fixes' if fix.closes else 'Related to'} #{proposal.task.number}",
         f"{prose(redact_public(fix.reason))} This changes {where}, and nothing else.",
         explanation and f"The tool that wrote this change explains it:\n\n> {prose(explanation)}",
-        "This check ran in a fresh copy of the repository:",
-        fenced(truncate(redact_public("\n".join(map(show, fix.check))), OUTPUT_BYTES)),
-        _with_output(f"{without}, it **fails**", checked.output_before),
-        _with_output("With the change, it **passes**", checked.output),
+        *(_describe_check(fix, checked) if fix.check else ()),
+        proposal.diff
+        and "The changed workflow passes the schema of workflows. **Only its own run proves this fix.** "
+        "If this pull request does not start that workflow, start it on this branch before you merge.",
         *(
             f"{code_span(redact_public(show(command)))} also passes with the change."
             for command in extra
@@ -318,6 +333,16 @@ def body(proposal: Proposal) -> str:
         "merges it. To reject the fix for good, close this pull request. To edit the fix, push to this branch.",
     ]
     return "\n\n".join(filter(None, parts))
+
+
+def _describe_check(fix: Fix, checked: Checked) -> list[str]:
+    without = "With this branch's tests and the old code" if fix.tests else "Without the change"
+    return [
+        "This check ran in a fresh copy of the repository:",
+        fenced(truncate(redact_public("\n".join(map(show, fix.check))), OUTPUT_BYTES)),
+        _with_output(f"{without}, it **fails**", checked.output_before),
+        _with_output("With the change, it **passes**", checked.output),
+    ]
 
 
 def _with_output(sentence: str, output: str) -> str:

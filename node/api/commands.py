@@ -21,6 +21,7 @@ from aggregator.counts.tally import counted_name
 from aggregator.issues.due import Verdict
 from aggregator.issues.orders import Change, merge_groups, mute_groups, mute_until
 from aggregator.pulls.fixers import FIXERS
+from aggregator.pulls.fixers.workflow import WORKFLOW_FIXERS
 from aggregator.pulls.restraint import records
 from aggregator.reason import Reason
 from aggregator.state import generation_of, issue_subject, joined, machine_name
@@ -70,7 +71,7 @@ class Commands:
 
     async def decide(self, request: DecisionRequest) -> Ruled:
         """Raises `UnknownNameError`, `BadRequestError` and `StoreError`."""
-        if request.action == "reset" and request.subject in (*FIXERS, "engine"):
+        if request.action == "reset" and request.subject in (*FIXERS, *WORKFLOW_FIXERS, "engine"):
             since = int(self._services.context.clock.now())
             change = ("breaker", request.subject, since)
             await self._services.state.decide_for_operator("reset", request.subject, [change])

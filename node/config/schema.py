@@ -220,6 +220,10 @@ class Pulls(Struct, frozen=True):
         tuple[Text, ...],
         'Environment variables that the node passes on to checks, such as "PIP_INDEX_URL".',
     ] = ()
+    optional_jobs: Annotated[
+        tuple[Text, ...],
+        'CI jobs that a fix may skip in part or allow to fail, such as "coverage" or "nightly.yml:*".',
+    ] = ()
     engine: Annotated[
         tuple[Text, ...],
         "Program and arguments, such as a coding agent, for errors that no fixer can repair. Needs `check`.",

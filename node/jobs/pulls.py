@@ -17,6 +17,7 @@ import structlog
 import trio
 from msgspec.structs import replace
 
+from aggregator.ci.facts import read_facts
 from aggregator.github import Call, EditIssue, Failure, NotSent, Rejected, Steps, ask
 from aggregator.issues.due import Knowledge, bundle, filed_number, judge, known_total
 from aggregator.issues.listing import DAY, read_open
@@ -25,6 +26,7 @@ from aggregator.issues.task import FilingTask, Outcome, RetryState
 from aggregator.pulls import copilot, restraint
 from aggregator.pulls.calls import BRANCHES, Head, ListPulls, Pulls, ReadHead, ReadPull, RemoveLabel
 from aggregator.pulls.classify import Model, classify, text_of
+from aggregator.pulls.failed_job import why_no_agent, why_no_fix
 from aggregator.pulls.fix import Checked, Checkout, Command, Fix
 from aggregator.pulls.fixers.engine import engine_fix
 from aggregator.pulls.follow import OpenPull, follow, known_releases, resume, try_again
@@ -37,6 +39,7 @@ from aggregator.pulls.propose import (
     save,
     settle,
 )
+from aggregator.pulls.workflow_file import diff_workflows
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.state import (
@@ -377,17 +380,21 @@ class PullService:
         head = await self._drive(ask(ReadHead(repository)))
         self._archive.unlink(missing_ok=True)  # a killed node leaves it behind
         await self._github.download_archive(repository, head.sha, self._archive)
-        return Files(head, await trio.to_thread.run_sync(self._workshop.read_checkout, self._archive))
+        checkout = await trio.to_thread.run_sync(self._workshop.read_checkout, self._archive)
+        return Files(head, checkout._replace(optional_jobs=self._config.optional_jobs))
 
     async def _find_fix(self, task: FilingTask, files: Files) -> tuple[Fix | None, str]:
         """A fix, or why there is none."""
         sample = await self._issues.read_sample(task.bundle.total)
         if sample is None:
             return None, NO_SAMPLE
+        job = read_facts(sample)
+        if job and (why := why_no_fix(job, files.head.branch)):
+            return None, why
         if fix := await trio.to_thread.run_sync(self._workshop.find_fix, sample, files.checkout):
             return fix, ""
         cause = await trio.to_thread.run_sync(lambda: classify(text_of(sample), load_model()))
-        if why := restraint.why_manual(cause):
+        if why := why_no_agent(job) if job else restraint.why_manual(cause):
             return None, why
         if self._config.engine and self._config.check:
             engine, check = self._config.engine, self._config.check
@@ -405,7 +412,8 @@ class PullService:
                     fix, self._archive, variables, extra, config.network
                 )
                 if self._is_allowed(task.bundle.repository):
-                    return Proposal(task, fix, checked, files.head, extra)
+                    diff = diff_workflows(checked.changes, files.checkout.files)
+                    return Proposal(task, fix, checked, files.head, extra, diff)
         raise NotSent(Reason.STOPPED)
 
     async def _is_muted(self, group: str) -> bool:

@@ -1,5 +1,6 @@
 """Check a fix in the sandbox."""
 
+import hashlib
 import os
 import re
 import tarfile
@@ -16,6 +17,7 @@ from aggregator.pulls.fix import Change, Checked, Checkout, Command, Fix
 from aggregator.redact import REDACTED, redact_lines, redact_value
 from aggregator.text import UNREADABLE, brief
 from node.sandbox.start import LIMITS, Limits, SandboxError, open_sandbox
+from node.sandbox.workflows import why_invalid
 
 MIB = 1024**2
 MAX_ARCHIVE = 512 * MIB
@@ -46,6 +48,30 @@ async def check(
     `environment`: variables for the programs in the sandbox. `extra`: commands that must pass with the change too.
     `network`: whether the operator allows it. Raises `SandboxError`. If cancelled, it ends everything in the sandbox.
     """
+    if fix.check or extra:
+        fix = msgspec.structs.replace(fix, check=fix.check or tuple(map(is_applied, fix.changes)))
+        checked = await run_checks(fix, archive, environment, extra, network, limits)
+    else:
+        checked = Checked(True, True, fix.changes, "")
+    if problem := await trio.to_thread.run_sync(why_invalid, checked.changes):
+        return msgspec.structs.replace(checked, passed_after=False, output=redact(problem, environment))
+    return checked
+
+
+def is_applied(change: Change) -> Command:
+    """A check that passes only with the change. The runner needs one before it runs the operator's commands."""
+    line = f"{hashlib.sha256(change.content).hexdigest()}  {change.path}"
+    return ("sh", "-c", 'echo "$0" | sha256sum -c', line)
+
+
+async def run_checks(
+    fix: Fix,
+    archive: Path,
+    environment: Mapping[str, str],
+    extra: tuple[Command, ...],
+    network: bool,
+    limits: Limits,
+) -> Checked:
     if fix.network and not network:
         raise SandboxError("the check needs the package index, and pulls.network is false")
     size = (await trio.Path(archive).stat()).st_size

@@ -177,6 +177,18 @@ async def test_protected_file_needs_an_approval(node: Repairing) -> None:
     assert record.state == "draft"
 
 
+async def test_approval_of_a_workflow_holds_for_the_diff_in_the_issue(node: Repairing) -> None:
+    for minutes in (15, 300):
+        change = Change(".github/workflows/ci.yml", b"timeout-minutes: %d" % minutes)
+        node.checked = replace(CHECKED, changes=(change,))
+        await node.work(1)
+        assert f"+timeout-minutes: {minutes}" in node.comments(1)[-1]
+        assert "PushCommit" not in node.hub.calls
+        await node.state.decide("approve", issue_subject(name(1), PLACE), node.record().why)
+    await node.pulls.work()
+    assert "PushCommit" in node.hub.calls
+
+
 async def test_panic_stops_issues_and_pull_requests_and_closes_them(node: Repairing) -> None:
     await node.work(1)
     await node.state.decide("panic", "fleet", "close")

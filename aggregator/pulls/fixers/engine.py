@@ -6,7 +6,9 @@ It has to write a test too. The test must fail without the rest of the change, s
 import json
 from typing import Any, cast
 
+from aggregator.ci.facts import read_facts
 from aggregator.issues.render import LOG_LINES
+from aggregator.pulls.failed_job import describe_job
 from aggregator.pulls.fix import Command, Fix, show
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_strictly
@@ -76,12 +78,14 @@ def describe(record: ErrorRecord, test: Command) -> str:
         }
         for index, exception in enumerate(record.exceptions)
     ]
-    error = {
+    error: dict[str, Any] = {
         "type": record.type_name,
         "message": record.message,
         "exceptions": exceptions,
         "logs": "\n".join(record.logs[-LOG_LINES:])[-_LOG_CHARS:].splitlines(),
     }
+    if facts := read_facts(record):
+        error = {"failed_ci_job": describe_job(record, facts), **error}
     text = json.dumps(_redact(error), indent=2)
     return _TASK.format(test=show(test), error=truncate(text, _BYTES))
 

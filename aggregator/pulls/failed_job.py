@@ -1,0 +1,70 @@
+"""Translates a failed CI job for the fixers and coding agents, which know the errors of programs."""
+
+import re
+from collections.abc import Iterator
+
+from aggregator.ci.facts import JobFacts
+from aggregator.output.categories import CATEGORIES, match_rule
+from aggregator.pulls.classify import Cause
+from aggregator.pulls.restraint import why_manual
+from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, parse_traceback
+
+_WORKSPACE = re.compile(r"^(?:(?:file://)?/.*?/_{0,2}w(?:ork)?/([^/]+)/\1/|\./)")
+_PLACE = re.compile(
+    r'File "([^"]+)", line (\d+)|(?<!\S)(\S*(?:Dockerfile[\w.-]*|\.[a-z]{1,5}))(?::\[?|\()(\d+)'
+)
+_PYTEST = re.compile(r"^(\S+\.py):\d+: in .*\n(?:    .*\n)*E +(\w+Error): (.*)", re.MULTILINE)
+_JEST = re.compile(r"(Cannot find module '[^']+') from '([^']+)'")
+
+
+def find_program_errors(record: ErrorRecord, facts: JobFacts) -> Iterator[ErrorRecord]:
+    """The records that the program in the failed step might have sent itself."""
+    output = "\n".join(record.logs)
+    if facts.kind == "invalid":  # GitHub does not say why; the fixer for tabs looks at the file itself
+        yield ErrorRecord(message=f'found character that cannot start any token in "{facts.workflow}"')
+    if trace := parse_traceback(output):
+        message, *messages = trace.messages
+        yield ErrorRecord(message=message, messages=messages, exceptions=trace.exceptions)
+    if found := _PYTEST.search(output):
+        yield ErrorRecord(
+            message=found[3], exceptions=[ExceptionInfo(found[2], frames=[Frame(file=found[1])])]
+        )
+    if found := _JEST.search(output):
+        yield ErrorRecord(message=f"{found[1]}\nRequire stack:\n- {found[2]}")
+    yield ErrorRecord(message=record.message, logs=record.logs)
+
+
+def describe_job(record: ErrorRecord, facts: JobFacts) -> dict[str, str]:
+    """The job for a coding agent, with the file and the line that its output names."""
+    about = {"workflow": facts.workflow, "job": facts.job, "step": facts.step, "command": facts.command}
+    at = next((index for index, line in enumerate(record.logs) if record.message in line), 0)
+    nearby = [
+        record.message,
+        *reversed(record.logs[max(0, at - 5) : at]),
+        *facts.key_lines,
+        *record.logs[at:],
+    ]
+    if facts.category == "docker_build":
+        nearby = [line for line in (*nearby, *record.logs) if "Dockerfile" in line]
+    if place := next(filter(None, map(_PLACE.search, nearby)), None):
+        about |= {"file": _WORKSPACE.sub("", place[1] or place[3]), "line": place[2] or place[4]}
+    return about
+
+
+def why_no_fix(facts: JobFacts, default_branch: str) -> str:
+    """Empty: fixers may try."""
+    if not facts.fix:
+        return "the pattern in ci.patterns that matches it has `fix = false`"
+    if facts.branch not in ("", default_branch):
+        return "fixes are made only for the default branch"
+    return ""
+
+
+def why_no_agent(facts: JobFacts) -> str:
+    """Empty: a coding agent may try."""
+    if facts.kind in ("timeout", "no-log") or facts.category == "no_output":
+        return "the log of the job names no cause"
+    category = facts.category
+    if category == "docker_build":  # the line below the summary may show that a download failed
+        category = match_rule("".join(facts.key_lines[1:2]))
+    return why_manual(Cause(category, 1)) if category in CATEGORIES else ""

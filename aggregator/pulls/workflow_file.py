@@ -1,0 +1,172 @@
+"""Finds a job in a workflow file, and changes single lines of it.
+
+A YAML library would rewrite the whole file. So the parser only gives positions, and the text is edited. The result is
+parsed again: if anything else has changed its meaning, as with an anchor that other jobs share, there is no edit.
+"""
+
+import re
+from collections.abc import Iterable, Mapping
+from difflib import unified_diff
+from itertools import count
+from typing import Any, cast
+
+from aggregator.pulls.fix import Change
+
+Keys = tuple[str | int, ...]  # the way from the top of the file to a value
+
+FILE_CHARS = 256 * 1024
+VALUES = 50_000  # aliases can multiply them
+_EXPRESSION = re.compile(r"\$\{\{.*?\}\}")
+
+
+class Unsuitable(Exception):
+    """The file has a layout that we do not change."""
+
+
+def is_workflow(path: str) -> bool:
+    return bool(re.fullmatch(r"\.github/workflows/[^/]+\.ya?ml", path))
+
+
+def diff_workflows(changes: Iterable[Change], files: Mapping[str, str]) -> str:
+    """The unified diff of the workflow files among `changes`."""
+    lines: list[str] = []
+    for change in changes:
+        if is_workflow(path := change.path):
+            old, new = files.get(path, ""), change.content.decode(errors="replace")
+            lines += unified_diff(
+                old.splitlines(), new.splitlines(), f"a/{path}", f"b/{path}", lineterm=""
+            )
+    return "\n".join(lines)
+
+
+def as_map(value: Any) -> dict[str, Any]:
+    return cast("dict[str, Any]", value) if isinstance(value, dict) else {}
+
+
+class WorkflowFile:
+    """All scalars in `data` are texts. The constructor and the methods raise `Unsuitable`."""
+
+    def __init__(self, text: str) -> None:
+        self._text = text
+        self._root = _compose(text)
+        self._newline = "\r\n" if "\r\n" in text else "\n"
+        self.data = as_map(_to_data(self._root))
+        self.jobs = {key: as_map(job) for key, job in as_map(self.data.get("jobs")).items()}
+
+    def find_job(self, shown: str) -> str:
+        """The key of the only job that GitHub would show under this name."""
+        names = {key: str(job.get("name", key)) for key, job in self.jobs.items()}
+        found = [key for key, name in names.items() if name == shown]
+        found = found or [key for key, name in names.items() if _fits(name, shown, r"(?: \(.*)?")]
+        if len(found) != 1 or not isinstance(self.jobs[found[0]].get("steps"), list):
+            raise Unsuitable
+        return found[0]
+
+    def find_step(self, job: str, shown: str, command: str) -> int:
+        """The index of the only step with this name, or else with this command."""
+        named, running = set[int](), set[int]()
+        for index, step in enumerate(map(as_map, self.jobs[job]["steps"])):
+            run = str(step.get("run") or step.get("uses")).strip()
+            if _fits(str(step.get("name") or "Run " + run.partition("\n")[0]), shown):
+                named.add(index)
+            if _fits(run, command):
+                running.add(index)
+        found = named & running or named or running
+        if len(found) != 1:
+            raise Unsuitable
+        return found.pop()
+
+    def put(self, keys: Keys, key: str, value: str | dict[str, str]) -> str:
+        """The text with `key` set in the map at `keys`."""
+        node, expected, inner = self._walk(keys)
+        entries = {name.value: (name, old) for name, old in node.value}
+        inner[key] = value
+        if key in entries:
+            old = entries[key][1]
+            return self._splice(old.start_mark.index, old.end_mark.index, str(value), expected)
+        if node.flow_style:
+            at = node.value[-1][1].end_mark.index if entries else node.start_mark.index + 1
+            return self._splice(at, at, f"{', ' if entries else ''}{key}: {value}", expected)
+        margin = " " * node.value[0][0].start_mark.column
+        lines = [f"{margin}{key}: {value}"]
+        if isinstance(value, dict):
+            indent = " " * self._walk(("jobs",))[0].start_mark.column
+            lines = [f"{margin}{key}:", *(f"{margin}{indent}{name}: {value[name]}" for name in value)]
+        name = next((entries[each][0] for each in ("steps", "run") if each in entries), None)
+        if name is None:
+            return self._insert(node.value[-1][1].end_mark.line + 1, lines, expected)
+        if name is node.value[0][0]:  # the dash of a list may be before it
+            at = name.start_mark.index
+            return self._splice(at, at, self._newline.join([*lines, margin]).lstrip(), expected)
+        return self._insert(self._above_comments(name.start_mark.line), lines, expected)
+
+    def insert_step(self, job: str, index: int, step: dict[str, str]) -> str:
+        """The text with a new step before the one at `index`."""
+        node, expected, steps = self._walk(("jobs", job, "steps"))
+        steps.insert(index, step)
+        mark, old = node.value[index].start_mark, self._text.split("\n")
+        dash = old[mark.line][: mark.column]
+        lines = [f"{' ' * len(dash) if at else dash}{key}: {step[key]}" for at, key in enumerate(step)]
+        line = self._above_comments(mark.line)
+        return self._insert(line, lines if old[line - 1].strip() else [*lines, ""], expected)
+
+    def _walk(self, keys: Keys) -> tuple[Any, Any, Any]:
+        """The node at `keys`, a copy of all data, and the value at `keys` in that copy."""
+        node = self._root
+        inner = whole = _to_data(node)
+        for key in keys:
+            children: Any = node.value if isinstance(key, int) else {k.value: v for k, v in node.value}
+            node, inner = children[key], inner[key]
+        return node, whole, inner
+
+    def _above_comments(self, line: int) -> int:
+        """Comments stay with the line below them."""
+        lines = self._text.split("\n")
+        comment = " " * (len(lines[line]) - len(lines[line].lstrip())) + "#"
+        while line and lines[line - 1].startswith(comment):
+            line -= 1
+        return line
+
+    def _insert(self, line: int, lines: list[str], expected: Any) -> str:
+        at = sum(len(each) + 1 for each in self._text.split("\n")[:line])
+        start = [""] if at > len(self._text) else []  # the file has no line end at its end
+        return self._splice(at, at, self._newline.join([*start, *lines, ""]), expected)
+
+    def _splice(self, start: int, end: int, new: str, expected: Any) -> str:
+        text = self._text[:start] + new + self._text[end:]
+        if _to_data(_compose(text)) != expected:
+            raise Unsuitable
+        return text
+
+
+def _fits(template: str, shown: str, ending: str = "") -> bool:
+    *first, last = (re.escape(part) for part in _EXPRESSION.split(" ".join(template.split())))
+    start = first[0] + "".join(f"(?>.*?{part})" for part in first[1:]) + ".*" if first else ""
+    return bool(re.fullmatch(start + last + ending, " ".join(shown.split())))
+
+
+def _compose(text: str) -> Any:
+    from ruamel.yaml import YAML, YAMLError
+
+    try:
+        root = (
+            cast("Any", YAML(typ="base", pure=True)).compose(text) if len(text) <= FILE_CHARS else None
+        )
+    except (YAMLError, RecursionError):
+        root = None
+    if root is None:
+        raise Unsuitable
+    return root
+
+
+def _to_data(root: Any) -> Any:
+    counter = count()
+
+    def convert(node: Any, depth: int) -> Any:
+        if next(counter) > VALUES or depth > 32:
+            raise Unsuitable
+        if node.id == "mapping":
+            return {str(key.value): convert(value, depth + 1) for key, value in node.value}
+        return [convert(each, depth + 1) for each in node.value] if node.id == "sequence" else node.value
+
+    return convert(root, 0)

@@ -1,0 +1,41 @@
+"""Logs as GitHub's runner writes them, and the records of failed jobs."""
+
+import msgspec
+
+from aggregator.ci.analyze import Analyzer
+from aggregator.ci.facts import JobFacts
+from aggregator.records.record import ErrorRecord
+
+WORKFLOW = ".github/workflows/ci.yml"
+
+
+def step(command, output="", status=1, time="03:04:05"):
+    script = command.split("\n")
+    lines = [f"##[group]Run {script[0]}", *(f"\x1b[36;1m{line}\x1b[0m" for line in script)]
+    lines += ["shell: /usr/bin/bash -e {0}", "##[endgroup]", *output.splitlines()]
+    lines += [f"##[error]Process completed with exit code {status}."] if status else []
+    return "".join(f"2026-01-02T{time}.1234567Z {line}\n" for line in lines)
+
+
+def analyze(log, **options):
+    analyzer = Analyzer(**options)
+    analyzer.feed(log.encode() if isinstance(log, str) else log)
+    return analyzer.finish()
+
+
+def failed_job(command, output, job="test", **more):
+    found = analyze(step(command, output))
+    facts = JobFacts(
+        workflow=WORKFLOW,
+        job=job,
+        step=found.step,
+        command=found.command,
+        category=found.category,
+        key_lines=tuple(line.text for line in found.key_lines),
+        style_report=found.style_report,
+        **more,
+    )
+    context = {"ci": msgspec.to_builtins(facts)}
+    return ErrorRecord(
+        type="CI failed", message=facts.message, logs=found.excerpt.split("\n"), context=context
+    )

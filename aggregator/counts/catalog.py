@@ -74,7 +74,11 @@ class Catalog:
         stale, entries = self._stale, self._entries
         if now // FRESH != self._period:
             self._period = now // FRESH
-            stale.update(each.signature for each in entries.values() if each.total >= RISING_COUNT)
+            stale.update(
+                each.signature
+                for each in entries.values()
+                if each.rise or (each.total >= RISING_COUNT and each.newest > now - DAY)
+            )
         for signature in list(stale):
             yield
             if signature in stale:  # another search may run at the same time
@@ -90,6 +94,8 @@ class Catalog:
         start, found = scope.start, list[Entry]()
         overlaps = dict[Sources, bool | None]()
         has_names = scope != Scope(start)
+        if start == self._ledger.since:  # the entries have these counts
+            start = None
         for chunk in chunks(entries):
             yield
             for entry in chunk:
@@ -142,23 +148,26 @@ def summarise(signature: str, parts: Sequence[Part], now: float) -> Entry:
                 names.add("")
     text = "\n".join((*titles, *services)).casefold()
     times = [part.at for part in parts]
+    # Copies lie side by side in memory, while the tallies' own values are scattered. That makes a search much faster.
+    signature = signature.encode().decode()
     return Entry(
         signature=signature,
-        group=parts[0].group,
+        group=signature if parts[0].group == signature else parts[0].group,
         text=text if text.isascii() else f"{text}\n{text.translate(NARROW)}",
         count=count,
         severity=max(part.counted.severity for part in parts if part.is_recent or not count),
         total=total,
-        first=earliest.first,
-        last=last,
-        oldest=min(times),
-        newest=max(times),
+        first=earliest.first + 0.0,
+        last=last + 0.0,
+        oldest=float(min(times)),
+        newest=float(max(times)),
         rise=rise_of(parts, now) if total >= RISING_COUNT else 0.0,
-        first_release=next(iter(earliest.releases), ""),
+        first_release=_shared_name(next(iter(earliest.releases), "")),
         sources=_shared_sources(*map(frozenset, (services, releases, environments, peers))),
     )
 
 
+_shared_name = lru_cache(maxsize=1_024)(str)
 _shared_sources = lru_cache(maxsize=1_024)(Sources)  # most errors have the same few
 
 
@@ -230,7 +239,17 @@ def in_order(entries: Sequence[Entry], sort: str, now: float, most: int) -> Slow
     for chunk in chunks(entries):
         yield
         if 0 < most < STEP:
-            runs = [heapq.nsmallest(most, [*(runs[0] if runs else ()), *chunk], key=key)]
+            best = runs[0] if runs else []
+            if (
+                sort == "trend" and len(best) == most
+            ):  # the page's own order: rule out most without their keys
+                count, is_old = best[-1].count, best[-1].first <= new
+                chunk = [
+                    each
+                    for each in chunk
+                    if each.rise or each.count >= count or (is_old and each.first > new)
+                ]
+            runs = [heapq.nsmallest(most, [*best, *chunk], key=key)]
         else:
             runs.append(sorted(chunk, key=key))
     return iter(heapq.merge(*runs, key=key))

@@ -217,3 +217,13 @@ async def test_machines_with_one_host_name_are_counted(world):
     world.decide("merge", merge_subject(name(1), name(2)), True)
     assert (await world.page(machine="gpu1")).rows[0].machines == ["gpu1", "gpu1"]
     assert "gpu1 (2 machines): 3" in detail_text(await world.queries.show(name(1)))
+
+
+async def test_first_page_by_trend_is_the_beginning_of_the_whole_list(world, monkeypatch):
+    monkeypatch.setattr("aggregator.counts.catalog.STEP", 30)
+    draw = random.Random(2)
+    for _ in range(300):
+        world.occur(draw.randrange(120), draw.randint(1, 12), draw.randrange(100) * HOUR)
+    whole = await world.found(sort="trend", since="7d")
+    for limit in range(1, 30):
+        assert await world.found(sort="trend", since="7d", limit=limit) == whole[:limit]

@@ -123,5 +123,5 @@ def find_setting_problems(services: Services) -> list[Finding]:
         else:
             found += f", which overrides the fleet's {each.expected}"
             remedy = f"run `aggregator config unset {each.key}` there"
-        findings.append(Finding("settings", "", "problem", found, remedy))
+        findings.append(Finding("configuration", "", "problem", found, remedy))
     return findings

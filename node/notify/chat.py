@@ -69,7 +69,7 @@ async def _send_to(service: apprise.NotifyBase, note: Notification, seconds: flo
         form, given = "markdown", apprise.NotifyFormat.MARKDOWN
 
     def post(text: str) -> bool:
-        return bool(sender.notify(text, subject, kind, body_format=given))
+        return bool(sender.notify(text, subject, kind, body_format=given))  # pyright: ignore[reportUnknownMemberType]  # a bare dict
 
     for text in chat_messages(note, int(service.body_maxlen * SHARE), form):
         with trio.move_on_after(
@@ -84,7 +84,7 @@ async def _send_to(service: apprise.NotifyBase, note: Notification, seconds: flo
 
 def _open(address: str) -> apprise.NotifyBase | None:
     try:
-        return apprise.Apprise.instantiate(address, asset=ASSET)
+        return apprise.Apprise.instantiate(address, asset=ASSET)  # pyright: ignore[reportUnknownMemberType]  # a bare dict
     except Exception:  # each service has its own parser, and its error may quote the address
         return None
 

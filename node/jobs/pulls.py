@@ -6,30 +6,24 @@ claim, so it is held for seconds.
 """
 
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
-from functools import cache
-from importlib import resources
+from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
-import msgspec
 import structlog
 import trio
 from msgspec.structs import replace
 
-from aggregator.ci.facts import read_facts
 from aggregator.github import Call, EditIssue, Failure, NotSent, Rejected, Steps, ask
-from aggregator.issues.due import Knowledge, bundle, filed_number, judge, known_total
+from aggregator.issues.due import Knowledge, bundle, filed_number, judge
 from aggregator.issues.listing import DAY, read_open
 from aggregator.issues.schedule import Place
 from aggregator.issues.task import FilingTask, Outcome, RetryState
 from aggregator.pulls import copilot, restraint
-from aggregator.pulls.calls import BRANCHES, Head, ListPulls, Pulls, ReadHead, ReadPull, RemoveLabel
-from aggregator.pulls.classify import Model, classify, text_of
-from aggregator.pulls.failed_job import why_no_agent, why_no_fix
-from aggregator.pulls.fix import Checked, Checkout, Command, Fix
-from aggregator.pulls.fixers.engine import engine_fix
-from aggregator.pulls.follow import OpenPull, follow, known_releases, resume, try_again
+from aggregator.pulls.calls import ListPulls, Pulls, ReadHead, ReadPull, RemoveLabel
+from aggregator.pulls.choose import OUTAGE, choose, count_room, due_groups, why_paused
+from aggregator.pulls.fix import Fix
+from aggregator.pulls.follow import OpenPull, follow, known_releases, try_again
 from aggregator.pulls.propose import (
     MANUAL,
     NO_FIXER,
@@ -39,23 +33,23 @@ from aggregator.pulls.propose import (
     save,
     settle,
 )
+from aggregator.pulls.recover import find_lost
 from aggregator.pulls.workflow_file import diff_workflows
 from aggregator.reason import Reason
-from aggregator.records.record import ErrorRecord
 from aggregator.state import (
     Decision,
     FactKey,
     PullRecord,
-    canonical,
     generation_of,
     is_stopped,
     issue_subject,
-    joined,
     read_pull,
 )
 from aggregator.text import brief
 from node.clock import run_in_slices
 from node.context import Context
+from node.jobs.fixing import Files, Fixing, Workshop
+from node.jobs.fixing import load_model as load_model
 from node.jobs.issues import IssueService
 from node.jobs.perform import draw_nonce, drive
 from node.store import StoreError
@@ -67,38 +61,10 @@ T = TypeVar("T")
 
 # The issue is open after a run with this outcome.
 OPEN = frozenset({Reason.CREATED, Reason.FOUND, Reason.UPDATED, Reason.UP_TO_DATE, Reason.REOPENED})
-AT_ONCE = 50  # errors for which a run looks for a fix
 NEWS = {"ready": Reason.PULL_READY, "failed": Reason.PULL_FAILED}  # by state
 AGAIN = DAY  # seconds before the node looks again for a fix of an error that had none
-OUTAGE = (
-    "the limit on new issues was reached, so this may be an outage; fixes resume when no error waits"
-)
 
 log = structlog.get_logger("pulls")
-
-
-class Workshop(NamedTuple):
-    """Finding and checking a fix."""
-
-    read_checkout: Callable[[Path], Checkout]
-    find_fix: Callable[[ErrorRecord, Checkout], Fix | None]
-    # raises `trouble`
-    check: Callable[[Fix, Path, Mapping[str, str], tuple[Command, ...], bool], Awaitable[Checked]]
-    trouble: type[Exception]
-
-
-class Files(NamedTuple):
-    """The files of the default branch."""
-
-    head: Head
-    checkout: Checkout
-
-
-@cache
-def load_model() -> Model:
-    """The model that classifies the causes of errors."""
-    data = resources.files("aggregator.pulls").joinpath("model.json").read_bytes()
-    return msgspec.json.decode(data, type=Model)
 
 
 class PullService:
@@ -190,9 +156,7 @@ class PullService:
         await self._propose_all(repository, listed, await self._follow_all(repository, listed))
 
     async def _propose_all(self, repository: str, listed: Pulls, failed: list[OpenPull]) -> None:
-        records = restraint.records(self._shared, repository)
-        own = {group: each for group, each in records.items() if each.fixer != copilot.COPILOT}
-        room = restraint.room(listed, own, self._issues.filing_settings.login)
+        room = count_room(self._shared, repository, listed, self._issues.filing_settings.login)
         due = await self._choose(repository) if room > 0 else []
         if not failed and not due:
             return
@@ -211,15 +175,9 @@ class PullService:
     # Open pull requests
 
     async def _record_lost(self, repository: str, listed: Pulls) -> None:
-        """Record our pull requests that the node would not follow otherwise."""
-        for pull in listed.pulls:
-            group = pull.branch.removeprefix(BRANCHES)
-            if group == pull.branch or not filed_number(group, repository, self._shared):
-                continue
-            if pull.is_by_stranger(self._issues.filing_settings.login):
-                continue
-            if found := resume(self._record((repository, group)) or PullRecord("none"), pull):
-                await self._drive(save(group, repository, found))
+        login = self._issues.filing_settings.login
+        for group, found in find_lost(self._shared, repository, listed, login):
+            await self._drive(save(group, repository, found))
 
     async def _follow_all(self, repository: str, listed: Pulls) -> list[OpenPull]:
         """Follow the open pull requests. Returns those whose checks failed."""
@@ -276,59 +234,18 @@ class PullService:
     # New pull requests
 
     async def _choose(self, repository: str) -> list[str]:
-        """The groups to take up now. A user with too many new errors probably has an outage, and gets no fixes."""
-        flooding = set[int]()
-        for group in [group for place, group in self._capped if place == repository]:
-            flooding |= await self._users_of(group)
-        chosen: list[str] = []
-        for group in self._due(repository):
-            if len(chosen) == AT_ONCE:
-                break
-            if not flooding or await self._users_of(group) - flooding:
-                chosen.append(group)
-            elif self._record((repository, group)) is None:
-                held = PullRecord("none", at=int(self._clock.now()), why=OUTAGE)
-                await self._drive(save(group, repository, held))
-        return chosen
-
-    async def _users_of(self, group: str) -> frozenset[int]:
-        total = await run_in_slices(known_total(group, self._known))
-        return total.users if total else frozenset()
-
-    def _due(self, repository: str) -> Iterator[str]:
-        """The groups that may get a pull request now."""
-        shared, elapsed = self._shared, self._clock.elapsed()
-        records = restraint.records(shared, repository)
-        numbers = {record.number for record in records.values() if record.state in restraint.OPEN}
-        fixers = {record.fixer for record in records.values()}
-        paused = {fixer for fixer in fixers if self._why_paused(fixer, repository)}
-        waiting = [group for group, record in records.items() if record.state == "waiting"]
+        """The groups to take up now."""
+        now, elapsed = self._clock.now(), self._clock.elapsed()
         seen = {group for place, group in self._seen if place == repository}
-        taken = {group for group, each in records.items() if each.number or each.state == "assigned"}
-        for group in (*waiting, *sorted(seen.difference(waiting))):
-            if group != canonical(shared, group) or taken & joined(shared, group):
-                continue  # merged errors are one bug, which gets one pull request
-            record = records.get(group, PullRecord("none"))
-            approved = record.why == shared.value("approve", issue_subject(group, repository))
-            is_free = record.after not in numbers if record.after else approved
-            tried = self._tried.get((repository, group))
-            if record.fixer in paused or (tried is not None and elapsed - tried < AGAIN):
-                continue
-            if record.state == "none" or (record.state == "waiting" and is_free):
-                yield group
-
-    def _why_paused(self, fixer: str, repository: str) -> str:
-        shared, now = self._shared, self._clock.now()
-        if not fixer:
-            return ""
-        if fixer == copilot.COPILOT:
-            records = restraint.records(shared, repository).values()
-            return copilot.why_busy(records, now)
-        return (
-            restraint.why_off(fixer, shared)
-            or restraint.why_wait(fixer, shared, repository)
-            or restraint.why_rest(fixer, shared, now)
-        )
+        capped = [group for place, group in self._capped if place == repository]
+        resting = {place for place, tried in self._tried.items() if elapsed - tried < AGAIN}
+        due = due_groups(self._shared, repository, seen, now)
+        fresh = (group for group in due if (repository, group) not in resting)
+        chosen, held = await run_in_slices(choose(fresh, capped, self._known))
+        for group in held:
+            if self._record((repository, group)) is None:
+                await self._drive(save(group, repository, PullRecord("none", at=int(now), why=OUTAGE)))
+        return chosen
 
     async def _take_up(self, repository: str, group: str, files: Files, listed: Pulls) -> bool:
         """Propose a fix, or record why there is none. Returns whether there is a new pull request."""
@@ -348,7 +265,7 @@ class PullService:
             return False
         fixer = fix.fixer if fix else copilot.COPILOT
         none = PullRecord("none", fixer=fixer, at=int(task.now))
-        if why := self._why_paused(fixer, repository):
+        if why := why_paused(fixer, self._shared, repository, task.now):
             steps = save(group, repository, replace(none, why=why))
         elif fix is None:
             steps = copilot.hand_over(task, settings, self._retries[place])
@@ -380,40 +297,28 @@ class PullService:
         head = await self._drive(ask(ReadHead(repository)))
         self._archive.unlink(missing_ok=True)  # a killed node leaves it behind
         await self._github.download_archive(repository, head.sha, self._archive)
-        checkout = await trio.to_thread.run_sync(self._workshop.read_checkout, self._archive)
-        return Files(head, checkout._replace(optional_jobs=self._config.optional_jobs))
+        return await self._fixing(repository).read_files(head)
+
+    def _fixing(self, repository: str) -> Fixing:
+        environment = self._settings.environment
+        return Fixing(self._workshop, self._config, environment, repository, self._archive)
 
     async def _find_fix(self, task: FilingTask, files: Files) -> tuple[Fix | None, str]:
         """A fix, or why there is none."""
         sample = await self._issues.read_sample(task.bundle.total)
         if sample is None:
             return None, NO_SAMPLE
-        job = read_facts(sample)
-        if job and (why := why_no_fix(job, files.head.branch)):
-            return None, why
-        if fix := await trio.to_thread.run_sync(self._workshop.find_fix, sample, files.checkout):
-            return fix, ""
-        cause = await trio.to_thread.run_sync(lambda: classify(text_of(sample), load_model()))
-        if why := why_no_agent(job) if job else restraint.why_manual(cause):
-            return None, why
-        if self._config.engine and self._config.check:
-            engine, check = self._config.engine, self._config.check
-            return await trio.to_thread.run_sync(engine_fix, engine, check, sample), ""
-        return None, NO_FIXER
+        return await self._fixing(task.repository).find(sample, files)
 
     async def _check(self, task: FilingTask, fix: Fix, files: Files) -> Proposal:
         """Check a fix in the sandbox. Raises the workshop's `trouble`, and `NotSent` if an operator stops it."""
-        config, environment = self._config, self._settings.environment
-        variables = {name: environment[name] for name in config.environment if name in environment}
-        extra = (config.check,) if config.check else ()
+        fixing = self._fixing(task.repository)
         if not is_stopped(self._shared):
             with trio.CancelScope() as self._checking:
-                checked = await self._workshop.check(
-                    fix, self._archive, variables, extra, config.network
-                )
+                checked = await fixing.check(fix)
                 if self._is_allowed(task.bundle.repository):
                     diff = diff_workflows(checked.changes, files.checkout.files)
-                    return Proposal(task, fix, checked, files.head, extra, diff)
+                    return Proposal(task, fix, checked, files.head, fixing.extra, diff)
         raise NotSent(Reason.STOPPED)
 
     async def _is_muted(self, group: str) -> bool:

@@ -1,0 +1,82 @@
+"""Which errors of a repository get a pull request now, and which fixers may make one."""
+
+from collections.abc import Collection, Iterable, Iterator
+from itertools import islice
+from typing import NamedTuple
+
+from aggregator.issues.due import Knowledge, known_total
+from aggregator.pulls import copilot, restraint
+from aggregator.pulls.calls import Pulls
+from aggregator.state import PullRecord, SharedState, canonical, issue_subject, joined
+from aggregator.steps import Slowly
+
+AT_ONCE = 50  # errors for which a run looks for a fix
+OUTAGE = (
+    "the limit on new issues was reached, so this may be an outage; fixes resume when no error waits"
+)
+
+
+class Choice(NamedTuple):
+    chosen: list[str]
+    held: list[str]  # because of `OUTAGE`
+
+
+def count_room(shared: SharedState, repository: str, listed: Pulls, login: str) -> int:
+    """How many new pull requests a repository may get now."""
+    records = restraint.records(shared, repository)
+    own = {group: each for group, each in records.items() if each.fixer != copilot.COPILOT}
+    return restraint.room(listed, own, login)
+
+
+def due_groups(shared: SharedState, repository: str, seen: Collection[str], now: float) -> Iterator[str]:
+    """The groups that may get a pull request now. `seen`: those with an open issue."""
+    records = restraint.records(shared, repository)
+    numbers = {record.number for record in records.values() if record.state in restraint.OPEN}
+    fixers = {record.fixer for record in records.values()}
+    paused = {fixer for fixer in fixers if why_paused(fixer, shared, repository, now)}
+    waiting = [group for group, record in records.items() if record.state == "waiting"]
+    taken = {group for group, each in records.items() if each.number or each.state == "assigned"}
+    for group in dict.fromkeys((*waiting, *sorted(seen))):
+        if group != canonical(shared, group) or taken & joined(shared, group):
+            continue  # merged errors are one bug, which gets one pull request
+        record = records.get(group, PullRecord("none"))
+        approved = record.why == shared.value("approve", issue_subject(group, repository))
+        is_free = record.after not in numbers if record.after else approved
+        if record.fixer in paused:
+            continue
+        if record.state == "none" or (record.state == "waiting" and is_free):
+            yield group
+
+
+def choose(due: Iterable[str], capped: Iterable[str], known: Knowledge) -> Slowly[Choice]:
+    """A user whose errors wait for the limit on new issues (`capped`) probably has an outage, and gets no fixes."""
+    flooding = set[int]()
+    for group in capped:
+        flooding |= yield from _users_of(group, known)
+    if not flooding:
+        return Choice(list(islice(due, AT_ONCE)), [])
+    choice = Choice([], [])
+    for group in due:
+        if len(choice.chosen) == AT_ONCE:
+            break
+        users = yield from _users_of(group, known)
+        (choice.chosen if users - flooding else choice.held).append(group)
+    return choice
+
+
+def _users_of(group: str, known: Knowledge) -> Slowly[frozenset[int]]:
+    total = yield from known_total(group, known)
+    return total.users if total else frozenset()
+
+
+def why_paused(fixer: str, shared: SharedState, repository: str, now: float) -> str:
+    """Why a fixer makes no pull request there now; empty: it does."""
+    if not fixer:
+        return ""
+    if fixer == copilot.COPILOT:
+        return copilot.why_busy(restraint.records(shared, repository).values(), now)
+    return (
+        restraint.why_off(fixer, shared)
+        or restraint.why_wait(fixer, shared, repository)
+        or restraint.why_rest(fixer, shared, now)
+    )

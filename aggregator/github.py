@@ -390,6 +390,15 @@ class AddComment(Call[None], frozen=True):
     body: str
 
 
+class AddLabels(Call[None], frozen=True):
+    """To an issue or a pull request."""
+
+    action = "add labels"
+    repository: str
+    number: int
+    labels: tuple[str, ...]
+
+
 class RemoveLabel(Call[None], frozen=True):
     """From an issue or a pull request, if it has the label."""
 
@@ -410,6 +419,7 @@ class ReadSample(Call[ErrorRecord | None], frozen=True):
     """One full record of these signatures, from this node or another; None if none can be read now."""
 
     total: Total
+    group: str = ""  # if this node holds the latest record of this group, that one
 
 
 class Compute(Call[T], frozen=True):

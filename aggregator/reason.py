@@ -45,6 +45,9 @@ class Reason(Enum):
         "restore that file, or run aggregator refile"
     )
     FLAPPING = "its issue was reopened too often and stays closed; reopen it by hand if needed"
+    CI_GREEN = "its issue is closed, because the failed jobs are green again"
+    CI_FLAKY = "its issue is closed, because the failure is flaky"
+    CI_OF_FLEET = "its issue belongs to a fleet or another account, and is left alone"
     PULL_READY = "a pull request is ready for review"
     PULL_FAILED = "a pull request is failing its checks; fix it or close it"
     # never again

@@ -43,6 +43,7 @@ from node.ingest.otlp import SdkReceiver
 from node.ingest.sentry import SentryReceiver
 from node.ingest.service import IngestService
 from node.ingest.sockets import CONTROL_MODE, NOTHING, Bound, Passed, bind, bind_loopback
+from node.jobs.ci import CiService
 from node.jobs.comments import CommentService
 from node.jobs.issues import IssueService, OtherNodes
 from node.jobs.pulls import PullService, Workshop
@@ -119,9 +120,10 @@ async def run(
         notifier = Notifier(context, known, window, cluster)
         workshop = Workshop(sandbox.read_checkout, find_fix, sandbox.check, sandbox.SandboxError)
         pulls = PullService(context, known, issues, paths.directory, workshop, notifier.on_pull)
+        ci = CiService(context, state, issues, ingest, notifier.on_event)
         loop = LoopDelay()
         sentry = SdkReceiver(ingest.batcher, paths.directory, issue_key)
-        services = Services(context, known, state, issues, cluster, ingest, notifier, loop, sentry)
+        services = Services(context, known, state, issues, cluster, ingest, notifier, loop, sentry, ci)
         queries, metrics = Queries(services), Metrics(services)
         control = control_application(
             queries, Commands(services, partial(examine, services, paths)), metrics
@@ -163,6 +165,7 @@ async def run(
                     await inner.start(serve_port, config.control.metrics, metrics)
                 await inner.start(ingest.run, passed, pulls.may_fix)
                 await inner.start(serve_sentry, settings, sentry, passed.get("sentry"))
+                inner.start_soon(ci.run)
                 if reloads:
                     inner.start_soon(reload, reloads, github, manager)
                 inner.start_soon(manager.run, queries.summary_line)

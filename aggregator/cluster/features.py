@@ -14,6 +14,7 @@ FEATURES = {
     "settings": "the settings of the fleet",
     "direct": "requests from other machines",
     "events": "notification targets on other machines",
+    "ci": "failed CI runs",
 }
 
 

@@ -9,6 +9,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from aggregator.ci import text as ci_text
 from aggregator.counts.tally import Total
 from aggregator.github import Compute, CreateIssue, Elapsed, ReadSample, Steps, ask
 from aggregator.issues import render
@@ -33,7 +34,7 @@ def compose(
     linked: bool = False,
 ) -> Steps[CreateIssue]:
     """`taken`: the titles of other issues. `linked`: with a link to the source; only that asks GitHub."""
-    sample = yield from ask(ReadSample(bundle.total))
+    sample = yield from ask(ReadSample(bundle.total, bundle.group))
     if members := bundle.members:
         paths = yield from read_paths(each.total for each in members[:LISTED])
         listed = [each._replace(path=path) for each, path in zip(members, paths, strict=False)]
@@ -43,7 +44,8 @@ def compose(
     title = yield from ask(Compute(partial(render.title, bundle, sample, settings)))
     if title in taken:
         title = yield from tell_apart(title, bundle, sample, taken)
-    body = yield from ask(Compute(partial(render.body, bundle, sample, settings, now)))
+    write = partial(ci_text.body, bundle, bundle.ci) if bundle.ci else partial(render.body, bundle)
+    body = yield from ask(Compute(partial(write, sample, settings, now)))
     return CreateIssue(bundle.repository, title, body, render.labels(bundle, settings))
 
 

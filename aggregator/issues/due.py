@@ -19,6 +19,7 @@ from typing import NamedTuple
 import msgspec
 
 from aggregator import limits
+from aggregator.ci.shared import find_error, total_of
 from aggregator.counts.history import DAY, History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.tally import ServiceFilter, Tally, Total, UserRelease, combine
@@ -38,6 +39,7 @@ from aggregator.state import (
     machine_name,
     read_pull,
 )
+from aggregator.state.ci import CiError
 from aggregator.state.lookups import first_name
 from aggregator.state.outages import Cover, is_outage, members_of, outage_of
 from aggregator.steps import Slowly
@@ -60,10 +62,11 @@ class Policy(msgspec.Struct, frozen=True):
     repository: str = ""  # for services without a route; empty: they are not filed
     routes: Mapping[str, str] = {}  # service -> repository
     lookback: float = DAY  # seconds
+    ci: Mapping[str, str] = {}  # service of failed runs -> its repository, unless it has a route
 
     def repository_of(self, service: str) -> str:
         """Where the errors of a service are filed; empty: nowhere."""
-        return self.routes.get(service, self.repository)
+        return self.routes.get(service) or self.ci.get(service, self.repository)
 
     def routed_to(self, repository: str) -> ServiceFilter:
         """Whether the errors of a service are filed in `repository`."""
@@ -205,6 +208,8 @@ def threshold_for(total: Total, policy: Policy) -> int:
     The general threshold also applies if the severity and at least one service have no threshold of their own.
     """
     own = [policy.by_service[service] for service in total.services if service in policy.by_service]
+    if not own and any(service in policy.ci for service in total.services):
+        return 1
     severity = limits.SEVERITIES[total.severity]
     if severity in policy.by_severity:
         own.append(policy.by_severity[severity])
@@ -358,6 +363,7 @@ class Bundle(msgspec.Struct, frozen=True):
     first_release: str = ""
     predecessor: str = ""  # `acme/lib#3`: its last issue, which was moved there and closed
     source: str = ""  # a link to the line that failed, as Markdown
+    ci: CiError | None = None  # if it comes from failed runs
 
     @property
     def key(self) -> FactKey:
@@ -377,6 +383,9 @@ def bundle(
     """
     services = policy.routed_to(repository)
     total = yield from known_total(group, known, services)
+    ci = find_error(known.shared, joined(known.shared, group))
+    if total is None and ci and filed_number(group, repository, known.shared):
+        total = total_of(ci)
     if total is None:
         return None
     related = yield from related_to(group, repository, known, services)
@@ -402,6 +411,7 @@ def bundle(
         unfixed=frozenset(release for pull in pulls if pull for release in pull.releases),
         lookback=max(policy.lookback, JOB_LOOKBACK) if is_longer else policy.lookback,
         members=tuple(members),
+        ci=ci,
     )
 
 

@@ -38,7 +38,15 @@ UNABLE = LASTING | {Reason.GITHUB_AWAY}  # another node may reach GitHub
 ABLE = frozenset({Reason.CREATED, Reason.UPDATED, Reason.REOPENED})
 # A look at an issue that needs nothing shows that GitHub answers this token again, but not that the token may write.
 ANSWERED = frozenset(
-    {Reason.UP_TO_DATE, Reason.CLOSED_QUIET, Reason.OLD_RELEASE, Reason.FOUND, Reason.CAP_REACHED}
+    {
+        Reason.UP_TO_DATE,
+        Reason.CLOSED_QUIET,
+        Reason.CI_GREEN,
+        Reason.CI_FLAKY,
+        Reason.OLD_RELEASE,
+        Reason.FOUND,
+        Reason.CAP_REACHED,
+    }
 )
 ENDS_WITH_ANSWER = frozenset({Reason.GITHUB_AWAY, Reason.BAD_CREDENTIALS})
 # These do not depend on the token.

@@ -278,7 +278,7 @@ def body(bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings, n
 def _error(bundle: Bundle, record: ErrorRecord | None, stack_trace: bool) -> str:
     """The exception, its cause, and the line of the program that raised it."""
     if record is None:
-        return f"{_fence(bundle.total.title, ERROR_BYTES)}\n\nNo machine that saw this error could send a stack trace."
+        return f"{fence(bundle.total.title, ERROR_BYTES)}\n\nNo machine that saw this error could send a stack trace."
     lines = [f"{record.type_name}: {record.message}" if record.message else record.type_name]
     record = with_worker_frames(record)
     index, frame = raised_at(record, find_telling(record))
@@ -292,7 +292,7 @@ def _error(bundle: Bundle, record: ErrorRecord | None, stack_trace: bool) -> str
             f"    {frame.source.strip()}",
         ]
     lines += [f"{name}: {text}" for name, text in request_and_task(record).items()]
-    return _fence("\n".join(line for line in lines if line.strip()), ERROR_BYTES)
+    return fence("\n".join(line for line in lines if line.strip()), ERROR_BYTES)
 
 
 def _origin(bundle: Bundle) -> str:
@@ -309,11 +309,11 @@ def _sections(record: ErrorRecord, stack_trace: bool) -> Iterator[str]:
     frames = [frame for exception in record.exceptions for frame in exception.frames]
     has_more = len(record.exceptions) + len(frames) > 2 or any(frame.variables for frame in frames)
     if stack_trace and has_more:
-        yield _folded("Stack trace", _fence(trace(record), TRACE_BYTES, 0.5))
+        yield _folded("Stack trace", fence(trace(record), TRACE_BYTES, 0.5))
     if any(line.strip() for line in logs):
-        yield _folded("Log", _fence("\n".join(logs), LOG_BYTES, 0.0))
+        yield _folded("Log", fence("\n".join(logs), LOG_BYTES, 0.0))
     if context := _context(record):
-        yield _folded("Context", _fence(context, CONTEXT_BYTES))
+        yield _folded("Context", fence(context, CONTEXT_BYTES))
 
 
 def _folded(heading: str, text: str) -> str:
@@ -347,7 +347,7 @@ def _related(bundle: Bundle) -> str:
     return text
 
 
-def _fence(text: str, budget: int, head: float = 1.0) -> str:
+def fence(text: str, budget: int, head: float = 1.0) -> str:
     """`text` redacted and fenced, in at most `budget` bytes. `head`: which share of them shows its beginning.
 
     Only what may be shown is read, with some text around it, because a hostile sample takes long to read.

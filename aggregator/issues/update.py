@@ -5,6 +5,7 @@
 | open, ours | update its first line when the count gains a digit, and once a day |
 | closed as fixed (see `closings`) | reopen it if a new release fails, or if an old one still fails after a week |
 | closed automatically | reopen it at the next occurrence, and remove the bot's label |
+| about failed CI runs, and not declined | open and close it as the runs say (see `aggregator.ci.issue`) |
 | declined | never file again, until a person changes that (see `review`) |
 | closed as a duplicate of an issue of ours | continue with that one |
 | deleted | never file again, unless an operator refiles |
@@ -18,6 +19,7 @@ first line counts the reopenings. After `flap_limit` of them a person decides. A
 
 from msgspec.structs import replace
 
+from aggregator.ci import issue as ci
 from aggregator.github import (
     EditIssue,
     Elapsed,
@@ -157,12 +159,14 @@ def follow_table(work: Work, issue: Issue) -> Steps[Outcome]:
     if standing is None:
         return filed_as(work, issue, Reason.DUPLICATE_LOST)
     issue, closing = standing
+    if closing and closing.meaning == "declined":
+        return (yield from never_file(work, Reason.NOT_PLANNED))
+    if task.bundle.ci and is_own(work, issue) and may_write(work, issue):
+        return filed_as(work, issue, (yield from ci.follow_state(work, issue, task.bundle.ci)))
     if closing is None:
         if is_own(work, issue) and not may_write(work, issue):
             return task.outcome("refused", Reason.TRANSFERRED, task.number)
         return (yield from update_open(work, issue))
-    if closing.meaning == "declined":
-        return (yield from never_file(work, Reason.NOT_PLANNED))
     if reason := why_closed(work, issue, closing):
         return filed_as(work, issue, reason)
     if may_write(work, issue):
@@ -220,6 +224,9 @@ def leave_alone(work: Work, issue: Issue) -> Outcome:
 
 def judge_from_list(work: Work, listed: Issue) -> Outcome | None:
     """The outcome, if the list alone shows that nothing is to be done."""
+    if error := work.task.bundle.ci:
+        is_current = ci.is_current(listed, error) and (listed.open or listed.state_reason == "completed")
+        return filed_as(work, listed, ci.unchanged(listed, error)) if is_current else None
     if listed.open:
         old, new = read_status(listed.body), status_of(work.task.bundle, work.task.now)
         up_to_date = not needs_update(old, new, work.settings.update_interval)

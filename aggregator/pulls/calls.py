@@ -4,6 +4,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from aggregator.github import AddLabels as AddLabels
 from aggregator.github import Call
 from aggregator.github import RemoveLabel as RemoveLabel
 from aggregator.pulls.fix import Change
@@ -126,15 +127,6 @@ class CreatePull(Call[Pull], frozen=True):
     body: str
     branch: str
     base: str  # branch
-
-
-class AddLabels(Call[None], frozen=True):
-    """To an issue or a pull request."""
-
-    action = "add labels"
-    repository: str
-    number: int
-    labels: tuple[str, ...]
 
 
 class MarkReady(Call[None], frozen=True):

@@ -18,6 +18,7 @@ from aggregator.signature.frames import place_of
 from aggregator.signature.s1 import digest, find_chain, find_missing, template_of, type_of
 from aggregator.steps import Slowly
 
+CI_FINGERPRINT = "github-actions"  # its first part. A runner shares neither disk nor host with the fleet
 HASH_BYTES = 8
 READ = 600  # characters of a message
 EXCEPTIONS = 6  # of a chain
@@ -56,6 +57,8 @@ class Cause(NamedTuple):
 
 def find_cause(record: ErrorRecord) -> Slowly[Cause]:
     """A step reads one message at most."""
+    if record.fingerprint[:1] == [CI_FINGERPRINT]:
+        return Cause()
     root, indexes = 0, [0]
     if record.exceptions:
         chain = find_chain(record.exceptions)

@@ -12,6 +12,7 @@ from typing import Annotated, Any, Literal, NamedTuple, TypedDict
 
 import msgspec
 
+from aggregator.state.ci import CiError, Cursor, Summary
 from aggregator.state.closing import Closing, Predecessor
 from aggregator.state.entries import Decision
 from aggregator.state.outages import Cover
@@ -73,6 +74,12 @@ KINDS = {
     "renamed": Kind(1, has_type(str)),
     # repository: the id of the last comment whose command was carried out
     "obeyed": Kind(1, has_type(int)),
+    # repository: how far its runs were read
+    "ci-cursor": Kind(1, has_type(Cursor)),
+    # repository, hash of a workflow's path: its latest runs
+    "ci-workflow": Kind(2, has_type(Summary)),
+    # group: whether it is broken, fixed or flaky
+    "ci-error": Kind(1, has_type(CiError)),
     # two groups, in order: true if they are one bug
     "merge": Kind(2, has_type(bool)),
     # group: the outage that covers it

@@ -9,6 +9,7 @@ from urllib.parse import quote, unquote, urlencode
 import msgspec
 
 from aggregator.text import brief
+from node.api.ci_schemas import CiHealth
 from node.api.schemas import (
     Action,
     Ban,
@@ -128,6 +129,9 @@ class Client:
 
     def decide(self, decision: DecisionRequest) -> Ruled:
         return self._ask("POST", "decisions", Ruled, decision)
+
+    def ci(self) -> CiHealth:
+        return self._ask("GET", "ci", CiHealth)
 
     def pulls(self) -> list[PullRow]:
         return self._ask("GET", "pulls", list[PullRow])

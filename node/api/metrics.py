@@ -8,6 +8,7 @@ import socket
 import threading
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
+from datetime import datetime
 from typing import Literal, NamedTuple
 
 import trio
@@ -16,6 +17,7 @@ from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamil
 from prometheus_client.registry import Collector
 
 from aggregator import __version__
+from node.api.ci import read_health
 from node.api.services import Services
 from node.http_server import BadRequest, HttpServer, Request, Response
 from node.identity import remedy_for_copy
@@ -82,6 +84,12 @@ METRICS: Mapping[str, Kind] = {
     "github_failures": Kind("counter", "Failed calls to GitHub.", ("kind",)),
     "github_remaining": Kind("gauge", "Calls remaining in GitHub's rate limit.", ("resource",)),
     "github_limit": Kind("gauge", "GitHub's rate limit.", ("resource",)),
+    # workflows
+    "ci_red_since_seconds": Kind("gauge", "Unix time since which a workflow is red, or 0.", ("repository", "workflow")),
+    "ci_success_ratio": Kind("gauge", "Share of green runs among the last 120.", ("repository", "workflow")),
+    "ci_flaky_ratio": Kind("gauge", "Share of flaky runs among the last 120.", ("repository", "workflow")),
+    "ci_duration_seconds": Kind("gauge", "Median duration of a green run.", ("repository", "workflow")),
+    "ci_time_to_green_seconds": Kind("gauge", "Median time from red to green.", ("repository", "workflow")),
     # notifications
     "events": Kind("counter", "Events for notifications.", ("kind",)),
     "events_dropped": Kind("counter", "Events left out of a full notification."),
@@ -180,7 +188,23 @@ class Metrics:
         self._add_cluster(add)
         self._add_filing(add)
         self._add_notifications(add)
+        self._add_workflows(add)
         return families.text()
+
+    def _add_workflows(self, add: Add) -> None:
+        for row in read_health(self._services).workflows:
+            values = {
+                "ci_red_since_seconds": datetime.fromisoformat(row.red_since).timestamp()
+                if row.red_since
+                else 0,
+                "ci_success_ratio": row.success_rate,
+                "ci_flaky_ratio": row.flaky_rate,
+                "ci_duration_seconds": row.usual_seconds,
+                "ci_time_to_green_seconds": row.seconds_to_green,
+            }
+            for name, value in values.items():
+                if value is not None:
+                    add(name, value, row.repository, row.path)
 
     def _add_ingest(self, add: Add) -> None:
         counters = self._services.ingest.statistics()

@@ -1,5 +1,6 @@
 """Answers of the control socket that only read."""
 
+from node.api.ci import CiQueries
 from node.api.errors import ErrorQueries
 from node.api.issues import IssueQueries
 from node.api.status import NoFleetError, StatusQueries, find_losses, summary_of
@@ -7,5 +8,5 @@ from node.api.status import NoFleetError, StatusQueries, find_losses, summary_of
 __all__ = ["NoFleetError", "Queries", "find_losses", "summary_of"]
 
 
-class Queries(StatusQueries, ErrorQueries, IssueQueries):
+class Queries(StatusQueries, ErrorQueries, IssueQueries, CiQueries):
     """All queries. Each topic has its own file."""

@@ -107,6 +107,7 @@ def control_application(queries: Queries, commands: Commands, metrics: Metrics) 
         ("GET", "errors/{name}"): lambda request: queries.show(request.path_params["name"]),
         ("GET", "bundles"): lambda _: queries.bundles(),
         ("GET", "issues"): lambda _: queries.issues(),
+        ("GET", "ci"): lambda _: queries.ci(),
         ("GET", "pulls"): lambda _: queries.pulls(),
         ("GET", "actions"): lambda _: queries.actions(),
         ("POST", "panic"): _with_body(Panic, commands.panic),

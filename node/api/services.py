@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from node.cluster.service import Cluster
     from node.ingest.sentry import SentryReceiver
     from node.ingest.service import IngestService
+    from node.jobs.ci import CiService
     from node.jobs.issues import IssueService
     from node.notify import Notifier
 
@@ -31,6 +32,7 @@ class Services:
     notifier: "Notifier"
     loop: LoopDelay
     sentry: "SentryReceiver | None" = None  # None in tests
+    ci: "CiService | None" = None
 
     @cached_property
     def filers(self) -> Filers:

@@ -87,6 +87,25 @@ def ago(moment: str) -> str:
     return "just now"
 
 
+def duration(seconds: int | None) -> str:
+    """`5 min`; a dash if it is unknown."""
+    if seconds is None:
+        return "-"
+    return next(
+        (f"{seconds / length:.0f} {unit}" for unit, length in UNITS if seconds >= 1.5 * length),
+        f"{seconds} s",
+    )
+
+
+def workflow_state(red_since: str | None) -> str:
+    """`green`, or `red for 5 min`."""
+    if not red_since:
+        return "green"
+    return (
+        f"red for {duration(max(0, int(time.time() - datetime.fromisoformat(red_since).timestamp())))}"
+    )
+
+
 def problems_in(status: Status) -> list[str]:
     """Texts about everything that needs a person."""
     found = [status.storage] if status.storage else []

@@ -67,12 +67,12 @@ class Verb(argparse.ArgumentParser):
 class Verbs:
     """The verbs of a parser, and their list for its help."""
 
-    def __init__(self, parser: argparse.ArgumentParser) -> None:
+    def __init__(self, parser: argparse.ArgumentParser, *, required: bool = True) -> None:
         self._parser = parser
         self._verbs = parser.add_subparsers(
-            metavar="COMMAND", required=True, help=argparse.SUPPRESS, parser_class=Verb
+            metavar="COMMAND", required=required, help=argparse.SUPPRESS, parser_class=Verb
         )
-        parser.usage = "%(prog)s COMMAND ..."
+        parser.usage = "%(prog)s COMMAND ..." if required else "%(prog)s [COMMAND] ..."
         parser.formatter_class = argparse.RawDescriptionHelpFormatter
         parser.epilog = ""
 
@@ -117,6 +117,7 @@ def make_parser() -> Verb:
     add_queries(verbs)
     add_decisions(verbs)
     add_pulls(verbs)
+    add_ci(verbs)
     add_reports(verbs)
     add_fleet(verbs)
     add_operation(verbs)
@@ -228,6 +229,31 @@ def add_pulls(verbs: Verbs) -> None:
     )
 
 
+def add_ci(verbs: Verbs) -> None:
+    verbs.title("Watch GitHub Actions")
+    verbs = Verbs(verbs.add("ci", "ci.health", "show the health of each workflow"), required=False)
+    verb = verbs.add("report", "ci_run.report", "file or close the issues of one run; needs no node")
+    add_run(verb, required=True)
+    verb = verbs.add("template", "ci_template.template", "print a workflow that runs `ci report`")
+    verb.flag("--check", "check that it lists all workflows of this checkout")
+    verb.text(
+        "--package", "where pip finds error-aggregator, such as git+https://HOST/PATH", metavar="URL"
+    )
+
+
+def add_run(verb: Verb, *, required: bool) -> None:
+    def parse(given: str) -> int:
+        number = given.strip().rpartition("/actions/runs/")[2].partition("/")[0].partition("?")[0]
+        if not number.isdecimal() or not 0 < int(number[:20]) < 2**63:
+            raise argparse.ArgumentTypeError("expected the ID of a run, or its address")
+        return int(number)
+
+    text = "the number after /actions/runs/ in the run's address"
+    verb.text("--run", text, dest="run_id", metavar="ID", type=parse, default=0, required=required)
+    text = "the run's repository (default: $GITHUB_REPOSITORY, or github.repository)"
+    verb.text("--repo", text, dest="repository", metavar="OWNER/REPO")
+
+
 def add_reports(verbs: Verbs) -> None:
     verbs.title("Report an error")
     verb = verbs.add("report", "report.report", "report an error by hand")
@@ -320,6 +346,7 @@ def add_operation(verbs: Verbs) -> None:
     verb.flag("--verbose", "show all findings, not only the problems")
     verb = verbs.add("enable", "settings.enable", "create issues on GitHub")
     verb.text("--github-repo", "the repository for the issues", metavar="OWNER/REPO")
+    verb.flag("--ci", "watch GitHub Actions, and count failed runs as errors")
     verb.flag("--sentry", "accept errors from Sentry SDKs and print the DSN; does not turn on issues")
     verb.flag("--otlp", "accept errors from OpenTelemetry SDKs and print their variables")
     verb.text(

@@ -8,6 +8,7 @@ import os
 import shutil
 import subprocess
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -148,16 +149,25 @@ def check_settings(cli: Cli) -> Answer:
 
 
 def enable(
-    cli: Cli, github_repo: str = "", github_token: str = "", sentry: bool = False, otlp: bool = False
+    cli: Cli,
+    github_repo: str = "",
+    github_token: str = "",
+    sentry: bool = False,
+    otlp: bool = False,
+    ci: bool = False,
 ) -> Answer:
     cli = cli.for_writing()
     if sentry or otlp:
         flag = "--sentry" if sentry else "--otlp"
-        if github_repo or github_token:
+        if github_repo or github_token or ci:
             raise Usage(
                 f"{flag} cannot be combined with GitHub options: run `aggregator enable` once for each"
             )
         return enable_sentry(cli, sentry, otlp)
+    if ci:
+        return enable_ci(
+            cli, enable(cli, github_repo, github_token) if github_repo or github_token else None
+        )
     filing, github = cli.loaded.config.filing, in_force(cli, read_fleet(cli)).config.github
     values: dict[str, object] = {}
     if filing.paused:
@@ -187,6 +197,24 @@ def enable(
     if changed.node == RELOADED and not changed.warnings:
         lines.append(NEXT_RUN)
     return Answer(changed, "\n".join([changed_text(changed), *lines]))
+
+
+def enable_ci(cli: Cli, issues: Answer | None) -> Answer:
+    """It gives no consent to create issues. `issues`: the answer of a command that has just given it."""
+    if issues and issues.code != DONE:
+        return issues
+    try:
+        answer = change_fleet(cli, "ci.enabled", "true")
+    except (Unreachable, Refused):
+        warning = "only this machine has the setting. For the fleet, run this again while the node runs"
+        answer = change(cli, {"ci.enabled": True}, [warning] if is_in_fleet(cli) else [])
+    parts = filter(None, (issues, answer))
+    lines = [each.text if isinstance(each.text, str) else each.text(each.value) for each in parts]
+    with suppress(Unreachable, Refused):
+        troubles = cli.node.ci().troubles.items()
+        warnings = [f"warning: cannot watch {name}: {safe(trouble)}" for name, trouble in troubles]
+        lines += warnings or ["Workflows that are red now get an issue. To see them: aggregator ci"]
+    return Answer(answer.value, "\n".join(lines), answer.code)
 
 
 def has_token(cli: Cli) -> bool:

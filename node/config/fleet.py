@@ -29,6 +29,11 @@ SHARED = (
     "filing.closing_grace",
     "filing.flap_limit",
     "notify.events",
+    "ci.enabled",
+    "ci.repositories",
+    "ci.branches",
+    "ci.workflows",
+    "ci.excluded_workflows",
 )
 
 FLEET = "fleet"  # as a source

@@ -3,6 +3,8 @@
 from collections.abc import Mapping
 from typing import Any
 
+from aggregator.ci.runs import Scope
+from aggregator.ci.shared import service_of
 from aggregator.counts.tally import counted_name
 from aggregator.issues.due import Policy
 from aggregator.issues.task import Caps, FilingSettings
@@ -27,6 +29,7 @@ def policy_of(config: Config) -> Policy:
         repository=github.repository,
         routes={counted_name(name): spelling[place.lower()] for name, place in github.routes.items()},
         lookback=bundle.lookback,
+        ci={service_of(place): place for place in spelling.values() if place},
     )
 
 
@@ -57,16 +60,36 @@ def repositories_of(config: Config) -> frozenset[str]:
     return frozenset(map(str.lower, config.github.repositories))
 
 
+def watched_by(config: Config) -> list[str]:
+    """The repositories whose workflows are watched, in lower case."""
+    chosen = set(map(str.lower, config.ci.repositories))
+    return sorted(
+        each for each in repositories_of(config) if config.ci.enabled and (not chosen or each in chosen)
+    )
+
+
+def scope_of(config: Config) -> Scope:
+    return Scope(config.ci.branches, config.ci.workflows, config.ci.excluded_workflows)
+
+
 def issue_address(config: Config, repository: str, number: int) -> str:
-    """The web page of an issue. On an enterprise server, the API is a path below the site."""
+    """The web page of an issue."""
+    return f"{_site_of(config)}/{repository}/issues/{number}"
+
+
+def run_address(config: Config, repository: str, run: int) -> str:
+    return f"{_site_of(config)}/{repository}/actions/runs/{run}"
+
+
+def _site_of(config: Config) -> str:
+    """On an enterprise server, the API is a path below the site."""
     api = config.github.api_url.rstrip("/")
-    site = "https://github.com" if api == "https://api.github.com" else api.removesuffix("/api/v3")
-    return f"{site}/{repository}/issues/{number}"
+    return "https://github.com" if api == "https://api.github.com" else api.removesuffix("/api/v3")
 
 
 # Reloading
 
-LIVE_SECTIONS = frozenset({"filing", "bundle", "github", "pulls", "notify", "sentry"})
+LIVE_SECTIONS = frozenset({"filing", "bundle", "github", "pulls", "ci", "notify", "sentry"})
 AT_START = frozenset({"bundle.window", "bundle.lookback"})  # of these sections
 
 

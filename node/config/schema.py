@@ -234,6 +234,25 @@ class Pulls(Struct, frozen=True):
     ] = ()
 
 
+class Ci(Struct, frozen=True):
+    """Failed runs of GitHub Actions."""
+
+    enabled: Annotated[bool, "Watch workflows. `aggregator enable --ci` sets it for the fleet."] = False
+    repositories: Annotated[
+        tuple[Repository, ...], "Which of the repositories that get issues are watched. Empty: all."
+    ] = ()
+    branches: Annotated[
+        tuple[Text, ...], 'Watched branches besides the default one, such as "release/*".'
+    ] = ()
+    workflows: Annotated[
+        tuple[Text, ...], 'Watched workflows, by name or file, such as "test-*.yml". Empty: all.'
+    ] = ()
+    excluded_workflows: Annotated[
+        tuple[Text, ...], "Workflows that are not watched, by name or file."
+    ] = ()
+    interval: Annotated[Duration, "For tests: time between two polls."] = Duration("20s")
+
+
 class Notify(Struct, frozen=True):
     """Notifications by chat, e-mail, command or webhook."""
 
@@ -321,6 +340,7 @@ class Config(Struct, frozen=True):
     filing: Filing = Filing()
     github: Github = Github()
     pulls: Pulls = Pulls()
+    ci: Ci = Ci()
     notify: Notify = Notify()
     client: Client = Client()
     retention: Retention = Retention()

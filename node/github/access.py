@@ -60,7 +60,7 @@ from aggregator.reason import Reason
 from node.clock import Clock
 from node.config import Config, ConfigError
 from node.config.live import LiveSettings
-from node.github import claims, comments, issues, pulls, source
+from node.github import actions, claims, comments, issues, pulls, source
 from node.github.client import GitHubClient, GitHubStatistics, send
 from node.github.errors import Elsewhere
 from node.github.repository import FACTS_AGE, RepositoryFacts, Session, read_rights
@@ -102,6 +102,7 @@ HANDLERS: dict[type[Call[Any]], Callable[[Session, Any], Awaitable[Any]]] = {
     MarkReady: pulls.mark_ready,
     AssignCopilot: pulls.assign_copilot,
     UnassignCopilot: pulls.unassign_copilot,
+    **actions.HANDLERS,
 }
 
 

@@ -34,7 +34,7 @@ from aggregator.github import (
 from aggregator.issues.task import OWN_LABEL
 from aggregator.pulls.calls import AddLabels, UnassignCopilot
 from node.github.client import PER_PAGE, GitHubClient, get, send
-from node.github.errors import Moved, about_issue, about_moved_issue, date_of, says
+from node.github.errors import LONGEST_WAIT, Moved, about_issue, about_moved_issue, date_of, says
 from node.github.repository import FACTS_AGE, Session
 
 LONGEST_LIST = 200  # pages
@@ -50,6 +50,7 @@ class ListPart(NamedTuple, Generic[T]):
     next_url: str  # address of the page that follows; empty: this was the last one
     at: float  # Unix seconds on GitHub's clock when the first page was read; 0: unknown
     etag: str = ""
+    wait: float = 0.0  # seconds that GitHub wants between two polls
 
 
 async def read_list(
@@ -81,20 +82,22 @@ async def read_page(
 
     def fetch(g: Github) -> ListPart[T]:
         status, headers, text = g.requester.requestJson("GET", url, dict(query), condition)
+        asked = str(headers.get("x-poll-interval", ""))
+        wait = min(float(asked), LONGEST_WAIT) if asked.isdecimal() else 0.0
         if status == 304:
-            return ListPart([], "", date_of(headers), etag)
+            return ListPart([], "", date_of(headers), etag, wait)
         if status != 200:
-            raise g.requester.createException(status, headers, _problem(text))
+            raise g.requester.createException(status, headers, read_problem(text))
         links = parse_header_links(str(headers.get("link", "")))
         urls = {link.get("rel"): link["url"] for link in links}
         return ListPart(
-            convert(text), urls.get("next", ""), date_of(headers), str(headers.get("etag", ""))
+            convert(text), urls.get("next", ""), date_of(headers), str(headers.get("etag", "")), wait
         )
 
     return await client.read(fetch)
 
 
-def _problem(text: str) -> dict[str, Any]:
+def read_problem(text: str) -> dict[str, Any]:
     try:
         return msgspec.json.decode(text, type=dict[str, Any])
     except msgspec.DecodeError:

@@ -9,6 +9,7 @@ from collections.abc import Callable, Collection
 from contextlib import suppress
 from dataclasses import dataclass
 from math import inf
+from typing import Any
 from urllib.parse import quote
 
 import msgspec
@@ -80,6 +81,8 @@ class Session:
         self.claim_trees: dict[int, str] = {}
         # by id of the repository: its files, and the elapsed time when they were read
         self.trees: dict[int, tuple[Tree, float]] = {}
+        # by id of the repository and address: the last answers to conditional requests about runs
+        self.answers: dict[int, dict[str, Any]] = {}
         self._public = public
         self._known: dict[str, Repository] = {}
         self._read_at: dict[str, float] = {}  # elapsed time

@@ -4,11 +4,13 @@ import os
 import signal
 import socket
 from collections.abc import Callable
+from hashlib import blake2b
 from pathlib import Path
 
 import structlog
 import trio
 
+from aggregator import limits
 from aggregator.counts.tally import Seen
 from aggregator.records.record import ErrorRecord
 from node.clock import Clock
@@ -19,13 +21,14 @@ from node.ingest.messages import Answer
 from node.ingest.receiver import Receiver
 from node.ingest.sockets import NOTHING, Bound, Passed, bind, on_alarm
 from node.ingest.spool import SpoolReader
-from node.store import Store
+from node.store import Store, StoreError
 from node.store.counts import CountStore
 
 log = structlog.get_logger("ingest")
 
 IssueUrl = Callable[[str, str], str | None]
 
+NO_USER = -1  # owns the sessions of the node itself, so that no program crowds them out
 ENDING = 10.0  # seconds for what was taken to be committed and acknowledged
 
 
@@ -69,6 +72,24 @@ class IngestService:
         seen = await deliver(self.batcher, pack(record.cut()), delivery)
         await delivery.done.wait()
         return None if delivery.failure else seen
+
+    async def report_once(self, key: str, record: ErrorRecord) -> None:
+        """Count a record, unless one with this key was counted. Raises `BadRecord` and `StoreError`.
+
+        The key names a session of one record, so it is committed together with the count.
+        """
+        batcher, delivery = self.batcher, Delivery(os.getuid())
+        name = blake2b(key.encode(), digest_size=limits.SESSION_BYTES).digest()
+        (session,) = await batcher.sessions.open([(name, NO_USER)])
+        try:
+            if session.next == 1:
+                await deliver(batcher, pack(record.cut()), delivery)
+                session.next = batcher.batch.sessions[session] = 2
+                await delivery.done.wait()
+        finally:
+            batcher.sessions.leave(session)
+        if delivery.failure:
+            raise StoreError("could not store a record")
 
     async def run(
         self,

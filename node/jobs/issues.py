@@ -113,6 +113,7 @@ class IssueService:
         # by repository, by group
         self._retries: defaultdict[str, dict[str, RetryState]] = defaultdict(dict)
         self._listeners: list[Callable[[Sequence[Outcome]], None]] = []
+        self._hurry = trio.Event()
         self._bundling = trio.Lock()
         self._filing = trio.CapacityLimiter(AT_ONCE)
 
@@ -135,6 +136,10 @@ class IssueService:
     def on_outcomes(self, listener: Callable[[Sequence[Outcome]], None]) -> None:
         """Call `listener` after every run, with its outcomes."""
         self._listeners.append(listener)
+
+    def hurry(self) -> None:
+        """Begin the next run now."""
+        self._hurry.set()
 
     def url_of(self, group: str, service: str) -> str | None:
         """The issue of a group for this service. Programs print it when they report the error."""
@@ -284,9 +289,11 @@ class IssueService:
         clock = self._context.clock
         end = clock.elapsed() + moment - clock.now()
         while (left := min(moment - clock.now(), end - clock.elapsed())) > 0:
-            await trio.sleep(
-                min(left + AFTER_TICK, pulse_of(self._context.settings.config.filing.takeover_age))
-            )
+            pulse = pulse_of(self._context.settings.config.filing.takeover_age)
+            with trio.move_on_after(min(left + AFTER_TICK, pulse)):
+                await self._hurry.wait()
+                self._hurry = trio.Event()
+                return
             with contextlib.suppress(StoreError):  # the next tick reports it
                 await self.outages.cover_new_errors()
             with suppress(StoreError):  # the next run reports it

@@ -36,6 +36,8 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 SampleReader = Callable[[tuple[str, ...]], Awaitable[ErrorRecord | None]]
 
+LATEST = 100  # records that `keep_sample` holds
+
 log = structlog.get_logger("issues")
 
 
@@ -47,6 +49,14 @@ class Performer:
     ) -> None:
         self._context, self._state, self._shared = context, state, shared
         self._read_elsewhere = read_elsewhere
+        self._latest: dict[str, ErrorRecord] = {}  # by group
+
+    def keep_sample(self, group: str, record: ErrorRecord) -> None:
+        """Prefer this redacted record to the stored samples, which are drawn by chance and may be outdated."""
+        self._latest.pop(group, None)
+        self._latest[group] = record
+        if len(self._latest) > LATEST:
+            del self._latest[next(iter(self._latest))]
 
     async def run(self, github: "GitHub", steps: Steps[T]) -> T:
         """Run a procedure to its end. Raises the failures that it does not handle, and `StoreError`."""
@@ -62,7 +72,7 @@ class Performer:
             case Elapsed():
                 return self._context.clock.elapsed()
             case ReadSample():
-                return await self.read_sample(call.total)
+                return self._latest.get(call.group) or await self.read_sample(call.total)
             case Compute():
                 return await trio.to_thread.run_sync(call.work)
             case SaveFact():

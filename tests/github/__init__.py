@@ -24,8 +24,10 @@ it a collaborator at the same time.
                           {labels}, assign {assignees}, lock, unlock, transfer {to}, delete,
                           open_pull {head, base, title, body, draft}, ready {draft}, merge {method}
     POST   /runs          {workflow, path, event, branch, sha, title, conclusion, status, created_at,
-                          jobs: [{name, conclusion, steps, log}]}      plant a workflow run
+                          seconds, times, fork, jobs: [{name, conclusion, steps, log, seconds, runner, annotations}]}
+                          plant workflow runs. `fork: null` is a deleted fork, `log: null` a missing log
     PATCH  /runs/{id}     {conclusion, logs: {job: text}, logs_gone}   finish its present attempt; let the logs expire
+                          {conclusions: {job: conclusion}}             of jobs that end otherwise than the run
     POST   /checks        {sha, name, status, conclusion, output}      POST /statuses {sha, state, context, description}
     GET    /dispatches                                                 what repository_dispatch brought
     POST   /tokens        {login, kind, permissions: {area: level}, permission, repositories, token}
@@ -69,6 +71,8 @@ once.
     PRM-01   stands: every token only reads
     PRM-02   stands: every token counts as an installation's
     LOG-01   stands: log addresses live for `seconds` instead of 60
+    LOG-02   the download of a log ends in the middle
+    ACT-01   filtered lists of runs lack what is younger than `seconds`; stands like FLT-04
     PAG-01   after a page of issues was served, alice opens another issue
     HOK-01   stands: with {fail: true} no webhook delivery arrives
     CPL-01   TIM-01   known and without effect: what they name is always so (the coding agent is enabled unless

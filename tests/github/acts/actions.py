@@ -35,7 +35,7 @@ def add_jobs(world: World, run: Run, planned: Sequence[dict[str, Any]], now: flo
     for plan in planned:
         conclusion = plan.get("conclusion", run.conclusion)
         status = plan.get("status", "completed" if conclusion else run.status)
-        log, steps = str(plan.get("log", "")), list(plan.get("steps", []))
+        log, steps = plan.get("log", ""), list(plan.get("steps", []))
         run.jobs.append(
             Job(
                 world.new_id(),
@@ -46,6 +46,9 @@ def add_jobs(world: World, run: Run, planned: Sequence[dict[str, Any]], now: flo
                 steps,
                 log,
                 now,
+                plan.get("seconds", 0.0),
+                plan.get("runner", True),
+                tuple(plan.get("annotations", ())),
             )
         )
 
@@ -57,9 +60,18 @@ def announce(world: World, repository: Repository, run: Run, action: str) -> Non
 
 
 def rerun(
-    world: World, repository: Repository, run: Run, actor: User, now: float, failed_only: bool
+    world: World,
+    repository: Repository,
+    run: Run,
+    actor: User,
+    now: float,
+    failed_only: bool,
+    only: str = "",
 ) -> None:
-    """A further attempt: of all jobs, or with `failed_only` of those that did not succeed."""
+    """A further attempt: of all jobs, or with `failed_only` of those that did not succeed, or of `only` one.
+
+    The other jobs are copied with new ids and their old times.
+    """
     if run.status != "completed":
         raise Problem(403, RUNNING)
     if now - run.created_at > OLDEST_RERUN:
@@ -67,11 +79,13 @@ def rerun(
     if run.attempt >= MAX_ATTEMPTS:
         raise Problem(403, "This workflow run cannot be retried any more")
     before = run.jobs_of(run.attempt)
-    run.attempt += 1
+    run.earlier.append(replace(run))
+    run.attempt, run.rerun_at = run.attempt + 1, now
     run.status, run.conclusion, run.actor, run.updated_at = "queued", None, actor, now
     for job in before:
-        again = replace(job, id=world.new_id(), attempt=run.attempt, started_at=now)
-        if not failed_only or job.conclusion != "success":
+        again = replace(job, id=world.new_id(), attempt=run.attempt)
+        if job.name == only if only else not failed_only or job.conclusion != "success":
+            again.started_at = now
             again.status, again.conclusion, again.log = "queued", None, ""
         run.jobs.append(again)
     announce(world, repository, run, "requested")

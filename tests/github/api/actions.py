@@ -43,7 +43,10 @@ async def list_runs(call: Call) -> Answer:
             if workflow in (str(run.workflow.id), run.workflow.path.rpartition("/")[2])
         ]
     found.sort(key=lambda run: (int(run.created_at), run.id), reverse=True)
-    shown = found[:MAX_FILTERED] if set(call.query) - {"page", "per_page"} else found
+    is_filtered = set(call.query) - {"page", "per_page"}
+    if is_filtered and (lag := call.world.switches.lag("ACT-01", call.path)):
+        found = [run for run in found if call.now - run.updated_at > lag]
+    shown = found[:MAX_FILTERED] if is_filtered else found
     return call.counted(
         "workflow_runs", shown, lambda run: view.run(call.links, call.repository, run), len(found)
     )
@@ -61,19 +64,11 @@ async def read_run(call: Call) -> Answer:
 
 
 async def read_attempt(call: Call) -> Answer:
-    """The present attempt as it is; an earlier one as what its jobs came to."""
+    """The present attempt as it is; an earlier one as it ended."""
     run, attempt = the_run(call), call.params["attempt"]
     if not 1 <= attempt <= run.attempt:
         raise not_found()
-    shown = view.run(call.links, call.repository, run)
-    if attempt < run.attempt:
-        good = all(job.conclusion == "success" for job in run.jobs_of(attempt))
-        shown |= {
-            "run_attempt": attempt,
-            "status": "completed",
-            "conclusion": "success" if good else "failure",
-        }
-    return Answer(200, shown)
+    return Answer(200, view.run(call.links, call.repository, [*run.earlier, run][attempt - 1]))
 
 
 async def artifacts(call: Call) -> Answer:
@@ -104,6 +99,19 @@ def the_job(call: Call) -> tuple[Run, Job]:
 
 async def read_job(call: Call) -> Answer:
     return Answer(200, view.job(call.links, call.repository, *the_job(call)))
+
+
+async def annotations(call: Call) -> Answer:
+    """The check run of a job has the job's id."""
+    place = {"path": ".github", "start_line": 1, "annotation_level": "failure", "title": ""}
+    return call.many(the_job(call)[1].annotations, lambda message: {**place, "message": message})
+
+
+async def rerun_job(call: Call) -> Answer:
+    call.need("write", "actions")
+    run, job = the_job(call)
+    actions.rerun(call.world, call.repository, run, call.user, call.now, False, job.name)
+    return Answer(201, {})
 
 
 async def rerun(call: Call) -> Answer:
@@ -194,6 +202,8 @@ routes = [
     Route("POST", "/actions/runs/{run_id:int}/rerun-failed-jobs", rerun),
     Route("POST", "/actions/runs/{run_id:int}/cancel", cancel),
     Route("GET", "/actions/jobs/{job_id:int}", read_job),
+    Route("POST", "/actions/jobs/{job_id:int}/rerun", rerun_job),
+    Route("GET", "/check-runs/{job_id:int}/annotations", annotations),
     Route("GET", "/actions/workflows", workflows),
     Route("GET", "/actions/workflows/{workflow}", read_workflow),
     Route("GET", "/actions/workflows/{workflow}/runs", list_runs),

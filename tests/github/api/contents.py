@@ -74,8 +74,7 @@ async def write(call: Call) -> Answer:
     """201 for a new file, 200 for a replaced one; 409 when `sha` is not what is there, also for all but one of
     racing writers."""
     call.need("write", "contents")
-    if call.params["path"].startswith(".github/workflows/"):
-        call.need("write", "workflows")
+    call.need_for_file(call.params["path"])
     data = encoded(fields.needed(call.fields, "content"), "base64")
     blob = await call.repository.git.write("blob", data)
     return await commit_entry(call, Entry(call.params["path"].strip("/"), FILE, blob))

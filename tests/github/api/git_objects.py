@@ -96,6 +96,8 @@ async def create_tree(call: Call) -> Answer:
     if fields.items(call.fields, "tree") is None:
         raise malformed('"tree" wasn\'t supplied.')
     entries = [await entry_of(call, item) for item in fields.objects(call.fields, "tree")]
+    for entry in entries:
+        call.need_for_file(entry.path)
     base = fields.text(call.fields, "base_tree")
     if base is not None and (
         not SHA.fullmatch(base) or await call.repository.git.kind(base) not in ("tree", "commit")

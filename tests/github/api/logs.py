@@ -48,7 +48,7 @@ async def job_log(call: Call) -> Answer:
     run, job = the_job(call)
     if run.logs_gone:
         raise Problem(410, "Server Error: the logs have expired")
-    if job.status != "completed":
+    if job.status != "completed" or job.log is None:
         raise not_found()
     return ticket(call, job.log.encode(), "text/plain; charset=utf-8")
 
@@ -57,7 +57,7 @@ def archive(run: Run, attempt: int) -> bytes:
     buffer = io.BytesIO()
     with zipfile.ZipFile(buffer, "w", zipfile.ZIP_DEFLATED) as packed:
         for place, job in enumerate(run.jobs_of(attempt)):
-            packed.writestr(f"{place}_{job.name.replace('/', '_')}.txt", job.log)
+            packed.writestr(f"{place}_{job.name.replace('/', '_')}.txt", job.log or "")
     return buffer.getvalue()
 
 
@@ -88,6 +88,9 @@ async def serve(world: World, request: Request) -> Response:
     if complaint is not None:
         return JSONResponse({"message": complaint, "documentation_url": DOCUMENTATION}, 403)
     found = world.log_tickets[request.path_params["name"]]
+    if world.switches.take("LOG-02", "GET", request.url.path):
+        promised = {"Content-Length": str(len(found.content)), "Connection": "close"}
+        return Response(found.content[: len(found.content) // 2], 200, promised)
     return Response(found.content, 200, {"Content-Type": found.content_type})
 
 

@@ -33,8 +33,12 @@ def created(ask: Ask) -> float:
 
 
 async def plant(ask: Ask) -> Any:
-    """{workflow, path, event, branch, sha, title, conclusion, status, created_at, jobs: [{name, conclusion, steps,
-    log}]}."""
+    """The docstring of `tests.github` lists the fields. The answer is the last run."""
+    sha = await sha_of(ask, ask.repository)
+    return shown(ask, [plant_one(ask, sha) for _ in range(ask.body.get("times", 1))][-1])
+
+
+def plant_one(ask: Ask, sha: str) -> Run:
     repository, at = ask.repository, created(ask)
     name = str(ask.body.get("workflow") or "CI")
     path = str(ask.body.get("path") or ".github/workflows/ci.yml")
@@ -44,18 +48,18 @@ async def plant(ask: Ask) -> Any:
         str(ask.body.get("title") or name),
     )
     event, number = str(ask.body.get("event") or "push"), len(repository.runs) + 1
-    sha = await sha_of(ask, repository)
     run = Run(ask.world.new_id(), number, workflow, event, branch, sha, title, ask.person, at, at)
+    run.fork, run.updated_at = ask.body.get("fork", ""), at + ask.body.get("seconds", 0)
     run.conclusion = ask.body.get("conclusion", "failure")
     run.status = str(ask.body.get("status") or ("completed" if run.conclusion else "in_progress"))
     if run.status != "completed":
         run.conclusion = None
-    actions.add_jobs(ask.world, run, ask.body.get("jobs") or [{"log": ask.body.get("log", "")}], at)
+    actions.add_jobs(ask.world, run, ask.body.get("jobs", [{"log": ask.body.get("log", "")}]), at)
     repository.runs[run.id] = run
     actions.announce(
         ask.world, repository, run, "completed" if run.status == "completed" else "requested"
     )
-    return shown(ask, run)
+    return run
 
 
 def shown(ask: Ask, run: Run) -> dict[str, Any]:
@@ -64,7 +68,7 @@ def shown(ask: Ask, run: Run) -> dict[str, Any]:
 
 
 async def edit(ask: Ask) -> Any:
-    """{conclusion, logs: {job: text}} finishes the present attempt; {logs_gone: true} lets retention pass."""
+    """{conclusion, logs, conclusions} finishes the present attempt; {logs_gone: true} lets retention pass."""
     run = ask.repository.runs.get(ask.params["run_id"])
     if run is None:
         raise Problem(404, f"There is no run {ask.params['run_id']}")
@@ -72,6 +76,8 @@ async def edit(ask: Ask) -> Any:
     if ask.body.get("conclusion"):
         logs = {str(name): str(text) for name, text in dict(ask.body.get("logs") or {}).items()}
         actions.finish(ask.world, ask.repository, run, ask.now, str(ask.body["conclusion"]), logs)
+        for job in run.jobs_of(run.attempt):
+            job.conclusion = ask.body.get("conclusions", {}).get(job.name, job.conclusion)
     return shown(ask, run)
 
 

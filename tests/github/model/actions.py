@@ -24,8 +24,11 @@ class Job:
     status: str
     conclusion: str | None
     steps: list[dict[str, Any]]
-    log: str
+    log: str | None  # None: 404
     started_at: float
+    seconds: float = 0.0
+    has_runner: bool = True
+    annotations: tuple[str, ...] = ()
 
 
 @dataclass(eq=False)
@@ -45,6 +48,9 @@ class Run:
     attempt: int = 1
     jobs: list[Job] = field(default_factory=list[Job])
     logs_gone: bool = False
+    fork: str | None = ""  # full name of the fork; None: it was deleted
+    rerun_at: float | None = None
+    earlier: list[Run] = field(default_factory=list["Run"])  # its attempts, as they ended
 
     @property
     def node_id(self) -> str:

@@ -38,6 +38,7 @@ def run(links: Links, repository: Repository, value: Run) -> dict[str, Any]:
         "message": value.title,
         "timestamp": stamp(value.created_at),
     }
+    fork = {"id": value.id, "full_name": value.fork, "fork": True} if value.fork else {}
     person = {"name": value.actor.login, "email": value.actor.email}
     return {
         "id": value.id,
@@ -63,7 +64,7 @@ def run(links: Links, repository: Repository, value: Run) -> dict[str, Any]:
         "triggering_actor": actor,
         "run_attempt": value.attempt,
         "referenced_workflows": [],
-        "run_started_at": stamp(value.updated_at if value.attempt > 1 else value.created_at),
+        "run_started_at": stamp(value.rerun_at or value.created_at),
         "jobs_url": f"{own}/jobs",
         "logs_url": f"{own}/logs",
         "check_suite_url": f"{base}/check-suites/{value.id}",
@@ -74,13 +75,15 @@ def run(links: Links, repository: Repository, value: Run) -> dict[str, Any]:
         "workflow_url": f"{base}/actions/workflows/{value.workflow.id}",
         "head_commit": {**head, "author": person, "committer": person},
         "repository": repository_view.short(links, repository),
-        "head_repository": repository_view.short(links, repository),
+        "head_repository": None
+        if value.fork is None
+        else repository_view.short(links, repository) | fork,
     }
 
 
 def job(links: Links, repository: Repository, parent: Run, value: Job) -> dict[str, Any]:
     base = links.repository(repository.full_name)
-    finished = stamp(value.started_at) if value.status == "completed" else None
+    finished = stamp(value.started_at + value.seconds) if value.status == "completed" else None
     return {
         "id": value.id,
         "run_id": parent.id,
@@ -101,8 +104,8 @@ def job(links: Links, repository: Repository, parent: Run, value: Job) -> dict[s
         "steps": [step(place, each, value) for place, each in enumerate(value.steps, 1)],
         "check_run_url": f"{base}/check-runs/{value.id}",
         "labels": ["ubuntu-latest"],
-        "runner_id": 1,
-        "runner_name": "stand-in",
+        "runner_id": int(value.has_runner),
+        "runner_name": "stand-in" if value.has_runner else None,
         "runner_group_id": 1,
         "runner_group_name": "stand-in",
     }

@@ -83,6 +83,17 @@ class Call:
         if not self.may(role, *areas):
             raise Problem(403, self.token.refusal)
 
+    def need_for_file(self, path: str) -> None:
+        """A workflow file needs a permission of its own. A classic token without it gets 404."""
+        if path.startswith(".github/workflows/"):
+            if (
+                self.token
+                and self.token.kind == "classic"
+                and not self.token.allows("workflows", "write")
+            ):
+                raise Problem(404, "Not Found")
+            self.need("write", "workflows")
+
     def many(self, found: Sequence[T], view: Callable[[T], Any]) -> Answer:
         """One page of a list, each item through `view(item)`."""
         headers, items = headers_and_items(self.links.api + self.path, self.query, found)

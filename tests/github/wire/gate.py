@@ -193,14 +193,16 @@ class Gate:
         headers["x-github-api-version-selected"] = version
         headers["Date"] = formatdate(call.now, usegmt=True)
         if call.method in guard.READS and answer.status == 200 and call.path != "/rate_limit":
-            headers["ETag"] = etag(body)
+            headers["ETag"] = etag(body + (call.token.value.encode() if call.token else b""))
             if same_etag(call.headers.get("if-none-match", ""), headers["ETag"]):
                 answer, body = Answer(304, headers=answer.headers), b""
                 self.world.limits.charge(account, resource, call.now, -1)
         if body:
             headers["Content-Type"] = answer.content_type
         if call.token is not None and call.token.kind == "classic":
-            headers["X-OAuth-Scopes"] = "repo, workflow"
+            headers["X-OAuth-Scopes"] = (
+                "repo, workflow" if call.token.allows("workflows", "write") else "repo"
+            )
         bucket = self.world.limits.bucket(account, resource, call.now)
         return Response(body, answer.status, headers | limits.headers(bucket, resource) | answer.headers)
 

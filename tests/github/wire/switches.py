@@ -14,7 +14,7 @@ from typing import Any
 
 from tests.github.wire.problem import Problem
 
-LAGS = {"FLT-04", "FLT-05"}
+LAGS = {"FLT-04", "FLT-05", "ACT-01"}
 STANDING = {
     "RTE-03",
     "RTE-04",
@@ -31,7 +31,7 @@ STANDING = {
     "HOK-01",
     "SRCH-01",
 }
-COUNTED = {"FLT-01", "FLT-02", "FLT-03", "FLT-06", "RTE-01", "RTE-02", "PAG-01", "SLOW"}
+COUNTED = {"FLT-01", "FLT-02", "FLT-03", "FLT-06", "RTE-01", "RTE-02", "PAG-01", "LOG-02", "SLOW"}
 KNOWN = LAGS | STANDING | COUNTED
 PLAIN = {"id", "method", "path", "times", "skip", "seconds"}  # what every switch may be given
 FOREVER = 10**9  # times

@@ -1,0 +1,66 @@
+"""What GitHub Actions can be asked (see `aggregator/github.py`). All calls only read, and raise NotSent or Rejected."""
+
+from collections.abc import Callable
+from typing import NamedTuple
+
+from aggregator.ci.analyze import Analysis, Analyzer
+from aggregator.ci.runs import Job, Run
+from aggregator.github import Call
+
+NewAnalyzer = Callable[[str], Analyzer]  # gets `since`
+
+
+class RunPage(NamedTuple):
+    runs: tuple[Run, ...]  # the newest first
+    has_more: bool
+    at: int  # Unix seconds on GitHub's clock
+    wait: float = 0.0  # seconds that GitHub wants between two polls
+
+
+class ListRuns(Call[RunPage], frozen=True):
+    """100 runs. It has no filter, because filtered lists may be stale. It costs nothing if the page is unchanged."""
+
+    repository: str
+    page: int = 1
+    path: str = ""  # only the runs of this workflow
+
+
+class ListWorkflows(Call[dict[str, str]], frozen=True):
+    """The names of the active workflows, by path."""
+
+    repository: str
+
+
+class ReadRun(Call[Run | None], frozen=True):
+    """None: it was deleted. It costs nothing if the run is unchanged."""
+
+    repository: str
+    id: int
+    attempt: int = 0  # 0: the latest one
+
+
+class ListJobs(Call[tuple[Job, ...] | None], frozen=True):
+    """None: the run was deleted."""
+
+    run: Run
+
+
+class ListAnnotations(Call[tuple[str, ...] | None], frozen=True):
+    """The messages of a job's failures. None: the token cannot read them."""
+
+    repository: str
+    job: Job
+
+
+class ReadWorkflow(Call[str], frozen=True):
+    """The text of the run's workflow file; empty if it cannot be read."""
+
+    run: Run
+
+
+class AnalyzeLog(Call[Analysis | str], frozen=True):
+    """Stream a job's log through an analyzer. A text says why there is no log."""
+
+    repository: str
+    job: Job
+    new_analyzer: NewAnalyzer

@@ -1,0 +1,198 @@
+"""Finds the failed jobs of a finished attempt, and why they failed.
+
+GitHub calls a job that exceeded its time limit *cancelled*, like one that a person or a newer run stopped. Only an
+annotation tells them apart. Some tokens cannot read annotations; then the job's duration is compared with its limit.
+"""
+
+import re
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from aggregator import limits
+from aggregator.ci.analyze import Analysis
+from aggregator.ci.calls import AnalyzeLog, ListAnnotations, ListJobs, NewAnalyzer, ReadWorkflow
+from aggregator.ci.record import TESTS, FailedJob, JobFailure
+from aggregator.ci.runs import RED, Job, Run, without_matrix
+from aggregator.github import Steps, ask
+from aggregator.text import plural
+
+LOGS = 20  # that are read for one step of one matrix; further jobs are taken to fail like the last one
+NOT_TIMED_OUT = 5  # cancelled jobs of one matrix that are asked in vain, the longest first
+DEFAULT_LIMIT = 360  # minutes
+STOPPING = 45  # seconds from a job's limit to its end
+EARLIER_RUNS = 5
+
+TIMED_OUT = "exceeded the maximum execution time"
+_NO_REASON = re.compile(r"Process completed with exit code|The operation was cancell?ed")
+_KEY = re.compile(r"^( +)([\w-]+):[ \t]*(.*)", re.MULTILINE)
+
+
+class Attempt(NamedTuple):
+    run: Run  # after a time-out, its conclusion says so
+    jobs: Sequence[Job] = ()  # likewise
+
+
+def read_attempt(run: Run) -> Steps[Attempt | None]:
+    """None: the attempt is neither green nor red, or was deleted."""
+    if not run.is_green and not run.is_red and run.conclusion != "cancelled":
+        return None
+    jobs = yield from ask(ListJobs(run))
+    if jobs is None:
+        return None
+    late = set[int]() if run.is_green else (yield from find_timed_out(run, jobs))
+    if run.conclusion == "cancelled":
+        if not late:
+            return None
+        run = replace(run, conclusion="timed_out")
+    return Attempt(
+        run, [replace(job, conclusion="timed_out") if job.id in late else job for job in jobs]
+    )
+
+
+def find_timed_out(run: Run, jobs: Sequence[Job]) -> Steps[set[int]]:
+    cancelled = [job for job in jobs if job.conclusion == "cancelled" and job.has_run]
+    late, in_vain = set[int](), list[str]()
+    for job in sorted(cancelled, key=lambda job: -job.seconds):
+        if in_vain.count(without_matrix(job.name)) >= NOT_TIMED_OUT:
+            continue
+        messages = yield from ask(ListAnnotations(run.repository, job))
+        if messages is None:
+            text = yield from ask(ReadWorkflow(run))
+            return late | {each.id for each in cancelled if has_reached_limit(each, text)}
+        if any(TIMED_OUT in message for message in messages):
+            late.add(job.id)
+        else:
+            in_vain.append(without_matrix(job.name))
+    return late
+
+
+def has_reached_limit(job: Job, workflow: str) -> bool:
+    for name, minutes in read_time_limits(workflow):
+        start, is_computed, _ = name.partition("${{")
+        fits = (
+            job.name.startswith(start) if is_computed else name in (job.name, without_matrix(job.name))
+        )
+        if fits and 0 <= job.seconds - 60 * minutes <= STOPPING:
+            return True
+    return 0 <= job.seconds - 60 * DEFAULT_LIMIT <= STOPPING
+
+
+def read_time_limits(workflow: str) -> list[tuple[str, int]]:
+    """The display name and the minutes of each job that states its limit as a number."""
+    keys = _KEY.findall(re.split(r"(?m)^jobs:", workflow)[-1])
+    jobs: list[dict[str, str]] = []
+    for indent, key, value in keys:
+        if indent == keys[0][0]:
+            jobs.append({"name": key})
+        elif indent == keys[1][0]:
+            jobs[-1][key] = value.partition(" #")[0].strip("\r \"'")
+    stated = [(job["name"], job.get("timeout-minutes", "")) for job in jobs]
+    return [(name, int(minutes)) for name, minutes in stated if minutes.isdecimal() and len(minutes) < 7]
+
+
+def is_copy(job: Job, run: Run) -> bool:
+    """A partial re-run also lists the jobs that did not run again, with new ids and their old times."""
+    return run.attempt > 1 and 0 < job.started < run.started
+
+
+def find_failures(
+    attempt: Attempt, siblings: Sequence[Run], new_analyzer: NewAnalyzer
+) -> Steps[list[JobFailure]]:
+    run, jobs = attempt
+    failed = [job for job in jobs if job.conclusion in RED]
+    if not run.is_red:
+        return []
+    if not failed:
+        return [describe_run(run, has_jobs=bool(jobs))]
+    earlier: list[Job] = []
+    if any(job.conclusion == "timed_out" for job in failed):
+        for green in [each for each in siblings if each.is_green][-EARLIER_RUNS:]:
+            earlier += (yield from ask(ListJobs(green))) or ()
+    failures: list[JobFailure] = []
+    logs: dict[tuple[str, str], list[Analysis | str]] = {}
+    for job in (each for each in failed if not is_copy(each, run)):
+        alike = logs.setdefault((without_matrix(job.name), job.step), [])
+        if len(alike) < LOGS:
+            alike.append((yield from read_log(run, job, new_analyzer)))
+        failure = describe_job(run, job, alike[-1])
+        failures.append(as_timeout(failure, earlier) if job.conclusion == "timed_out" else failure)
+    return failures
+
+
+def read_log(run: Run, job: Job, new_analyzer: NewAnalyzer) -> Steps[Analysis | str]:
+    """Annotations may outlive a log, and say why a runner was lost."""
+    log = "no runner took the job"
+    if job.has_run:
+        log = yield from ask(AnalyzeLog(run.repository, job, new_analyzer))
+    if not isinstance(log, str):
+        return log
+    messages = (yield from ask(ListAnnotations(run.repository, job))) or ()
+    return next((f"{log}. GitHub says: {each}" for each in messages if not _NO_REASON.search(each)), log)
+
+
+def _about(run: Run) -> FailedJob:
+    return FailedJob(
+        repository=run.repository,
+        workflow=run.path,
+        name=run.name,
+        branch=run.branch,
+        commit=run.commit,
+        url=f"{run.site}/actions/runs/{run.id}",
+    )
+
+
+def describe_run(run: Run, *, has_jobs: bool) -> JobFailure:
+    about = replace(_about(run), advice="GitHub shows the reason only on the page of the run.")
+    if has_jobs:
+        return JobFailure(0, replace(about, kind="no-log"), "The run failed, but none of its jobs did")
+    message = "The workflow could not start; its file is probably invalid"
+    return JobFailure(0, replace(about, kind="invalid"), message)
+
+
+def describe_job(run: Run, job: Job, log: Analysis | str) -> JobFailure:
+    about = _about(run)
+    about = replace(
+        about, job=job.name, step=job.step, seconds=job.seconds, url=f"{about.url}/job/{job.id}"
+    )
+    name = without_matrix(job.name)
+    if isinstance(log, str):
+        return JobFailure(job.id, replace(about, kind="no-log"), f"Job {name} has no log: {log}")
+    lines = [each.text for each in log.key_lines if not _NO_REASON.search(each.text)]
+    about = replace(
+        about,
+        step=job.step or log.step,
+        command=log.command[: limits.CONTEXT_CHARS],
+        category=log.category,
+        advice=log.advice,
+        fix=log.fix,
+        style_report=log.style_report,
+        key_lines=tuple(line[: limits.LOG_LINE_CHARS] for line in lines),
+        tests=tuple(test[: limits.NAME_CHARS] for test in log.tests[:TESTS]),
+    )
+    place = f"Step {about.step} of job {name}" if about.step else f"Job {name}"
+    return JobFailure(
+        job.id, about, lines[0] if lines else f"{place} printed no reason", log.excerpt, log.reason
+    )
+
+
+def as_timeout(failure: JobFailure, earlier: Sequence[Job]) -> JobFailure:
+    job = failure.job
+    seconds = tuple(
+        each.seconds for each in earlier if (each.name, each.conclusion) == (job.job, "success")
+    )
+    advice = (
+        f"GitHub stopped the job after {plural(job.seconds // 60, 'minute')}. "
+        "Find out why it hangs, or raise its `timeout-minutes`."
+    )
+    job = replace(
+        job,
+        kind="timeout",
+        category="timeout",
+        advice=advice,
+        key_lines=(),
+        tests=(),
+        earlier_seconds=seconds,
+    )
+    return failure._replace(job=job, message=f"Job {without_matrix(job.job)} {TIMED_OUT}")

@@ -1,0 +1,66 @@
+"""Opens and closes the issue of a CI error as its state changes (see `flaky`).
+
+Each change is carried out once. So an issue that a person reopened stays open. An issue that a person closed stays
+closed, until a run that began later fails.
+"""
+
+from aggregator.ci import text
+from aggregator.github import AddLabels, EditIssue, Issue, ReadSample, RemoveLabel, Steps, ask, try_ask
+from aggregator.issues.closings import forget_closing, stale_labels
+from aggregator.issues.listing import Work, comment_once
+from aggregator.reason import Reason
+from aggregator.state.ci import CiError
+
+FLAKY = "flaky"  # label
+
+
+def is_current(issue: Issue, error: CiError) -> bool:
+    return text.read_shown(issue.body) == (error.workflow, error.turn, error.count)
+
+
+def unchanged(issue: Issue, error: CiError) -> Reason:
+    if issue.open:
+        return Reason.UP_TO_DATE
+    return (
+        Reason.CI_FLAKY if error.is_flaky else Reason.CLOSED_QUIET if error.is_open else Reason.CI_GREEN
+    )
+
+
+def should_be_open(issue: Issue, error: CiError) -> bool:
+    shown = text.read_shown(issue.body)
+    if shown.turn != error.turn:
+        return error.is_open
+    began = max((each.position.started for each in error.occurrences), default=0)
+    return issue.open or (error.is_open and shown.failures != error.count and began >= issue.closed_at)
+
+
+def follow_state(work: Work, issue: Issue, error: CiError) -> Steps[Reason]:
+    """`issue` is ours, was just read, and was not declined."""
+    task, retry, settings, listed = work
+    is_open = should_be_open(issue, error)
+    body = text.with_status(issue.body, text.status_line(error, settings, task.now, error.turn))
+    if body == issue.body and is_open == issue.open:
+        return unchanged(issue, error)
+    if error.is_flaky and FLAKY not in issue.labels:
+        yield from try_ask(AddLabels(issue.repository, issue.number, (FLAKY,)))
+    if is_open == issue.open:
+        yield from ask(EditIssue(issue.repository, issue.number, body=body))
+        return Reason.UPDATED if is_open else unchanged(issue, error)
+    event = f"ci-{issue.number}-{error.turn}-{int(issue.closed_at)}"
+    if not is_open:
+        yield from comment_once(
+            settings, issue, event, text.why_closed(error, settings), retry.settled_events
+        )
+        yield from ask(
+            EditIssue(issue.repository, issue.number, body, open=False, state_reason="completed")
+        )
+        return Reason.CI_FLAKY if error.is_flaky else Reason.CI_GREEN
+    comment = text.why_reopened(error)
+    if sample := (yield from ask(ReadSample(task.bundle.total, task.group))):
+        comment += f"\n\n{text.reason(sample, settings)}"
+    yield from comment_once(settings, issue, event, comment, retry.settled_events)
+    for label in stale_labels(issue):
+        yield from try_ask(RemoveLabel(issue.repository, issue.number, label))
+    yield from ask(EditIssue(issue.repository, issue.number, body, open=True))
+    yield from forget_closing(listed.filed, task.group)
+    return Reason.REOPENED

@@ -1,0 +1,129 @@
+"""Runs and jobs of GitHub Actions as values, and which runs are watched. Times are Unix seconds on GitHub's clock."""
+
+import re
+from collections.abc import Iterable, Sequence
+from fnmatch import fnmatchcase
+from hashlib import blake2b
+from typing import NamedTuple
+
+import msgspec
+
+from aggregator.state.ci import Position
+
+RED = frozenset({"failure", "timed_out", "startup_failure"})  # conclusions
+OWN_BRANCHES = "error-aggregator/"
+COMMIT_CHARS = 12
+JOB_CHARS, STEM_CHARS = 9, 3  # of a job's key, after the part that names the branch
+
+
+class Run(msgspec.Struct, frozen=True, kw_only=True):
+    """One attempt of a run."""
+
+    repository: str  # lower case
+    id: int
+    number: int
+    attempt: int = 1
+    path: str
+    name: str = ""
+    event: str = "push"
+    branch: str
+    on_default: bool = True  # whether that is the default branch
+    from_fork: bool = False
+    commit: str
+    conclusion: str  # empty: it has not finished
+    created: int = 0
+    started: int
+    ended: int
+    site: str = ""  # address of the repository's pages
+
+    @property
+    def workflow(self) -> str:
+        """A short name for the workflow's file. Its display name may change with each run."""
+        return short_hash(self.path, 16)
+
+    @property
+    def position(self) -> Position:
+        return Position(self.number, self.attempt, self.started)
+
+    @property
+    def is_green(self) -> bool:
+        return self.conclusion == "success"
+
+    @property
+    def is_red(self) -> bool:
+        return self.conclusion in RED
+
+    @property
+    def branch_key(self) -> str:
+        return "" if self.on_default else short_hash(self.branch, 5)
+
+    def key_of(self, job: str) -> str:
+        """A short name for a job on this branch. Jobs of one matrix share its beginning."""
+        stem = short_hash(re.split(r" \(| / ", job)[0], STEM_CHARS)
+        return self.branch_key + stem + short_hash(job, JOB_CHARS - STEM_CHARS)
+
+    def siblings(self, runs: Iterable["Run"]) -> list["Run"]:
+        """The other runs of this workflow on this branch that are green or red, the oldest first."""
+        found = (
+            each
+            for each in runs
+            if (each.path, each.branch, each.from_fork) == (self.path, self.branch, False)
+            and each.id != self.id
+            and (each.is_green or each.is_red)
+        )
+        return sorted(found, key=lambda each: each.number)
+
+
+class Job(msgspec.Struct, frozen=True):
+    id: int
+    name: str  # with the values of its matrix
+    conclusion: str
+    started: int = 0
+    ended: int = 0
+    step: str = ""  # the first one that failed or was cancelled
+    step_started: int = 0
+    has_run: bool = True  # a runner took it
+    check: int = 0  # id of its check run
+
+    @property
+    def seconds(self) -> int:
+        return max(0, self.ended - self.started) if self.started else 0
+
+
+class Scope(NamedTuple):
+    """The watched runs, as patterns of a shell. A workflow matches by its name, its file, or that file's stem."""
+
+    branches: Sequence[str] = ()  # besides the default branch
+    workflows: Sequence[str] = ()  # empty: all
+    excluded: Sequence[str] = ()
+
+    def why_not(self, run: Run) -> str:
+        """Why a run never becomes an error; empty: it is watched."""
+        if run.from_fork:
+            return "it comes from a fork"
+        if run.branch.startswith(OWN_BRANCHES):
+            return "it checks a fix of error-aggregator"
+        if not run.on_default and not any(fnmatchcase(run.branch, each) for each in self.branches):
+            return "its branch is not the default branch, and ci.branches does not list it"
+        return "" if self.includes(run.path, run.name) else "the settings exclude its workflow"
+
+    def includes(self, path: str, name: str) -> bool:
+        file = path.rpartition("/")[2]
+        names = [each.lower() for each in (path, file, file.rpartition(".")[0], name)]
+
+        def is_in(patterns: Sequence[str]) -> bool:
+            lower = [each.lower() for each in patterns]
+            return any(
+                each == pattern or fnmatchcase(each, pattern) for pattern in lower for each in names
+            )
+
+        return (not self.workflows or is_in(self.workflows)) and not is_in(self.excluded)
+
+
+def without_matrix(job: str) -> str:
+    """`test` for `test (3.12, ubuntu)`."""
+    return re.sub(r" \([^)]*\)?", "", job)
+
+
+def short_hash(text: str, size: int) -> str:
+    return blake2b(text.encode(errors="replace")).hexdigest()[:size]

@@ -1,0 +1,44 @@
+"""`aggregator ci` shows the health of the workflows."""
+
+from node.api.ci_schemas import CiHealth, WorkflowRow
+from node.api.words import duration, workflow_state
+from node.cli.command import Answer, Cli
+from node.cli.tables import NAME, safe, table
+
+OFF = "CI is not watched. To turn it on: aggregator enable --ci"
+NO_RUNS = "No finished run on a default branch is known yet."
+COLUMNS = ("STATE", "RUNS", "SUCCESS", "FLAKY", "TAKES", "TO GREEN", "WORKFLOW")
+
+
+def health(cli: Cli) -> Answer:
+    return Answer(cli.node.ci(), health_text)
+
+
+def health_text(found: CiHealth) -> str:
+    if not found.enabled:
+        return OFF
+    parts: list[str] = []
+    for repository in sorted({row.repository for row in found.workflows}):
+        rows = [row for row in found.workflows if row.repository == repository]
+        colours = ["high" if row.red_since else "" for row in rows]
+        parts.append(f"{repository}\n{table(COLUMNS, map(cells, rows), '', colours)}")
+    notes = [
+        f"The success rate of {safe(row.name)} has fallen." for row in found.workflows if row.falling
+    ]
+    notes += [f"Cannot watch {name}: {safe(trouble)}" for name, trouble in found.troubles.items()]
+    broken = [row for row in found.workflows if row.errors]
+    notes += [f"Why {safe(row.name)} fails: aggregator show {row.errors[0][:NAME]}" for row in broken]
+    return "\n\n".join(filter(None, [*parts, "\n".join(notes)])) or NO_RUNS
+
+
+def cells(row: WorkflowRow) -> list[object]:
+    state = workflow_state(row.red_since)
+    rates = (f"{rate:.0%}" for rate in (row.success_rate, row.flaky_rate))
+    return [
+        state,
+        row.runs,
+        *rates,
+        duration(row.usual_seconds),
+        duration(row.seconds_to_green),
+        row.name,
+    ]

@@ -1,0 +1,189 @@
+"""The verbs of `aggregator ci` that ask GitHub themselves, and need no node."""
+
+import sys
+from collections.abc import Awaitable, Callable, Mapping
+from functools import partial
+from typing import Any, TypeVar
+
+import msgspec
+import structlog
+import trio
+from msgspec.structs import replace
+
+from aggregator.ci.analyze import Analysis, Analyzer
+from aggregator.ci.calls import ListWorkflows, NewAnalyzer, ReadRun
+from aggregator.ci.failures import describe_run, read_attempt, read_log
+from aggregator.ci.report import Report, marker_key_of
+from aggregator.ci.runs import RED, Run
+from aggregator.ci.text import WITHOUT_FLEET
+from aggregator.github import Call, Compute, Elapsed, Failure, ReadSample, SaveDecision, SaveFact
+from aggregator.issues.task import Outcome
+from aggregator.reason import Reason
+from aggregator.records.record import ErrorRecord
+from aggregator.records.sample import redact_in_steps
+from aggregator.steps import finish
+from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage
+from node.clock import SystemClock
+from node.config.live import LiveSettings, issue_address, scope_of, settings_of
+from node.github.access import GitHub, GitHubAccess
+from node.jobs.perform import draw_nonce, drive
+
+T = TypeVar("T")
+
+LONGEST_PAUSE = 60.0  # seconds between two looks at a claim
+TAKEOVER_AGES = 2.5  # for which a report waits at most
+PERMISSIONS = "Reading runs needs `actions: read`; filing needs `issues: write` and `contents: write`"
+WORDS = {
+    Reason.CREATED: "created",
+    Reason.UPDATED: "updated",
+    Reason.NOT_PLANNED: "closed as not planned, so it stays closed",
+    Reason.CAP_REACHED: "no issue: the limit on new issues was reached",
+}
+
+
+class ReportedIssue(msgspec.Struct, frozen=True):
+    group: str
+    reason: str  # its name
+    text: str
+    number: int  # 0: there is no issue
+    url: str
+
+
+class Reported(msgspec.Struct, frozen=True):
+    run: int
+    conclusion: str
+    ignored: str  # why the run is not watched
+    issues: list[ReportedIssue]
+
+
+def report(cli: Cli, run_id: int, repository: str = "") -> Answer:
+    config = cli.loaded.config
+
+    async def work(github: GitHub, run: Run) -> Answer:
+        if why := scope_of(config).why_not(run):
+            return Answer(Reported(run.id, run.conclusion, why, []), f"Run {run.id} is ignored: {why}.")
+        if not run.conclusion and run.attempt == 1:
+            raise Problem(f"run {run.id} has not finished yet; report it afterwards")
+        names = await github.perform(ListWorkflows(run.repository))
+        settings = settings_of(
+            config, WITHOUT_FLEET, await github.login(), marker_key_of(run.repository)
+        )
+        job = Report(
+            replace(run, name=names.get(run.path, run.name)),
+            settings,
+            lambda since: Analyzer(since=since),
+        )
+        outcomes = await file_patiently(github, job, TAKEOVER_AGES * settings.takeover_age)
+        issues = [
+            ReportedIssue(
+                each.group,
+                each.reason.name,
+                WORDS.get(each.reason, each.reason.value),
+                each.number,
+                issue_address(config, run.repository, each.number) if each.number else "",
+            )
+            for each in outcomes
+        ]
+        # No text of the run is printed, because a runner obeys commands in the output.
+        lines = [f"{each.url}: {each.text}" if each.url else each.text for each in issues]
+        code = DONE if all(each.number for each in issues) else PROBLEM
+        text = "\n".join(lines) or f"Run {run.id} changes no issue."
+        return Answer(Reported(run.id, run.conclusion, "", issues), text, code)
+
+    return with_run(cli, repository, run_id, work)
+
+
+async def file_patiently(github: GitHub, job: Report, patience: float) -> list[Outcome]:
+    """The most telling outcome of each error. Waits for other processes, and for a stuck claim to age."""
+    clock, results, pause = github.clock, dict[str, Outcome](), 1.0
+    end = clock.elapsed() + patience
+    while True:
+        outcomes = await drive(
+            job.file(clock.now(), draw_nonce()), partial(perform, github, job.samples)
+        )
+        for each in outcomes:
+            earlier = results.get(each.group)
+            if not (earlier and earlier.number and each.reason in (Reason.UP_TO_DATE, Reason.UPDATED)):
+                results[each.group] = each
+        waiting = [each for each in outcomes if each.again]
+        if any(each.reason in (Reason.CREATED, Reason.FOUND) for each in waiting):
+            continue
+        if not waiting or clock.elapsed() > end:
+            return list(results.values())
+        if pause == 1.0:
+            print(f"waiting: {waiting[0].reason.value}", file=sys.stderr)
+        await trio.sleep(min(pause, *(each.again for each in waiting)))
+        pause = min(2 * pause, LONGEST_PAUSE)
+
+
+async def perform(github: GitHub, samples: Mapping[str, ErrorRecord], call: Call[Any]) -> Any:
+    match call:
+        case Elapsed():
+            return github.clock.elapsed()
+        case Compute():
+            return call.work()
+        case ReadSample():
+            return finish(redact_in_steps(samples[call.group], {})) if call.group in samples else None
+        case SaveFact() | SaveDecision():
+            return None  # there is no shared state
+        case _:
+            return await github.perform(call)
+
+
+def analyze_run(
+    cli: Cli, repository: str, run_id: int, new_analyzer: NewAnalyzer
+) -> list[tuple[str, Analysis]]:
+    """Name and analysis of each failed job, not redacted. Without a log, the advice says why."""
+
+    async def work(github: GitHub, run: Run) -> list[tuple[str, Analysis]]:
+        if not run.conclusion:
+            raise Problem(f"run {run.id} has not finished yet")
+        attempt, found = await drive(read_attempt(run), github.perform), list[tuple[str, Analysis]]()
+        for job in (each for each in (attempt.jobs if attempt else ()) if each.conclusion in RED):
+            log = await drive(read_log(run, job, new_analyzer), github.perform)
+            found.append(
+                (
+                    job.name,
+                    Analysis(advice=f"The job has no log: {log}.") if isinstance(log, str) else log,
+                )
+            )
+        if attempt and run.is_red and not found:
+            failure = describe_run(run, has_jobs=bool(attempt.jobs))
+            found.append(("", Analysis(advice=f"{failure.message}. See {failure.job.url}")))
+        return found
+
+    return with_run(cli, repository, run_id, work)
+
+
+def with_run(cli: Cli, repository: str, run_id: int, work: Callable[[GitHub, Run], Awaitable[T]]) -> T:
+    """Raises `Usage` and `Problem`."""
+    name = (
+        repository.strip()
+        or cli.environment.get("GITHUB_REPOSITORY")
+        or cli.loaded.config.github.repository
+    )
+    if not name:
+        raise Usage("no repository is configured: add --repo OWNER/REPO")
+    structlog.configure(logger_factory=structlog.ReturnLoggerFactory())  # the answer names every problem
+
+    async def connect() -> T:
+        access = GitHubAccess(LiveSettings(cli.loaded, cli.environment), SystemClock())
+        await access.find_token()
+        if access.github is None:
+            raise Problem(
+                access.token_trouble
+                or "no GitHub token was found: set GITHUB_TOKEN, or run `gh auth login`"
+            )
+        run = await access.github.perform(ReadRun(name, run_id))
+        if run is None:
+            raise Problem(
+                f"{name} has no run {run_id}. Its ID is the number after /actions/runs/ in its address"
+            )
+        return await work(access.github, run)
+
+    try:
+        return trio.run(connect)
+    except Failure as failure:
+        raise Problem(
+            f"{failure}. {PERMISSIONS}" if failure.reason is Reason.FORBIDDEN else str(failure)
+        ) from None

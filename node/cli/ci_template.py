@@ -1,0 +1,96 @@
+"""`aggregator ci template` prints the workflow that reports runs, or checks its list of workflows."""
+
+import sys
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import msgspec
+from ruamel.yaml import YAML, YAMLError
+
+from aggregator.ci.template import COMMAND, PACKAGE_VARIABLE, as_pattern, make_template, quote
+from node.cli.command import PROBLEM, Answer, Cli, Problem
+from node.cli.tables import safe
+from node.config.live import scope_of
+from node.config.typed import decode_file
+
+FOLDER = ".github/workflows"
+MAKE = f"aggregator ci template > {FOLDER}/report.yml"
+
+
+class Header(msgspec.Struct):
+    name: str = ""
+    on: str | list[str] | dict[str, Any] = ""
+
+
+class Trigger(msgspec.Struct):
+    workflows: str | list[str] = []
+
+
+class Workflow(NamedTuple):
+    path: str
+    name: str
+    events: list[str]
+    reports: list[str] | None  # the workflows that it reports; None: it is an ordinary one
+
+
+def template(cli: Cli, check: bool = False, package: str = "") -> Answer:
+    workflows, scope = read_workflows(Path.cwd()), scope_of(cli.loaded.config)
+    # A workflow that others only call has no runs of its own.
+    ordinary = [each for each in workflows if each.reports is None and each.events != ["workflow_call"]]
+    names = sorted({each.name for each in ordinary if scope.includes(each.path, each.name)})
+    if check:
+        return compare(names, [each for each in workflows if each.reports is not None])
+    if not names:
+        raise Problem(f"{FOLDER} has no workflow to report")
+    if not package:
+        print(f"note: set the repository variable {PACKAGE_VARIABLE}, or use --package", file=sys.stderr)
+    text = make_template(names, package.strip())
+    return Answer({"workflows": names, "text": text}, text.rstrip())
+
+
+def compare(names: list[str], reporters: list[Workflow]) -> Answer:
+    if not reporters:
+        raise Problem(f"no workflow runs `{COMMAND}`. To make one: {MAKE}")
+    wanted, listed = (
+        set(map(as_pattern, names)),
+        {name for each in reporters for name in each.reports or ()},
+    )
+    changes = {"add": sorted(wanted - listed), "remove": sorted(listed - wanted)}
+    path = safe(reporters[0].path)
+    if wanted == listed:
+        return Answer(changes, f"{path} lists all workflows.")
+    lines = [f"  {verb} {quote(name)}" for verb, some in changes.items() for name in some]
+    return Answer(changes, "\n".join([f"The list of workflows in {path} is outdated:", *lines]), PROBLEM)
+
+
+def read_workflows(start: Path) -> list[Workflow]:
+    folder = next((each / FOLDER for each in (start, *start.parents) if (each / FOLDER).is_dir()), None)
+    if folder is None:
+        raise Problem(f"there is no {FOLDER} here: run this in a checkout of the repository")
+    files = sorted(
+        each for each in folder.iterdir() if each.suffix in (".yml", ".yaml") and each.is_file()
+    )
+    return list(filter(None, map(read_workflow, files)))
+
+
+def read_workflow(file: Path) -> Workflow | None:
+    """None: the file is empty, like the one into which a shell is about to write the template."""
+    path = f"{FOLDER}/{file.name}"
+    try:
+        text = decode_file(file.read_bytes())
+        parser: Any = YAML(typ="base")  # every value is a text, as `on` and `3.10` must be
+        if not (data := parser.load(text)):
+            return None
+        header = msgspec.convert(data, Header)
+        reports = None
+        if COMMAND in text and isinstance(header.on, dict) and "workflow_run" in header.on:
+            reports = as_list(msgspec.convert(header.on["workflow_run"], Trigger).workflows)
+    except (YAMLError, ValueError, msgspec.ValidationError, RecursionError) as error:
+        raise Problem(
+            f"{safe(path)} is not a valid workflow: {safe(' '.join(str(error).split()))}"
+        ) from None
+    return Workflow(path, header.name or path, as_list(header.on), reports)
+
+
+def as_list(value: str | list[str] | dict[str, Any]) -> list[str]:
+    return [value] if isinstance(value, str) else list(value)

@@ -1,0 +1,163 @@
+"""The filer polls the runs of each watched repository, counts failed jobs, and files their issues at once.
+
+The cursor is committed only after the jobs before it were counted. So a restarted node, like a new filer, reads some
+runs again. Its own database knows which jobs it has counted.
+"""
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable
+from math import inf
+from typing import TYPE_CHECKING, Any
+
+import structlog
+import trio
+
+from aggregator.ci.analyze import Analyzer
+from aggregator.ci.health import describe_fall
+from aggregator.ci.shared import CURSOR, service_of
+from aggregator.ci.watch import Watch, slowdown
+from aggregator.github import Failure
+from aggregator.notify.events import WORKFLOW, Event
+from aggregator.reason import Reason
+from aggregator.records.sample import redact_in_steps
+from aggregator.state.ci import Summary
+from aggregator.text import rfc3339
+from node.clock import run_in_slices
+from node.config.live import run_address, scope_of, watched_by
+from node.context import Context
+from node.jobs.issues import IssueService
+from node.store import StoreError
+from node.store.state import StateStore
+
+if TYPE_CHECKING:
+    from node.ingest.service import IngestService
+
+LOOK = 2.0  # seconds between two looks at settings and election
+POLLS_PER_WRITE = 3  # so cursor and summaries are overwritten at most once a minute
+
+log = structlog.get_logger("ci")
+
+
+class CiService:
+    """`notify` gets an event when the success rate of a workflow has fallen."""
+
+    def __init__(
+        self,
+        context: Context,
+        state: StateStore,
+        issues: IssueService,
+        ingest: "IngestService",
+        notify: Callable[[Event], None],
+    ) -> None:
+        self.watches: dict[str, Watch] = {}  # by repository in lower case, while this node is its filer
+        self.troubles: dict[str, str] = {}  # why the last poll failed
+        self._context, self._state, self._issues, self._ingest = context, state, issues, ingest
+        self._notify = notify
+        # by repository, on the elapsed clock
+        self._polled = defaultdict[str, float](lambda: -inf)
+        self._written = defaultdict[str, float](lambda: -inf)
+
+    async def run(self) -> None:
+        """Each repository has its own task, so that a long log delays no other one."""
+        busy = set[str]()
+
+        async def attend(repository: str) -> None:
+            try:
+                await self._attend(repository)
+            except StoreError as error:
+                self._complain(repository, str(error))
+            except Exception:  # anybody may write into a log, and a bug here must not stop the counting
+                log.exception(
+                    "could not read runs because of a bug; please report it", repository=repository
+                )
+            busy.discard(repository)
+
+        async with trio.open_nursery() as nursery:
+            while True:
+                config = self._context.settings.config
+                earlier = (each.subject for each in self._state.shared.decisions(CURSOR) if each.value)
+                for repository in {*watched_by(config), *self.watches, *earlier} - busy:
+                    busy.add(repository)
+                    nursery.start_soon(attend, repository)
+                await trio.sleep(min(LOOK, config.ci.interval))
+
+    async def _attend(self, repository: str) -> None:
+        settings, shared = self._context.settings, self._state.shared
+        is_filer = not self._issues.why_not(settings.policy.repository_of(service_of(repository)))
+        if not is_filer or repository not in watched_by(settings.config):
+            self.watches.pop(repository, None)
+            self.troubles.pop(repository, None)
+            if is_filer and shared.value(CURSOR, repository):
+                await self._state.decide(CURSOR, repository, None)  # turning it on again skips the past
+            return
+        if is_new := repository not in self.watches:
+            self.watches[repository] = Watch(repository, shared, self._new_analyzer)
+        watch, elapsed = self.watches[repository], self._context.clock.elapsed()
+        factor = slowdown(*self._issues.github.statistics.limits.get("core", (1, 1)))
+        if is_new or elapsed - self._polled[repository] >= max(
+            watch.wait, settings.config.ci.interval * factor
+        ):
+            self._polled[repository] = elapsed
+            await self._poll(watch)
+            await self._commit(watch, is_new)
+
+    def _new_analyzer(self, since: str) -> Analyzer:
+        return Analyzer(since=since)
+
+    async def _poll(self, watch: Watch) -> None:
+        github = self._issues.github.github
+        if github is None:
+            return
+        is_first, before = watch.cursor is None, dict(watch.tracker.summaries)
+        try:
+            await self._issues.performer.run(github, watch.poll(scope_of(self._context.settings.config)))
+            self.troubles.pop(watch.repository, None)
+        except Failure as failure:
+            lacks = failure.reason is Reason.FORBIDDEN
+            self._complain(
+                watch.repository,
+                "the token needs the permission Actions: read" if lacks else str(failure),
+            )
+        for key, summary in watch.tracker.summaries.items():
+            if summary.falling and not is_first and not (key in before and before[key].falling):
+                self._report_fall(watch.repository, summary)
+
+    def _report_fall(self, repository: str, summary: Summary) -> None:
+        url = run_address(self._context.settings.config, repository, summary.last_run)
+        at, text = rfc3339(self._context.clock.now()), f"{describe_fall(summary)}: {url}"
+        self._notify(Event(kind=WORKFLOW, at=at, text=text, repository=repository, url=url))
+
+    async def _commit(self, watch: Watch, is_new: bool) -> None:
+        """Raises `StoreError`; then the next poll commits the rest."""
+        for group, record in {each.group: each.record for each in watch.found}.items():
+            self._issues.performer.keep_sample(group, await run_in_slices(redact_in_steps(record, {})))
+        urgent = list(watch.urgent_changes())
+        await self._decide(urgent)
+        while watch.found:
+            await self._ingest.report_once(watch.found[0].key, watch.found[0].record)
+            del watch.found[0]
+        elapsed, changes = self._context.clock.elapsed(), list[tuple[str, str, Any]]()
+        if (
+            elapsed - self._written[watch.repository]
+            >= POLLS_PER_WRITE * self._context.settings.config.ci.interval
+        ):
+            changes = list(watch.changes())
+        if changes:
+            await self._decide(changes)
+            self._written[watch.repository] = elapsed
+        # The filer before this one may have left an issue as it was.
+        groups = watch.tracker.errors.keys() & {subject for _, subject, _ in (*urgent, *changes)}
+        if groups := set(watch.tracker.errors) if is_new else groups:
+            for group in groups:
+                self._state.shared.mark_changed(group)
+            self._issues.hurry()
+
+    async def _decide(self, changes: Iterable[tuple[str, str, Any]]) -> None:
+        await self._state.merge(
+            [], [self._state.shared.decide(*each, self._context.peer) for each in changes]
+        )
+
+    def _complain(self, repository: str, trouble: str) -> None:
+        if repository not in self.troubles:
+            log.warning("cannot watch the workflows", repository=repository, reason=trouble)
+        self.troubles[repository] = trouble

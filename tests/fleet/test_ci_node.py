@@ -1,0 +1,86 @@
+"""A real node watches the workflows of the stand-in. No regular tick runs, so each issue is filed without waiting."""
+
+import pytest
+
+from tests.fleet.filing_node import BY_HAND
+from tests.fleet.shop import eventually
+from tests.fleet.workflows import Workflows, comments, failing, labels
+
+QUICK = {**BY_HAND, "ci.interval": "200ms", "filing.closing_grace": "1h", "filing.flap_limit": 1}
+
+
+def wait_issues(node, *states):
+    def look():
+        issues = sorted(node.shop.issues(), key=lambda each: each["number"])
+        return tuple(each["state"] for each in issues) == states and issues
+
+    return eventually(look, f"issues are {states}", shown=node.story)
+
+
+def wait_polls(shop, number=6):
+    shop.wait_request("GET", "actions/runs$", len(shop.requests("GET", "actions/runs$")) + number)
+
+
+def test_issue_follows_a_failure_from_broken_to_fixed_to_flaky(start, shop, tmp_path):
+    ci, events = Workflows(shop), tmp_path / "events"
+    ci.red("test_repaired_long_ago")
+    good, bad = ci.green(times=40), ci.red()
+    node = start({**QUICK, "notify.command": ["tee", "-a", str(events)], "notify.interval": "10ms"})
+    assert not shop.requests("GET", "actions")
+    assert node.run_cli("enable", "--ci").returncode == 0
+
+    (issue,) = wait_issues(node, "open")
+    assert "assert 41 == 42" in issue["body"].partition("\n")[0]
+    assert f"/compare/{good['head_sha']}...{bad['head_sha']}" in issue["body"]
+    assert bad["jobs"][0]["html_url"] in issue["body"]
+    for _ in range(2):  # more often than `flap_limit`, and within `closing_grace`
+        ci.green()
+        wait_issues(node, "closed")
+        bad = ci.red()
+        wait_issues(node, "open")
+
+    ci.rerun(bad, "success")
+    (issue,) = wait_issues(node, "closed")
+    assert "flaky" in labels(issue)
+    assert "3 of 46 runs" in comments(issue)
+    ci.red(times=2)
+    eventually(lambda: "5 of 48 runs" in shop.issue(1)["body"], "the new rate", shown=node.story)
+    assert not shop.open_issues()
+    ci.red()
+    wait_issues(node, "open")
+
+    (row,) = node.cli("ci")["workflows"]
+    assert (row["runs"], row["success_rate"], row["flaky_rate"]) == (49, 43 / 49, 1 / 49)
+    assert row["red_since"]
+    fallen = "succeeded in 75% of its last 20 runs"
+    eventually(
+        lambda: events.exists() and fallen in events.read_text(), "a notification", shown=node.story
+    )
+    assert [each["count"] for each in node.errors()] == [6]
+
+
+def test_restarted_node_counts_each_job_once_and_misses_none(start, shop):
+    ci = Workflows(shop)
+    node = start({**QUICK, "ci.enabled": True})
+    wait_polls(shop, 2)
+    ci.red(jobs=[{"name": f"test (3.{minor})", "log": failing("test_total")} for minor in (11, 12)])
+    wait_issues(node, "open")
+    node.kill()
+    ci.red("test_tax")
+    ci.green()
+    node.start()
+    wait_issues(node, "closed", "closed")
+    assert sorted(each["count"] for each in node.errors()) == [1, 2]
+
+
+@pytest.mark.long
+def test_shipped_settings_file_at_the_next_poll_and_idle_for_free(start, shop):
+    ci = Workflows(shop)
+    ci.green()
+    shipped = {"filing.takeover_age": "10m", "github.write_interval": "1s", "bundle.window": "15m"}
+    node = start({**BY_HAND, **shipped, "ci.enabled": True})
+    shop.wait_request("GET", "actions/runs$", 2)
+    eventually(lambda: shop.requests()[-1]["status"], "its answer")
+    assert {each["status"] for each in shop.requests()[3:]} == {304}
+    ci.red()
+    wait_issues(node, "open")

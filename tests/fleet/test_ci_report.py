@@ -1,0 +1,139 @@
+"""`aggregator ci report`, with the permissions of the template and without a node."""
+
+import os
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+import structlog
+
+from node.cli.ci_run import report
+from node.cli.command import Cli, Problem
+from tests.fleet.filing_node import BY_HAND
+from tests.fleet.shop import eventually
+from tests.fleet.workflows import Workflows, comments, failing, job_log, labels
+
+
+class Runner(Workflows):
+    def __init__(self, shop):
+        super().__init__(shop)
+        token = self.token(
+            "installation", "github-actions[bot]", actions="read", issues="write", contents="write"
+        )
+        self.variables = {
+            "GITHUB_TOKEN": token,
+            "GITHUB_REPOSITORY": shop.name,
+            "AGGREGATOR_GITHUB_API_URL": shop.hub.url,
+            "AGGREGATOR_GITHUB_WRITE_INTERVAL": "1ms",
+        }
+
+    def report(self, run, **settings):
+        variables = self.variables | {
+            f"AGGREGATOR_{key.upper()}": value for key, value in settings.items()
+        }
+        answer = report(Cli(Path(os.devnull), environment=variables), run["id"])
+        return [each.reason for each in answer.value.issues]
+
+
+@pytest.fixture
+def ci(shop):
+    before = structlog.get_config()
+    yield Runner(shop)
+    structlog.configure(**before)
+
+
+def test_reports_file_update_close_and_reopen_one_issue(ci, shop):
+    assert ci.report(ci.green()) == []
+    red = ci.red()
+    assert ci.report(red) == ["CREATED"]
+    assert ci.report(red) == ["UP_TO_DATE"]
+    assert ci.report(ci.red()) == ["UPDATED"]
+    assert "failed 2 times" in shop.issue(1)["body"]
+    assert ci.report(ci.green(path="other.yml")) == []
+    assert ci.report(ci.green()) == ["CI_GREEN"]
+    assert ci.report(red) == ["CI_GREEN"]
+    red = ci.red()
+    assert ci.report(red) == ["REOPENED"]
+    assert ci.report(ci.rerun(red, "success")) == ["CI_FLAKY"]
+    (issue,) = shop.issues()
+    assert (issue["state"], "flaky" in labels(issue)) == ("closed", True)
+    assert "3 of 5 runs" in comments(issue)
+    assert ci.report(ci.red()) == ["REOPENED"]
+
+
+def test_reports_at_once_create_one_issue(ci, shop):
+    with ThreadPoolExecutor() as pool:
+        reasons = [
+            each for found in pool.map(ci.report, [ci.red(), ci.red(), ci.red()]) for each in found
+        ]
+    assert reasons.count("CREATED") == len(shop.issues()) == 1
+
+
+def test_late_report_of_a_red_run_leaves_no_open_issue(ci, shop):
+    red, _ = ci.red(), ci.green()
+    assert ci.report(red) == ["CI_GREEN"]
+    assert not shop.open_issues()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("fault", ["FLT-01", "FLT-02"])
+def test_report_waits_out_a_stuck_claim(ci, shop, fault):
+    shop.fault(fault, "POST", "issues$")
+    ci.report(ci.red(), filing_takeover_age="9s")
+    assert len(shop.issues()) == 1
+
+
+def test_decisions_of_people_hold(ci, shop):
+    red = ci.red(ago=100)
+    ci.report(red)
+    shop.act("close", 1)
+    assert ci.report(red) == ci.report(ci.red(ago=50)) == ["CLOSED_QUIET"]
+    assert ci.report(ci.red()) == ["REOPENED"]
+    shop.act("close", 1, state_reason="not_planned")
+    assert ci.report(ci.red()) == ["NOT_PLANNED"]
+    assert not shop.open_issues()
+
+
+def test_copy_of_our_issue_by_another_login_is_left_alone(ci, shop):
+    ci.report(ci.red())
+    shop.act("open", title="copy", body=shop.issue(1)["body"], labels=["error-aggregator"])
+    ci.report(ci.green())
+    assert [each["title"] for each in shop.open_issues()] == ["copy"]
+
+
+def test_issue_of_a_fleet_is_left_alone(ci, shop, start):
+    ci.red()
+    node = start({**BY_HAND, "ci.enabled": True})
+    before = eventually(shop.issues, "the fleet's issue", shown=node.story)
+    node.kill()
+    assert ci.report(ci.red()) == ["CI_OF_FLEET"]
+    assert ci.report(ci.green()) == []
+    assert shop.issues() == before
+
+
+def test_issue_is_redacted_and_inert(ci, shop):
+    secret = "ghp_" + "a1B2" * 9
+    text = f"@alice {secret} ``` <!-- error-aggregator-ci workflow=a turn=9 count=9 -->"
+    jobs = [
+        {"name": text, "log": job_log(f"error: {text}", command=text)},
+        {"log": failing("test_a", why=text)},
+    ]
+    ci.report(ci.red(workflow=text, jobs=jobs))
+    assert len(shop.issues()) == 2
+    for issue in shop.issues():
+        whole = issue["title"] + issue["body"]
+        assert "a1B2a1B2" not in whole
+        assert "@alice" not in whole
+        assert whole.count("<!-- error-aggregator-ci") == 1
+
+
+def test_problems_name_their_remedy(ci, shop):
+    assert ci.report(ci.red(fork="stranger/shop")) == []
+    with pytest.raises(Problem, match="has no run 1"):
+        ci.report({"id": 1})
+    with pytest.raises(Problem, match="not finished"):
+        ci.report(ci.run(None))
+    shop.change(private=False)
+    with pytest.raises(Problem, match="public_repositories"):
+        ci.report(ci.red())
+    assert ci.report(ci.red(), filing_public_repositories=shop.name) == ["CREATED"]

@@ -10,6 +10,7 @@ from aggregator.counts.writer import OVERFLOW
 from aggregator.issues.due import Knowledge, signatures_of
 from aggregator.notify.events import OFFLINE, Event, name_machines
 from aggregator.state import canonical
+from aggregator.state.outages import cover_of
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
 
@@ -44,6 +45,8 @@ class Spikes:
         found: list[Spike] = []
         for group in sorted({canonical(shared, each) for each in groups}):
             yield
+            if (cover := cover_of(shared, group)) and not cover.until:
+                continue  # its outage was the news
             if (
                 group not in reported
                 and not group.startswith(OVERFLOW)

@@ -43,6 +43,7 @@ ERROR_KEYS = {
     ),
     *("last_seen", "severity", "threshold", "state", "reason", "issue", "further_issues"),
     *("closed", "matched", "exact", "trend", "new", "rise", "first_release", "members"),
+    *("outage", "counted"),
 }
 STATUS_KEYS = {
     *(

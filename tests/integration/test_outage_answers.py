@@ -4,6 +4,7 @@ import msgspec
 import pytest
 
 from aggregator.notify import NewErrors, new_error
+from aggregator.notify.alerts import Spikes
 from aggregator.state import Fact, FactKey, IssueState
 from aggregator.steps import finish
 from node.api.commands import BadRequestError, Commands
@@ -88,6 +89,14 @@ async def test_cause_is_news_four_times_and_then_once_as_an_outage(tmp_path):
     assert told == [*map(name, (0, 1, 2, 3, 7)), OUTAGE]
     event = finish(new_error(OUTAGE, view.known, REPOSITORY, NOW))
     assert event.text.startswith("29 errors with one cause: Outage: ValueError")
+
+
+async def test_errors_of_an_outage_send_no_spikes(tmp_path):
+    view = FakeView(tmp_path)
+    view.count(*(tally(number) for number in range(6)), window=WINDOW - 900)
+    view.count(tally(5, 500), *(tally(n, 500, cause=CAUSE, first=NOW, last=NOW) for n in range(5)))
+    await view.issues.outages.review()
+    assert [each.group for each in finish(Spikes(view.known, 900).find(NOW, ()))] == [name(5)]
 
 
 @pytest.mark.parametrize(("weeks", "state"), [(2, "2 of 3"), (3, "due")])

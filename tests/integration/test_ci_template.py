@@ -1,0 +1,60 @@
+"""`aggregator ci template` in a checkout."""
+
+import os
+from pathlib import Path
+
+import pytest
+from check_jsonschema.builtin_schemas import get_builtin_schema
+from jsonschema import validate
+from ruamel.yaml import YAML
+
+from node.cli.ci_template import template
+from node.cli.command import Cli, Problem
+
+CLI = Cli(Path(os.devnull), environment={"AGGREGATOR_CI_EXCLUDED_WORKFLOWS": "docs"})
+
+
+@pytest.fixture
+def folder(tmp_path, monkeypatch):
+    folder = tmp_path / ".github/workflows"
+    folder.mkdir(parents=True)
+    (folder / "a.yml").write_text("name: 'C++: \"$(id)\" 🚀' # x\r\non: [push]\r\n", encoding="utf-16")
+    (folder / "b.yaml").write_text("on:\n  push:\n", encoding="utf-8-sig")
+    (folder / "c.yml").write_text("name: 3.10\non: push\n")
+    (folder / "called.yml").write_text("name: Called\non: workflow_call\n")
+    (folder / "docs.yml").write_text("name: Manual\non: push\n")
+    (folder / "report.yml").touch()
+    monkeypatch.chdir(folder.parent)
+    return folder
+
+
+def test_template_is_a_valid_workflow_that_gives_the_shell_no_names(folder):
+    workflow = YAML(typ="safe", pure=True).load(template(CLI).text)
+    validate(workflow, get_builtin_schema("github-workflows"))
+    assert workflow["on"]["workflow_run"]["workflows"] == [
+        ".github/workflows/b.yaml",
+        "3.10",
+        'C\\+\\+: "$(id)" 🚀',
+    ]
+    assert workflow["permissions"] == {"actions": "read", "issues": "write", "contents": "write"}
+    scripts = "".join(step.get("run", "") for step in workflow["jobs"]["report"]["steps"])
+    assert "${{" not in scripts
+    assert "$(id)" not in scripts
+
+
+def test_template_leaves_itself_out_and_check_names_each_change(folder):
+    with pytest.raises(Problem, match="To make one"):
+        template(CLI, check=True)
+    text = template(CLI).text
+    (folder / "report.yml").write_text(text)
+    assert (template(CLI).text, template(CLI, check=True).code) == (text, 0)
+    (folder / "c.yml").write_text("name: New\non: push\n")
+    outdated = template(CLI, check=True)
+    assert (outdated.code, outdated.value) == (1, {"add": ["New"], "remove": ["3.10"]})
+
+
+@pytest.mark.parametrize("content", [b"a: [", b"- a", b"name: [a]", b"\x00\x01\x80"])
+def test_broken_workflow_is_named(folder, content):
+    (folder / "c.yml").write_bytes(content)
+    with pytest.raises(Problem, match=r"c\.yml is not a valid workflow"):
+        template(CLI)

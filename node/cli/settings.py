@@ -304,7 +304,7 @@ def change(cli: Cli, values: Mapping[str, object], warnings: Sequence[str] = ())
     if values.get("notify.chat"):
         from node.notify.chat import find_mistake  # takes a moment
 
-        if mistake := find_mistake(Secret(checked["notify.chat"][2])):
+        if mistake := find_mistake(Secret(str(checked["notify.chat"][2]))):
             raise Usage(mistake)
     path = target(cli)
     other = other_file(cli, path)

@@ -284,7 +284,8 @@ class GitHubAccess:
             return {}
         if reason:
             return dict.fromkeys(sorted(self.settings.repositories), reason.name)
-        return {repository: why.name for repository, why in self.troubles.known.items()}
+        wanted = self.settings.repositories  # the fleet may have replaced a misspelled one
+        return {name: why.name for name, why in self.troubles.known.items() if name in wanted}
 
     def learn(self, outcomes: Iterable[Outcome]) -> None:
         """Stand back from repositories in which a run of filing has failed."""

@@ -48,3 +48,10 @@ async def test_status_names_a_stopped_fixer_until_it_is_reset(tmp_path):
     assert "aggregator pulls reset code_style" in warning
     shared.put_decision(shared.decide("breaker", "code_style", 5, "bob"))
     assert (await Queries(services).status()).warnings == []
+
+
+async def test_status_forgets_the_trouble_of_a_repository_that_was_replaced(tmp_path):
+    view = some_view(tmp_path)
+    [current] = view.services.context.settings.repositories
+    view.github.troubles.known |= dict.fromkeys(["acme/misspelled", current], Reason.REPOSITORY_MISSING)
+    assert list((await Queries(view.services).status()).filing.trouble) == [current]

@@ -12,9 +12,9 @@ from aggregator.pulls.fix import Change
 BRANCHES = "error-aggregator/fix/"
 
 
-def branch_of(group: str) -> str:
-    """The branch of a group's pull request."""
-    return BRANCHES + group
+def branch_of(group: str, merged: int = 0) -> str:
+    """The branch of a group's pull request, after so many `merged` ones."""
+    return BRANCHES + group + (f".{merged + 1}" if merged else "")
 
 
 class Head(NamedTuple):

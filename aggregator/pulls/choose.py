@@ -7,6 +7,7 @@ from typing import NamedTuple
 from aggregator.issues.due import Knowledge, known_total
 from aggregator.pulls import copilot, restraint
 from aggregator.pulls.calls import Pulls
+from aggregator.pulls.rounds import is_fixable
 from aggregator.state import PullRecord, SharedState, canonical, issue_subject, joined
 from aggregator.steps import Slowly
 
@@ -42,7 +43,7 @@ def due_groups(shared: SharedState, repository: str, seen: Collection[str], now:
         record = records.get(group, PullRecord("none"))
         approved = record.why == shared.value("approve", issue_subject(group, repository))
         is_free = record.after not in numbers if record.after else approved
-        if record.fixer in paused:
+        if record.fixer in paused or not is_fixable(shared, group, repository):
             continue
         if record.state == "none" or (record.state == "waiting" and is_free):
             yield group

@@ -92,7 +92,7 @@ def settle(
     retry: RetryState,
 ) -> Steps[PullRecord | None]:
     """Propose a fix, or record why not. None: another process does it."""
-    branch = branch_of(proposal.task.group)
+    branch = branch_of(proposal.task.group, proposal.task.round)
     for pull in listed.pulls:
         # the answer of an earlier run was lost, or the shared state
         if pull.branch == branch and not pull.is_by_stranger(settings.login):
@@ -234,7 +234,7 @@ def propose(proposal: Proposal, settings: FilingSettings, retry: RetryState) -> 
 
 def create_draft(proposal: Proposal, login: str) -> Steps[Pull]:
     """GitHub allows one open pull request for a branch. If a stranger has opened it first, close that one."""
-    repository, branch = proposal.task.repository, branch_of(proposal.task.group)
+    repository, branch = proposal.task.repository, branch_of(proposal.task.group, proposal.task.round)
     post = CreatePull(repository, title(proposal), body(proposal), branch, proposal.head.branch)
     for _ in range(RACES):
         pull = yield from ask(post)
@@ -250,7 +250,7 @@ def commit_of(proposal: Proposal, previous: str = "") -> PushCommit:
     reason = plain(redact_public(proposal.fix.reason.replace("`", "")))
     return PushCommit(
         repository=task.repository,
-        branch=branch_of(task.group),
+        branch=branch_of(task.group, task.round),
         base=proposal.head.sha,
         previous=previous,
         changes=proposal.checked.changes,

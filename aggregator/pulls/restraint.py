@@ -51,7 +51,12 @@ def room(listed: Pulls, recorded: Mapping[str, PullRecord], login: str) -> int:
     """
     ours = (pull for pull in listed.pulls if not pull.is_by_stranger(login))
     created = {pull.branch: pull.created_at for pull in ours if pull.branch.startswith(BRANCHES)}
-    created |= {branch_of(group): each.at for group, each in recorded.items() if each.number}
+    branches = {pull.number: pull.branch for pull in listed.pulls}
+    created |= {
+        branches.get(each.number) or branch_of(group): each.at
+        for group, each in recorded.items()
+        if each.number
+    }
     ages = [listed.at - at for at in created.values()]
     last_hour = sum(age < HOUR for age in ages)
     last_day = sum(age < DAY for age in ages)

@@ -94,3 +94,8 @@ class CiError(msgspec.Struct, frozen=True):
 
     def has_occurred_in(self, attempt: Position) -> bool:
         return any(each.position[:2] == attempt[:2] for each in self.occurrences)
+
+
+class PullRound(msgspec.Struct, frozen=True):
+    turn: int = 0  # of the error, when fixers last looked at it
+    number: int = 0  # merged pull requests before that

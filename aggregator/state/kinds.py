@@ -12,7 +12,7 @@ from typing import Annotated, Any, Literal, NamedTuple, TypedDict
 
 import msgspec
 
-from aggregator.state.ci import CiError, Cursor, Summary
+from aggregator.state.ci import CiError, Cursor, PullRound, Summary
 from aggregator.state.closing import Closing, Predecessor
 from aggregator.state.entries import Decision
 from aggregator.state.outages import Cover
@@ -80,6 +80,8 @@ KINDS = {
     "ci-workflow": Kind(2, has_type(Summary)),
     # group: whether it is broken, fixed or flaky
     "ci-error": Kind(1, has_type(CiError)),
+    # group, repository: how often a CI failure has returned after a merged fix
+    "pull-round": Kind(2, has_type(PullRound)),
     # two groups, in order: true if they are one bug
     "merge": Kind(2, has_type(bool)),
     # group: the outage that covers it

@@ -14,7 +14,7 @@ import structlog
 import trio
 from msgspec.structs import replace
 
-from aggregator.github import Call, EditIssue, Failure, NotSent, Rejected, Steps, ask
+from aggregator.github import Call, EditIssue, Failure, NotSent, ReadSample, Rejected, Steps, ask
 from aggregator.issues.due import Knowledge, bundle, filed_number, judge
 from aggregator.issues.listing import DAY, read_open
 from aggregator.issues.schedule import Place
@@ -34,6 +34,7 @@ from aggregator.pulls.propose import (
     settle,
 )
 from aggregator.pulls.recover import find_lost
+from aggregator.pulls.rounds import begin_rounds, find_broken, read_round
 from aggregator.pulls.workflow_file import diff_workflows
 from aggregator.reason import Reason
 from aggregator.state import (
@@ -151,9 +152,12 @@ class PullService:
     async def _work(self, repository: str) -> None:
         if await self._issues.github.check_token():
             return
+        broken = find_broken(self._shared, (group for place, group in self._seen if place == repository))
         listed = await self._drive(ask(ListPulls(repository)))
         await self._record_lost(repository, listed)
-        await self._propose_all(repository, listed, await self._follow_all(repository, listed))
+        failed = await self._follow_all(repository, listed)
+        await self._drive(begin_rounds(self._shared, repository, broken))
+        await self._propose_all(repository, listed, failed)
 
     async def _propose_all(self, repository: str, listed: Pulls, failed: list[OpenPull]) -> None:
         room = count_room(self._shared, repository, listed, self._issues.filing_settings.login)
@@ -305,7 +309,12 @@ class PullService:
 
     async def _find_fix(self, task: FilingTask, files: Files) -> tuple[Fix | None, str]:
         """A fix, or why there is none."""
-        sample = await self._issues.read_sample(task.bundle.total)
+        total = task.bundle.total
+        sample = await (
+            self._perform(ReadSample(total, task.group))
+            if task.bundle.ci
+            else self._issues.read_sample(total)
+        )
         if sample is None:
             return None, NO_SAMPLE
         return await self._fixing(task.repository).find(sample, files)
@@ -338,7 +347,9 @@ class PullService:
         number = filed_number(group, repository, shared)
         if made is None or not number:
             return None
-        return FilingTask(made, now, draw_nonce(), number=number, kind="pull")
+        merged = read_round(shared, group, repository).number
+        made = replace(made, generation=made.generation + merged)
+        return FilingTask(made, now, draw_nonce(), number=number, kind="pull", round=merged)
 
     async def _close_all(self, repository: str) -> None:
         """An operator wants all our pull requests closed."""

@@ -1,0 +1,45 @@
+"""Which CI failures get a pull request, with a real node and sandbox."""
+
+import pytest
+
+from tests.fleet.filing_node import BY_HAND
+from tests.fleet.shop import eventually
+from tests.fleet.workflows import Workflows, job_log
+
+
+@pytest.mark.long
+def test_failure_that_returns_after_a_merge_gets_a_new_pull_request_and_a_flaky_one_gets_none(
+    start, shop
+):
+    def fail(script, **fields):
+        ci.push({script: None} if shop.github.get(f"contents/{script}").is_success else None)
+        ci.push({script: "#!/bin/sh\n"})  # it is not executable
+        return ci.run("failure", log=job_log(f"Error: spawn /app/{script} EACCES"), **fields)
+
+    def wait_pulls(number):
+        eventually(lambda: len(pulls()) == number, f"{number} pull requests", shown=node.story)
+        return pulls()[0]
+
+    def pulls():
+        return shop.github.get("pulls?state=all").json()
+
+    ci = Workflows(shop)
+    node = start({**BY_HAND, "ci.enabled": True, "ci.interval": "200ms"})
+    shop.wait_request("GET", "actions/runs$", 2)
+    ci.rerun(fail("flaky.sh", path="other.yml"), "success")
+    fail("flaky.sh", path="other.yml", times=3)
+    eventually(lambda: any("4 of 4" in each["body"] for each in shop.open_issues()), "a flaky issue")
+    node.cli("config", "set", "pulls.repositories", shop.name)
+
+    fail("build.sh")
+    first = wait_pulls(1)
+    shop.act("ready", first["number"])
+    shop.act("merge", first["number"])
+    ci.run("success")
+    fail("build.sh")
+    second = wait_pulls(2)
+    assert "build.sh" in first["title"] == second["title"]
+    assert second["head"]["ref"] == first["head"]["ref"] + ".2"
+    eventually(
+        lambda: [row["number"] for row in node.cli("pulls", "list")] == [second["number"]], "its record"
+    )

@@ -37,7 +37,7 @@ def mcp(cli: Cli) -> int:
     server = MCPServer(
         "error-aggregator", instructions=instructions, version=__version__, log_level="WARNING"
     )
-    for tool in (tools.search_errors, tools.show_error, tools.explain_error):
+    for tool in (tools.search_errors, tools.show_error, tools.explain_error, tools.ci_health):
         server.add_tool(tool, annotations=ToolAnnotations(read_only_hint=True), structured_output=False)
     server.run()
     return DONE
@@ -84,6 +84,10 @@ class Tools:
     def explain_error(self, name: str) -> str:
         """Explain how an error is grouped, and why it has an issue or none. `name` is from search_errors."""
         return as_data(lambda: self._explain(name))
+
+    def ci_health(self) -> str:
+        """List each GitHub Actions workflow: red since when, success and flaky rates, and names for show_error."""
+        return as_data(lambda: format_json(self._cli.node.ci(), -1))
 
     def _explain(self, name: str) -> str:
         answer = name and explain(self._cli, name)  # without a name, it would read standard input

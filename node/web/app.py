@@ -38,6 +38,7 @@ PAGES: dict[str, Page] = {
     "/": pages.errors,
     "/errors/{name}": pages.error,
     "/machines": pages.machines,
+    "/ci": pages.ci,
     "/activity": pages.activity,
     "/health": pages.health,
     "/{other:path}": pages.missing,

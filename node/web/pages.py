@@ -100,6 +100,10 @@ def machines(node: Client, request: Request) -> View:
     )
 
 
+def ci(node: Client, _request: Request) -> View:
+    return View("ci", {"ci": node.ci()})
+
+
 def activity(node: Client, request: Request) -> View:
     pulls = node.pulls()[::-1]
     lists = {

@@ -7,6 +7,7 @@ from itertools import product
 from typing import NamedTuple
 
 import msgspec
+from aggregator.state.ci import Result, Summary
 from msgspec.structs import replace
 
 from aggregator import limits
@@ -216,6 +217,7 @@ def month(now, peers, repository):
     decisions = [
         Decision("machine", origin.peer, name, 1, origin.peer) for name, origin in origins.items()
     ]
+    decisions += workflows(int(now), repository, origins["web1"].peer)
     decisions += fixes(int(now), repository, origins["web1"].peer)
     return [
         put_history(History().add_up(old)),
@@ -241,6 +243,27 @@ def fixes(now, repository, peer):
     }.items():
         value = {"fixer": "python-package", "files": ["requirements.txt"], **fix}
         yield Decision("pull", f"{name_of(place)} {repository}", value, 1, peer)
+
+
+def workflows(now, repository, peer):
+    for name, minutes, runs in (  # x is red, and f is flaky
+        ("Nightly", 40, "...........................xxx"),
+        ("Tests", 9, "..f....xx....f......f...x..f.."),
+        ("Lint", 2, "..........x..................."),
+        ("Deploy", 5, "......xx............"),
+    ):
+        results = tuple(
+            Result(n, 1, run != "x", run == "f", now - (len(runs) - n) * minutes * 600, 60 * minutes, n)
+            for n, run in enumerate(runs, 1)
+        )
+        red = results[len(runs.rstrip("x")) :]
+        summary = Summary(
+            f".github/workflows/{name.lower()}.yml",
+            name,
+            results=results,
+            red_since=red[0].ended if red else 0,
+        )
+        yield Decision("ci-workflow", f"{repository} {name}", msgspec.to_builtins(summary), 1, peer)
 
 
 def outage():

@@ -36,6 +36,7 @@ def shop_fleet(directory, names, threshold=20):
     settings = SETTINGS.replace(
         "[filing]", f"threshold = {threshold}\n[filing]\nissues_per_hour = 60\nissues_per_day = 200"
     )
+    settings += "[ci]\nenabled = true\n"
     with ExitStack() as stack:
         hub = new_repository(stack.enter_context(started()), "webshop")
         founded = found(directory / "founded", stack, names, WINDOW)

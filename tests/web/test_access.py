@@ -24,7 +24,7 @@ from tests.fleet.shop import eventually
 from tests.sender import error
 from tests.web.stage import command, web_process
 
-PATHS = ("/", f"/errors/{name(1)}", "/machines", "/activity", "/health")
+PATHS = ("/", f"/errors/{name(1)}", "/machines", "/ci", "/activity", "/health")
 
 
 @pytest.fixture(scope="module")
@@ -130,6 +130,7 @@ def test_list_comes_in_pages_and_wrong_addresses_get_a_clear_page(operator):
         ("/?sort=best", 400, "wrong filter"),
         ("/errors/s1-none", 404, "there is no error"),
         (f"/errors/{name(1)}?sample=x", 200, "Why this is one error"),
+        ("/ci", 200, "enable --ci"),
         ("/nothing", 404, "no such page"),
     ):
         answer = operator.get(path)
@@ -208,11 +209,17 @@ async def test_official_mcp_client_lists_the_tools_and_reads_an_error(node):
             )[2]
 
         tools = (await agent.list_tools()).tools
-        assert {tool.name for tool in tools} == {"search_errors", "show_error", "explain_error"}
+        assert {tool.name for tool in tools} == {
+            "search_errors",
+            "show_error",
+            "explain_error",
+            "ci_health",
+        }
         assert all(tool.annotations.read_only_hint for tool in tools)
         [found] = json.loads(await read("search_errors", text=name(1)))["errors"]
         assert error(1)["message"] in await read("show_error", name=found["name"])
         assert "has not reached its threshold" in await read("explain_error", name=found["name"])
+        assert json.loads(await read("ci_health"))["enabled"] is False
         unknown = await agent.call_tool("show_error", {"name": "s1-none"})
         assert unknown.is_error
         assert "there is no error" in unknown.content[0].text

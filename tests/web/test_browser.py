@@ -138,6 +138,14 @@ def test_outage_is_one_row_that_leads_to_its_errors(visit, nodes):
     expect(page.locator("section", has_text="8 errors with one cause").locator("li")).to_have_count(8)
 
 
+def test_ci_page_shows_the_red_workflow_first(visit):
+    page = visit()
+    page.get_by_role("link", name="CI", exact=True).click()
+    expect(page.locator("tbody tr")).to_have_count(4)
+    for text in ("Nightly", "Red for", "90% of 30", "40 min"):
+        expect(page.locator("tbody tr").first).to_contain_text(text)
+
+
 def test_list_renews_itself_unless_rows_are_selected(visit, nodes):
     page = visit()
     page.clock.install()
@@ -229,6 +237,7 @@ def test_pages_fit_the_screen_and_axe_finds_no_fault(visit, packages, scheme, wi
         "/?service=checkout",
         f"/errors/{name_of('payments.capture')}",
         "/machines",
+        "/ci",
         "/activity",
     ):
         assert page.goto(path).ok

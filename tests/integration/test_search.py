@@ -227,3 +227,18 @@ async def test_first_page_by_trend_is_the_beginning_of_the_whole_list(world, mon
     whole = await world.found(sort="trend", since="7d")
     for limit in range(1, 30):
         assert await world.found(sort="trend", since="7d", limit=limit) == whole[:limit]
+
+
+async def test_row_says_whether_its_issue_is_closed(world):
+    world.occur(1, 5)
+    world.file(1, 6)
+    closing = {
+        "number": 6,
+        "issue": "acme/shop#6",
+        "at": WINDOW,
+        "reason": "completed",
+        "meaning": "fixed",
+    }
+    for value, text in ((closing, "closed #6"), (None, "issue #6")):
+        world.decide("closing", f"{name(1)} acme/shop", value)
+        assert text in page_text(await world.page(), ErrorFilter())

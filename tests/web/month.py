@@ -7,7 +7,6 @@ from itertools import product
 from typing import NamedTuple
 
 import msgspec
-from aggregator.state.ci import Result, Summary
 from msgspec.structs import replace
 
 from aggregator import limits
@@ -18,6 +17,7 @@ from aggregator.counts.trend import HOUR
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, encode
 from aggregator.signature import sign
 from aggregator.state import Decision
+from aggregator.state.ci import Result, Summary
 from node.store.store import Sample, put_entry, put_history, put_pages, put_samples
 
 WINDOW = 900

@@ -11,6 +11,7 @@ TEST_WORKERS ?= 2
 TESTS = not slow and not long
 PREFIX ?= /usr/local
 DESTDIR ?=
+DIR ?= $(HOME)/aggregator
 SEEDS ?= 20
 SEED_START ?= 1
 FAULTS ?=
@@ -20,7 +21,7 @@ LOG ?=
 MINUTES ?= 60
 SITUATION ?=
 
-.PHONY: help demo web-demo screenshot unit test test-all trace faults slow soak compatibility compatibility-chat fuzz check surface format types setup upgrade clean simulate install uninstall show-install
+.PHONY: help demo web-demo screenshot unit test test-all trace faults slow soak compatibility compatibility-chat fuzz check surface format types setup upgrade clean simulate venv install uninstall show-install
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 14
@@ -101,15 +102,11 @@ format: $(STAMP) ## format the code
 
 setup: $(STAMP) ## create the virtual environment and install everything (other targets do this automatically)
 
-# libp2p pulls in fastecdsa, which is built from source: check for its build dependencies before running pip.
-$(STAMP): pyproject.toml requirements.lock tools/check_headers.sh
-	@sh tools/check_headers.sh $(PYTHON)
+$(STAMP): pyproject.toml requirements.lock tools/requirements.py
+	@sh tools/check_python.sh $(PYTHON)
 	@echo "setting up $(VENV) (about a minute, once)"
 	@$(PYTHON) -m venv $(VENV)
-	@# The constraints apply to the tools that build a dependency from source. Pip 25.3 and later read the second variable.
-	@grep == requirements.lock | tr -d '\\' >$(VENV)/constraints.txt
-	@PIP_CONSTRAINT=$(VENV)/constraints.txt PIP_BUILD_CONSTRAINT=$(VENV)/constraints.txt \
-		$(BIN)/pip install --quiet --disable-pip-version-check -r requirements.lock
+	@sh tools/locked.sh $(BIN)/python '' install
 	@$(BIN)/pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation -e .
 	@# libp2p brings old type stubs that hide trio's own types from pyright.
 	@rm -rf $(VENV)/lib/python*/site-packages/trio-stubs
@@ -122,6 +119,11 @@ upgrade: ## update the lock files to the newest versions that pyproject.toml all
 	$$compile --all-extras --custom-compile-command 'make upgrade' --output-file requirements.lock pyproject.toml && \
 	for set in frameworks sentry-2 sentry-newest opentelemetry; do $$compile --no-annotate --custom-compile-command 'make upgrade' \
 		--output-file $(REQUIREMENTS)/$$set.lock $(REQUIREMENTS)/$$set.txt || exit 1; done
+
+venv: ## install the node into a virtual environment, without root: DIR (~/aggregator)
+	@echo "installing into $(DIR) (about a minute)"
+	@sh tools/venv.sh '$(PYTHON)' '$(patsubst ~/%,$(HOME)/%,$(DIR))'
+	@echo "next: . $(DIR)/bin/activate"
 
 install: ## install the service on this machine: PREFIX (/usr/local), DESTDIR (docs/install.md)
 	@PYTHON='$(PYTHON)' PREFIX='$(PREFIX)' DESTDIR='$(DESTDIR)' sh tools/install.sh install

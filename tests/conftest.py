@@ -11,6 +11,8 @@ from collections.abc import Generator
 import pytest
 from hypothesis import HealthCheck, settings
 
+import node.cluster.slim_libp2p  # noqa: F401  # some tests import libp2p before the node does
+
 settings.register_profile(
     "any machine",
     deadline=None,

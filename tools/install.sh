@@ -1,7 +1,7 @@
 #!/bin/sh
 # Put the node onto a machine, or take it off again. Every path below is what the machine will see; DESTDIR, for who
 # makes a package, is only where the files are put now.
-# Usage: install.sh install|files|uninstall     environment: PYTHON, PREFIX (/usr/local), DESTDIR
+# Usage: install.sh install|files|uninstall     environment: PYTHON, PREFIX (/usr/local), DESTDIR, WHEELS
 #   install    the program in a virtual environment of its own, and the files
 #   files      only the units, the sample configuration, docs, alerts
 #   uninstall  all of that; state and configuration stay
@@ -34,18 +34,11 @@ fill() { # the units name real paths; as they are, they are for a package
 }
 
 program() {
-    sh tools/check_headers.sh "$python"
     echo "building $dest$home (about a minute)"
     mkdir -p "$dest$prefix/lib" "$dest$bin"
     new=$dest$home.new
     rm -rf "$new"
-    "$python" -m venv "$new"
-    # A copy, since building leaves its leavings beside what it builds.
-    cp -R aggregator node pyproject.toml README.md "$work"
-    # The versions of the lock file without their hashes, because pip refuses a folder when it checks hashes.
-    grep == requirements.lock | tr -d '\\' >"$work/constraints.txt"
-    PIP_CONSTRAINT=$work/constraints.txt PIP_BUILD_CONSTRAINT=$work/constraints.txt \
-        "$new/bin/python" -m pip install --quiet --disable-pip-version-check --no-compile "$work[node]"
+    sh tools/venv.sh "$python" "$new" --no-compile
     settle "$new"
     replace_program "$new"
     ln -sf ../lib/error-aggregator/bin/aggregator "$dest$bin/aggregator"
@@ -72,7 +65,7 @@ settle() { # scripts and compiled files know where they will be, not where they 
     *' '*) ;;
     *) find "$1/bin" -type f -exec grep -qI "^'''exec' " {} \; -exec sed -i -s "1,3c#!$home/bin/python" {} + ;;
     esac
-    rm -f "$1"/lib/python*/site-packages/error_aggregator-*.dist-info/direct_url.json
+    rm -f "$1"/lib/python*/site-packages/*.dist-info/direct_url.json
     "$1/bin/python" -m compileall -q -f -j 0 -s "$1" -p "$home" "$1/lib" || true # a file of a library may be for another Python
 }
 

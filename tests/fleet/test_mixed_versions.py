@@ -36,6 +36,8 @@ def test_old_and_new_nodes_share_a_fleet(tmp_path, shop):
     source.mkdir()
     archive = subprocess.check_output(["git", "archive", "1705ea18", "aggregator", "node"], cwd=ROOT)
     subprocess.run(["tar", "x"], cwd=source, input=archive, check=True)
+    # That release imports all of libp2p, and this environment lacks the unused dependencies.
+    (source / "node/__init__.py").write_text((ROOT / "node/cluster/slim_libp2p.py").read_text())
     token = shop.hub.steer("/tokens", {"login": "old", "repository": shop.name, "permission": "push"})[
         "token"
     ]

@@ -1,5 +1,6 @@
 """Peer to peer, behind a few methods. Nothing outside this folder imports libp2p."""
 
+import node.cluster.slim_libp2p  # noqa: F401  # pyright: ignore[reportUnusedImport]  # before libp2p
 from node.cluster import NetworkError
 from node.cluster.network.links import PeerLink
 from node.cluster.network.network import Network

@@ -12,10 +12,8 @@ import time
 from collections import deque
 from contextlib import nullcontext, suppress
 from ipaddress import ip_address
-from types import SimpleNamespace
 from typing import Any, cast
 
-import libp2p.crypto.rsa as rsa
 import libp2p.io.utils as read_utils
 import libp2p.network.health.monitor as monitor
 import libp2p.protocol_muxer.multiselect_communicator as multiselect
@@ -24,7 +22,6 @@ import libp2p.pubsub.pubsub as pubsub
 import trio
 from libp2p.abc import IMuxedConn, INetConn, INetStream, IRawConnection
 from libp2p.connection_types import ConnectionType
-from libp2p.crypto.exceptions import MissingDeserializerError
 from libp2p.custom_types import THandler
 from libp2p.exceptions import ParseError
 from libp2p.host.basic_host import BasicHost
@@ -184,11 +181,6 @@ async def _answer_pings_and_forget(service: PingService, stream: INetStream) -> 
             streams.pop(peer_id, None)
 
 
-def _refuse_rsa(_key: bytes) -> None:
-    """The library also takes a private key for a public one, and tests its primes for seconds. Nodes use Ed25519."""
-    raise MissingDeserializerError("RSA keys are not accepted")
-
-
 _REPLACED: list[tuple[Any, str, Any]] = [
     (pubsub, "maybe_consume_signed_record", _accept_record),
     (gossipsub, "maybe_consume_signed_record", _accept_record),
@@ -211,7 +203,6 @@ _REPLACED: list[tuple[Any, str, Any]] = [
     (AutoConnector, "record_disconnect", _record_no_peer),
     (TagStore, "record_connection", _record_no_peer),
     (PingService, "handle_ping", _answer_pings_and_forget),
-    (rsa, "RSA", SimpleNamespace(import_key=_refuse_rsa)),
 ]
 for _where, _name, _ours in _REPLACED:  # at import, because visits to a node have no stack
     setattr(_where, _name, _ours)

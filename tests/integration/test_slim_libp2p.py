@@ -1,0 +1,57 @@
+"""Nodes work without the packages that our installations leave out."""
+
+import subprocess
+import sys
+from importlib.metadata import packages_distributions
+
+import pytest
+from libp2p.crypto.pb import crypto_pb2
+from libp2p.crypto.serialization import deserialize_public_key
+
+from tests.fleet.harness import ROOT
+from tools.requirements import name_of, select
+
+# Two hosts meet by a name that only /etc/hosts knows.
+MEET = """
+import sys
+sys.modules.update(dict.fromkeys(sys.argv[1:]))
+import trio
+import node.app, node.cluster.service, node.cli.join, node.web.app, apprise, github
+from node.cluster.network import NetworkSettings, ask_address, host, settings
+
+async def meet():
+    keys, psk = settings.key_pair(b"a" * 32), "ab" * 32
+    alice = host.build_host(NetworkSettings(psk=psk), keys)
+    async with host.running(alice):
+        await host.swarm_of(alice).listen(host.Multiaddr("/ip4/127.0.0.1/tcp/0"))
+        port = alice.get_transport_addrs()[0].value_for_protocol("tcp")
+        await ask_address(f"/dns/localhost/tcp/{port}/p2p/{alice.get_id()}", psk, b"b" * 32, 120)
+
+trio.run(meet)
+"""
+
+
+def test_no_installation_has_a_package_that_needs_a_compiler():
+    names = set(map(name_of, select([])))
+    assert names >= {"libp2p", "noiseprotocol", "pytest", "ruamel-yaml"}
+    assert not names & {"fastecdsa", "coincurve", "aioquic", "pylsqpack", "miniupnpc"}
+
+
+def test_nodes_connect_with_only_the_packages_of_an_installation():
+    installed = {"error-aggregator", *map(name_of, select(["node"]))}
+    absent = [
+        module
+        for module, packages in packages_distributions().items()
+        if installed.isdisjoint(map(name_of, packages)) and module not in sys.stdlib_module_names
+    ]
+    assert {"pytest", "zeroconf"} <= set(absent)
+    done = subprocess.run(
+        [sys.executable, "-c", MEET, *absent], cwd=ROOT, capture_output=True, text=True
+    )
+    assert done.returncode == 0, done.stderr
+
+
+def test_key_of_an_unused_type_is_refused():
+    key = crypto_pb2.PublicKey(key_type=crypto_pb2.Secp256k1, data=b"\2" * 33)
+    with pytest.raises(NotImplementedError, match="secp256k1 keys are not accepted"):
+        deserialize_public_key(key.SerializeToString())

@@ -1,0 +1,14 @@
+#!/bin/sh
+# Create or update a virtual environment with the node.
+# Usage: venv.sh PYTHON FOLDER [PIP OPTION...]     environment: WHEELS, a folder from `make package`, replaces the registry
+set -eu
+tools=$(dirname "$0") python=$1 venv=$2
+shift 2
+sh "$tools/check_python.sh" "$python"
+"$python" -m venv "$venv"
+if [ -z "${WHEELS:-}" ]; then
+    WHEELS=$(mktemp -d)
+    trap 'rm -rf "$WHEELS"' EXIT
+    sh "$tools/wheels.sh" "$venv/bin/python" "$WHEELS"
+fi
+"$venv/bin/python" -m pip install --quiet --disable-pip-version-check --no-index --no-deps --force-reinstall "$@" "$WHEELS"/*.whl

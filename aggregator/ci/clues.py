@@ -15,6 +15,7 @@ from aggregator.ci.forms import Form
 from aggregator.output import reason
 from aggregator.output.noise import is_noise, names_no_cause
 from aggregator.output.prefixes import remove_prefix
+from aggregator.redact import hide_multiline
 
 BATCH = 1_000  # lines that are read at once
 AROUND = 40  # lines that are kept on each side of a clue
@@ -167,10 +168,11 @@ class Clues:
 
     def _weigh_end(self) -> Iterator[tuple[float, Clue]]:
         """The last lines, for programs whose forms we do not know."""
+        public = hide_multiline([line.text for line in self.lines[-4 * AROUND :]])
         for distance, line in enumerate(self.lines[: -2 * AROUND : -1]):
             text = line.bare
             weight = reason.weigh(text).weight
-            if not any(map(str.isalpha, text)):
+            if line.text != public[-1 - distance] or not any(map(str.isalpha, text)):
                 continue
             if weight == reason.ERROR and not _is_vague(text) and not _HARMLESS.search(text.lower()):
                 score = forms.ERROR - 6

@@ -15,7 +15,7 @@ class JobFacts(msgspec.Struct, frozen=True, kw_only=True):
     category: str = ""
     branch: str = ""
     kind: str = "failure"  # or timeout, invalid, no-log
-    key_lines: tuple[str, ...] = ()
+    key_lines: tuple[str, ...] = msgspec.field(default=(), name="clues")  # redaction hides a "key"
     seconds: float = 0
     earlier_seconds: tuple[float, ...] = ()  # how long the job took in recent green runs
     fix: bool = True  # False: a pattern of the operator forbids a pull request

@@ -39,7 +39,7 @@ class FailedJob(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     kind: Literal["failure", "timeout", "invalid", "no-log"] = "failure"
     category: str = ""
     advice: str = ""
-    key_lines: tuple[str, ...] = ()
+    key_lines: tuple[str, ...] = msgspec.field(default=(), name="clues")  # redaction hides a "key"
     tests: tuple[str, ...] = ()
     branch: str = ""
     commit: str = ""

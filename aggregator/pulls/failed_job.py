@@ -9,7 +9,7 @@ from aggregator.pulls.classify import Cause
 from aggregator.pulls.restraint import why_manual
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, parse_traceback
 
-_WORKSPACE = re.compile(r"^(?:(?:file://)?/.*?/_{0,2}w(?:ork)?/([^/]+)/\1/|\./)")
+_WORKSPACE = re.compile(r"^(?:(?:file://)?(?:[/~].*?)?/_{0,2}w(?:ork)?/([^/]+)/\1/|\./)")
 _PLACE = re.compile(
     r'File "([^"]+)", line (\d+)|(?<!\S)(\S*(?:Dockerfile[\w.-]*|\.[a-z]{1,5}))(?::\[?|\()(\d+)'
 )

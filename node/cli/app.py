@@ -232,6 +232,12 @@ def add_pulls(verbs: Verbs) -> None:
 def add_ci(verbs: Verbs) -> None:
     verbs.title("Watch GitHub Actions")
     verbs = Verbs(verbs.add("ci", "ci.health", "show the health of each workflow"), required=False)
+    verb = verbs.add("analyze", "ci_analyze.analyze", "find out why a job failed; needs no node")
+    verb.text("file", "the log of a job, or - for standard input", metavar="FILE", nargs="?", type=str)
+    add_run(verb, required=False)
+    verb.text(
+        "--patterns", "your own patterns (default: ci.patterns)", metavar="FILE", type=Path, default=None
+    )
     verb = verbs.add("report", "ci_run.report", "file or close the issues of one run; needs no node")
     add_run(verb, required=True)
     verb = verbs.add("template", "ci_template.template", "print a workflow that runs `ci report`")
@@ -372,6 +378,11 @@ def add_operation(verbs: Verbs) -> None:
     verb = verbs.add("unset", "settings.unset_setting", "remove one setting from the file")
     verb.text("key", "such as bundle.threshold, or bundle.services.web", metavar="KEY")
     verb.flag("--fleet", "remove the fleet's value instead")
+    verb = verbs.add("import", "config_import.import_settings", "take over the settings of another tool")
+    text = "its JSON, YAML or .env files (default: the usual ones, and --env)"
+    verb.text("files", text, metavar="FILE", nargs="*", type=Path, default=[])
+    verb.flag("--env", "read its environment variables")
+    verb.flag("--write", "write the settings; without this they are only shown")
     verbs.add(
         "check", "settings.check_settings", "check the configuration file and environment variables"
     )

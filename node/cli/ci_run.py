@@ -25,6 +25,7 @@ from aggregator.steps import finish
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage
 from node.clock import SystemClock
 from node.config.live import LiveSettings, issue_address, scope_of, settings_of
+from node.config.patterns import find_patterns_file, load_patterns
 from node.github.access import GitHub, GitHubAccess
 from node.jobs.perform import draw_nonce, drive
 
@@ -58,6 +59,7 @@ class Reported(msgspec.Struct, frozen=True):
 
 def report(cli: Cli, run_id: int, repository: str = "") -> Answer:
     config = cli.loaded.config
+    patterns = load_patterns(find_patterns_file(cli.loaded))
 
     async def work(github: GitHub, run: Run) -> Answer:
         if why := scope_of(config).why_not(run):
@@ -71,7 +73,7 @@ def report(cli: Cli, run_id: int, repository: str = "") -> Answer:
         job = Report(
             replace(run, name=names.get(run.path, run.name)),
             settings,
-            lambda since: Analyzer(since=since),
+            partial(Analyzer, patterns),
         )
         outcomes = await file_patiently(github, job, TAKEOVER_AGES * settings.takeover_age)
         issues = [

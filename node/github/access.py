@@ -61,7 +61,7 @@ from node.clock import Clock
 from node.config import Config, ConfigError
 from node.config.live import LiveSettings
 from node.github import actions, claims, comments, issues, pulls, source
-from node.github.client import GitHubClient, GitHubStatistics, send
+from node.github.client import GitHubClient, GitHubStatistics, get, send
 from node.github.errors import Elsewhere
 from node.github.repository import FACTS_AGE, RepositoryFacts, Session, read_rights
 from node.github.token import App, GitHubToken, TokenError, find_token
@@ -71,7 +71,16 @@ log = structlog.get_logger("github")
 T = TypeVar("T")
 
 # An address below the repository that needs the permission to write.
-PLACES = {"Issues: write": "issues", "Contents: write": "git/refs", "Pull requests: write": "pulls"}
+# GitHub checks this permission only for a valid request. No commit refers to the tree, so nobody sees it.
+PROBE = {"path": ".github/workflows/probe.yml", "mode": "100644", "type": "blob", "content": "\n"}
+BODIES = {"Workflows: write": {"tree": [PROBE]}}
+PLACES = {
+    "Actions: read": "actions/workflows",
+    "Workflows: write": "git/trees",
+    "Issues: write": "issues",
+    "Contents: write": "git/refs",
+    "Pull requests: write": "pulls",
+}
 
 HANDLERS: dict[type[Call[Any]], Callable[[Session, Any], Awaitable[Any]]] = {
     ReadClaim: claims.read_head,
@@ -146,7 +155,12 @@ class GitHub(Session):
         repository = await self.readable(name)
         url = f"{repository.url}/{PLACES[permission]}"
         try:
-            await self.client.write("probe", lambda g: send(g, "POST", url, {}))
+            if permission.endswith("read"):
+                await self.client.read(lambda g: get(g, url))
+            else:
+                await self.client.write(
+                    "probe", lambda g: send(g, "POST", url, BODIES.get(permission, {}))
+                )
         except Rejected as refused:
             if refused.reason is Reason.REPOSITORY_MISSING:
                 return Reason.FORBIDDEN

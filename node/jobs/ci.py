@@ -23,7 +23,9 @@ from aggregator.records.sample import redact_in_steps
 from aggregator.state.ci import Summary
 from aggregator.text import rfc3339
 from node.clock import run_in_slices
+from node.config import ConfigError
 from node.config.live import run_address, scope_of, watched_by
+from node.config.patterns import find_patterns_file, load_patterns
 from node.context import Context
 from node.jobs.issues import IssueService
 from node.store import StoreError
@@ -102,7 +104,11 @@ class CiService:
             await self._commit(watch, is_new)
 
     def _new_analyzer(self, since: str) -> Analyzer:
-        return Analyzer(since=since)
+        try:
+            return Analyzer(load_patterns(find_patterns_file(self._context.settings.loaded)), since)
+        except ConfigError as error:
+            log.warning("cannot use ci.patterns", reason=str(error))
+            return Analyzer(since=since)
 
     async def _poll(self, watch: Watch) -> None:
         github = self._issues.github.github

@@ -6,7 +6,6 @@ PLACES = ("--config", "--socket")  # these options may precede the command, and 
 COMPLETION = "`aggregator --help` lists the commands"
 RETIRED = {
     "demo": "run `make demo` in a clone of the repository",
-    "config import": "use `aggregator config set`; docs/coming-from.md lists the settings",
     "rotate-key --grace": "the old key works for one more hour; a machine that misses it needs `aggregator invite`",
     "rotate-key --fleet": "to replace fleet.key, start a new fleet with `aggregator init` in an empty node.directory",
     "--install-completion": COMPLETION,

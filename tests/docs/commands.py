@@ -13,6 +13,8 @@ _BLOCK = re.compile(r"^```(\w+)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 ELSEWHERE = {
     "aggregator ci template": "tests/integration/test_ci_template.py",
     "aggregator ci report": "tests/fleet/test_ci_report.py",
+    "aggregator ci analyze": "needs a log; tests/integration/test_config_import.py",
+    "aggregator config import": "needs another tool; tests/integration/test_config_import.py",
     "make ": "is what runs this test, or takes minutes; tests/demo/test_demo.py has the demo",
     "python3 -m venv": "takes seconds; `make setup` does the same",
     "pip install": "needs a package index; `make setup` installs the same from here",

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 import structlog
 
+from node.cli.ci_analyze import analyze
 from node.cli.ci_run import report
 from node.cli.command import Cli, Problem
 from tests.fleet.filing_node import BY_HAND
@@ -40,6 +41,14 @@ def ci(shop):
     before = structlog.get_config()
     yield Runner(shop)
     structlog.configure(**before)
+
+
+def test_run_is_analyzed_without_a_node(ci):
+    cli = Cli(Path(os.devnull), environment=ci.variables)
+    found = analyze(cli, run_id=ci.red()["id"]).value
+    assert (found["category"], len(found["jobs"])) == ("test_failure", 1)
+    with pytest.raises(Problem, match="no failed job"):
+        analyze(cli, run_id=ci.green()["id"])
 
 
 def test_reports_file_update_close_and_reopen_one_issue(ci, shop):

@@ -159,6 +159,17 @@ async def test_with_every_permission_there_is_no_problem_and_nothing_is_written(
         assert await world.issues() == before
 
 
+async def test_permissions_for_ci_are_named(tmp_path: Path) -> None:
+    config = f'{FILING}\n[ci]\nenabled = true\n[pulls]\nrepositories = ["{SHOP}"]\n'
+    async with github_world() as world:
+        for level, missing in (("none", ["Actions", "Workflows"]), ("write", [])):
+            client = world.github(await permissions(actions=level, workflows=level)(world))
+            found = await examine(make_case(tmp_path, config, token=TOKEN, github=client))
+            assert [
+                each.found.partition(":")[0] for each in problems(about(found, "permission"))
+            ] == missing
+
+
 async def test_a_missing_token_is_a_problem_only_if_issues_are_on(tmp_path: Path) -> None:
     found = await only_problem(make_case(tmp_path, FILING), "token")
     assert "gh auth login" in found.mend

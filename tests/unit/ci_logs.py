@@ -1,10 +1,9 @@
 """Logs as GitHub's runner writes them, and the records of failed jobs."""
 
-import msgspec
-
 from aggregator.ci.analyze import Analyzer
-from aggregator.ci.facts import JobFacts
-from aggregator.records.record import ErrorRecord
+from aggregator.ci.record import FailedJob, JobFailure, make_records
+from aggregator.records.sample import redact_in_steps
+from aggregator.steps import finish
 
 WORKFLOW = ".github/workflows/ci.yml"
 
@@ -25,7 +24,7 @@ def analyze(log, **options):
 
 def failed_job(command, output, job="test", **more):
     found = analyze(step(command, output))
-    facts = JobFacts(
+    facts = FailedJob(
         workflow=WORKFLOW,
         job=job,
         step=found.step,
@@ -35,7 +34,5 @@ def failed_job(command, output, job="test", **more):
         style_report=found.style_report,
         **more,
     )
-    context = {"ci": msgspec.to_builtins(facts)}
-    return ErrorRecord(
-        type="CI failed", message=facts.message, logs=found.excerpt.split("\n"), context=context
-    )
+    (record,) = make_records([JobFailure(1, facts, facts.key_lines[0], found.excerpt)], {})
+    return finish(redact_in_steps(record, {}))

@@ -4,7 +4,7 @@ from aggregator.github import Failure
 from aggregator.reason import Reason
 from node.api.schemas import Finding
 from node.config.fleet import FLEET
-from node.config.live import policy_of
+from node.config.live import policy_of, watched_by
 from node.github.access import GitHub
 from node.github.errors import LIMIT_WAIT
 from node.github.repository import RepositoryFacts
@@ -20,6 +20,8 @@ PERMISSIONS = {
     "Contents: write": "to reserve issues with git refs",
 }
 FOR_PULLS = {"Pull requests: write": "to propose fixes"}
+FOR_CI = {"Actions: read": "to read failed runs and their logs"}
+FOR_CI_FIXES = {"Workflows: write": "to repair workflow files (for a classic token: the scope workflow)"}
 NAMED = 20  # services that are named at most
 
 
@@ -99,6 +101,8 @@ async def check_permissions(
     found: list[Finding] = []
     allowed = {each.lower() for each in case.config.pulls.repositories}
     needed = PERMISSIONS | (FOR_PULLS if name.lower() in allowed else {})
+    if name.lower() in watched_by(case.config):
+        needed |= FOR_CI | (FOR_CI_FIXES if name.lower() in allowed else {})
     for permission, purpose in needed.items():
         try:
             reason = await github.lacks(name, permission)

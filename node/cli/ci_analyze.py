@@ -1,0 +1,87 @@
+"""`aggregator ci analyze`: why a job failed. It needs no node."""
+
+import sys
+import textwrap
+from contextlib import nullcontext
+from functools import partial
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from aggregator.ci.analyze import CHUNK, Analysis, Analyzer
+from aggregator.redact import redact_lines, redact_text
+from aggregator.text import escape_controls
+from node.cli.command import Answer, Cli, Problem, Usage
+from node.config.patterns import find_patterns_file, load_patterns
+
+TESTS = 10  # that people see
+ARCHIVES = (b"PK\x03\x04", b"\x1f\x8b")
+
+
+def analyze(
+    cli: Cli, file: str = "", run_id: int = 0, repository: str = "", patterns: Path | None = None
+) -> Answer:
+    if bool(file) == bool(run_id):
+        raise Usage("name either a log file (- for standard input), or a run with --run ID")
+    own = load_patterns(patterns or find_patterns_file(cli.loaded))
+    if file:
+        found = redact(read_log(file, Analyzer(own)))
+        return Answer(found.summary(), describe(found))
+    from node.cli.ci_run import analyze_run  # takes a moment
+
+    failed = analyze_run(cli, repository, run_id, partial(Analyzer, own))
+    if not failed:
+        raise Problem(f"run {run_id} has no failed job")
+    jobs = [(redact_text(name), redact(each)) for name, each in failed]
+    jobs.sort(key=lambda job: -job[1].confidence)
+    value = jobs[0][1].summary() | {"jobs": [{"job": name, **each.summary()} for name, each in jobs]}
+    return Answer(value, "\n\n".join(describe(each, name) for name, each in jobs))
+
+
+def read_log(file: str, analyzer: Analyzer) -> Analysis:
+    try:
+        with nullcontext(sys.stdin.buffer) if file == "-" else Path(file).open("rb") as stream:
+            data = stream.read(CHUNK)
+            if data.startswith(ARCHIVES):
+                raise Problem(f"{file} is an archive: unpack it, and name the log of the failed job")
+            while data:
+                analyzer.feed(data)
+                data = stream.read(CHUNK)
+    except OSError as error:
+        remedy = (
+            f"For a run, use --run {file}"
+            if file.isdecimal() or "/runs/" in file
+            else "Name the log of one job"
+        )
+        raise Problem(f"cannot read {file}: {error.strerror}. {remedy}") from None
+    return analyzer.finish()
+
+
+def redact(found: Analysis) -> Analysis:
+    return replace(
+        found,
+        key_lines=tuple(replace(line, text=redact_text(line.text)) for line in found.key_lines),
+        excerpt="\n".join(redact_lines(found.excerpt.split("\n"))),
+        step=redact_text(found.step),
+        command="\n".join(redact_lines(found.command.split("\n"))),
+        tests=tuple(map(redact_text, found.tests)),
+    )
+
+
+def describe(found: Analysis, job: str = "") -> str:
+    more = len(found.tests) - TESTS
+    rows = {
+        "Job": [job],
+        "Step": [found.step],
+        "Category": [f"{found.category} (confidence {found.confidence:.0%})"],
+        "Tests": [*found.tests[:TESTS], f"and {more} more" if more > 0 else ""],
+        "Advice": textwrap.wrap(found.advice, 70),
+    }
+    lines = [
+        f"{'' if at else name:<10}{text}" for name in rows for at, text in enumerate(rows[name]) if text
+    ]
+    if found.key_lines:
+        lines += ["", "Key lines, the best first:"]
+        lines += [f"{each.number:>7} | {each.text}" for each in found.key_lines]
+        lines += ["", "Excerpt:", *(f"  | {line}".rstrip() for line in found.excerpt.split("\n"))]
+    return "\n".join(escape_controls(line.expandtabs()) for line in lines)

@@ -105,7 +105,7 @@ class WorkflowFile:
         node, expected, steps = self._walk(("jobs", job, "steps"))
         steps.insert(index, step)
         mark, old = node.value[index].start_mark, self._text.split("\n")
-        dash = old[mark.line][: mark.column]
+        dash = old[int(mark.line)][: int(mark.column)]
         lines = [f"{' ' * len(dash) if at else dash}{key}: {step[key]}" for at, key in enumerate(step)]
         line = self._above_comments(mark.line)
         return self._insert(line, lines if old[line - 1].strip() else [*lines, ""], expected)

@@ -15,7 +15,7 @@ import trio
 from starlette.applications import Starlette
 
 from aggregator.issues.due import Knowledge
-from aggregator.pulls.fixers import find_fix
+from aggregator.pulls.fixers import search_fix
 from node import sandbox
 from node.api import filers, remote_runs
 from node.api.commands import Commands
@@ -118,7 +118,7 @@ async def run(
         issues = IssueService(context, known, state, others, github, issue_key)
         ingest = IngestService(config, paths, store, counts, clock, issues.url_of)
         notifier = Notifier(context, known, window, cluster)
-        workshop = Workshop(sandbox.read_checkout, find_fix, sandbox.check, sandbox.SandboxError)
+        workshop = Workshop(sandbox.read_checkout, search_fix, sandbox.check, sandbox.SandboxError)
         pulls = PullService(context, known, issues, paths.directory, workshop, notifier.on_pull)
         ci = CiService(context, state, issues, ingest, notifier.on_event)
         loop = LoopDelay()

@@ -116,6 +116,9 @@ class PushCommit(Call[str], frozen=True):
     changes: tuple[Change, ...]
     message: str
     at: int  # Unix seconds: date of the commit
+    originals: tuple[
+        tuple[str, str], ...
+    ] = ()  # as in `Checked`; raises `Rejected` if `base` has other files
 
 
 class CreatePull(Call[Pull], frozen=True):

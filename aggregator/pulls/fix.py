@@ -1,6 +1,7 @@
 """A fix, as the fixers describe it and the sandbox checks it."""
 
 import ast
+import hashlib
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import accumulate, takewhile
@@ -24,12 +25,29 @@ def show(command: Command) -> str:
             return join(command)
 
 
+class NoFix(Exception):
+    """A fixer knows this kind of error, but cannot repair it here. The text says why."""
+
+
+NOT_TEXT = (
+    "\0"  # stands for a list of dependencies that is not UTF-8, which must not pass for an empty one
+)
+COMMITS = 20  # of the history of one file that are read
+
+
+class OldFile(NamedTuple):
+    commit: str
+    path: str
+    text: str
+
+
 class Checkout(NamedTuple):
     """The repository at one commit."""
 
-    files: Mapping[str, str]  # by path; empty for a file that is not UTF-8, or is larger than 1 MiB
+    files: Mapping[str, str]  # by path; empty for a file that is not UTF-8, and for large files and data
     executable: frozenset[str] = frozenset()  # paths
     optional_jobs: tuple[str, ...] = ()  # of its workflows, as the operator lists them
+    history: tuple[OldFile, ...] = ()  # of the lists of dependencies, the newest first
 
     def change(self, path: str, text: str) -> "Change":
         """New text for a file, which keeps its mode."""
@@ -42,6 +60,28 @@ class Change(msgspec.Struct, frozen=True):
     path: str
     content: bytes
     executable: bool = False
+
+
+class Load(msgspec.Struct, frozen=True):
+    """After the check has passed, `command` loads the file that crashed, without network."""
+
+    path: str
+    package: str  # as the code imports it
+    command: Command
+    setup: tuple[Command, ...] = ()  # with network
+
+
+class Resolver(NamedTuple):
+    """Finds versions of a package in the sandbox. The first one with which the code works is proposed."""
+
+    command: Command  # its last line is `versions:` and the candidates, the best first: `v2.1 v1.9`
+    remake: Callable[
+        [str, bool], "Fix"
+    ]  # for a version, and whether newer ones have failed; raises `NoFix`
+    first: bool = False  # the fix is only a preview, so the resolver runs before any check
+    trusted: bool = (
+        False  # the project has used the fix's version, so only a certain failure replaces it
+    )
 
 
 class Fix(msgspec.Struct, frozen=True, kw_only=True):
@@ -64,6 +104,12 @@ class Fix(msgspec.Struct, frozen=True, kw_only=True):
     network: bool = False  # whether `edit` or `check` need the package index
     # an expression that finds the paths of tests; the check that must fail gets them, too
     tests: str = ""
+    origin: str = ""  # a sentence on where the version of a package comes from
+    load: Load | None = None
+    resolver: Resolver | None = None
+    pythons: tuple[
+        str, ...
+    ] = ()  # versions that suit the project; commands find one of them in `$PYTHON`
 
 
 class Checked(msgspec.Struct, frozen=True):
@@ -75,9 +121,21 @@ class Checked(msgspec.Struct, frozen=True):
     output: str  # the last lines of the check with the change, redacted
     output_before: str = ""  # the same without the change
     explanation: str = ""  # the text that `edit` wrote to `$TMPDIR/explanation`, redacted
+    load_failure: str = ""  # the output of `Fix.load` if it failed, redacted
+    lacks_python: bool = False  # the check ran with none of `Fix.pythons`
+    notes: tuple[
+        str, ...
+    ] = ()  # sentences for the description: the origin of a version, and what is proven
+    originals: dict[
+        str, str
+    ] = {}  # git's hash of each changed file before the change; empty for a new one
 
 
-Fixer = Callable[[ErrorRecord, Checkout], Fix | None]  # None: it is not certain
+def hash_blob(content: bytes) -> str:
+    return hashlib.sha1(b"blob %d\0%b" % (len(content), content), usedforsecurity=False).hexdigest()
+
+
+Fixer = Callable[[ErrorRecord, Checkout], Fix | None]  # None: not its kind of error; may raise `NoFix`
 
 
 # Commands for the sandbox. The pull request shows them, so they look like those that people type.
@@ -147,6 +205,29 @@ def _endings(path: str) -> Iterator[str]:
 
 def is_for_development(path: str) -> bool:
     return bool(_FOR_DEVELOPMENT.search(path))
+
+
+def is_about_packages(path: str) -> bool:
+    """Whether a file may list or lock dependencies, or configure their installation."""
+    name = path.rpartition("/")[2]
+    return (
+        name
+        in (
+            "package.json",
+            "setup.py",
+            "setup.cfg",
+            "Pipfile",
+            ".npmrc",
+            ".python-version",
+            ".gitignore",
+        )
+        or name.endswith((".toml", ".lock", ".lockb", "-lock.json", "-shrinkwrap.json"))
+        or name.startswith(("pnpm-", "environment.y"))
+        or (
+            name.endswith((".txt", ".in"))
+            and any(word in path for word in ("req", "constraints", "lock"))
+        )
+    )
 
 
 def folders_above(path: str) -> list[str]:

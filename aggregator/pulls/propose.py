@@ -59,6 +59,9 @@ from aggregator.text import (
 
 MANUAL = "needs-manual-fix"  # label
 NO_FIXER = "no fixer is certain of the cause"
+UNFIT = "the fixer cannot repair it: "  # begins the reason of a fixer that knows this kind of error
+CHECKING = "a fix is being checked in the sandbox"
+WHY_BYTES = 500  # of a reason in a record
 NO_SAMPLE = "no reachable machine has the details of the error"
 FIXER = re.compile(r"\nFixer: ([\w-]{1,40})$")  # the last line of our commit messages
 SKIP_CHECKS = re.compile(r"\[((?:skip|no)[ -](?:ci|actions)|(?:ci|actions)[ -]skip)\]", re.IGNORECASE)
@@ -133,12 +136,32 @@ def leave_to_people(
 ) -> Steps[None]:
     """Record that there is no fix. Most errors have none, so only a known cause is worth a comment."""
     none = PullRecord("none", at=int(task.now), why=why)
-    if why not in (NO_FIXER, NO_SAMPLE):
+    if why.startswith(UNFIT):
+        yield from postpone(task, none, before, settings)
+    elif why not in (NO_FIXER, NO_SAMPLE):
         yield from explain(task, replace(none, state="refused"), settings)
     elif before is None or before.why != why:
         if why == NO_FIXER:
             yield from ask(AddLabels(task.repository, task.number, (MANUAL,)))
         yield from save(task.group, task.repository, none)
+
+
+def postpone(
+    task: FilingTask, none: PullRecord, before: PullRecord | None, settings: FilingSettings
+) -> Steps[None]:
+    """Record an obstacle that may go away, and name it in the issue, once."""
+    none = replace(none, why=truncate(none.why, WHY_BYTES))
+    if before is not None and before.why == none.why:
+        return
+    if issue := (yield from read_open(task.repository, task.number)):
+        text = (
+            f"This error has no pull request, because {prose(redact_public(none.why))}.\n\nThe node looks again "
+            f"every day. To try now, run `aggregator pulls reset {task.group[:MUTE_CHARS]}`."
+        )
+        if MANUAL not in issue.labels:
+            yield from ask(AddLabels(task.repository, task.number, (MANUAL,)))
+        yield from comment_once(settings, issue, f"pull-none-{task.number}", text, set())
+    yield from save(task.group, task.repository, none)
 
 
 def hold_back(proposal: Proposal, shared: SharedState, protected: Iterable[str]) -> PullRecord | None:
@@ -257,6 +280,7 @@ def commit_of(proposal: Proposal, previous: str = "") -> PushCommit:
         message=f"{title(proposal)}\n\n{_keep_checks(reason)}\n\nFixer: {proposal.fix.fixer}\n",
         # all nodes know this moment, so all of them would make the same commit
         at=int(task.bundle.since),
+        originals=tuple(proposal.checked.originals.items()),
     )
 
 
@@ -320,6 +344,7 @@ def body(proposal: Proposal) -> str:
     parts = [
         f"{'Fixes' if fix.closes else 'Related to'} #{proposal.task.number}",
         f"{prose(redact_public(fix.reason))} This changes {where}, and nothing else.",
+        *(prose(redact_public(note)) for note in checked.notes),
         explanation and f"The tool that wrote this change explains it:\n\n> {prose(explanation)}",
         *(_describe_check(fix, checked) if fix.check else ()),
         proposal.diff

@@ -214,6 +214,14 @@ def add_pulls(verbs: Verbs) -> None:
     verbs.add_query("list", "pulls.pulls", "list the pull requests, and show why some errors have none")
     verb = verbs.add("show", "pulls.show", "show one pull request")
     verb.text("name", "the name of the error, or the number of the pull request", metavar="NAME")
+    verb = verbs.add(
+        "try", "try_fix.try_fix", "show the fix of an error, or why it has none; write nothing"
+    )
+    verb.text(
+        "name", f"{ERROR} (default: read one record from standard input)", metavar="ERROR", nargs="?"
+    )
+    verb.text("--checkout", "use the repository in this folder; needs no node", metavar="DIR")
+    verb.flag("--no-check", "skip the check in the sandbox")
     verbs.add("log", "pulls.log", "show what this machine has changed on GitHub, and who decided what")
     for name, text, about in (
         ("approve", "allow a fix that changes many files or protected files", "the name of the error"),

@@ -10,6 +10,7 @@ from itertools import zip_longest
 import msgspec
 
 from aggregator.pulls.classify import Model, classify, text_of
+from aggregator.pulls.propose import CHECKING
 from aggregator.pulls.rules import Category
 from aggregator.records.record import BadRecord, decode
 from aggregator.redact import redact_text
@@ -73,7 +74,7 @@ def listed(found: list[PullRow]) -> str:
     if not found:
         return "No pull requests. Only repositories in the setting pulls.repositories get them."
     made = [
-        (f"{row.repository}#{row.number}", row.state, ago(row.at), row.title)
+        (f"{row.repository}#{row.number}", state_text(row), ago(row.at), row.title)
         for row in found
         if row.number
     ]
@@ -91,12 +92,18 @@ def listed(found: list[PullRow]) -> str:
     return "\n\n".join(filter(None, tables))
 
 
+def state_text(row: PullRow) -> str:
+    return "draft, checks pending" if row.state == "draft" and not row.checks else row.state
+
+
 def wrap_reason(row: PullRow) -> Iterator[tuple[str, str]]:
     """A reason often ends with the command that helps, so the table must not cut it."""
     room = max(shutil.get_terminal_size().columns - NAME - len(GAP), NARROW)
     why = row.why or "its issue is assigned to Copilot"
+    if why == CHECKING:
+        why += f" ({row.fixer}, started {ago(row.at)})"
     lines = textwrap.wrap(why, room, break_on_hyphens=False) if sys.stdout.isatty() else [why]
-    return zip_longest([row.group[:NAME]], lines, fillvalue=" ")
+    return zip_longest([row.group[:NAME]], filter(None, [row.title, *lines]), fillvalue=" ")
 
 
 def show(cli: Cli, name: str) -> Answer:

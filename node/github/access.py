@@ -56,6 +56,7 @@ from aggregator.pulls.calls import (
     RemoveLabel,
     UnassignCopilot,
 )
+from aggregator.pulls.fix import OldFile
 from aggregator.reason import Reason
 from node.clock import Clock
 from node.config import Config, ConfigError
@@ -63,6 +64,7 @@ from node.config.live import LiveSettings
 from node.github import actions, claims, comments, issues, pulls, source
 from node.github.client import GitHubClient, GitHubStatistics, get, send
 from node.github.errors import Elsewhere
+from node.github.files import read_history
 from node.github.repository import FACTS_AGE, RepositoryFacts, Session, read_rights
 from node.github.token import App, GitHubToken, TokenError, find_token
 
@@ -129,6 +131,10 @@ class GitHub(Session):
     async def download_archive(self, repository: str, sha: str, path: Path) -> None:
         """Write the files of one commit to `path`. Raises NotSent and Rejected."""
         await pulls.download_archive(self, repository, sha, path)
+
+    async def read_history(self, repository: str, sha: str, path: str) -> tuple[OldFile, ...]:
+        """Earlier texts of a file, the newest first. Raises NotSent and Rejected."""
+        return await read_history(self, repository, sha, path)
 
     async def login(self) -> str:
         """The account of the token; for an app, its name with `[bot]`. Raises NotSent and Rejected."""

@@ -46,6 +46,7 @@ from aggregator.text import rfc3339
 from node.github.claims import AUTHOR, create_object
 from node.github.client import PER_PAGE, TIMEOUT, get, send
 from node.github.errors import about_issue, says
+from node.github.files import check_base, restore_archive
 from node.github.issues import NEWEST_FIRST, WireUser, change_part, read_page
 from node.github.repository import Session, read_rights
 
@@ -205,8 +206,9 @@ def _reports(suite: dict[str, Any]) -> bool:
 
 
 async def push_commit(session: Session, call: PushCommit) -> str:
-    """Three requests: tree, commit, branch. Only the last one changes anything, and GitHub does it atomically."""
+    """Base, tree, commit, branch. Only the last request changes anything, and GitHub does it atomically."""
     repository = await session.writable(call.repository)
+    base_tree = await check_base(session, call.repository, call.base, dict(call.originals))
     files = [
         {
             "path": change.path,
@@ -225,7 +227,7 @@ async def push_commit(session: Session, call: PushCommit) -> str:
     }
 
     def create(g: Github) -> str:
-        tree = create_object(g, repository, "trees", {"base_tree": call.base, "tree": files})
+        tree = create_object(g, repository, "trees", {"base_tree": base_tree, "tree": files})
         if call.previous and repository.get_git_commit(call.previous).tree.sha == tree:
             return call.previous
         return create_object(g, repository, "commits", {**commit, "tree": tree})
@@ -343,6 +345,7 @@ async def download_archive(session: Session, name: str, sha: str, path: Path) ->
     location = await session.client.read(ask)
     # The other calls to GitHub need not wait for it. If this is cancelled, the thread ends by itself.
     await trio.to_thread.run_sync(_download, location, path, abandon_on_cancel=True)
+    await restore_archive(session, name, sha, path)
 
 
 def _download(location: str, path: Path) -> None:

@@ -25,11 +25,14 @@ from aggregator.pulls.choose import OUTAGE, choose, count_room, due_groups, why_
 from aggregator.pulls.fix import Fix
 from aggregator.pulls.follow import OpenPull, follow, known_releases, try_again
 from aggregator.pulls.propose import (
+    CHECKING,
     MANUAL,
     NO_FIXER,
     NO_SAMPLE,
+    UNFIT,
     Proposal,
     leave_to_people,
+    postpone,
     save,
     settle,
 )
@@ -165,7 +168,13 @@ class PullService:
         if not failed and not due:
             return
         try:
-            files = await self._download(repository)
+            try:
+                files = await self._download(repository)
+            except (Rejected, self._workshop.trouble) as error:
+                if isinstance(error, Rejected) and error.stops:
+                    raise
+                await self._postpone_all(repository, due, str(error))
+                return
             for this in failed:
                 await self._try_again(this, files)
             for group in due:
@@ -264,7 +273,7 @@ class PullService:
             return False
         fix, why = await self._find_fix(task, files)
         has_copilot = repository.lower() in map(str.lower, self._config.copilot)
-        if not fix and not (has_copilot and why == NO_FIXER):
+        if not fix and not (has_copilot and why.startswith((NO_FIXER, UNFIT))):
             await self._drive(leave_to_people(task, why, self._record(place), settings))
             return False
         fixer = fix.fixer if fix else copilot.COPILOT
@@ -275,9 +284,9 @@ class PullService:
             steps = copilot.hand_over(task, settings, self._retries[place])
         else:
             try:
-                proposal = await self._check(task, fix, files)
+                proposal = await self._check_visibly(task, fix, files)
             except self._workshop.trouble as error:
-                await self._drive(save(group, repository, replace(none, why=brief(error))))
+                await self._drive(postpone(task, replace(none, why=str(error)), None, settings))
                 return False
             protected, retry = self._config.protected, self._retries[place]
             steps = settle(proposal, listed, self._shared, protected, settings, retry)
@@ -297,11 +306,33 @@ class PullService:
             await self._perform(RemoveLabel(repository, issue.number, MANUAL))
         return record.number > 0
 
+    async def _postpone_all(self, repository: str, groups: list[str], why: str) -> None:
+        """The files cannot be used, so these errors do not make the node download them again today."""
+        log.warning("cannot read the repository", repository=repository, reason=why)
+        for group in groups:
+            place = (repository, group)
+            self._tried[place] = self._clock.elapsed()
+            if (task := await self._task(*place)) and not await self._is_muted(group):
+                none = PullRecord("none", at=int(task.now), why=why)
+                await self._drive(
+                    postpone(task, none, self._record(place), self._issues.filing_settings)
+                )
+
+    async def _check_visibly(self, task: FilingTask, fix: Fix, files: Files) -> Proposal:
+        """As `_check`. Meanwhile, `pulls list` shows the check on all machines."""
+        before = self._record((task.repository, task.group))
+        if before is None or before.state == "none":
+            running = PullRecord("none", fixer=fix.fixer, at=int(task.now), why=CHECKING)
+            await self._drive(save(task.group, task.repository, running))
+        return await self._check(task, fix, files)
+
     async def _download(self, repository: str) -> Files:
         head = await self._drive(ask(ReadHead(repository)))
         self._archive.unlink(missing_ok=True)  # a killed node leaves it behind
         await self._github.download_archive(repository, head.sha, self._archive)
-        return await self._fixing(repository).read_files(head)
+        return await self._fixing(repository).read_files(
+            head, lambda path: self._github.read_history(repository, head.sha, path)
+        )
 
     def _fixing(self, repository: str) -> Fixing:
         environment = self._settings.environment

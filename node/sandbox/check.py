@@ -6,17 +6,30 @@ import re
 import tarfile
 import tempfile
 import zlib
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
 import msgspec
 import trio
+from msgspec.structs import replace
 
-from aggregator.pulls.fix import Change, Checked, Checkout, Command, Fix
+from aggregator.pulls.fix import (
+    NOT_TEXT,
+    Change,
+    Checked,
+    Checkout,
+    Command,
+    Fix,
+    NoFix,
+    hash_blob,
+    is_about_packages,
+)
+from aggregator.pulls.loading import Fit, describe_load, find_error, judge_fit
+from aggregator.pulls.locks import clean_lock
 from aggregator.redact import REDACTED, redact_lines, redact_value
 from aggregator.text import UNREADABLE, brief
-from node.sandbox.start import LIMITS, Limits, SandboxError, open_sandbox
+from node.sandbox.start import LIMITS, Limits, SandboxError, find_pythons, open_sandbox
 from node.sandbox.workflows import why_invalid
 
 MIB = 1024**2
@@ -25,6 +38,8 @@ MAX_ANSWER = 16 * MIB
 # The runner sends no more. A forged answer beyond these would block the node for many seconds.
 MAX_CHANGES, MAX_PATH, MAX_OUTPUT = 1000, 4096, 16 * 1024
 OUTPUT_CHARS = 8_000
+CANDIDATES = 4  # versions from a resolver that are checked
+VERSIONS = re.compile(r"^versions:((?: v\d[\w.]{0,40})+)$", re.MULTILINE)
 SHORTEST = 8  # characters of a secret; "false" is none
 
 
@@ -48,14 +63,76 @@ async def check(
     `environment`: variables for the programs in the sandbox. `extra`: commands that must pass with the change too.
     `network`: whether the operator allows it. Raises `SandboxError`. If cancelled, it ends everything in the sandbox.
     """
-    if fix.check or extra:
-        fix = msgspec.structs.replace(fix, check=fix.check or tuple(map(is_applied, fix.changes)))
-        checked = await run_checks(fix, archive, environment, extra, network, limits)
-    else:
-        checked = Checked(True, True, fix.changes, "")
+
+    async def run(fix: Fix) -> Checked:
+        return await run_checks(fix, archive, environment, extra, network, limits)
+
+    try:
+        if fix.check or extra:
+            fix = replace(fix, check=fix.check or tuple(map(is_applied, fix.changes)))
+            checked = conclude(*await choose_version(fix, run))
+        else:
+            checked = Checked(True, True, fix.changes, "")
+        if checked.passed_after:
+            checked = await trio.to_thread.run_sync(compare, checked, archive, environment)
+    except NoFix as refusal:
+        raise SandboxError(redact(str(refusal), environment)) from None
+    refuse_secrets(checked, environment)
     if problem := await trio.to_thread.run_sync(why_invalid, checked.changes):
         return msgspec.structs.replace(checked, passed_after=False, output=redact(problem, environment))
     return checked
+
+
+async def choose_version(fix: Fix, run: Callable[[Fix], Awaitable[Checked]]) -> tuple[Fix, Checked]:
+    """Check the fix, or its forms with other versions until one fits. Returns the best one."""
+    resolver, tried = fix.resolver, list[tuple[Fix, Checked]]()
+    if resolver is None:
+        return fix, await run(fix)
+
+    async def settles(candidate: Fix, enough: Fit = Fit.GOOD) -> bool:
+        checked = await run(candidate)
+        tried.append((candidate, checked))
+        return not checked.failed_before or judge_fit(fix.load, checked) >= enough
+
+    if not resolver.first and await settles(fix, Fit.DOUBTFUL if resolver.trusted else Fit.GOOD):
+        return tried[0]
+    answer = await run(replace(fix, changes=(), edit=(resolver.command,), check=()))
+    found = VERSIONS.search(answer.output)
+    for number, version in enumerate(found[1].split()[:CANDIDATES] if found else ()):
+        candidate = resolver.remake(version.removeprefix("v"), number > 0)
+        if all(candidate.changes != each.changes for each, _ in tried) and await settles(candidate):
+            break
+    return max(tried, key=lambda each: judge_fit(fix.load, each[1]), default=(fix, answer))
+
+
+def conclude(fix: Fix, checked: Checked) -> Checked:
+    """Add what the check proves. Raises `SandboxError` if it may have failed only for lack of a Python."""
+    notes = [fix.origin]
+    if checked.lacks_python and fix.pythons:
+        python = f"Python {fix.pythons[0]}"
+        if checked.failed_before and not checked.passed_after:
+            raise SandboxError(
+                f"this machine lacks {python}, which the project needs: install it with venv"
+            )
+        notes.append(f"The project uses {python}, but the check ran on a machine without it.")
+    if fix.load and checked.passed_after:
+        if judge_fit(fix.load, checked) is Fit.BROKEN:
+            output = f"{fix.load.path} does not load: {find_error(checked.load_failure)}"
+            return replace(checked, passed_after=False, output=output)
+        notes.append(describe_load(fix.load, checked))
+    return replace(checked, notes=tuple(filter(None, notes)))
+
+
+def compare(checked: Checked, archive: Path, environment: Mapping[str, str]) -> Checked:
+    """Note from which files the changes started, and clean the lock files. Raises `NoFix`."""
+    old = read_contents(archive, {each.path for each in checked.changes})
+    changes = list[Change]()
+    for change in checked.changes:
+        before, after = (each.decode("latin-1") for each in (old.get(change.path, b""), change.content))
+        cleaned = clean_lock(change.path, before, after, environment)
+        changes.append(replace(change, content=cleaned.encode("latin-1")))
+    originals = {each.path: hash_blob(old[each.path]) if each.path in old else "" for each in changes}
+    return replace(checked, changes=tuple(changes), originals=originals)
 
 
 def is_applied(change: Change) -> Command:
@@ -78,7 +155,8 @@ async def run_checks(
     if size > MAX_ARCHIVE:
         raise SandboxError(f"the repository archive is larger than {MAX_ARCHIVE // MIB} MiB")
     job = {
-        "fix": fix,
+        "fix": replace(fix, resolver=None),
+        "pythons": [f"{prefix}/bin" for prefix in find_pythons()],
         "extra": extra,
         "environment": environment,
         "memory": limits.memory,
@@ -134,7 +212,7 @@ def read_answer(line: bytes, only: Sequence[str] = ()) -> Checked:
 
 
 def is_too_large(checked: Checked) -> bool:
-    texts = (checked.output, checked.output_before, checked.explanation)
+    texts = (checked.output, checked.output_before, checked.explanation, checked.load_failure)
     return (
         len(checked.changes) > MAX_CHANGES
         or any(len(change.path) > MAX_PATH for change in checked.changes)
@@ -142,16 +220,23 @@ def is_too_large(checked: Checked) -> bool:
     )
 
 
-def private(checked: Checked, environment: Mapping[str, str]) -> Checked:
-    """`checked` with short texts without secrets. Raises `SandboxError` if a changed file contains one."""
+def refuse_secrets(checked: Checked, environment: Mapping[str, str]) -> None:
+    """Raises `SandboxError` if a changed file contains a secret."""
     for name, value in find_secrets(environment):
         for change in checked.changes:
             if value in change.path:
                 raise SandboxError(f"the fix writes the value of {name} into a file name")
             if value.encode() in change.content:
-                raise SandboxError(f"the fix writes the value of {name} into {change.path}")
-    return msgspec.structs.replace(
+                raise SandboxError(
+                    f"the fix writes the value of {name} into {redact(change.path, environment)}"
+                )
+
+
+def private(checked: Checked, environment: Mapping[str, str]) -> Checked:
+    """`checked` with short texts without secrets."""
+    return replace(
         checked,
+        load_failure=redact(checked.load_failure, environment),
         output=redact(checked.output, environment),
         output_before=redact(checked.output_before, environment),
         explanation=redact(checked.explanation, environment),
@@ -198,6 +283,13 @@ MAX_TEXT = MIB  # of one file; a larger one has no text
 MAX_TEXTS = 128 * MIB
 MAX_UNPACKED = 2048 * MIB
 MAX_ENTRIES = 100_000
+MAX_LOCK = 8 * MIB  # a lock file may be larger than other texts
+MAX_DATA = 16 * MIB  # of all texts that are neither code nor settings; further ones are left out
+CODE = re.compile(r"\.(?:py|[cm]?[jt]sx?|ya?ml|sh|ini)$|Dockerfile|\benv\b|[jt]sconfig|runtime\.txt")
+TOO_LARGE = (
+    f"the repository is too large: the limits are {MAX_ENTRIES:,} files, "
+    f"{MAX_UNPACKED // MIB:,} MiB, and {MAX_TEXTS // MIB} MiB of code"
+)
 
 
 def read_checkout(archive: Path) -> Checkout:
@@ -207,17 +299,14 @@ def read_checkout(archive: Path) -> Checkout:
     """
     files: dict[str, str] = {}
     executable: set[str] = set()
-    entries = unpacked = texts = 0
+    entries = unpacked = texts = data = 0
     try:
         with tarfile.open(archive, "r|gz") as tar:
             for member in tar:
                 entries += 1
                 unpacked += member.size
                 if entries > MAX_ENTRIES or unpacked > MAX_UNPACKED or texts > MAX_TEXTS:
-                    raise SandboxError(
-                        f"the repository is too large: the limits are {MAX_ENTRIES:,} files, "
-                        f"{MAX_UNPACKED // MIB:,} MiB, and {MAX_TEXTS // MIB} MiB of text"
-                    )
+                    raise SandboxError(TOO_LARGE)
                 # GitHub puts everything into one folder.
                 path = member.name.partition("/")[2]
                 if not member.isreg() or not is_safe(path):
@@ -225,13 +314,36 @@ def read_checkout(archive: Path) -> Checkout:
                 files[path] = ""
                 if member.mode & 0o100:
                     executable.add(path)
-                if member.size <= MAX_TEXT and (file := tar.extractfile(member)):
+                is_list = is_about_packages(path)
+                if member.size <= (MAX_LOCK if is_list else MAX_TEXT) and (
+                    file := tar.extractfile(member)
+                ):
+                    content = file.read()
+                    is_data = not (
+                        is_list or CODE.search(path) or content.startswith((b"#!", b"# This", b"#\n"))
+                    )
+                    if is_data and data > MAX_DATA:
+                        continue
                     with suppress(UnicodeDecodeError):  # a binary file has no text
-                        files[path] = file.read().decode()
+                        files[path] = content.decode()
+                    if is_list and content and not files[path]:
+                        files[path] = NOT_TEXT
+                    data += is_data * len(files[path])
                     texts += len(files[path])
     except (tarfile.TarError, zlib.error, EOFError, OSError) as error:
         raise SandboxError(f"cannot read the repository archive: {error}") from error
     return Checkout(files, frozenset(executable))
+
+
+def read_contents(archive: Path, paths: Collection[str]) -> dict[str, bytes]:
+    """The contents of those of `paths` that are files in the archive."""
+    found = dict[str, bytes]()
+    with tarfile.open(archive, "r|gz") as tar:
+        for member in tar:
+            path = member.name.partition("/")[2]
+            if path in paths and member.isreg() and (file := tar.extractfile(member)):
+                found[path] = file.read(MAX_ANSWER)
+    return found
 
 
 def is_safe(path: str) -> bool:

@@ -8,6 +8,9 @@ It uses only the standard library, because it runs with the Python of the system
 
 import base64
 import contextlib
+import ctypes
+import errno
+import fnmatch
 import hashlib
 import json
 import os
@@ -15,11 +18,13 @@ import re
 import resource
 import shutil
 import signal
+import struct
 import subprocess
 import sys
 import tarfile
 import tempfile
 import threading
+import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -39,6 +44,9 @@ UNIT_HAS_NETWORK = (
 CHANGED_FILES = 1000
 CHANGED_BYTES = 8 * 1024**2
 OUTPUT_BYTES = 16 * 1024
+LOAD_SECONDS = 60  # a program without a `main` function may run for ever when it is loaded
+# By processor: its number for seccomp, and the number of the system call `socket`.
+SOCKET_CALLS = {"x86_64": (0xC000003E, 41), "aarch64": (0xC00000B7, 198)}
 LOOK = 0.5  # seconds between two looks at the memory
 
 
@@ -57,7 +65,10 @@ def main() -> None:
         if os.readlink("/proc/self/ns/net") == job["forbidden_network"]:
             raise Refused(UNIT_HAS_NETWORK)
         limit(job["memory"], job["processes"])
-        answer: dict[str, Any] = {"checked": check(job, room, archive)}
+        python = find_python(job)
+        if job["fix"]["pythons"] and python:
+            job["environment"] |= {"PYTHON": python, "UV_PYTHON": python}
+        answer: dict[str, Any] = {"checked": {**check(job, room, archive), "lacks_python": not python}}
     except Refused as error:
         answer = {"error": str(error)}
     except Exception as error:
@@ -91,8 +102,44 @@ def limit(memory: int, processes: int) -> None:
     Path("/proc/self/oom_score_adj").write_text("1000")
 
 
+def search_path(job: dict[str, Any]) -> str:
+    return ":".join([f"{sys.base_prefix}/bin:/usr/local/bin:/usr/bin:/bin", *job["pythons"]])
+
+
+def find_python(job: dict[str, Any]) -> str | None:
+    """A Python that suits the project: this one if it does."""
+    own = f"{sys.version_info.major}.{sys.version_info.minor}"
+    wanted = sorted(job["fix"]["pythons"] or [own], key=lambda version: version != own)
+    found = (shutil.which(f"python{version}", path=search_path(job)) for version in wanted)
+    return next(filter(None, found), None)
+
+
+def forbid_sockets() -> None:
+    """Take the network from this process and its children. The systemd unit allows seccomp, but no new namespace."""
+    processor, socket = SOCKET_CALLS[os.uname().machine]
+    load, if_equal, if_at_least, answer = 0x20, 0x15, 0x35, 0x06
+    rules = [  # operation, rules to skip if true, and if false, value
+        (load, 0, 0, 4),
+        (if_equal, 0, 5, processor),
+        (load, 0, 0, 0),
+        (if_at_least, 3, 0, 0x40000000),  # the calls of x32
+        (if_equal, 2, 0, 425),  # io_uring_setup
+        (if_equal, 1, 0, socket),
+        (answer, 0, 0, 0x7FFF0000),  # allow
+        (answer, 0, 0, 0x00050000 | errno.ENETUNREACH),
+    ]
+    code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *rule) for rule in rules))
+    program = struct.pack("HP", len(rules), ctypes.addressof(code))
+    prctl, no_new_privileges, set_seccomp = ctypes.CDLL(None).prctl, 38, 22
+    zero, one, as_filter = map(ctypes.c_ulong, range(3))
+    if prctl(no_new_privileges, one, zero, zero, zero) or prctl(
+        set_seccomp, as_filter, program, zero, zero
+    ):
+        raise OSError("seccomp is not available")
+
+
 def check(job: dict[str, Any], room: str, archive: str) -> dict[str, Any]:
-    """Do what the docstring of `Fix` says."""
+    """Do what the docstring of `Fix` says. Without a check, the answer has the output of `edit`."""
     fix = job["fix"]
     with Copy(job, room, "edit", archive) as copy:
         original = copy.files()
@@ -101,7 +148,7 @@ def check(job: dict[str, Any], room: str, archive: str) -> dict[str, Any]:
         edited, output = copy.run(fix["edit"])
         changes = copy.changes(original, fix["only"])
         explained, explanation = copy.run([["sh", "-c", 'cat "$TMPDIR/explanation"']])
-    if not edited:
+    if not edited or not fix["check"]:
         return {"failed_before": True, "passed_after": False, "changes": changes, "output": output}
     with Copy(job, room, "before", archive) as copy:
         if tests := fix["tests"]:
@@ -113,7 +160,9 @@ def check(job: dict[str, Any], room: str, archive: str) -> dict[str, Any]:
         copy.write(changes)
         extra = [each for each in job["extra"] if each not in fix["check"]]
         passed, output = copy.run(fix["check"] + extra)
+        load_failure = copy.load(fix["load"]) if passed and fix["load"] else ""
     return {
+        "load_failure": load_failure,
         "failed_before": True,
         "passed_after": passed,
         "changes": changes,
@@ -137,8 +186,8 @@ class Copy:
             # Links may lead anywhere, because nothing in the sandbox is worth protecting.
             tar.extraction_filter = lambda member, path: member
             tar.extractall(self.code, below_top(tar))  # noqa: S202
-        self.environment = {
-            "PATH": f"{sys.base_prefix}/bin:/usr/local/bin:/usr/bin:/bin",
+        self.environment: dict[str, str] = {
+            "PATH": search_path(job),
             "LANG": "C.UTF-8",
             "USER": "sandbox",
             "LOGNAME": "sandbox",
@@ -161,16 +210,27 @@ class Copy:
         # Large packages do not fit twice.
         shutil.rmtree(os.path.dirname(self.code), ignore_errors=True)
 
-    def run(self, commands: list[list[str]]) -> tuple[bool, str]:
+    def load(self, load: dict[str, Any]) -> str:
+        """Load the file that crashed, without the operator's variables. Returns the output if that fails."""
+        passed, output = self.run(load["setup"])
+        if passed:
+            self.environment = {
+                name: self.environment[name] for name in ("PATH", "LANG", "USER", "HOME", "TMPDIR")
+            }
+            passed, output = self.run([load["command"]], offline=True)
+        return "" if passed else output.strip() or "it failed without a message"
+
+    def run(self, commands: list[list[str]], offline: bool = False) -> tuple[bool, str]:
         """Run `commands` until one fails. Returns whether all passed, and the end of their output."""
         # Not in the room, which may be full.
         with tempfile.TemporaryFile(buffering=0, dir="/dev/shm") as output:
-            passed = all(self.run_one(command, output) for command in commands)
+            passed = all(self.run_one(command, output, offline) for command in commands)
             size = output.seek(0, os.SEEK_END)
             output.seek(max(0, size - OUTPUT_BYTES))
             return passed, output.read().decode(errors="replace")
 
-    def run_one(self, command: list[str], output: Any) -> bool:
+    def run_one(self, command: list[str], output: Any, offline: bool) -> bool:
+        started = time.monotonic()
         try:
             process = subprocess.Popen(  # noqa: S603
                 command,
@@ -180,13 +240,20 @@ class Copy:
                 stdout=output,
                 stderr=subprocess.STDOUT,
                 start_new_session=True,
+                preexec_fn=forbid_sockets if offline else None,
             )
+        except subprocess.SubprocessError:
+            output.write(b"this machine cannot run it without network\n")
+            return False
         except OSError as error:
             output.write(f"cannot run {command[0]}: {error.strerror}\n".encode())
             return False
         while True:
             with contextlib.suppress(subprocess.TimeoutExpired):
                 process.wait(LOOK)
+                break
+            if offline and time.monotonic() - started > LOAD_SECONDS:
+                output.write(f"\nTimeoutError: it still ran after {LOAD_SECONDS} s\n".encode())
                 break
             if used_memory() > self.memory:
                 raise Refused(
@@ -229,6 +296,7 @@ class Copy:
                 f"the fix removes {removed[0]}, but the node proposes only new and changed files"
             )
         changed = sorted(path for path in only or now if now.get(path) != original.get(path))
+        changed = [path for path in changed if path in original or not is_ignored(self.code, path)]
         size = sum(os.path.getsize(os.path.join(self.code, path)) for path in changed)
         if len(changed) > CHANGED_FILES or size > CHANGED_BYTES:
             raise Refused(f"the fix is too large: it changes {len(changed):,} files with {size:,} bytes")
@@ -237,6 +305,34 @@ class Copy:
             content = base64.b64encode(Path(self.code, path).read_bytes()).decode()
             found.append({"path": path, "content": content, "executable": now[path][1]})
         return found
+
+
+def is_ignored(root: str, path: str) -> bool:
+    """Whether a .gitignore names the file or a folder above it. The machine may have no git to ask."""
+    parts, rules = path.split("/"), list[tuple[int, str]]()
+    for depth in range(len(parts)):
+        with contextlib.suppress(OSError):
+            text = Path(root, *parts[:depth], ".gitignore").read_text("utf-8-sig", "replace")
+            rules += [(depth, line.rstrip()) for line in text.splitlines() if not line.startswith("#")]
+        for start, rule in reversed(rules):
+            pattern = re.sub(r"\\([^*?\[])", r"\1", rule.removeprefix("!").rstrip("/")).replace(
+                "[^", "[!"
+            )
+            steps = pattern.lstrip("/").split("/") if "/" in pattern else ["**", pattern]
+            is_right_kind = depth < len(parts) - 1 or not rule.endswith("/")
+            if is_right_kind and matches(steps, parts[start : depth + 1]):
+                if rule.startswith("!"):
+                    break
+                return True
+    return False
+
+
+def matches(steps: list[str], parts: list[str]) -> bool:
+    if not steps or not parts:
+        return not steps and not parts
+    if steps[0] == "**":
+        return len(steps) == 1 or any(matches(steps[1:], parts[skip:]) for skip in range(len(parts)))
+    return fnmatch.fnmatchcase(parts[0], steps[0]) and matches(steps[1:], parts[1:])
 
 
 def below_top(tar: tarfile.TarFile) -> Iterator[tarfile.TarInfo]:

@@ -4,12 +4,14 @@ Both run `runner.py`, and the stream leads to its standard input and output. Not
 """
 
 import contextlib
+import glob
 import os
 import shutil
 import signal
 import socket
 import subprocess
 import sys
+import time
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -24,6 +26,12 @@ UNIT = "error-aggregator-sandbox"
 REMEDY = (
     f"if the node runs as a system service, run `systemctl enable --now {UNIT}.socket`; "
     "otherwise see 'Sandbox' in docs/pulls.md"
+)
+# Ubuntu from 24.04 on lets only programs with an AppArmor profile use user namespaces.
+APPARMOR_SIGNS = ("setting up uid map: Permission denied", "Failed RTM_NEWADDR: Operation not permitted")
+APPARMOR_REMEDY = (
+    "AppArmor forbids it, as on Ubuntu 24.04. Write `abi <abi/4.0>, profile bwrap /usr/bin/bwrap flags=(unconfined) "
+    "{ userns, }` to /etc/apparmor.d/bwrap, and run `sudo systemctl reload apparmor`"
 )
 RUNNER = Path(__file__).with_name("runner.py")
 # For TLS, name resolution, and programs that /usr finds through links. Never all of /etc: it holds passwords.
@@ -84,8 +92,9 @@ async def run_bubblewrap(network: bool, limits: Limits) -> AsyncGenerator[trio.S
         os.set_blocking(process.stderr.fileno(), False)
         reason = (process.stderr.read(2000) or b"").decode(errors="replace").strip()
         if reason.startswith("bwrap:"):
+            remedy = APPARMOR_REMEDY if any(sign in reason for sign in APPARMOR_SIGNS) else REMEDY
             raise SandboxError(
-                f"bubblewrap cannot create a sandbox ({reason[6:].strip()}): {REMEDY}"
+                f"bubblewrap cannot create a sandbox ({reason[6:].strip()}): {remedy}"
             ) from None
         raise SandboxError(f"the sandbox exited early: {reason or 'it was killed'}") from None
     finally:
@@ -94,18 +103,49 @@ async def run_bubblewrap(network: bool, limits: Limits) -> AsyncGenerator[trio.S
             if init is None:
                 process.kill()
             else:
-                with contextlib.suppress(ProcessLookupError):
-                    signal.pidfd_send_signal(init, signal.SIGKILL)
-                await trio.lowlevel.wait_readable(init)
-                os.close(init)
+                await kill(init)
             await trio.to_thread.run_sync(process.communicate)
             await stream.aclose()
 
 
+class Init(NamedTuple):
+    """The first process in the sandbox. Python from conda or uv has no `os.pidfd_open` to hold on to it."""
+
+    pid: int
+    started: str  # tells it from a later process with the same id
+
+
+def read_start(pid: int) -> str:
+    """When a process started. Empty: it has ended."""
+    try:
+        state, *fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].decode().split()
+    except (OSError, ValueError):
+        return ""
+    return "" if state in "ZX" else fields[18]
+
+
+async def kill(init: Init) -> None:
+    while read_start(init.pid) == init.started:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(init.pid, signal.SIGKILL)
+        await trio.to_thread.run_sync(time.sleep, 0.01)  # real time, whatever clock trio uses
+
+
+def find_pythons() -> list[str]:
+    """The folders of the Pythons that pyenv and uv have installed for this user."""
+    homes = [
+        Path(os.path.expanduser(each)) for each in ("~/.pyenv/versions", "~/.local/share/uv/python")
+    ]
+    if (beside := Path(sys.base_prefix).parent).name in ("versions", "python"):
+        homes.append(beside)
+    programs = (path for home in homes for path in glob.glob(f"{glob.escape(str(home))}/*/bin/python3"))
+    return sorted({str(Path(path).resolve().parents[1]) for path in programs} - {"/"})
+
+
 def start(
     program: str, network: bool, limits: Limits, connection: socket.socket
-) -> tuple[subprocess.Popen[bytes], int | None]:
-    """The process of bubblewrap, and a descriptor of the first process in the sandbox (None: it has none).
+) -> tuple[subprocess.Popen[bytes], Init | None]:
+    """The process of bubblewrap, and the first process in the sandbox (None: it has none).
 
     This blocks for milliseconds. A thread cannot do it: bubblewrap would end together with that thread.
     """
@@ -126,9 +166,8 @@ def start(
         finally:
             os.close(writer)
         text = facts.read()
-    with contextlib.suppress(ProcessLookupError):
-        return process, os.pidfd_open(msgspec.json.decode(text)["child-pid"]) if text else None
-    return process, None
+    pid = msgspec.json.decode(text)["child-pid"] if text else 0
+    return process, Init(pid, started) if (started := read_start(pid)) else None
 
 
 def arguments(network: bool, limits: Limits, source: int) -> list[str]:
@@ -140,9 +179,10 @@ def arguments(network: bool, limits: Limits, source: int) -> list[str]:
         made += ["--symlink", os.readlink(path), path] if os.path.islink(path) else []
     folders = [path for path in ("/usr", "/bin", "/sbin", "/lib", "/lib64") if not os.path.islink(path)]
     folders += [f"/etc/{name}" for name in ETC]
-    if not Path(sys.base_prefix).is_relative_to("/usr"):
-        # The node's Python, as pyenv or uv install it. Only its own folders, because the prefix may be a home.
-        folders += [f"{sys.base_prefix}/{name}" for name in ("bin", "lib", "include")]
+    for prefix in sorted({sys.base_prefix, *find_pythons()}):
+        if not Path(prefix).is_relative_to("/usr"):
+            # Only Python's own folders, because the prefix may be a home.
+            folders += [f"{prefix}/{name}" for name in ("bin", "lib", "include")]
     # Bubblewrap itself would make these for root only.
     for parent in sorted({parent for path in folders for parent in Path(path).parents[:-1]}):
         made += ["--perms", "0755", "--dir", str(parent)]

@@ -16,7 +16,7 @@ import msgspec
 import pytest
 import trio
 
-from aggregator.pulls.fix import Change, Checked, Checkout, Command, Fix
+from aggregator.pulls.fix import Change, Checked, Checkout, Command, Fix, hash_blob
 from node import sandbox
 from node.ops.doctor.case import OK, PROBLEM
 from node.ops.doctor.machine import check_sandbox
@@ -189,7 +189,9 @@ async def test_check_must_fail_without_the_change_and_pass_with_it(tmp_path: Pat
         'test ! -e "$TMPDIR/seen"', 'touch "$TMPDIR/seen"', "cat needs.txt", "grep -q b needs.txt"
     )
     checked = await sandbox.check(fix_of(lists_b, changes=[change]), archive, NOTHING, (), False)
-    assert checked == Checked(True, True, (change,), "a\nb", output_before="a")
+    assert checked == Checked(
+        True, True, (change,), "a\nb", output_before="a", originals={"needs.txt": hash_blob(b"a\n")}
+    )
     # It passes without the change, so it proves nothing.
     checked = await sandbox.check(fix_of(sh("true"), changes=[change]), archive, NOTHING, (), False)
     assert not checked.failed_before
@@ -390,7 +392,7 @@ async def test_killed_node_leaves_no_process(tmp_path: Path) -> None:
 import os, trio
 from importlib import import_module
 from pathlib import Path
-from aggregator.pulls.fix import Fix
+from aggregator.pulls.fix import Fix, hash_blob
 from node.sandbox import check
 command = ("sh", "-c", f": {os.environ['WORD']}; sleep 1000000")
 fix = Fix(fixer="test", title="", reason="", check=(command,))

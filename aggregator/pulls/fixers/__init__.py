@@ -1,10 +1,11 @@
 """Functions that repair one kind of cause each, if they are certain of it."""
 
 from collections.abc import Mapping
+from itertools import product
 
-from aggregator.ci.facts import JobFacts, read_facts
+from aggregator.ci.facts import read_facts
 from aggregator.pulls.failed_job import find_program_errors
-from aggregator.pulls.fix import Checkout, Fix, Fixer
+from aggregator.pulls.fix import Checkout, Fix, Fixer, NoFix
 from aggregator.pulls.fixers.code_style import repair_style
 from aggregator.pulls.fixers.environment_example import add_to_environment_example
 from aggregator.pulls.fixers.executable import make_executable
@@ -26,18 +27,39 @@ FIXERS: Mapping[str, Fixer] = {
 
 def find_fix(record: ErrorRecord, checkout: Checkout) -> Fix | None:
     """The fix of the first fixer that is certain."""
-    if facts := read_facts(record):
-        return _repair_job(record, facts, checkout)
-    fixes = (fixer(record, checkout) for fixer in FIXERS.values())
-    return next(filter(None, fixes), None)
+    try:
+        return search_fix(record, checkout)
+    except NoFix:
+        return None
 
 
-def _repair_job(record: ErrorRecord, facts: JobFacts, checkout: Checkout) -> Fix | None:
-    """The formatter comes first, because it is the most frequent cause. The workflow file comes last."""
-    if fix := repair_style(record, checkout):
+def search_fix(record: ErrorRecord, checkout: Checkout) -> Fix | None:
+    """As `find_fix`, but raises `NoFix` if a fixer can say why there is none."""
+    facts = read_facts(record)
+    # In a CI job the formatter comes first, because it is the most frequent cause. The workflow file comes last.
+    if facts and (fix := repair_style(record, checkout)):
         return fix
-    for error in find_program_errors(record, facts):
-        fix = find_fix(error, checkout)
-        if fix and fix.closes:  # an example of a variable makes no job green
+    refusals = list[NoFix]()
+    for error, fixer in product(_find_errors(record), FIXERS.values()):
+        try:
+            fix = fixer(error, checkout)
+        except NoFix as refusal:
+            refusals.append(refusal)
+            continue
+        if fix and (fix.closes or not facts):  # an example of a variable makes no job green
             return fix
-    return repair_workflow(facts, "\n".join(record.logs), checkout)
+    if facts and (fix := repair_workflow(facts, "\n".join(record.logs), checkout)):
+        return fix
+    if refusals:
+        raise refusals[0]
+    return None
+
+
+def choose_history(record: ErrorRecord, checkout: Checkout) -> list[str]:
+    """The files whose earlier texts `search_fix` can use for this error."""
+    return []
+
+
+def _find_errors(record: ErrorRecord) -> list[ErrorRecord]:
+    facts = read_facts(record)
+    return list(find_program_errors(record, facts)) if facts else [record]

@@ -1,0 +1,55 @@
+"""A folder on this machine as a repository: its archive and its history. Nothing in it is changed."""
+
+import os
+import subprocess
+import tarfile
+from collections.abc import Iterator
+from pathlib import Path
+
+from aggregator.pulls.fix import COMMITS, OldFile
+from node.sandbox.check import MAX_ENTRIES, MAX_UNPACKED, TOO_LARGE
+from node.sandbox.runner import IGNORED
+from node.sandbox.start import SandboxError
+
+
+def pack_folder(folder: Path, archive: Path) -> None:
+    """Pack the files that git would commit, as they are now. Raises `SandboxError` and `OSError`."""
+    listed = _ask_git(folder, "ls-files", "-z", "--cached", "--others", "--exclude-standard")
+    paths, size = list[str](), 0
+    for path in sorted({*listed.split("\0")} - {""}) or _walk(folder):
+        if (folder / path).is_symlink() or (folder / path).is_file():
+            paths.append(path)
+            size += (folder / path).lstat().st_size
+        if len(paths) > MAX_ENTRIES or size > MAX_UNPACKED:
+            raise SandboxError(TOO_LARGE)
+    with tarfile.open(archive, "w:gz", compresslevel=1) as tar:
+        for path in paths:
+            tar.dereference = not (folder / path).is_symlink()  # a hard link becomes a file
+            tar.add(folder / path, f"repository/{path}", recursive=False)
+
+
+def read_history(folder: Path, path: str) -> tuple[OldFile, ...]:
+    """Earlier texts of a file, the newest first."""
+    commits = _ask_git(folder, "rev-list", f"--max-count={COMMITS}", "HEAD", "--", path).split()
+    return tuple(
+        OldFile(each, path, _ask_git(folder, "cat-file", "blob", f"{each}:./{path}")) for each in commits
+    )
+
+
+def _walk(folder: Path) -> Iterator[str]:
+    for place, folders, names in os.walk(folder):
+        folders[:] = [
+            each
+            for each in folders
+            if each not in IGNORED and not Path(place, each, "pyvenv.cfg").exists()
+        ]
+        yield from (os.path.relpath(Path(place, name), folder) for name in names)
+
+
+def _ask_git(folder: Path, *arguments: str) -> str:
+    """Empty without git, or outside of a repository."""
+    command = ["git", "-c", "core.fsmonitor=false", "-C", str(folder), *arguments]
+    try:
+        return os.fsdecode(subprocess.run(command, capture_output=True, check=True).stdout)  # noqa: S603
+    except (OSError, subprocess.CalledProcessError):
+        return ""

@@ -40,6 +40,9 @@ greeting = "{repository}"
 [pulls]
 environment = ["PIP_INDEX_URL"]
 
+[ci]
+interval = "1s"
+
 [network]
 listen = ["{address}"]
 """

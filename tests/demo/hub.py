@@ -1,5 +1,6 @@
 """The GitHub stand-in of the demo: its process, its issues and its switches."""
 
+import copy
 import json
 import sys
 from collections.abc import Mapping
@@ -43,6 +44,16 @@ class Hub:
             base_url=self.control, headers=token, trust_env=False, timeout=SECONDS, limits=IDLE
         )
 
+    def at(self, repository: str) -> "Hub":
+        """The same stand-in, for another repository."""
+        other = copy.copy(self)
+        other.repository = repository
+        return other
+
+    def steer(self, path: str, /, **fields: object) -> Any:
+        """Act through the control surface."""
+        return self._ask("POST", path, {"repository": self.repository, **fields})
+
     def issues(self) -> list[Issue]:
         """All issues, open and closed."""
         return [
@@ -53,7 +64,7 @@ class Hub:
                 each["body"],
                 each["state"],
             )
-            for each in self._ask("GET", "issues")
+            for each in self._ask("GET", f"issues?repository={self.repository}")
             if "pull_request" not in each
         ]
 
@@ -66,7 +77,7 @@ class Hub:
         return self._ask("GET", f"{self.url}/repos/{self.repository}/{path}")
 
     def commit(self, files: Mapping[str, str]) -> None:
-        self._ask("POST", "commits", {"files": files})
+        self.steer("commits", files=files)
 
     def pass_checks(self, sha: str) -> None:
         self._ask("POST", "checks", {"sha": sha, "conclusion": "success"})
@@ -92,7 +103,7 @@ class Hub:
     def issues_asked_for(self) -> int:
         """The number of requests for a new issue, successful or not."""
         asked = (
-            each["method"] == "POST" and each["path"].endswith("/issues")
+            each["method"] == "POST" and each["path"].endswith(f"{self.repository}/issues")
             for each in self._ask("GET", "requests")
         )
         return sum(asked)

@@ -22,7 +22,7 @@ from tests.demo.process import Broken
 from tests.demo.stage import Stage, open_stage
 from tests.demo.story import STORY
 from tests.demo.verdict import BugRow, Facts, judge
-from tests.demo.watch import counted, filers
+from tests.demo.watch import counted, filers, program_errors
 
 T = TypeVar("T")
 
@@ -83,7 +83,7 @@ def collect(
 ) -> Result:
     facts = Facts(
         did=stage.did(),
-        errors={name: _ask(actor.node.errors, []) for name, actor in stage.actors.items()},
+        errors={name: _ask(partial(program_errors, actor), []) for name, actor in stage.actors.items()},
         issues=_ask(lambda: stage.hub.issues(), []),
         filers=_ask(lambda: filers(stage), {}),
         peers={actor.peer: name for name, actor in stage.actors.items()},

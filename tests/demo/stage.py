@@ -10,7 +10,10 @@ import sys
 import tempfile
 from collections.abc import Generator, Sequence
 from contextlib import ExitStack, contextmanager
+from importlib.metadata import version
 from pathlib import Path
+
+from ruff import find_ruff_bin
 
 import node
 from tests.demo.actor import Actor, free_ports
@@ -20,7 +23,11 @@ from tests.demo.planted import Secrets
 from tests.demo.process import Broken, Process, Processes, handle_signals
 from tests.fleet.package_index import package_index
 
-INDEX = {"Flask": ("3.1.0", "flask"), "PyYAML": ("6.0.3", "yaml")}
+INDEX = {
+    "Flask": ("3.1.0", "flask"),
+    "PyYAML": ("6.0.3", "yaml"),
+    "ruff": (version("ruff"), Path(find_ruff_bin())),
+}
 PACKAGES = Path(node.__file__).resolve().parents[1]
 SHOP = Path(__file__).parent / "shop"
 SHORT = 60  # longest directory, in characters, in which the path of a Unix socket still fits

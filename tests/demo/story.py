@@ -8,7 +8,7 @@ import trio
 
 from aggregator.text import plural
 from node import sandbox
-from tests.demo import cast, planted, watch
+from tests.demo import cast, ci, planted, watch
 from tests.demo.cast import NODES
 from tests.demo.process import Broken, wait_until
 from tests.demo.stage import SHOP, Stage
@@ -249,5 +249,8 @@ STORY: tuple[tuple[str, Callable[[Stage], str]], ...] = (
     ("Kill the node while it proposes a fix", kill_proposing),
     ("Let the checks turn green", finish_pull),
     ("Look for duplicates", repeat_bundles),
+    ("Break the formatting in CI", ci.break_formatting),
+    ("Merge the fix", ci.repair_formatting),
+    ("Run a flaky test", ci.fail_by_chance),
     ("Search for leaked secrets", search_secrets),
 )

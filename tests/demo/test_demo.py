@@ -23,7 +23,7 @@ from tests.demo.story import STORY
 pytestmark = pytest.mark.long
 
 ROOT = Path(__file__).parents[2]
-PATIENCE = 300  # seconds until the test ends a demo that hangs
+PATIENCE = 480  # seconds until the test ends a demo that hangs
 DEMO = (sys.executable, "-m", "tests.demo")
 EXPECTS_WRONG = """\
 import sys
@@ -136,6 +136,11 @@ def test_next_node_files_after_the_filer_is_killed(demo: Demo) -> None:
 @pytest.mark.skipif(not shutil.which("bwrap"), reason="needs bubblewrap")
 def test_missing_package_gets_a_pull_request_although_its_node_is_killed(demo: Demo) -> None:
     assert '"Add PyYAML to the dependencies" as ready for review' in demo.stderr
+
+
+def test_broken_formatting_gets_an_issue_that_closes_on_green(demo: Demo) -> None:
+    assert "names prices.py and commit" in demo.stderr
+    assert "the next run is green, and #1 is closed" in demo.stderr
 
 
 def test_demo_prints_each_step_and_shows_one_issue(demo: Demo) -> None:

@@ -2,14 +2,22 @@
 
 from collections.abc import Iterable
 
+from node.api.schemas import ErrorRow
 from tests.demo.actor import Actor
 from tests.demo.cast import BUGS, Bug
 from tests.demo.process import wait_until
 from tests.demo.stage import Stage
 
 
+def program_errors(actor: Actor) -> list[ErrorRow]:
+    """Without the failures of CI, which their own scene checks."""
+    return [
+        row for row in actor.node.errors() if not any(name.startswith("ci/") for name in row.services)
+    ]
+
+
 def counted(actor: Actor) -> int:
-    return sum(row.count for row in actor.node.errors())
+    return sum(row.count for row in program_errors(actor))
 
 
 def happened(stage: Stage) -> int:

@@ -5,27 +5,31 @@ import zipfile
 from collections.abc import Generator, Mapping
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 from threading import Thread
 
 
-def wheel(name: str, version: str, module: str) -> bytes:
-    """A package with one empty module."""
+def wheel(name: str, version: str, module: str | Path) -> bytes:
+    """A package with one empty module, or with the program at this path."""
     info = f"{name}-{version}.dist-info"
     files = {
-        f"{module}.py": "",
         f"{info}/METADATA": f"Metadata-Version: 2.1\nName: {name}\nVersion: {version}\n",
         f"{info}/WHEEL": "Wheel-Version: 1.0\nGenerator: test\nRoot-Is-Purelib: true\nTag: py3-none-any\n",
         f"{info}/RECORD": "",
     }
     buffer = io.BytesIO()
-    with zipfile.ZipFile(buffer, "w") as archive:
+    with zipfile.ZipFile(buffer, "w", strict_timestamps=False) as archive:
+        if isinstance(module, Path):
+            archive.write(module, f"{name}-{version}.data/scripts/{module.name}")
+        else:
+            archive.writestr(f"{module}.py", "")
         for path, text in files.items():
             archive.writestr(path, text)
     return buffer.getvalue()
 
 
 @contextmanager
-def package_index(packages: Mapping[str, tuple[str, str]]) -> Generator[str]:
+def package_index(packages: Mapping[str, tuple[str, str | Path]]) -> Generator[str]:
     """The address of an index with these packages: by name, the version and the module."""
     files = dict[str, bytes]()
     for name, (version, module) in packages.items():

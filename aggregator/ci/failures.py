@@ -23,6 +23,7 @@ NOT_TIMED_OUT = 5  # cancelled jobs of one matrix that are asked in vain, the lo
 DEFAULT_LIMIT = 360  # minutes
 STOPPING = 45  # seconds from a job's limit to its end
 EARLIER_RUNS = 5
+GATE_SECONDS = 30
 
 TIMED_OUT = "exceeded the maximum execution time"
 _NO_REASON = re.compile(r"Process completed with exit code|The operation was cancell?ed")
@@ -117,8 +118,16 @@ def find_failures(
         if len(alike) < LOGS:
             alike.append((yield from read_log(run, job, new_analyzer)))
         failure = describe_job(run, job, alike[-1])
+        if failure.job.category == "no_output" and may_be_gate(job, failed):
+            continue
         failures.append(as_timeout(failure, earlier) if job.conclusion == "timed_out" else failure)
     return failures
+
+
+def may_be_gate(job: Job, failed: Sequence[Job]) -> bool:
+    """Many workflows end with a job that only fails if another one did."""
+    follows = any(each.started < job.started and each.ended <= job.started for each in failed)
+    return follows and job.seconds <= GATE_SECONDS
 
 
 def read_log(run: Run, job: Job, new_analyzer: NewAnalyzer) -> Steps[Analysis | str]:

@@ -14,7 +14,7 @@ from aggregator import limits
 from aggregator.ci.runs import short_hash, without_matrix
 from aggregator.ci.shared import SEVERITY, service_of
 from aggregator.records.record import ErrorRecord
-from aggregator.redact import redact_for_signature
+from aggregator.redact import redact_for_signature, redact_text
 from aggregator.signature import sign
 from aggregator.signature.cause import CI_FINGERPRINT
 from aggregator.signature.message import make_template
@@ -24,6 +24,8 @@ TESTS = 50  # that a record names
 _ASSERTION = re.compile(r"assert|\bexpect|\bwant\b|\bshould\b|not equal|!=", re.IGNORECASE)
 _LABELS = re.compile(r"^(?:\W|(?:FAILED|FAIL|ERROR|E)\b)+")
 _DURATION = re.compile(r"\s*[(\[][\d.]+ ?m?s[)\]]")
+_WORD = re.compile(r"(?<![<\w])\w")
+_NAME = re.compile(r"""['"`]((?!tmp)[A-Za-z_:.-]{2,80})['"`]""")
 _POSITION = re.compile(r"(?<=\w)(?::\d+){1,2}\b|\(\d+,\d+\)")
 
 
@@ -78,7 +80,8 @@ def make_records(failures: Sequence[JobFailure], known: Mapping[str, CiError]) -
         if failure.job.tests and not is_shared:
             records.append(_choose_test(failure, known))
         else:
-            records.append(_record(failure, reason or _place_of(failure.job), failure.message))
+            step = failure.job.step if failure.job.key_lines and not reason else ""
+            records.append(_record(failure, reason or _place_of(failure.job), step))
     return records
 
 
@@ -90,7 +93,8 @@ def _choose_test(failure: JobFailure, known: Mapping[str, CiError]) -> ErrorReco
         return (error.is_flaky, not error.is_open) if error else (False, True)
 
     return min(
-        (_record(failure, f"test {test}", failure.message) for test in _tests_of(failure)), key=rank
+        (_record(failure, f"test {test}", test.rpartition("::")[2]) for test in _tests_of(failure)),
+        key=rank,
     )
 
 
@@ -113,7 +117,12 @@ def _reason_of(failure: JobFailure) -> str:
             if "-" in value and len(value) > 3:  # `ubuntu-latest`; the template masks versions
                 line = line.replace(value, "0")
     line = _LABELS.sub("", _POSITION.sub("", _DURATION.sub("", line))).replace("\\", "/")
-    return make_template(redact_for_signature(line)) if line else ""
+    line = redact_for_signature(line)
+    template = make_template(line) if line else ""
+    if not _WORD.search(template):  # such as the bare name of a file
+        return ""
+    # Code does not change between two runs as data does, so a quoted name tells causes apart.
+    return " ".join([template, *(name for name in _NAME.findall(line) if name not in template)])
 
 
 def _place_of(job: FailedJob) -> str:
@@ -121,11 +130,13 @@ def _place_of(job: FailedJob) -> str:
     return f"{job.kind} {make_template(without_matrix(job.job))} {step}"
 
 
-def _record(failure: JobFailure, cause: str, message: str) -> ErrorRecord:
-    job = failure.job
+def _record(failure: JobFailure, cause: str, subject: str) -> ErrorRecord:
+    """`subject`: the test or step that the title names, unless the key line does."""
+    job, message = failure.job, failure.message
+    name = job.name if subject in message else redact_text(subject)
     parts = [CI_FINGERPRINT, job.repository, job.workflow, cause]
     return ErrorRecord(
-        type=f"{job.name} failed",
+        type=f"{name} failed",
         message=message,
         severity=SEVERITY,
         service=service_of(job.repository),

@@ -21,7 +21,7 @@ from node.ingest.messages import Answer
 from node.ingest.receiver import Receiver
 from node.ingest.sockets import NOTHING, Bound, Passed, bind, on_alarm
 from node.ingest.spool import SpoolReader
-from node.store import Store, StoreError
+from node.store import Store
 from node.store.counts import CountStore
 
 log = structlog.get_logger("ingest")
@@ -73,10 +73,10 @@ class IngestService:
         await delivery.done.wait()
         return None if delivery.failure else seen
 
-    async def report_once(self, key: str, record: ErrorRecord) -> None:
+    async def report_once(self, key: str, record: ErrorRecord) -> bool:
         """Count a record, unless one with this key was counted. Raises `BadRecord` and `StoreError`.
 
-        The key names a session of one record, so it is committed together with the count.
+        The key names a session of one record, so it is committed with the count. False: that commit failed.
         """
         batcher, delivery = self.batcher, Delivery(os.getuid())
         name = blake2b(key.encode(), digest_size=limits.SESSION_BYTES).digest()
@@ -88,8 +88,7 @@ class IngestService:
                 await delivery.done.wait()
         finally:
             batcher.sessions.leave(session)
-        if delivery.failure:
-            raise StoreError("could not store a record")
+        return not delivery.failure
 
     async def run(
         self,

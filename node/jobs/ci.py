@@ -140,7 +140,8 @@ class CiService:
         urgent = list(watch.urgent_changes())
         await self._decide(urgent)
         while watch.found:
-            await self._ingest.report_once(watch.found[0].key, watch.found[0].record)
+            if not await self._ingest.report_once(watch.found[0].key, watch.found[0].record):
+                return
             del watch.found[0]
         elapsed, changes = self._context.clock.elapsed(), list[tuple[str, str, Any]]()
         if (

@@ -9,14 +9,17 @@ from msgspec.structs import replace
 
 from aggregator.ci import flaky, health
 from aggregator.ci.analyze import Analyzer
-from aggregator.ci.failures import Attempt, describe_job
+from aggregator.ci.facts import read_facts
+from aggregator.ci.failures import Attempt, describe_job, find_failures
 from aggregator.ci.record import make_records
 from aggregator.ci.runs import Job, Run, Scope
 from aggregator.ci.watch import UNFINISHED, slowdown
 from aggregator.cluster.replica import DECISION_BYTES
+from aggregator.records.sample import redact_in_steps
 from aggregator.signature import sign
 from aggregator.state import Decision
 from aggregator.state.ci import CiError, Cursor
+from aggregator.steps import finish
 from tests.fleet.workflows import failing, job_log
 
 START, DAY = 1_800_000_000, 86_400
@@ -147,8 +150,13 @@ REFUSED = "ConnectionRefusedError: [Errno 111] Connection refused"
         ),
         (job_log(command="./check"), job_log(command="./check").replace("code 1", "code 2"), True),
         (job_log(command="make check"), job_log(command="make deploy"), False),
+        (
+            job_log("Execution failed for task ':app:lint'."),
+            job_log("Execution failed for task ':app:jar'."),
+            False,
+        ),
     ],
-    ids=range(10),
+    ids=range(11),
 )
 def test_failures_are_grouped_by_test_or_key_line(one, other, same):
     assert (groups(one, job="test (3.11)") == groups(other, job="test (3.12)", name="Renamed")) is same
@@ -162,6 +170,31 @@ def test_shards_with_one_reason_are_one_error_and_workflows_stay_apart():
 def test_flaky_test_does_not_hide_a_broken_one():
     known = {groups(failing("test_a"))[0]: CiError("acme/shop", "", "flaky")}
     assert groups(failing("test_a", "test_b"), known=known) == groups(failing("test_b"))
+
+
+def failures_of(logs):
+    """`logs`: by job."""
+    steps, answer = find_failures(Attempt(run(1), list(logs)), [], Analyzer), None
+    try:
+        while True:
+            analyzer = Analyzer()
+            analyzer.feed(logs[steps.send(answer).job].encode())
+            answer = analyzer.finish()
+    except StopIteration as end:
+        return end.value
+
+
+def test_gate_that_only_repeats_a_failure_is_no_error():
+    test, gate = Job(1, "test", "failure", 100, 200), Job(2, "all green", "failure", 203, 206)
+    silent = job_log(command="exit 1")
+    assert [each.id for each in failures_of({test: failing("test_a"), gate: silent})] == [1]
+    assert [each.id for each in failures_of({gate: silent})] == [2]
+
+
+def test_fixers_can_read_the_key_lines_of_a_redacted_sample():
+    line = "run.sh: line 1: jq: command not found"
+    (record,) = make_records(failures_of({Job(1, "build", "failure"): job_log(line)}), {})
+    assert read_facts(finish(redact_in_steps(record, {}))).message == line
 
 
 def summary_of(letters):

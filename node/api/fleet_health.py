@@ -26,7 +26,12 @@ def find_fleet_problems(cluster: "Cluster", clock: Clock) -> list[Finding]:
     if cut_off := _why_cut_off(cluster, clock.now()):
         cause, remedy = cut_off
         return [*twins, _problem(f"this machine's errors do not reach the fleet: {cause}", remedy)]
-    return [*twins, *_find_offline(cluster), *_find_outdated_filers(cluster, clock.elapsed())]
+    return [
+        *twins,
+        *_find_offline(cluster),
+        *_find_incompatible(cluster, clock.elapsed()),
+        *_find_outdated_filers(cluster, clock.elapsed()),
+    ]
 
 
 def _why_cut_off(cluster: "Cluster", now: float) -> tuple[str, str] | None:
@@ -80,6 +85,17 @@ def _find_twins(cluster: "Cluster", elapsed: float) -> list[Finding]:
         "run `aggregator join --new-identity` on the copy, with a new invitation, and restart its node"
     )
     return [_problem(found, remedy)]
+
+
+def _find_incompatible(cluster: "Cluster", elapsed: float) -> list[Finding]:
+    """A node of f80939c passes the handshake, but neither its presence nor its answers can be read."""
+    replica = cluster.replica
+    peers = cluster.sync.unreadable.intersection(replica.legacy, cluster.neighbours())
+    peers.difference_update(replica.peers.here(elapsed))
+    if not peers:
+        return []
+    found = f"this machine cannot share errors with {_name(cluster, peers)}, whose version is too old"
+    return [_problem(found, "upgrade all machines")]
 
 
 def _find_outdated_filers(cluster: "Cluster", elapsed: float) -> list[Finding]:

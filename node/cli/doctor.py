@@ -17,6 +17,7 @@ from node.config.live import LiveSettings
 from node.github.access import GitHubAccess
 from node.ops.doctor import case, examine, make_case
 from node.ops.doctor.case import ok, problem, unknown
+from node.ops.doctor.machine import WILL_BE_UPGRADED
 from node.ops.doctor.sockets import check_client, check_client_spool
 
 START = "systemctl start error-aggregator, or aggregator node. If the node uses another socket: --socket PATH"
@@ -100,7 +101,7 @@ def findings_text(found: list[Finding], verbose: bool) -> str:
         label = paint(f"{state:<9}", STYLES[state])
         if state == case.OK and shown and not verbose:
             lines.append(label + ", ".join(dict.fromkeys(each.check for each in shown)))
-            continue
+            shown = [each for each in shown if each.found == WILL_BE_UPGRADED]
         for each in shown:
             about = f" {safe(each.about)}" if each.about else ""
             lines.append(f"{label}{each.check}{about}: {safe(each.found)}")

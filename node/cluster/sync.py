@@ -54,6 +54,7 @@ class Sync:
         self.counts: Counter[str] = Counter()
         # by neighbour: this node has everything that it had at this time
         self.compared: dict[str, float] = {}
+        self.unreadable: set[str] = set()  # members with a bad answer since their last complete sync
         self._replica = replica
         self._network = network
         self._intake = intake
@@ -117,6 +118,7 @@ class Sync:
             log.debug("could not sync with a neighbour", peer=peer, reason=str(error))
         except (BadAnswer, *UNREADABLE) as error:
             self.counts["bad_answers"] += 1
+            self.unreadable.add(peer)
             self._turns.postpone(peer, began + TIMEOUT)
             log.warning(
                 "cannot read a neighbour's response",
@@ -145,6 +147,7 @@ class Sync:
         neighbours = self._find_neighbours()
         self.compared = {each: at for each, at in self.compared.items() if each in neighbours}
         self.compared[peer] = began
+        self.unreadable.discard(peer)
         oldest = min((self.compared.get(each, float("-inf")) for each in neighbours), default=began)
         self._first_sync.on_complete(oldest, now)
 

@@ -12,6 +12,7 @@ import pytest
 from msgspec.msgpack import decode
 
 from aggregator.state import Decision, is_valid_decision
+from node.cli.doctor import findings_text
 from node.ops.doctor.machine import check_database
 from node.store import StoreError, database
 from node.store.database import open_writer
@@ -121,7 +122,7 @@ def test_doctor_announces_the_upgrade_and_changes_nothing(old):
     before = {path: path.read_bytes() for path in old.parent.iterdir()}
     found = check_database(case)
     assert found.state == "ok"
-    assert "will be upgraded" in found.found
+    assert "will be upgraded" in findings_text([found], verbose=False)
     assert {path: path.read_bytes() for path in old.parent.iterdir()} == before
     open_writer(old).close()
     assert check_database(case).found == "can be used"

@@ -22,6 +22,7 @@ DISK_FULL = (errno.ENOSPC, errno.EDQUOT)
 NAMED = 20  # files that are named at most
 CROWD = 50_000  # files in a spool directory; a look at them takes a noticeable time
 SHARED_MODE = 0o3733  # nobody lists it or removes files of others, and the node's group reads
+WILL_BE_UPGRADED = "will be upgraded when the node starts, after it has made a copy"
 
 
 def check_directory(case: Case) -> Finding:
@@ -114,9 +115,7 @@ def check_database(case: Case) -> Finding:
         detail = f" ({error.detail})" if error.detail else ""
         return problem("database", found + detail, remedy or "check the disk", str(path))
     if not case.node and needs_upgrade(path):
-        return ok(
-            "database", "will be upgraded when the node starts, after it has made a copy", str(path)
-        )
+        return ok("database", WILL_BE_UPGRADED, str(path))
     return ok("database", "can be used", str(path))
 
 

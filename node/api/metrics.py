@@ -276,8 +276,9 @@ class Metrics:
             add("github_writes", count, action, outcome)
             if action == "create claim":
                 add("claims", count, outcome)
-        for kind, count in statistics.failures.items():
-            add("github_failures", count, kind)
+        # Without a 0 before it, `increase()` misses the first failure.
+        for kind in sorted({"not_sent", "rejected", "unsure", *statistics.failures}):
+            add("github_failures", statistics.failures[kind], kind)
         for resource, (remaining, limit) in statistics.limits.items():
             add("github_remaining", remaining, resource)
             add("github_limit", limit, resource)

@@ -32,6 +32,7 @@ def test_metrics_show_what_a_node_has_counted_and_filed(shop: Shop, start: Start
     assert values[f"{PREFIX}candidate", (("repository", shop.name),)] == 1
     assert values[f"{PREFIX}database_bytes", ()] > 0
     assert 0 < done["calls"] <= values[f"{PREFIX}github_calls_total", ()]
+    assert sum(name == f"{PREFIX}github_failures_total" for name, _ in values) == 3  # also those at 0
     line = next(line for line in node.log_lines() if "event=bundle" in line and "created=1" in line)
     assert f"calls={done['calls']}" in line
     assert 'outcomes="1 CREATED"' in line

@@ -6,7 +6,7 @@ import pytest
 import trio
 
 from aggregator.issues.render import read_status
-from tests.fleet.fleet import WITHIN, Fleet, fleet, name, together
+from tests.fleet.fleet import SETTINGS, WITHIN, Fleet, fleet, name, together
 from tests.fleet.founding import WINDOW, Founded
 from tests.integration.standin import Hub
 from tests.sender import error
@@ -28,7 +28,9 @@ async def test_three_nodes_count_10_000_occurrences_exactly_and_file_this_count(
     shares = {
         each: [error(n % ERRORS) for n in range(i, OCCURRENCES, 3)] for i, each in enumerate(names)
     }
-    async with fleet(founded, hub, tmp_path, *names) as some:
+    async with fleet(
+        founded, hub, tmp_path, *names, settings=SETTINGS + "issues_per_hour = 40\n"
+    ) as some:
         await some.linked()
         await together(lambda each: some[each].report(*shares[each]), names)
         await some.agree(expected)

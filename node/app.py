@@ -19,7 +19,7 @@ from aggregator.pulls.fixers import search_fix
 from node import sandbox
 from node.api import filers, remote_runs
 from node.api.commands import Commands
-from node.api.fleet_health import find_fleet_problems
+from node.api.fleet_health import find_fleet_problems, find_join_problems
 from node.api.metrics import Metrics
 from node.api.queries import Queries, find_losses
 from node.api.schemas import Finding
@@ -28,6 +28,7 @@ from node.api.services import Services
 from node.api.settings import find_setting_problems, offer_repository
 from node.clock import Clock, LoopDelay, SystemClock
 from node.cluster.fleet_file import load_fleet
+from node.cluster.unattended import Joiner, find_sources
 from node.config import Config, ConfigError, Loaded, Places, SetupError, places
 from node.config.live import LiveSettings
 from node.context import Context
@@ -82,15 +83,41 @@ async def run(
     `passed`: sockets that systemd keeps open. `manager`: systemd, which wants to know the state of the node. Raises
     `StoreError`, `SetupError` or `NetworkError`.
     """
-    config, clock = loaded.config, clock or SystemClock()
+    clock = clock or SystemClock()
+    while not stop.is_set():  # a node that joins a fleet starts its services again
+        settings = LiveSettings(loaded, environment)
+        with contextlib.ExitStack() as stack:  # services close their sockets, so they get copies
+            copies = {
+                role: dataclasses.replace(bound, socket=stack.enter_context(bound.socket.dup()))
+                for role, bound in passed.items()
+            }
+            await run_services(settings, stop, clock, reloads, copies, manager, task_status)
+        loaded, task_status = settings.local, trio.TASK_STATUS_IGNORED
+    for bound in passed.values():
+        bound.close()
+    log.info("node stopped")
+
+
+async def run_services(
+    settings: LiveSettings,
+    stop: trio.Event,
+    clock: Clock,
+    reloads: trio.MemoryReceiveChannel[None] | None,
+    passed: Passed,
+    manager: Manager,
+    task_status: trio.TaskStatus[None],
+) -> None:
+    """Run until `stop` is set, or until the node has joined a fleet."""
+    loaded, config, environment = settings.local, settings.local.config, settings.environment
     paths = use_passed_sockets(places(config, environment), passed)
     async with open_store(paths.directory) as store:
+        joiner = Joiner(paths.directory, find_sources(loaded, environment), clock)
+        await joiner.join_at_start()
         identity = load_or_make(paths.directory / "key")
         remember_machine(paths.directory)
         issue_key = load_or_make_marker_key(paths.directory / MARKER_KEY)
         fleet = load_fleet(paths.directory, identity.peer)
-        window = fleet.length if fleet else int(config.bundle.window)
-        settings = LiveSettings(loaded, environment)
+        window = fleet.length if fleet else joiner.window or int(config.bundle.window)
         context = Context(settings, store, clock, identity.peer)
 
         counts = await open_counts(store, identity.peer, window, config.bundle.lookback, clock)
@@ -100,7 +127,10 @@ async def run(
         known = Knowledge(counts.ledger, counts.history, state.shared)
         github = GitHubAccess(settings, clock)
         await github.find_token()
-        cluster, others = None, OtherNodes()
+        cluster, others = (
+            None,
+            OtherNodes(joiner.why_not_file, may_mark_due=lambda _: not joiner.troubles(), window=window),
+        )
         if fleet:
             # libp2p takes half of the time of a start, and a single machine does not need it
             from node.cluster.service import Cluster, Membership, make_network
@@ -123,7 +153,9 @@ async def run(
         ci = CiService(context, state, issues, ingest, notifier.on_event)
         loop = LoopDelay()
         sentry = SdkReceiver(ingest.batcher, paths.directory, issue_key)
-        services = Services(context, known, state, issues, cluster, ingest, notifier, loop, sentry, ci)
+        services = Services(
+            context, known, state, issues, cluster, ingest, notifier, loop, sentry, ci, joiner
+        )
         queries, metrics = Queries(services), Metrics(services)
         control = control_application(
             queries, Commands(services, partial(examine, services, paths)), metrics
@@ -180,16 +212,17 @@ async def run(
                 )
                 manager.ready()
                 task_status.started()
-                await stop.wait()
-                log.info("node stopping")
-                manager.stopping()
+                if await joiner.wait_joined(stop):
+                    gc.unfreeze()  # these services become garbage
+                else:
+                    log.info("node stopping")
+                    manager.stopping()
                 deadline = trio.current_time() + LEAVING
                 await ingest.spool.drain(LEAVING / 2)
                 inner.cancel_scope.cancel()
             if cluster and cluster.is_running:
                 await cluster.leave(deadline)
             outer.cancel_scope.cancel()
-    log.info("node stopped")
 
 
 def use_passed_sockets(paths: Places, passed: Passed) -> Places:
@@ -315,4 +348,4 @@ async def examine(
             clocks=cluster.clocks(),
         )
     found = await doctor.examine(doctor.make_case(services.issues.github, paths, offline, facts))
-    return found + find_setting_problems(services)
+    return found + find_join_problems(services.joiner) + find_setting_problems(services)

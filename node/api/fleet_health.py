@@ -12,6 +12,7 @@ from node.clock import Clock
 
 if TYPE_CHECKING:
     from node.cluster.service import Cluster
+    from node.cluster.unattended import Joiner
 
 NAMED = 3  # machines in one finding; further ones are counted
 JOIN_AGAIN = (
@@ -32,6 +33,11 @@ def find_fleet_problems(cluster: "Cluster", clock: Clock) -> list[Finding]:
         *_find_incompatible(cluster, clock.elapsed()),
         *_find_outdated_filers(cluster, clock.elapsed()),
     ]
+
+
+def find_join_problems(joiner: "Joiner | None") -> list[Finding]:
+    troubles = joiner.troubles() if joiner else []
+    return [_problem(f"this machine has not joined: {cause}", remedy) for cause, remedy in troubles]
 
 
 def _why_cut_off(cluster: "Cluster", now: float) -> tuple[str, str] | None:

@@ -12,6 +12,7 @@ from node.store.state import StateStore
 
 if TYPE_CHECKING:
     from node.cluster.service import Cluster
+    from node.cluster.unattended import Joiner
     from node.ingest.sentry import SentryReceiver
     from node.ingest.service import IngestService
     from node.jobs.ci import CiService
@@ -33,6 +34,7 @@ class Services:
     loop: LoopDelay
     sentry: "SentryReceiver | None" = None  # None in tests
     ci: "CiService | None" = None
+    joiner: "Joiner | None" = None
 
     @cached_property
     def filers(self) -> Filers:

@@ -17,7 +17,7 @@ from aggregator.redact import redact_command
 from aggregator.state import is_stopped
 from aggregator.text import plural, rfc3339
 from node.api.fleet import MemberList
-from node.api.fleet_health import find_fleet_problems
+from node.api.fleet_health import find_fleet_problems, find_join_problems
 from node.api.reader import Reader
 from node.api.schemas import (
     Delivery,
@@ -92,6 +92,7 @@ class StatusQueries(Reader):
         due = await run_in_slices(self._errors.due())
         remedy, sentry = remedy_for_copy(self._store.path.parent), self._services.sentry
         problems = find_fleet_problems(cluster, self._clock) if cluster else []
+        problems += find_join_problems(self._services.joiner)
         problems += find_setting_problems(self._services)
         return Status(
             node=node,
@@ -193,6 +194,8 @@ class StatusQueries(Reader):
             return f"not accepting errors: {self._store.trouble}"
         machines = len(self._cluster.neighbours()) + 1 if self._cluster else 1
         filing = "creating issues" if self._github.candidates() else "not creating issues"
+        if problems := find_join_problems(self._services.joiner):
+            filing = problems[0].found
         errors = self._known.ledger.count_signatures()
         return f"{plural(machines, 'machine')}; {plural(errors, 'error')}; {filing}"
 

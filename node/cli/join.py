@@ -1,56 +1,39 @@
 """`aggregator join`: make this machine a member of a fleet."""
 
 import os
-import re
 import select
 import sys
 import termios
 import time
 from collections.abc import Sequence
-from itertools import accumulate, islice
 
 import msgspec
 import trio
 
-from aggregator.cluster.invitation import PREFIX, BadToken, Token, key_in_use, read_token
-from aggregator.cluster.membership import Member
+from aggregator.cluster.invitation import PREFIX, BadToken, Token
 from node.cli.command import Answer, Cli, Problem, Usage, become_owner
 from node.cli.init import find_missing, is_running, make_config, make_directory
-from node.cli.invite import is_node_address
 from node.cli.settings import target
 from node.cli.tables import fields
+from node.cluster.admission import INPUT_BYTES, Tested, ask_members, read_invitation, test_addresses
 from node.cluster.fleet_file import NODE_KEY
-from node.cluster.join import ask_to_join, check_joinable, membership_for, save_fleet
+from node.cluster.join import check_joinable, membership_for, save_fleet
 from node.config.typed import decode_file
 from node.identity import (
     KEY_BYTES,
-    Identity,
     from_seed,
     load_or_make,
     remedy_for_copy,
     remember_machine,
     save_identity,
-    verify_key,
 )
 
-TEST_SECONDS = 10.0  # for one address; all are tested at once
-RETRIES = 5  # a second apart: a node that has just started admits nobody until it has synced
 PASTE_SECONDS = 1.0  # without a further character, until the last line is believed to be complete
-INPUT_BYTES = 64 * 1024
-PIECES = 500  # into which a mail program may have cut an invitation
 CTRL_D = b"\x04"
 EXPOSED = (
     "an invitation is a secret: other users see arguments in the process list, and the shell stores them. Create a "
     "new one (aggregator invite), run `aggregator join` without an argument, and paste it"
 )
-
-
-class Tested(msgspec.Struct, frozen=True):
-    """One address of the invitation."""
-
-    address: str
-    answered: bool
-    why: str  # it did not answer
 
 
 class Joined(msgspec.Struct, frozen=True):
@@ -152,63 +135,10 @@ def ask_terminal() -> str:
 def parse_invitation(text: str) -> Token:
     if not text.strip():
         raise Usage("no invitation was given: create one with `aggregator invite`, and paste it here")
-    errors: list[BadToken] = []
-    for candidate in find_invitations(text) or [text]:
-        try:
-            return read_token(candidate, verify_key, is_node_address)
-        except BadToken as error:
-            errors.append(error)
-    raise Problem(str(errors[-1]))
-
-
-def find_invitations(text: str) -> list[str]:
-    """The possible invitations in a mail or chat message, which may wrap and quote it.
-
-    The words after an invitation look like more of its lines, so only its signature tells where it ends.
-    """
-    starts = re.finditer(rf"{PREFIX}(?=[\w-]{{8}})", text)
-    found: list[str] = []
-    for start in islice(starts, 3):
-        found += accumulate(re.findall(r"[A-Za-z0-9_-]+", text[start.start() :])[:PIECES])
-    return found
-
-
-async def test_addresses(token: Token, node: Identity) -> list[Tested]:
-    """Test all addresses of the invitation at once, except those of this node."""
-    from node.cluster.network import test_address
-
-    errors: dict[str, str | None] = {}
-
-    async def test(address: str) -> None:
-        errors[address] = await test_address(address, psk_of(token), node.private_bytes(), TEST_SECONDS)
-
-    others = [each for each in token.addresses if not each.endswith(node.peer)]
-    async with trio.open_nursery() as nursery:
-        for address in others:
-            nursery.start_soon(test, address)
-    return [Tested(each, errors[each] is None, errors[each] or "") for each in others]
-
-
-async def ask_members(request: Member, token: Token, node: Identity, tested: Sequence[Tested]) -> Member:
-    """Join through one of the nodes that answered. Raises `IdentityError` if it refuses."""
-    from node.cluster.network import ask_address
-
-    async def ask(address: str, protocol: str, question: bytes) -> bytes:
-        key = node.private_bytes()
-        return await ask_address(address, psk_of(token), key, TEST_SECONDS, protocol, question)
-
-    answered = [each.address for each in tested if each.answered]
-    member = await ask_to_join(request, token.length, answered, ask)
-    for _ in range(RETRIES):
-        if member.signature or not answered:
-            break
-        await trio.sleep(1)
-        member = await ask_to_join(request, token.length, answered, ask)
-    return member
-
-
-def psk_of(token: Token) -> str:
-    return key_in_use(token.network_keys, time.time()).psk
+    try:
+        return read_invitation(text)
+    except BadToken as error:
+        raise Problem(str(error)) from None
 
 
 def require_answer(tested: Sequence[Tested]) -> None:

@@ -39,7 +39,7 @@ _OTHER_TYPES = (".timer", ".socket", ".path", ".mount", ".target", ".slice", ".s
 
 
 def enable(cli: Cli, units: list[str], every: bool = False, user: bool = False) -> Answer:
-    names, folder = _choose(units, every), _find_folder(cli, user)
+    names, folder = _choose(units, every), find_folder(cli, user)
     for name in names:
         if not _exists(name, user):
             raise Problem(
@@ -60,7 +60,7 @@ def enable(cli: Cli, units: list[str], every: bool = False, user: bool = False) 
 
 
 def disable(cli: Cli, units: list[str], every: bool = False, user: bool = False) -> Answer:
-    names, folder = _choose(units, every), _find_folder(cli, user)
+    names, folder = _choose(units, every), find_folder(cli, user)
     if every:
         files = {str(path.relative_to(folder)): "" for path in folder.glob(f"*.d/{DROP_IN}")}
     else:
@@ -112,7 +112,7 @@ def _read_journal(invocation: str) -> list[journal.Entry]:
     fields = ("_SYSTEMD_INVOCATION_ID", "INVOCATION_ID", "USER_INVOCATION_ID", "AGGREGATOR_INVOCATION")
     matches = " + ".join(f"{field}={invocation}" for field in fields).split()
     try:
-        text = _run(*journal.COMMAND, f"--lines={ENTRIES}", *matches) if invocation else ""
+        text = run_program(*journal.COMMAND, f"--lines={ENTRIES}", *matches) if invocation else ""
     except Problem as problem:
         print(f"aggregator: {problem}", file=sys.stderr)
         return []
@@ -130,7 +130,7 @@ def _choose(units: list[str], every: bool) -> list[str]:
     return [f"{unit.removesuffix('.service')}.service" for unit in units]
 
 
-def _find_folder(cli: Cli, user: bool) -> Path:
+def find_folder(cli: Cli, user: bool) -> Path:
     if user:
         return Path(cli.environment.get("XDG_CONFIG_HOME") or Path.home() / ".config") / "systemd/user"
     return SYSTEM
@@ -152,7 +152,7 @@ def _write(folder: Path, files: Mapping[str, str], user: bool) -> None:
         raise Problem(
             f"cannot write to {folder}: use sudo, or add --user for your own services"
         ) from None
-    _systemctl(user, "daemon-reload")
+    systemctl(user, "daemon-reload")
 
 
 def _exists(unit: str, user: bool) -> bool:
@@ -160,15 +160,15 @@ def _exists(unit: str, user: bool) -> bool:
 
 
 def _show(unit: str, properties: str, user: bool) -> dict[str, str]:
-    lines = _systemctl(user, "show", f"--property={properties}", unit).splitlines()
+    lines = systemctl(user, "show", f"--property={properties}", unit).splitlines()
     return {name: value for name, _, value in (line.partition("=") for line in lines)}
 
 
-def _systemctl(user: bool, *arguments: str) -> str:
-    return _run("systemctl", *(["--user"] if user else []), *arguments)
+def systemctl(user: bool, *arguments: str) -> str:
+    return run_program("systemctl", *(["--user"] if user else []), *arguments)
 
 
-def _run(*command: str) -> str:
+def run_program(*command: str) -> str:
     try:
         done = subprocess.run(  # noqa: S603
             command, capture_output=True, encoding="utf-8", errors="replace", timeout=SECONDS

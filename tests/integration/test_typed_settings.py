@@ -127,7 +127,7 @@ async def test_token_is_found_however_it_was_saved(tmp_path):
 
 
 def test_invitation_is_found_in_a_message(monkeypatch):
-    monkeypatch.setattr(join, "is_node_address", bool)
+    monkeypatch.setattr("node.cluster.admission.split_peer", str)
     quoted = textwrap.indent(textwrap.fill(line(), 60), "> > ")
     for text in (f"It begins with ea1_:\n{quoted}\n> Grüße\n", f"`{line()}`.", f'{{"a": "{line()}"}}'):
         for data in saved(text):

@@ -1,0 +1,194 @@
+"""Join a fleet without an operator: with the invitation in a file, or in a systemd credential.
+
+The node counts alone until a member has admitted it. It never changes or removes the invitation, because
+configuration management would put it back.
+"""
+
+import math
+import os
+import random
+import stat
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+import structlog
+import trio
+
+from aggregator.cluster.invitation import BadToken, Token
+from aggregator.reason import Reason
+from node.clock import Clock
+from node.cluster import NetworkError, fleet_file
+from node.cluster.admission import INPUT_BYTES, ask_members, read_invitation, test_addresses
+from node.cluster.join import check_joinable, membership_for, save_fleet
+from node.config import Loaded
+from node.config.load import SYSTEM_FILE, find_credential, service_user, standard_files
+from node.config.typed import decode_file
+from node.identity import (
+    KEY_BYTES,
+    IdentityError,
+    from_seed,
+    load_or_make,
+    remedy_for_copy,
+    save_identity,
+)
+
+log = structlog.get_logger("join")
+
+NAME = "invitation"  # of the credential, and of the file beside the settings
+LOOK = 2.0  # seconds between two looks at the files
+AT_START = 15.0  # seconds that the first attempt may delay the start
+LONGEST_PAUSE = 30.0  # seconds between two attempts while nobody answers
+AFTER_REFUSAL = 300.0  # seconds; a wrong clock or a full disk may have been the cause
+
+
+@dataclass
+class Source:
+    """A place for an invitation, and the state of the one that is there."""
+
+    path: Path
+    remedy: str  # how to replace the invitation
+    version: object = None  # of the file; None if it is absent
+    pause: float = LOOK
+    due: float = 0.0
+    trouble: tuple[str, str] | None = None  # the cause and the remedy
+
+
+def find_sources(loaded: Loaded, environment: Mapping[str, str]) -> list[Source]:
+    if not loaded.config.network.enabled:
+        return []
+    is_service = os.geteuid() in (0, service_user())
+    settings = loaded.path or SYSTEM_FILE
+    # A user's node may read the system's settings, but the invitation there is for the service.
+    if settings == SYSTEM_FILE and not is_service:
+        settings = standard_files(environment)[0]
+    path = settings.absolute().with_name(NAME)
+    sources = [Source(path, f"put a new invitation into {path}")]
+    if credential := find_credential(environment, NAME):
+        remedy = (
+            "put a new invitation into /etc/credstore/error-aggregator.invitation, and restart the node"
+        )
+        sources.append(Source(credential, remedy))
+    return sources
+
+
+class Joiner:
+    def __init__(self, directory: Path, sources: Sequence[Source], clock: Clock) -> None:
+        self._directory, self._sources, self._clock = directory, sources, clock
+        self._new_identity = from_seed(os.urandom(KEY_BYTES))  # for a disk that is a copy
+        self.window = 0  # seconds, of the fleet that invites; 0 if unknown
+
+    def troubles(self) -> list[tuple[str, str]]:
+        """The cause and the remedy for each invitation that has not worked."""
+        return [each.trouble for each in self._sources if each.trouble]
+
+    def why_not_file(self, _repository: str) -> Reason | None:
+        """The fleet would not recognise the issues that this node creates before it joins."""
+        return Reason.NOT_SYNCED if self.troubles() else None
+
+    async def join_at_start(self) -> None:
+        """Try once before the node is ready, so that even a machine with a short life hands over its errors."""
+        with trio.move_on_after(AT_START):
+            await self._try_sources()
+
+    async def wait_joined(self, stop: trio.Event) -> bool:
+        """True when the node has joined, and must start its services again. False when `stop` is set."""
+
+        async def keep_trying() -> None:
+            while not await self._try_sources():  # noqa: ASYNC110  # no event tells of a new file
+                await trio.sleep(LOOK)
+            nursery.cancel_scope.cancel()
+
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(keep_trying)
+            await stop.wait()
+            nursery.cancel_scope.cancel()
+        return not stop.is_set()
+
+    async def _try_sources(self) -> bool:
+        for source in self._sources:
+            version = _version_of(source.path)
+            if version != source.version:
+                source.version, source.pause, source.due, source.trouble = version, LOOK, 0.0, None
+            if version and self._clock.elapsed() >= source.due and await self._try(source):
+                for each in self._sources:
+                    each.trouble = None
+                return True
+        return False
+
+    async def _try(self, source: Source) -> bool:
+        pause, trouble, joined = AFTER_REFUSAL, None, False
+        try:
+            token = _read_token(source.path)
+            if self._needs(token):
+                self.window = token.length
+                source.trouble = source.trouble or ("no machine has answered yet", "wait a moment")
+                await self._join(token)
+                joined = True
+            pause = math.inf
+        except NetworkError as error:
+            trouble = str(error), "start a node of the fleet, and open its port. This node keeps trying"
+            # Machines that boot together must not return together.
+            pause = source.pause * random.uniform(0.5, 1)  # noqa: S311
+            source.pause = min(2 * source.pause, LONGEST_PAUSE)
+        except IdentityError as error:
+            trouble = str(error), source.remedy
+        except (OSError, BadToken) as error:
+            if not (self._directory / fleet_file.NAME).exists():  # a member needs no invitation
+                trouble = _explain_unreadable(source, error)
+        if trouble and trouble != source.trouble:
+            log.warning("could not join the fleet", reason=trouble[0], remedy=trouble[1])
+        source.due, source.trouble = self._clock.elapsed() + pause, trouble
+        return joined
+
+    def _needs(self, token: Token) -> bool:
+        """A member uses an invitation only if its disk is a copy, or if it is locked out."""
+        fleet = fleet_file.read(self._directory / fleet_file.NAME)
+        if fleet is None or fleet.id != token.fleet or remedy_for_copy(self._directory):
+            return True
+        if fleet.member.invitation == token.invitation:
+            return False
+        newest = max(key.generation for key in fleet.network_keys)
+        return not fleet.member.signature or any(key.generation > newest for key in token.network_keys)
+
+    async def _join(self, token: Token) -> None:
+        """Raises `NetworkError` if nobody admits the node now, and `IdentityError` if the invitation is refused."""
+        directory, key = self._directory, self._directory / fleet_file.NODE_KEY
+        before = check_joinable(directory, token, self._clock.now())
+        is_copy = bool(remedy_for_copy(directory))
+        node = self._new_identity if is_copy else load_or_make(key)
+        tested = sorted(await test_addresses(token, node), key=lambda each: not each.answered)
+        if not (tested and tested[0].answered):
+            why = tested[0].why if tested else "the invitation has no address"
+            raise NetworkError(f"no machine answers ({why})")
+        member = await ask_members(membership_for(node, token, before), token, node, tested)
+        if not member.signature:
+            raise NetworkError("the machines that answer cannot admit it yet")
+        save_fleet(directory, token, member, [each.address for each in tested], self._clock.now())
+        if is_copy:
+            save_identity(key, node)
+        log.info("joined the fleet", fleet=token.name, peer=node.peer)
+
+
+def _version_of(path: Path) -> tuple[int, int, int] | None:
+    """Changes with the content, the owner and the mode. An empty file counts as absent."""
+    try:
+        found = path.stat()
+    except OSError:
+        return None
+    is_usable = stat.S_ISREG(found.st_mode) and found.st_size
+    return (found.st_ino, found.st_size, found.st_ctime_ns) if is_usable else None
+
+
+def _read_token(path: Path) -> Token:
+    with path.open("rb") as file:
+        data = file.read(INPUT_BYTES + 1)
+    if len(data) > INPUT_BYTES:
+        raise BadToken(f"it has more than {INPUT_BYTES:,} bytes")
+    return read_invitation(decode_file(data, "replace").replace("\0", ""))
+
+
+def _explain_unreadable(source: Source, error: OSError | BadToken) -> tuple[str, str]:
+    if isinstance(error, OSError):
+        return f"{source.path} cannot be read ({error.strerror})", "make the node's user its owner"
+    return f"{source.path}: {error}", source.remedy

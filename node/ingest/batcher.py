@@ -22,10 +22,12 @@ from aggregator.counts.affected import bit_of
 from aggregator.counts.history import DAY
 from aggregator.counts.tally import OTHER, counted_name
 from aggregator.redact import redact_text
+from aggregator.text import UNREADABLE
 from node.clock import Clock, Load, Slice
 from node.config.schema import Client as ClientSettings
 from node.ingest.known_errors import KnownError, KnownErrors, is_long
-from node.ingest.messages import Sent
+from node.ingest.messages import LENGTH, Sent
+from node.ingest.repeats import LARGEST, Repeats, decode_head
 from node.ingest.sampler import Sampler
 from node.ingest.sessions import Session, Sessions
 from node.store import Store, StoreError
@@ -130,6 +132,7 @@ class Batcher:
         self.ended_at: dict[str, float] = {}  # by reason: when a client was last sent away
         self.losses = Losses()
         self.load = Load()
+        self.repeats = Repeats()
         self.node = counts.origin.peer
         self.oldest = 0.0  # nothing before this time is believed
         self._now = 0.0
@@ -150,7 +153,8 @@ class Batcher:
         day = int(self._now // DAY)
         if day != self._day:  # each day has its own samples
             self._day = day
-            self._known = KnownErrors(self._service)
+            self._forget_errors()
+        self.repeats.expire(self._now)
 
     def take(
         self, sent: Sent, frame: memoryview, json: bool, sender: dict[str, Any], time: Slice
@@ -176,22 +180,15 @@ class Batcher:
             at = self._now
         elif type(at) is not float or not self.oldest <= at <= self._now:
             at = min(max(sent.seconds(self._now), self.oldest), self._now)
-        if error.batch == batch.number:
-            error.count += sent.count
-            if at > error.last:
-                error.last = at
-            elif at < error.first:
-                error.first = at
-        else:
-            error.batch = batch.number
-            error.count = sent.count
-            error.first = error.last = at
-            error.affected = 0
-            batch.errors.append(error)
-            batch.room -= 1
-            self._changed.set()
+        if error.batch != batch.number:
+            self._add_to_batch(error, at)
             if not sent.unless_since:
                 self._remember(error.template.signature, at)
+        elif at > error.last:
+            error.last = at
+        elif at < error.first:
+            error.first = at
+        error.count += sent.count
         if sent.user:
             error.affected |= bit_of(sent.user)
         reservoir = error.reservoir
@@ -199,6 +196,66 @@ class Batcher:
         if reservoir.passed >= reservoir.due:
             self.sampler.choose(error.template, reservoir, self._day, bytes(frame), json, sender)
         return error
+
+    def take_repeats(self, data: memoryview, enough: int, session: Session, user: int) -> int:
+        """The fast path: count the frames at the start of `data` that are plain repeats, as `take` would.
+
+        Returns their bytes. It stops before any other frame, after `enough` bytes, and when the batch is full.
+        The loop is written out, because each call would add a tenth to the cost of a record.
+        """
+        heads, batch, oldest, now = self.repeats.heads_of(user), self.batch, self.oldest, self._now
+        length_at, prefix, most = LENGTH.unpack_from, LENGTH.size, limits.COUNT
+        start, end, seq = 0, min(len(data), enough + LARGEST), session.next
+        enough = min(enough, end - prefix)
+        while start < enough:
+            stop = start + prefix + length_at(data, start)[0]
+            if stop > end:
+                break
+            try:
+                head = decode_head(data[start + prefix : stop])
+            except UNREADABLE:
+                break
+            at, count, affected = now if head.time is None else head.time, head.count, head.user
+            if head.seq != seq or type(at) is not float or not (oldest <= at and 0 < count <= most):
+                break
+            head.seq = head.time = head.count = head.user = None
+            for known, error in heads.get(head.message, ()):  # noqa: B007  # `error` is the result
+                if known == head:
+                    break
+            else:
+                break
+            reservoir = error.reservoir
+            if reservoir.passed + 1 >= reservoir.due or len(affected) > limits.USER_CHARS:
+                break
+            at = at if at < now else now
+            if error.batch != batch.number:
+                if batch.room <= 0:
+                    break
+                self._add_to_batch(error, at)
+                self._remember(error.template.signature, at)
+            elif at > error.last:
+                error.last = at
+            elif at < error.first:
+                error.first = at
+            error.count += count
+            if affected:
+                error.affected |= bit_of(affected)
+            reservoir.passed += 1
+            start, seq = stop, seq + 1
+        batch.records += seq - session.next
+        session.next = seq
+        return start
+
+    def _add_to_batch(self, error: KnownError, at: float) -> None:
+        error.batch = self.batch.number
+        error.count = error.affected = 0
+        error.first = error.last = at
+        self.batch.errors.append(error)
+        self.batch.room -= 1
+        self._changed.set()
+
+    def _forget_errors(self) -> None:
+        self._known, self.repeats = KnownErrors(self._service), Repeats()
 
     def _remember(self, signature: str, at: float) -> None:
         if len(self._reported) >= REPORTED and signature not in self._reported:
@@ -298,7 +355,7 @@ class Batcher:
         self.counters["records"] += grown.records
         self.counters["not_stored"] += batch.records + grown.records
         self.counters["failed_batches"] += 1
-        self._known = KnownErrors(self._service)  # the old ones name samples that are lost
+        self._forget_errors()  # they name samples that are lost
         for session in (*batch.sessions, *grown.sessions):
             self.sessions.take_back(session)
         for client in {**batch.replies, **grown.replies}:

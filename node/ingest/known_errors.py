@@ -106,6 +106,8 @@ class KnownError(msgspec.Struct, eq=False, gc=False):
 
     template: Seen
     reservoir: Reservoir
+    has_variables: bool = False  # then the bytes of its stack differ between repeats
+    is_new: bool = True  # `Repeats` has not seen it yet
     batch: int = 0  # number of the batch to which the next four belong
     count: int = 0
     first: float = 0.0
@@ -208,7 +210,9 @@ class KnownErrors:
             cause=cause.hash,
             ended=record.ended,
         )
-        return KnownError(template, self._reservoir_of((signed.name, template.service, user)))
+        reservoir = self._reservoir_of((signed.name, template.service, user))
+        has_variables = any(each.variables for raised in record.exceptions for each in raised.frames)
+        return KnownError(template, reservoir, has_variables)
 
     def _reservoir_of(self, key: Key) -> Reservoir:
         """The same for all messages of an error. A user with too many errors loses the oldest one."""

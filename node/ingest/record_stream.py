@@ -27,6 +27,7 @@ from node.ingest.messages import (
 from node.ingest.sessions import Session
 
 LOOK_BYTES = 2_048  # between two looks at the clock, if they contain nothing new
+REPEATS_BYTES = 32_768  # the same on the fast path
 
 
 class RecordStream:
@@ -46,6 +47,7 @@ class RecordStream:
         self._only_writer = only_writer  # nobody else will send numbers that are missing in its session
         self._batch = 0  # number of the last batch for which the client waits
         self._last = 0  # number of the last record
+        self._repeating = False  # the last record was a repeat, so the next one probably is
 
     @property
     def reading(self) -> bool:
@@ -74,6 +76,9 @@ class RecordStream:
                 if self.paused:
                     break
                 look, room = start + LOOK_BYTES, batch.room
+            if self._repeating and (taken := self._take_repeats(view[start:end])):
+                start += taken
+                continue
             self._take(view[begin:stop], time)
             if self.paused:
                 break
@@ -127,6 +132,15 @@ class RecordStream:
         self._batcher.count_ended(reason)
         self.over = {"error": reason, "retry": True}
 
+    def _take_repeats(self, data: memoryview) -> int:
+        """Try the fast path. Returns the bytes that it took."""
+        session = self.session
+        if session and (taken := self._batcher.take_repeats(data, REPEATS_BYTES, session, self.user)):
+            self._last = session.next - 1
+            return taken
+        self._repeating = False
+        return 0
+
     def _take(self, frame: memoryview, time: Slice) -> None:
         """Take one frame, or pause before it if it needs more time."""
         try:
@@ -157,6 +171,8 @@ class RecordStream:
             self._batcher.batch.room -= 1
             return
         session.next += 1
+        if not self.json:
+            self._repeating = self._batcher.repeats.add(sent, frame, self.user, error)
         if sent.want:
             self._reply().wanted.append((self._last, error))
             self._batcher.batch.room -= 1

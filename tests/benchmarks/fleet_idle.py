@@ -18,10 +18,11 @@ import trio
 from tests.benchmarks.fleet_latency import settled
 from tests.fleet.fleet import FleetNode
 from tests.fleet.founding import NAMES, Founded, found, listening
+from tests.fleet.harness import DaemonProcess
 
 QUIET = 60.0  # seconds of the measurement
 WARM = 10.0  # seconds after all nodes have settled, until work of the start is over
-TICKS = os.sysconf("SC_CLK_TCK")  # clock ticks of CPU time per second
+WINDOW = 900  # seconds, the default
 KIB = 1024
 CONFIG = """\
 [node]
@@ -32,10 +33,9 @@ spool = ["{directory}/spool"]
 """  # all other settings have their defaults
 
 
-def cpu(node: FleetNode) -> float:
+def cpu(node: DaemonProcess) -> float:
     """CPU time of the process in seconds."""
-    fields = Path(f"/proc/{node.pid}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / TICKS
+    return time.clock_gettime(~node.pid << 3 | 2)  # the clock that `clock_getcpuclockid` returns
 
 
 def memory(node: FleetNode) -> float:
@@ -70,15 +70,19 @@ def start(founded: Founded, name: str, directory: Path) -> FleetNode:
     return node
 
 
-def main() -> None:
-    count = int(sys.argv[1]) if len(sys.argv) > 1 else 3
-    quiet = float(sys.argv[2]) if len(sys.argv) > 2 else QUIET
+def idle_fleet(count: int, quiet: float) -> dict[str, Any]:
     with tempfile.TemporaryDirectory() as directory, ExitStack() as stack:
-        founded = found(Path(directory) / "founded", stack, NAMES[:count])
+        founded = found(Path(directory) / "founded", stack, NAMES[:count], WINDOW)
         nodes = [start(founded, name, Path(directory) / name) for name in NAMES[:count]]
         for node in nodes:
             stack.enter_context(node)
-        print(json.dumps(trio.run(measure, nodes, quiet), indent=2))
+        return trio.run(measure, nodes, quiet)
+
+
+def main() -> None:
+    count = int(sys.argv[1]) if len(sys.argv) > 1 else 3
+    quiet = float(sys.argv[2]) if len(sys.argv) > 2 else QUIET
+    print(json.dumps(idle_fleet(count, quiet), indent=2))
 
 
 if __name__ == "__main__":

@@ -1,5 +1,6 @@
 """The data of the benchmarks: repeated records of about 1 KB and 4.5 KB, and records that are all different."""
 
+import time
 from typing import Any
 
 from tests.sender import frame
@@ -38,16 +39,21 @@ def record(number: int, frames: int, logs: int) -> Map:
 
 
 SMALL = record(1, frames=4, logs=2)
-WIDE = record(1, frames=20, logs=10)
+WIDE = record(1, frames=23, logs=13)
+
+
+def as_sent(error: Map, seq: int) -> bytes:
+    """The frame with the fields that the library adds to each record."""
+    return frame({"id": f"{seq:032x}", "time": time.time(), "count": 1, **error, "seq": seq})
 
 
 def stream(like: Map, records: int) -> bytes:
     """Frames numbered from 1: `DIFFERENT` errors as large as `like`, again and again."""
     frames, logs = len(like["exceptions"][0]["frames"]), len(like["logs"])
     errors = [record(number, frames, logs) for number in range(DIFFERENT)]
-    return b"".join(frame({"seq": seq, **errors[seq % DIFFERENT]}) for seq in range(1, records + 1))
+    return b"".join(as_sent(errors[seq % DIFFERENT], seq) for seq in range(1, records + 1))
 
 
 def distinct(signatures: int) -> bytes:
     """Frames numbered from 1, each with another error."""
-    return b"".join(frame({"seq": seq, **record(seq, 4, 2)}) for seq in range(1, signatures + 1))
+    return b"".join(as_sent(record(seq, 4, 2), seq) for seq in range(1, signatures + 1))

@@ -25,25 +25,36 @@ EXCEPTIONS = 6  # of a chain
 
 # These two are matched against type and message in lower case.
 _NO_CONNECTION = re.compile(
-    r"refused|connection ?(?:reset|timed out|failed|error|closed|lost)|connect ?(?:timeout|error|exception)"
+    r"connrefused|(?:actively|connection to \S{1,260}+) refused|failed to open tcp|getaddrinfo|translate host"
+    r"|resolve host|refused (?:the |to )?connect"
+    r"|connection[ _]?(?:refused|reset|timed out|failed|error|closed|lost)|connect ?(?:timeout|error|exception)"
     r"|(?:not|n't|failed to|unable to) (?:connect|establish|reach)|connect call failed|connecting to"
     r"|connection to server at|no route to host|unreach|econnreset|etimedout|dial tcp|read timed out"
 )
 _DISK_FULL = re.compile(r"no space left on device|enospc|disk (?:is )?full|not enough space on the disk")
 _HOST = r"(?P<host>[\w.:\-]{1,253}+)"
-_PORT = r"(?P<port>\d{2,5})\b(?!->)"  # Go puts the own port before an arrow
+_PORT = r"(?P<port>\d{2,5})\b(?!->|\.\d)"  # Go puts the own port before an arrow
+# `pid:4242` and `worker.kt:42` only look like addresses
+_NO_HOST = re.compile(
+    r"\A(?:(?:.*[_.\-])?(?:[ptu]?id|errno|code|status|line|port|attempt|retry|thread|timeout)"
+    r"|.*\.(?:py|go|[cm]?[jt]sx?|rb|rs|c|cc|cpp|cs|php|java|kt|scala|exs?|lua))\Z"
+)
 _ADDRESSES = tuple(
     re.compile(pattern)
     for pattern in (
         rf"host='{_HOST}', port={_PORT}",  # urllib3
-        rf'(?:at|host) "{_HOST}"[^"]{{1,120}}?port {_PORT}',  # libpq
+        rf'(?:at|host|for) "{_HOST}"[^"]{{1,120}}?port {_PORT}',  # libpq, Ruby
         rf"\('{_HOST}', {_PORT}",  # asyncio
         rf"(?:to|host) {_HOST},? port {_PORT}",  # curl, ssh
+        rf"`{_HOST}`:`{_PORT}",  # Prisma
         rf"\[{_HOST}\]:{_PORT}",
         rf"(?<=\s)(?P<host>::1):{_PORT}",  # Node.js
-        r"(?:(?<![\w.:/\-])|(?<=//)|(?<=\s/))"
-        r"(?P<host>[a-z][\w.\-]{0,252}+|\d{1,3}(?:\.\d{1,3}){3})(?:/[\d.]{7,15})?"  # Java adds the address
-        rf"(?<!\.py|\.go|\.js|\.ts|\.rb|\.rs|\.cc)(?<!\.cpp|\.php)(?<!\.c)(?<!\.java|errno|tatus):{_PORT}",
+        r"(?:(?<![\w.:/\-])|(?<=//)|(?<=ipv4:)|(?<=\s/))"
+        r"(?P<host>[a-z][\w.\-]{0,252}+|\d{1,3}(?:\.\d{1,3}){3})"
+        rf"(?:/[\d.]{{7,15}}|/<unresolved>)?:{_PORT}",  # Java adds the address
+        # The name of a stopped container does not resolve. Go goes on to name the DNS server.
+        r'(?:tcp: lookup |enotfound |eai_again |translate host name "|resolve host: )'
+        r"(?P<host>[\w.\-]{1,253}+)(?P<port>)",
         rf"mysql server on '{_HOST}'(?P<port>)",  # PyMySQL names no port
     )
 )
@@ -84,7 +95,12 @@ def _describe_failure(kind: str, message: str) -> str:
 
 def _find_address(message: str) -> str:
     """The first one, because a host's name stands before its address."""
-    matches = [found for pattern in _ADDRESSES if (found := pattern.search(message))]
+    matches = [
+        found
+        for each in _ADDRESSES
+        for found in each.finditer(message)
+        if not _NO_HOST.match(found["host"])
+    ]
     if not matches:
         return ""
     found = min(matches, key=lambda each: each.start("host"))

@@ -48,6 +48,17 @@ def cause(record):
         ("Can't connect to MySQL server on 'db:3306' (111)", "db:3306"),
         ("(2003, \"Can't connect to MySQL server on 'db' (timed out)\")", "db"),
         ("cannot connect to postgres://shop:12345@db:5432/shop", "db:5432"),
+        ("failed to connect to all addresses; UNKNOWN: ipv4:10.0.0.5:50051: failed", "10.0.0.5:50051"),
+        ("Connection to db:5432 refused. Check the hostname", "db:5432"),
+        ("Failed to open TCP connection to pay:443 (execution expired)", "pay:443"),
+        ('Connection refused - connect(2) for "db" port 5432', "db:5432"),
+        ("Can't reach database server at `db`:`5432`", "db:5432"),
+        ("Failed to connect to db/<unresolved>:5432", "db:5432"),
+        ("pid:4242 user_id:77 Worker.kt:42 connect ECONNREFUSED 10.0.0.5:5432", "10.0.0.5:5432"),
+        ("dial tcp: lookup db on 127.0.0.11:53: no such host", "db"),
+        ("getaddrinfo ENOTFOUND db", "db"),
+        ('could not translate host name "db" to address: Name or service not known', "db"),
+        ("curl: (6) Could not resolve host: db", "db"),
     ],
 )
 def test_failed_connection_is_named_after_host_and_port(message, address):
@@ -57,7 +68,13 @@ def test_failed_connection_is_named_after_host_and_port(message, address):
 
 
 @pytest.mark.parametrize(
-    "message", ["404 for http://pay:8080/a", "Connection refused at 12:30", "refused in src/db.py:120"]
+    "message",
+    [
+        "404 for http://pay:8080/a",
+        "Connection refused at 12:30",
+        "connection refused in src/db.py:120",
+        "payment refused for order:1234",
+    ],
 )
 def test_other_messages_name_no_connection(message):
     assert not cause(raised("Error", message, "main")).text

@@ -19,8 +19,9 @@ Run CMD, report an error if it fails, and exit with its status.
   --service NAME    the service of the error (default: the name of CMD)
   --severity LEVEL  low, medium, high or critical; by default, a critical error
                     gets its issue after the first failure
+  --config FILE     report to the socket and the spool that this file names
 """
-IGNORED = ("--config", "--socket")  # every command takes them, but `exec` has no use for them
+IGNORED = ("--socket",)  # every command takes the control socket, but `exec` has no use for it
 INSTALL = "pip install 'error-aggregator[node]'"
 WRONG_USAGE, NOT_RUNNABLE, NOT_FOUND = 2, 126, 127
 
@@ -36,6 +37,11 @@ def main() -> None:
         from aggregator.client import follow
 
         sys.exit(follow.main(sys.argv[2:]))
+    if sys.argv[1:2] == ["node"] or sys.argv[1:4:2] == ["--config", "node"]:
+        import signal
+
+        # A machine may shut down while the node loads. The signal waits until the node can hand its errors over.
+        signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
     try:
         from node.cli import main as node_main
 
@@ -72,7 +78,7 @@ def execute(arguments: Sequence[str]) -> int:
         if option in ("-h", "--help"):
             sys.stdout.write(HELP)
             return 0
-        if option not in ("--service", "--severity", *IGNORED):
+        if option not in ("--service", "--severity", "--config", *IGNORED):
             return _complain(f"unknown option {option}")
         if not (value or command):
             return _complain(f"{option} needs a {'level' if option == '--severity' else 'name'}")
@@ -82,6 +88,13 @@ def execute(arguments: Sequence[str]) -> int:
         return _complain(f"--severity {severity}: expected low, medium, high or critical")
     if not command:
         return _complain("no command was given")
+    if "--config" in options:
+        try:
+            from node.cli.report import use_config
+
+            use_config(options["--config"])
+        except Exception as error:  # the job matters more
+            _tell(f"--config is ignored: {error}")
     try:
         from aggregator.client.exec import run
 

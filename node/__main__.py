@@ -96,6 +96,7 @@ async def handle_signals(
     task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
 ) -> None:
     with trio.open_signal_receiver(signal.SIGTERM, signal.SIGINT, signal.SIGHUP) as signals:
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGTERM])  # `aggregator node` holds it back
         task_status.started()
         async for number in signals:
             if number != signal.SIGHUP:

@@ -1,5 +1,6 @@
 """`aggregator report` and `aggregator exec`: report an error by hand, or the failure of a command."""
 
+import os
 import socket
 import sys
 import time
@@ -118,15 +119,26 @@ def send(path: Path, record: dict[str, Any]) -> Reported:
     return Reported(str(answer.get("signature", "")), str(answer.get("issue") or ""))
 
 
-def run_command(_cli: Cli, arguments: list[str]) -> int:
+def run_command(cli: Cli, arguments: list[str]) -> int:
     """`aggregator exec` comes here only if an option stands before `exec`."""
     from aggregator.__main__ import execute
 
-    return execute(arguments)
+    return execute(["--config", str(cli.config_path), *arguments] if cli.config_path else arguments)
 
 
-def follow(_cli: Cli, arguments: list[str]) -> int:
+def follow(cli: Cli, arguments: list[str]) -> int:
     """The same for `aggregator follow`."""
     from aggregator.client.follow import main
 
+    if cli.config_path:
+        use_config(cli.config_path)
     return main(arguments)
+
+
+def use_config(path: str | Path) -> None:
+    """Let this process and its children report to the node that reads this file. Raises `ConfigError`."""
+    cli = Cli(Path(path))
+    if cli.loaded.config.ingest.socket:
+        os.environ["AGGREGATOR_SOCKET"] = str(cli.places.ingest)
+    if cli.loaded.config.ingest.spool:
+        os.environ["AGGREGATOR_SPOOL"] = str(cli.places.spools[0])

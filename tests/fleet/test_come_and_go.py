@@ -1,6 +1,8 @@
 """Real machines that stop for good, are cut off, or start from a copied disk."""
 
 import shutil
+import subprocess
+import sys
 from contextlib import ExitStack
 
 import pytest
@@ -41,6 +43,21 @@ def test_machine_that_stops_leaves_its_errors_and_is_no_problem(new):
     assert (first.warnings(), first.problems()) == ("", "")
     worker.start()
     first.wait_linked(worker)
+
+
+@pytest.mark.long
+def test_machine_that_shuts_down_while_its_node_loads_leaves_its_errors(new):
+    first = new("first").found()
+    worker = new("worker").join(first.invite())
+    worker.crash("time")
+    program = (
+        "import os, sys; from aggregator.__main__ import main\n"
+        "sys.addaudithook(lambda event, it: event == 'import' and it[0] == 'trio' and os.kill(os.getpid(), 15))\n"
+        "main()"
+    )
+    command = [sys.executable, "-c", program, "node", "--config", worker.config]
+    subprocess.run(command, env=worker.environment, cwd=worker.directory, check=True, timeout=180)
+    assert first.has_stack_trace("time")
 
 
 @pytest.mark.long

@@ -27,6 +27,7 @@ class FleetValue(NamedTuple):
     value: Any
     origin: str  # peer id
     at: int  # Unix seconds
+    changed: float = 0  # the same to the millisecond; 0 for an offer
 
 
 def fleet_values(shared: SharedState) -> tuple[FleetValue, ...]:
@@ -39,9 +40,9 @@ def _read(decisions: Iterator[Decision]) -> tuple[FleetValue, ...]:
     for each in sorted(decisions, key=lambda decision: decision.subject):
         key, _, entry = each.subject.partition(" ")
         if each.value:
-            found.append(
-                FleetValue(key, unquote(entry), each.value["value"], each.origin, each.value["at"])
-            )
+            value, at = each.value["value"], each.value["at"]
+            changed = each.version / 1000 if each.version >= OFFERS else 0
+            found.append(FleetValue(key, unquote(entry), value, each.origin, at, changed))
     return tuple(found)
 
 

@@ -11,7 +11,8 @@ from aggregator.text import count_machines, rfc3339
 from node.api.schemas import Difference, Finding, FleetSetting, SettingChange
 from node.api.services import Services
 from node.config import ConfigError
-from node.config.fleet import OFFER_FILE, SHARED, is_own, require_shared
+from node.config.fleet import OFFER_FILE, REPOSITORY, SHARED, is_own, require_shared
+from node.config.given import note_given
 from node.config.values import to_toml
 
 DECISION_BYTES = 4096  # so that it fits into a message
@@ -54,6 +55,9 @@ async def change_setting(services: Services, change: SettingChange) -> list[Flee
         await services.state.decide_for_operator(
             "unset" if value is None else "set", change.key, changes, order
         )
+    repository = services.context.settings.fleet.get(REPOSITORY, "")
+    if change.offer and str(value).lower() == repository.lower():
+        note_given(services.context.store.path.parent, repository, now)
     return await list_settings(services)
 
 
@@ -74,7 +78,7 @@ async def offer_repository(services: Services) -> None:
     mark = services.context.store.path.with_name(OFFER_FILE)
     repository = services.context.settings.local.config.github.repository
     if services.cluster and repository and mark.exists():
-        await change_setting(services, SettingChange("github.repository", repository, offer=True))
+        await change_setting(services, SettingChange(REPOSITORY, repository, offer=True))
         mark.unlink(missing_ok=True)
 
 

@@ -23,6 +23,7 @@ from aggregator.records.record import ErrorRecord
 from aggregator.records.sample import redact_in_steps
 from aggregator.steps import finish
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage
+from node.cli.fleet_settings import in_force, read_fleet
 from node.clock import SystemClock
 from node.config.live import LiveSettings, issue_address, scope_of, settings_of
 from node.config.patterns import find_patterns_file, load_patterns
@@ -162,7 +163,7 @@ def with_run(cli: Cli, repository: str, run_id: int, work: Callable[[GitHub, Run
     name = (
         repository.strip()
         or cli.environment.get("GITHUB_REPOSITORY")
-        or cli.loaded.config.github.repository
+        or in_force(cli, read_fleet(cli)).config.github.repository
     )
     if not name:
         raise Usage("no repository is configured: add --repo OWNER/REPO")

@@ -9,6 +9,7 @@ from ruamel.yaml import YAML, YAMLError
 
 from aggregator.ci.template import COMMAND, PACKAGE_VARIABLE, as_pattern, make_template, quote
 from node.cli.command import PROBLEM, Answer, Cli, Problem
+from node.cli.fleet_settings import in_force, read_fleet
 from node.cli.tables import safe
 from node.config.live import scope_of
 from node.config.typed import decode_file
@@ -34,7 +35,7 @@ class Workflow(NamedTuple):
 
 
 def template(cli: Cli, check: bool = False, package: str = "") -> Answer:
-    workflows, scope = read_workflows(Path.cwd()), scope_of(cli.loaded.config)
+    workflows, scope = read_workflows(Path.cwd()), scope_of(in_force(cli, read_fleet(cli)).config)
     # A workflow that others only call has no runs of its own.
     ordinary = [each for each in workflows if each.reports is None and each.events != ["workflow_call"]]
     names = sorted({each.name for each in ordinary if scope.includes(each.path, each.name)})

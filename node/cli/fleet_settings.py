@@ -9,10 +9,8 @@ from node.cli.command import Answer, Cli, Usage, become_owner
 from node.cli.tables import literal, safe
 from node.config import SETTINGS, ConfigError, Loaded
 from node.config.edit import check, find_place
-from node.config.fleet import OFFER_FILE, SHARED, combine, require_shared
+from node.config.fleet import OFFER_FILE, REPOSITORY, SHARED, combine, require_shared, without_file_value
 from node.config.load import convert, warn_of_unit
-
-REPOSITORY = "github.repository"
 
 
 def read_fleet(cli: Cli) -> dict[str, FleetSetting] | None:
@@ -25,7 +23,10 @@ def read_fleet(cli: Cli) -> dict[str, FleetSetting] | None:
 
 def in_force(cli: Cli, fleet: Mapping[str, FleetSetting] | None) -> Loaded:
     values = {key: convert(SETTINGS[key], each.value) for key, each in (fleet or {}).items()}
-    return combine(cli.loaded, values)
+    local = cli.loaded
+    if fleet and REPOSITORY in fleet and not fleet[REPOSITORY].overridden_by:  # see `config.given`
+        local = without_file_value(local, REPOSITORY)
+    return combine(local, values)
 
 
 def is_in_fleet(cli: Cli) -> bool:

@@ -28,8 +28,10 @@ from aggregator.text import plural
 from node.api.schemas import ErrorRow, Planned
 from node.api.words import reason_text
 from node.cli.command import PROBLEM, Answer, Cli, Usage
+from node.cli.fleet_settings import in_force, read_fleet
 from node.cli.operate import planned_text
 from node.cli.tables import fields
+from node.config import Config
 from node.config.live import policy_of, settings_of
 from node.upgrade.fields import OldExplained
 
@@ -127,18 +129,19 @@ def explained_text(explained: Explained) -> str:
 def preview(cli: Cli, name: str = "") -> Answer | Iterator[Answer]:
     if name:
         return Answer(cli.node.preview(name), planned_text)
+    config = in_force(cli, read_fleet(cli)).config
     # A random key signs the marker in the issue, so nobody can use it.
-    settings = settings_of(cli.loaded.config, "preview", "", secrets.token_bytes(32))
-    return (preview_record(record, cli, settings) for record in read_records())
+    settings = settings_of(config, "preview", "", secrets.token_bytes(32))
+    return (preview_record(record, config, settings) for record in read_records())
 
 
-def preview_record(record: ErrorRecord | BadRecord, cli: Cli, settings: FilingSettings) -> Answer:
+def preview_record(record: ErrorRecord | BadRecord, config: Config, settings: FilingSettings) -> Answer:
     if isinstance(record, BadRecord):
         reason = redact_text(str(record))
         return Answer(Previewed(error=reason), reason, PROBLEM)
     now = time.time()
     signed = sign(record)
-    bundle = bundle_of(record, signed, now, cli)
+    bundle = bundle_of(record, signed, now, config)
     plan = Planned(
         group=bundle.group,
         repository=bundle.repository,
@@ -153,7 +156,7 @@ def preview_record(record: ErrorRecord | BadRecord, cli: Cli, settings: FilingSe
     )
 
 
-def bundle_of(record: ErrorRecord, signed: Signed, now: float, cli: Cli) -> Bundle:
+def bundle_of(record: ErrorRecord, signed: Signed, now: float, config: Config) -> Bundle:
     """The bundle of one record, as if no other error had ever occurred."""
     at = min(record.seconds(now), now)
     service, release, environment = map(
@@ -176,7 +179,7 @@ def bundle_of(record: ErrorRecord, signed: Signed, now: float, cli: Cli) -> Bund
     return Bundle(
         group=signed.group,
         groups=frozenset({signed.group}),
-        repository=policy_of(cli.loaded.config).repository_of(service),
+        repository=policy_of(config).repository_of(service),
         generation=0,
         since=now,
         total=total,

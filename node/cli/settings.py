@@ -18,7 +18,6 @@ from node.api.client import Refused, Silent, Unreachable
 from node.api.schemas import FleetSetting
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage, become_owner
 from node.cli.fleet_settings import (
-    REPOSITORY,
     change_fleet,
     in_force,
     is_in_fleet,
@@ -28,7 +27,8 @@ from node.cli.fleet_settings import (
 from node.cli.tables import literal, safe, table
 from node.config import SETTINGS, ConfigError, Loaded, Setting, value_of
 from node.config.edit import check, find_place, set_values
-from node.config.fleet import SHARED
+from node.config.fleet import REPOSITORY, SHARED
+from node.config.given import forget_given
 from node.config.load import SYSTEM_FILE, display, find_entry, show, standard_files, warn_of_unit
 from node.config.schema import SENTRY_ADDRESS
 from node.config.values import Secret
@@ -314,6 +314,8 @@ def change(cli: Cli, values: Mapping[str, object], warnings: Sequence[str] = ())
             f"file to write with --config {other} (or --config {path}, which that node does not read)"
         )
     set_values(path, values)
+    if any(setting.key == REPOSITORY for setting, _, _ in checked.values()):
+        forget_given(cli.places.directory)
     overridden = [
         f"{setting.variable} in the environment overrides {key}"
         for key, (setting, _, _) in checked.items()

@@ -36,6 +36,7 @@ SHARED = (
     "ci.excluded_workflows",
 )
 
+REPOSITORY = "github.repository"
 FLEET = "fleet"  # as a source
 OFFER_FILE = "offer-repository"  # in the state directory: `enable` ran while the node did not
 TEXT_CHARS = 48  # of a value in a presence
@@ -78,6 +79,13 @@ def combine(local: Loaded, fleet: Mapping[str, Any]) -> Loaded:
         return local
     sources = {**local.sources, **dict.fromkeys(taken, FLEET)}
     return dataclasses.replace(local, config=with_values(local.config, taken), sources=sources)
+
+
+def without_file_value(local: Loaded, key: str) -> Loaded:
+    setting = SETTINGS[key]
+    if local.sources.get(key) == setting.variable:
+        return local
+    return dataclasses.replace(local, config=with_values(local.config, {key: setting.default}))
 
 
 def with_values(config: Config, values: Mapping[str, Any]) -> Config:

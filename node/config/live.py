@@ -11,6 +11,7 @@ from aggregator.issues.task import Caps, FilingSettings
 from aggregator.state import SharedState
 from aggregator.state.settings import FleetValue, fleet_values
 from node.config.fleet import SHARED, check_values, combine, is_own, summarise
+from node.config.given import drop_replaced
 from node.config.load import Loaded, load
 from node.config.schema import SETTINGS, Config, value_of
 
@@ -122,7 +123,7 @@ class LiveSettings:
         values = fleet_values(shared)
         if values is not self._followed:
             self._followed, self.fleet = values, check_values(values)
-            self._replace(self.local)
+            self._replace(self._read)
 
     def summaries(self, own: Mapping[str, str]) -> dict[str, str]:
         """All shared settings in short, on a machine whose presence names these own values."""
@@ -131,7 +132,9 @@ class LiveSettings:
             for key in SHARED
         }
 
-    def _replace(self, local: Loaded) -> None:
+    def _replace(self, read: Loaded) -> None:
+        self._read = read
+        local = drop_replaced(read, self.environment, self._followed)
         self.local = local  # without the fleet's values
         self.loaded = loaded = combine(local, self.fleet)
         # the shared settings that this machine chose itself, for its presence

@@ -13,11 +13,12 @@ from tests.fleet.fleet import PATIENCE, fleet, name, until
 from tests.sender import error
 
 
-async def run(node, *arguments, code=0):
+async def run(node, *arguments, code=0, stdin=b""):
     """The output of a command, on one line."""
     command = [sys.executable, "-m", "node.cli", "--config", str(node.config), *arguments]
     done = await trio.run_process(
         command,
+        stdin=stdin,
         env=node.environment,
         cwd=node.directory,
         capture_stdout=True,
@@ -109,3 +110,18 @@ async def test_machine_without_a_token_gives_the_answers_of_the_filer(founded, h
         alice.kill()
         assert "this machine's own answer" in await run(bob, "errors")
         assert "the node has no GitHub token" in await run(bob, "enable")
+
+
+@pytest.mark.long
+async def test_machine_that_gave_the_fleet_its_repository_follows_a_change(founded, hub, tmp_path):
+    async with fleet(founded, hub, tmp_path, "alice") as some:
+        (alice,) = some
+        await run(alice, "enable", "--github-repo", some.hub.repository)
+        assert "warning" not in await run(
+            alice, "config", "set", "--fleet", "github.repository", "acme/new"
+        )
+        assert await run(alice, "config", "get", "github.repository") == "acme/new"
+        assert "acme/new" in await run(alice, "preview", stdin=b'{"message": "boom"}')
+        assert "this overrides" in await run(
+            alice, "config", "set", "github.repository", some.hub.repository
+        )

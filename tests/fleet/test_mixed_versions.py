@@ -83,5 +83,9 @@ def test_old_and_new_nodes_share_a_fleet(tmp_path, shop):
         old.run("enable", "--github-repo", shop.name)
         wait_for(lambda: "0.1.0 is outdated" in one.warnings())
         assert "0.1.0 is outdated" in one.problems()
+        asking = one.control
+        asking.errors()
+        assert "own answer" in asking.note
+        assert "which creates the issues, is outdated" in asking.note
         old.run("disable")
         wait_for(lambda: "outdated" not in one.warnings())

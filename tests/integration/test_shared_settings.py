@@ -14,6 +14,7 @@ from node.cli.settings import set_setting
 from node.config import SETTINGS, Config, load
 from node.config.edit import set_values
 from node.config.fleet import SHARED, summarise, with_values
+from node.config.given import note_given
 from node.config.live import LiveSettings, needs_restart
 
 NOW = 1_800_000_000
@@ -143,3 +144,27 @@ def test_each_filer_decides_about_the_services_of_its_repository():
         found = combine_filers(own, {"acme/all": main, "acme/shop": shop})
         assert (found.github.repository, found.github.routes) == ("acme/All", {"web": "acme/shop"})
         assert (found.bundle.threshold, found.bundle.services) == (5, {"web": 9})
+
+
+@pytest.mark.parametrize(
+    ("in_file", "order", "at", "expected"),
+    [
+        ("Acme/Shop", order_by_time, NOW + 0.5, "acme/new"),
+        ("acme/shop", order_by_time, NOW - 1, "acme/shop"),
+        ("acme/shop", order_as_offer, NOW + 1, "acme/shop"),
+        ("acme/edited", order_by_time, NOW + 1, "acme/edited"),
+    ],
+)
+def test_only_a_later_change_replaces_the_repository_that_enable_wrote(
+    tmp_path, in_file, order, at, expected
+):
+    shared = SharedState()
+    note_given(tmp_path, "acme/shop", NOW)
+    change(shared, "github.repository", "acme/new", now=at, order=order)
+    settings = follow(
+        tmp_path, shared, f'github.repository = "{in_file}"\nnode.directory = "{tmp_path}"'
+    )
+    assert (settings.reload(), settings.policy.repository) == ([], expected)
+    change(shared, "github.repository", None, now=NOW + 2)
+    settings.follow_fleet(shared)
+    assert settings.policy.repository == in_file

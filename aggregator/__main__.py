@@ -22,7 +22,7 @@ Run CMD, report an error if it fails, and exit with its status.
   --config FILE     report to the socket and the spool that this file names
 """
 IGNORED = ("--socket",)  # every command takes the control socket, but `exec` has no use for it
-INSTALL = "pip install 'error-aggregator[node]'"
+INSTALL = "run `make venv` in a clone of error-aggregator (docs/install.md)"
 WRONG_USAGE, NOT_RUNNABLE, NOT_FOUND = 2, 126, 127
 
 

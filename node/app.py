@@ -127,10 +127,8 @@ async def run_services(
         known = Knowledge(counts.ledger, counts.history, state.shared)
         github = GitHubAccess(settings, clock)
         await github.find_token()
-        cluster, others = (
-            None,
-            OtherNodes(joiner.why_not_file, may_mark_due=lambda _: not joiner.troubles(), window=window),
-        )
+        cluster = None
+        others = OtherNodes(joiner.why_not_file, may_mark_due=joiner.may_mark_due, window=window)
         if fleet:
             # libp2p takes half of the time of a start, and a single machine does not need it
             from node.cluster.service import Cluster, Membership, make_network

@@ -86,6 +86,10 @@ class Joiner:
         """The fleet would not recognise the issues that this node creates before it joins."""
         return Reason.NOT_SYNCED if self.troubles() else None
 
+    def may_mark_due(self, _repository: str) -> bool:
+        """The fleet may have other thresholds."""
+        return not self.troubles()
+
     async def join_at_start(self) -> None:
         """Try once before the node is ready, so that even a machine with a short life hands over its errors."""
         with trio.move_on_after(AT_START):

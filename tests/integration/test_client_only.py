@@ -1,4 +1,4 @@
-"""The command `aggregator` after `pip install error-aggregator`, without the packages of the node."""
+"""The command `aggregator` after `pip install .`, without the packages of the node."""
 
 import os
 import shutil
@@ -63,7 +63,9 @@ def test_other_commands_say_how_to_install_the_node(installed: Path, tmp_path: P
     for arguments in (("status",), ("doctor",), ("node",)):
         done = run(f"{installed}/bin/aggregator", *arguments, folder=tmp_path)
         assert (done.returncode, done.stdout) == (1, "")
-        assert done.stderr.endswith("To install the node: pip install 'error-aggregator[node]'\n")
+        assert done.stderr.endswith(
+            "To install the node: run `make venv` in a clone of error-aggregator (docs/install.md)\n"
+        )
         assert len(done.stderr.splitlines()) == 1
 
 

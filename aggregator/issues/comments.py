@@ -6,7 +6,7 @@ Comments of apps, and of people who lack the right, get no answer. Editing a com
 """
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -56,6 +56,7 @@ class NewComment(NamedTuple):
     number: int  # of the issue or pull request
     author: str
     body: str  # its beginning
+    on_pull: bool = False
 
 
 class NewComments(NamedTuple):
@@ -140,6 +141,8 @@ def merge(order: Order) -> Steps[str]:
 class Command(NamedTuple):
     obey: Callable[[Order], Steps[str]]  # must be safe to repeat; returns the answer as Markdown
     allows: Callable[[Rights], bool] = lambda rights: rights.triage
+    # by number: whether it counts in an issue that is not ours, where it may be meant for another bot
+    reaches: Callable[[int], bool] = lambda _: False
 
 
 COMMANDS = {
@@ -150,7 +153,12 @@ COMMANDS = {
 
 
 def obey_comments(
-    repository: str, position: Position, shared: SharedState, settings: FilingSettings, now: float
+    repository: str,
+    position: Position,
+    shared: SharedState,
+    settings: FilingSettings,
+    now: float,
+    commands: Mapping[str, Command] = COMMANDS,
 ) -> Steps[int]:
     """Carry out the new commands, and return their number. After a failure, the next call continues there."""
     after = max(position.after, shared.value("obeyed", repository.lower()) or 0)
@@ -158,9 +166,9 @@ def obey_comments(
     obeyed, rights = 0, dict[str, Rights]()
     for comment in comments:
         found, author = _COMMAND.match(comment.body), comment.author
-        command = COMMANDS.get(found[1].lower()) if found and not is_app(author) else None
-        # on other issues, the command may be meant for another bot
-        if found and command and (groups := find_groups(shared, repository, comment.number)):
+        command = commands.get(found[1].lower()) if found and not is_app(author) else None
+        groups = find_groups(shared, repository, comment.number) if command else []
+        if found and command and not comment.on_pull and (groups or command.reaches(comment.number)):
             if author not in rights:
                 rights[author] = yield from ask(ReadRights(repository, author, fresh=True))
             if command.allows(rights[author]):

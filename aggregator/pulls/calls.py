@@ -5,11 +5,13 @@ from typing import NamedTuple
 import msgspec
 
 from aggregator.github import AddLabels as AddLabels
-from aggregator.github import Call
+from aggregator.github import Call, Issue
 from aggregator.github import RemoveLabel as RemoveLabel
 from aggregator.pulls.fix import Change
 
 BRANCHES = "error-aggregator/fix/"
+HIDDEN = "hidden:"  # begins a result of `ReadChecks` that names a missing permission
+PULLS_OFF = "pull requests are switched off in the repository; enable them in its settings"
 
 
 def branch_of(group: str, merged: int = 0) -> str:
@@ -37,6 +39,8 @@ class Pull(msgspec.Struct, frozen=True, kw_only=True):
     created_at: float  # Unix seconds
     closed_at: float  # 0 while open
     copilot_fixes: tuple[int, ...] = ()  # the issues that it closes, if Copilot opened it
+    by_copilot: bool = False
+    unfinished: bool = False  # Copilot is still writing it
     # login of its author; empty for an app, and for a member that `check_member` accepts
     outsider: str = ""
     member: str = ""  # login of its author, if that is a member or a collaborator
@@ -54,6 +58,20 @@ class Pulls(NamedTuple):
 class OwnCommit(NamedTuple):
     sha: str
     message: str
+
+
+class Labelled(NamedTuple):
+    issues: tuple[tuple[Issue, str], ...]  # each with the time of its last change
+    etag: str
+
+
+class IssueEvent(NamedTuple):
+    kind: str  # labeled, cross-referenced, connected
+    id: int
+    actor: str
+    at: float  # Unix seconds
+    label: str = ""
+    source: int = 0  # the issue or pull request of this repository that refers to this one
 
 
 # Reading. All may raise NotSent and Rejected.
@@ -89,13 +107,29 @@ class ListFiles(Call[tuple[str, ...]], frozen=True):
 
 
 class ReadChecks(Call[tuple[str, ...]], frozen=True):
-    """The results of all checks of a commit in GitHub's words, such as `success`; `pending` if one has not ended.
+    """The newest result of each check of a commit in GitHub's words, such as `success`; `pending` if one has not ended.
 
-    A check that waits for the approval of a person is `action_required`.
+    A check that waits for the approval of a person is `action_required`. `hidden:Actions` stands for those that the
+    token cannot read without that permission.
     """
 
     repository: str
     sha: str
+
+
+class ListLabelled(Call[Labelled], frozen=True):
+    """The 100 open issues with a label that changed last; none if the list still has this `etag`."""
+
+    repository: str
+    label: str
+    etag: str
+
+
+class ReadTimeline(Call[tuple[IssueEvent, ...]], frozen=True):
+    """The labels and links that an issue got, the oldest first."""
+
+    repository: str
+    number: int
 
 
 # Writing. All may raise NotSent, Unsure and Rejected, and are safe to repeat.
@@ -105,7 +139,7 @@ class PushCommit(Call[str], frozen=True):
     """Put one commit on a branch of ours, and return its sha. Raises `Rejected(BRANCH_TAKEN)` if others use the branch.
 
     If the branch has these very files already, nothing is done, and `previous` is returned.
-    The commit depends on nothing but these fields, so a repeated call makes the same one.
+    A repeated call returns the commit of the first one.
     """
 
     action = "push commit"
@@ -139,6 +173,12 @@ class MarkReady(Call[None], frozen=True):
     repository: str
     number: int
     node_id: str
+
+
+class RequestReview(Call[None], frozen=True):
+    action = "ask Copilot for a review"
+    repository: str
+    number: int
 
 
 class AssignCopilot(Call[bool], frozen=True):

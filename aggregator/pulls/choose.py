@@ -7,6 +7,7 @@ from typing import NamedTuple
 from aggregator.issues.due import Knowledge, known_total
 from aggregator.pulls import copilot, restraint
 from aggregator.pulls.calls import Pulls
+from aggregator.pulls.requests import requested_groups
 from aggregator.pulls.rounds import is_fixable
 from aggregator.state import PullRecord, SharedState, canonical, issue_subject, joined
 from aggregator.steps import Slowly
@@ -37,7 +38,7 @@ def due_groups(shared: SharedState, repository: str, seen: Collection[str], now:
     paused = {fixer for fixer in fixers if why_paused(fixer, shared, repository, now)}
     waiting = [group for group, record in records.items() if record.state == "waiting"]
     taken = {group for group, each in records.items() if each.number or each.state == "assigned"}
-    for group in dict.fromkeys((*waiting, *sorted(seen))):
+    for group in dict.fromkeys((*waiting, *sorted(requested_groups(shared, repository)), *sorted(seen))):
         if group != canonical(shared, group) or taken & joined(shared, group):
             continue  # merged errors are one bug, which gets one pull request
         record = records.get(group, PullRecord("none"))
@@ -61,7 +62,7 @@ def choose(due: Iterable[str], capped: Iterable[str], known: Knowledge) -> Slowl
         if len(choice.chosen) == AT_ONCE:
             break
         users = yield from _users_of(group, known)
-        (choice.chosen if users - flooding else choice.held).append(group)
+        (choice.chosen if users - flooding or not users else choice.held).append(group)
     return choice
 
 

@@ -36,13 +36,19 @@ class Cause(msgspec.Struct, frozen=True):
 def classify(text: str, model: Model) -> Cause:
     """The cause of the error in `text`, which is a message, a stack trace or the end of a log."""
     text = cut(text)
-    rule, scores = match_rule(text), score(words_of(text), model)
-    scores[CATEGORIES.index(rule or "unknown")] += TRUST if rule else DOUBT
+    scores = weigh(words_of(text), match_rule(text), model)
     highest = max(scores)
     softmax = 1 / sum(math.exp(each - highest) for each in scores)
     chance = round(min(softmax, 0.99), 3)
     best = CATEGORIES[scores.index(highest)]
     return Cause(best if chance >= GUESS else "unknown", chance)
+
+
+def weigh(words: set[str], rule: Category | None, model: Model) -> list[float]:
+    """The score of each category, from the words of a text and the rule that matches it."""
+    scores = score(words, model)
+    scores[CATEGORIES.index(rule or "unknown")] += TRUST if rule else DOUBT
+    return scores
 
 
 def text_of(record: ErrorRecord) -> str:

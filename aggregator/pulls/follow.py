@@ -10,7 +10,7 @@ from aggregator.github import EditIssue, ReadIssue, Rejected, Steps, ask
 from aggregator.issues.due import Knowledge, all_totals, signatures_of
 from aggregator.issues.listing import DAY, comment_once
 from aggregator.issues.task import FilingSettings
-from aggregator.pulls.calls import AddLabels, MarkReady, Pull, ReadChecks, RemoveLabel
+from aggregator.pulls.calls import HIDDEN, AddLabels, MarkReady, Pull, ReadChecks, RemoveLabel
 from aggregator.pulls.propose import (
     MANUAL,
     Proposal,
@@ -23,6 +23,7 @@ from aggregator.pulls.propose import (
 from aggregator.pulls.restraint import why_ask
 from aggregator.state import PullRecord
 from aggregator.steps import Slowly
+from aggregator.text import join_with_and
 
 ATTEMPTS = 3
 RELEASES = 10  # that a record names, because other nodes refuse a large decision
@@ -37,6 +38,14 @@ def judge_checks(results: Collection[str]) -> str:
     if set(results) - GOOD - UNDECIDED:
         return "red"
     return "green" if "success" in results and GOOD.issuperset(results) else ""
+
+
+def read_verdict(repository: str, sha: str) -> Steps[tuple[str, str]]:
+    """The verdict on the checks that the token can read, and a sentence about the others, if there may be any."""
+    results = yield from ask(ReadChecks(repository, sha))
+    missing = [f"`{each.removeprefix(HIDDEN)}: read`" for each in results if each.startswith(HIDDEN)]
+    unseen = f"the token lacks {join_with_and(missing)}, so it may not see all checks" if missing else ""
+    return judge_checks([each for each in results if not each.startswith(HIDDEN)]), unseen
 
 
 class Followed(NamedTuple):
@@ -93,10 +102,26 @@ def follow(this: OpenPull, pull: Pull, settings: FilingSettings, now: float) -> 
         return Followed((yield from update(this, state="ignored" if ignored else "rejected")))
     if record.state == "assigned" and now - record.at >= STALE:  # so Copilot may get the next issue
         return Followed((yield from update(this, state="ignored")))
-    if record.state in ("ready", "assigned"):
+    if record.state == "ready" or pull.unfinished:
         return Followed(record)
-    verdict = judge_checks((yield from ask(ReadChecks(repository, pull.head))))
+    verdict, unseen = yield from read_verdict(repository, pull.head)
+    checks = (verdict or record.checks) if record.state == "assigned" else record.checks
+    if (unseen, checks) != (record.why, record.checks):
+        this = this._replace(record=(yield from update(this, why=unseen, checks=checks)))
+    if record.state == "assigned":  # it is Copilot's
+        return Followed(this.record)
+    return (yield from follow_checks(this, pull, verdict, settings, now))
+
+
+def follow_checks(
+    this: OpenPull, pull: Pull, verdict: str, settings: FilingSettings, now: float
+) -> Steps[Followed]:
+    record, repository = this.record, this.repository
+    untouched = pull.head == record.head
     if verdict == "green":
+        if record.why:
+            text = f"The visible checks are green, but {record.why}. Look at them before you merge."
+            yield from comment(this, settings, "unseen", text)
         if pull.draft:
             yield from ask(MarkReady(repository, pull.number, pull.node_id))
         if record.state == "failed":
@@ -131,7 +156,11 @@ def try_again(
     if sha == record.head:
         return (yield from give_up(this, settings))
     files = limit_paths(change.path for change in changes)
-    return (yield from update(this, head=sha, attempt=record.attempt + 1, files=files))
+    return (
+        yield from update(
+            this, fixer=proposal.fix.fixer, head=sha, attempt=record.attempt + 1, files=files
+        )
+    )
 
 
 def give_up(this: OpenPull, settings: FilingSettings) -> Steps[PullRecord]:

@@ -24,7 +24,6 @@ from aggregator.github import (
 )
 from aggregator.issues.create import claim_for, is_filed, put_into_claim, win
 from aggregator.issues.listing import comment_once, read_open
-from aggregator.issues.render import MUTE_CHARS
 from aggregator.issues.task import OWN_LABEL, FilingSettings, FilingTask, RetryState
 from aggregator.pulls.calls import (
     AddLabels,
@@ -39,6 +38,7 @@ from aggregator.pulls.calls import (
     branch_of,
 )
 from aggregator.pulls.fix import Checked, Command, Fix, show
+from aggregator.pulls.requests import name_for_people
 from aggregator.pulls.restraint import find_conflict, records, why_ask
 from aggregator.reason import Reason
 from aggregator.redact import redact_public, redact_strictly
@@ -118,12 +118,19 @@ def explain(
     issue = yield from read_open(task.repository, task.number)
     if issue is not None:
         text = f"A fix for this error {held.why}."
+        if held.state == "none":
+            text = f"There is no pull request yet: {prose(redact_public(held.why))}."
+        if held.state == "waiting" and not held.after:
+            text += " People with write access can also comment `/approve`."
         if held.state == "refused":
-            again = f"To try again, run `aggregator pulls reset {task.group[:MUTE_CHARS]}`."
+            name = name_for_people(task.group, task.repository)
+            again = f"To try again, comment `/fix`, or run `aggregator pulls reset {name}`."
             text = f"This error gets no pull request, because {held.why}.\n\n{again}"
             yield from ask(AddLabels(task.repository, task.number, (MANUAL,)))
         # A fix may wait for many pull requests in turn. One comment about that is enough.
         event = f"pull-{'queued' if held.after else held.state}-{task.number}"
+        if task.request:  # each request gets its answer
+            event += f"-{task.request}"
         if diff and held.state == "waiting" and not held.after:
             event += f"-{digest([diff], 8)}"
             text += f" The approval holds only for this diff:\n\n{fenced(diff)}"
@@ -136,7 +143,9 @@ def leave_to_people(
 ) -> Steps[None]:
     """Record that there is no fix. Most errors have none, so only a known cause is worth a comment."""
     none = PullRecord("none", at=int(task.now), why=why)
-    if why.startswith(UNFIT):
+    if task.request and why == NO_FIXER:
+        none = replace(none, why=f"{why}, and `pulls.model` names no coding agent")
+    if why.startswith(UNFIT) or none.why != why:
         yield from postpone(task, none, before, settings)
     elif why not in (NO_FIXER, NO_SAMPLE):
         yield from explain(task, replace(none, state="refused"), settings)
@@ -156,11 +165,12 @@ def postpone(
     if issue := (yield from read_open(task.repository, task.number)):
         text = (
             f"This error has no pull request, because {prose(redact_public(none.why))}.\n\nThe node looks again "
-            f"every day. To try now, run `aggregator pulls reset {task.group[:MUTE_CHARS]}`."
+            f"every day. To try now, run `aggregator pulls reset {name_for_people(task.group, task.repository)}`."
         )
         if MANUAL not in issue.labels:
             yield from ask(AddLabels(task.repository, task.number, (MANUAL,)))
-        yield from comment_once(settings, issue, f"pull-none-{task.number}", text, set())
+        event = f"pull-none-{task.number}" + (f"-{task.request}" if task.request else "")
+        yield from comment_once(settings, issue, event, text, set())
     yield from save(task.group, task.repository, none)
 
 
@@ -181,8 +191,9 @@ def hold_back(proposal: Proposal, shared: SharedState, protected: Iterable[str])
     reason = why_ask(checked.changes, protected) or why_unwanted(proposal, others)
     if proposal.diff:
         reason += f" (diff {digest([proposal.diff], 8)})"
-    why = f"waits for `aggregator pulls approve {bundle.group[:MUTE_CHARS]}`, because {reason}"
-    # The fix is made again after the approval, and an engine may then change other files.
+    name = name_for_people(bundle.group, bundle.repository)
+    why = f"waits for `aggregator pulls approve {name}`, because {reason}"
+    # The fix may be made again after the approval, and an engine may then change other files.
     if reason and why != shared.value("approve", issue_subject(bundle.group, bundle.repository)):
         return replace(record, state="waiting", why=why)
     return None
@@ -287,7 +298,7 @@ def commit_of(proposal: Proposal, previous: str = "") -> PushCommit:
 def record(proposal: Proposal, pull: Pull, pushed: str = "") -> Steps[PullRecord]:
     """Record a pull request as open. `follow` finds out how it ends. `pushed`: the commit of this proposal."""
     task = proposal.task
-    state = "assigned" if pull.copilot_fixes else "draft"
+    state = "assigned" if pull.copilot_fixes or pull.by_copilot else "draft"
     made = PullRecord(state, proposal.fix.fixer, int(pull.created_at), pull.number)
     if pushed:
         files = limit_paths(change.path for change in proposal.checked.changes)

@@ -2,9 +2,14 @@
 
 from collections.abc import Iterator
 
+from msgspec.structs import replace
+
 from aggregator.issues.due import filed_number
 from aggregator.pulls.calls import BRANCHES, Pulls, branch_of
+from aggregator.pulls.copilot import COPILOT
 from aggregator.pulls.follow import resume
+from aggregator.pulls.requests import read_request
+from aggregator.pulls.restraint import records
 from aggregator.pulls.rounds import read_round
 from aggregator.state import PullRecord, SharedState, issue_subject, read_pull
 
@@ -19,7 +24,12 @@ def find_lost(
         if pull.branch != current or pull.is_by_stranger(login):
             continue
         old = read_pull(shared.value("pull", issue_subject(group, repository)))
-        if filed_number(group, repository, shared) and (
-            found := resume(old or PullRecord("none"), pull)
-        ):
+        has_issue = filed_number(group, repository, shared) or read_request(shared, group, repository)
+        if has_issue and (found := resume(old or PullRecord("none"), pull)):
             yield group, found
+    by_number = {pull.number: pull for pull in listed.pulls}
+    for group, record in records(shared, repository).items():
+        if record.fixer == COPILOT and (pull := by_number.get(record.number)):
+            has_ended = record.state == "ignored" and not pull.open
+            if has_ended or (record.state == "rejected" and (pull.open or pull.merged)):
+                yield group, replace(record, state="assigned")

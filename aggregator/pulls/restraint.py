@@ -81,10 +81,13 @@ def _matches(path: str, pattern: str) -> bool:
     return fnmatch(path, pattern) or fnmatch(f"{path}/", pattern)
 
 
-def why_manual(cause: Cause) -> str:
+def why_manual(cause: Cause, needed: float = 0.0) -> str:
     """Why no coding agent gets an error: it could only hide the cause. Empty: an agent may try."""
     if cause.category in OUTSIDE and cause.confidence >= SURE:
         return f"the cause seems to be outside the code: {OUTSIDE[cause.category]}"
+    confidence = 0.0 if cause.category == "unknown" else cause.confidence
+    if confidence < needed:
+        return f"the cause is known with a confidence of {confidence:g}, and pulls.min_confidence is {needed:g}"
     return ""
 
 

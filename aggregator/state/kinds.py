@@ -15,6 +15,7 @@ import msgspec
 from aggregator.state.ci import CiError, Cursor, PullRound, Summary
 from aggregator.state.closing import Closing, Predecessor
 from aggregator.state.entries import Decision
+from aggregator.state.fixes import AgentRun, FixRequest, MergedFix
 from aggregator.state.outages import Cover
 from aggregator.state.pull import PullRecord
 
@@ -99,6 +100,14 @@ KINDS = {
     "pull": Kind(2, has_type(PullRecord)),
     # group, repository: the `why` of the waiting fix that an operator has approved
     "approve": Kind(2, has_type(str)),
+    # group, repository: a person has asked for its fix
+    "request": Kind(2, has_type(FixRequest)),
+    # group, repository: the recent runs of the coding agent
+    "agent": Kind(2, has_type(list[AgentRun])),
+    # number of a pull request, repository: its fix, for reports
+    "merged": Kind(2, has_type(MergedFix)),
+    # repository: the newest pull requests that Copilot was asked to review
+    "reviewed": Kind(1, has_type(list[int])),
     # fixer: Unix seconds; earlier pull requests of this fixer do not count against it
     "breaker": Kind(1, has_type(Whole)),
     # `fleet`: with `stop` no node changes anything on GitHub; `close` also closes our pull requests

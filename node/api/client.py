@@ -8,6 +8,7 @@ from urllib.parse import quote, unquote, urlencode
 
 import msgspec
 
+from aggregator.pulls.figures import FixReport
 from aggregator.text import brief
 from node.api.ci_schemas import CiHealth
 from node.api.schemas import (
@@ -135,6 +136,13 @@ class Client:
 
     def pulls(self) -> list[PullRow]:
         return self._ask("GET", "pulls", list[PullRow])
+
+    def fix_report(self) -> FixReport:
+        return self._ask("GET", "fixes", FixReport)
+
+    def proven_causes(self) -> dict[str, str]:
+        """The causes that merged fixes prove, by the title of the error."""
+        return self._ask("GET", "causes", dict[str, str])
 
     def actions(self) -> list[Action]:
         """The newest entries of the audit log of this node, the newest last."""

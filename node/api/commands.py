@@ -22,6 +22,7 @@ from aggregator.issues.due import Verdict
 from aggregator.issues.orders import Change, merge_groups, mute_groups, mute_until
 from aggregator.pulls.fixers import FIXERS
 from aggregator.pulls.fixers.workflow import WORKFLOW_FIXERS
+from aggregator.pulls.requests import find_requests
 from aggregator.pulls.restraint import records
 from aggregator.reason import Reason
 from aggregator.state import generation_of, issue_subject, joined, machine_name
@@ -76,6 +77,10 @@ class Commands:
             change = ("breaker", request.subject, since)
             await self._services.state.decide_for_operator("reset", request.subject, [change])
             return Ruled("reset", request.subject, since, [f"breaker {request.subject}"])
+        if request.action in ("approve", "reset") and (
+            found := find_requests(self._state, request.subject)
+        ):
+            return await self._decide_on_request(request.action, found)
         if request.further and request.action not in FOR_MANY:
             raise BadRequestError(f"only {', '.join(FOR_MANY)} take further errors")
         groups = await run_in_slices(self._find_groups(request))
@@ -89,6 +94,15 @@ class Commands:
         return Ruled(
             request.action, group, changes[0][2], [f"{kind} {subject}" for kind, subject, _ in changes]
         )
+
+    async def _decide_on_request(self, action: str, subjects: list[str]) -> Ruled:
+        """Approve or reset the fix of an issue that a person wrote."""
+        if len(subjects) > 1:
+            raise BadRequestError("several repositories have that issue: write OWNER/REPOSITORY#NUMBER")
+        group, _, repository = subjects[0].partition(" ")
+        changes = self._change_pull(group, action, repository)
+        await self._services.state.decide_for_operator(action, group, changes)
+        return Ruled(action, group, changes[0][2], [f"{kind} {subject}" for kind, subject, _ in changes])
 
     def _find_groups(self, request: DecisionRequest) -> Slowly[list[str]]:
         other = [request.other] if request.action == "merge" else []
@@ -160,11 +174,16 @@ class Commands:
             raise BadRequestError(f"{group} was not merged with {other or 'any other error'}")
         return changes
 
-    def _change_pull(self, group: str, action: str) -> list[Change]:
+    def _change_pull(self, group: str, action: str, repository: str = "") -> list[Change]:
         """Approve the pull requests of an error that wait, or forget why it has none."""
         changes: list[Change] = []
         for subject, record in records(self._state).items():
-            if subject.startswith(f"{group} ") and record.state in ("none", "refused", "waiting"):
+            name, _, place = subject.partition(" ")
+            if (
+                name == group
+                and repository in ("", place)
+                and record.state in ("none", "refused", "waiting")
+            ):
                 if action == "reset":
                     changes.append(("pull", subject, None))
                 elif record.state == "waiting" and not record.after:

@@ -13,6 +13,9 @@ from aggregator.issues.due import (
 )
 from aggregator.issues.schedule import Waiting, canonical_names, in_turns, waiting
 from aggregator.issues.task import FilingSettings
+from aggregator.pulls.figures import FixReport
+from aggregator.pulls.report import make_report, proven_causes
+from aggregator.pulls.requests import read_request
 from aggregator.pulls.restraint import records
 from aggregator.state import Fact, FactKey
 from aggregator.state.lookups import first_name
@@ -29,8 +32,10 @@ from node.api.schemas import (
     Summary,
 )
 from node.clock import run_in_slices
+from node.config import places
 from node.config.live import settings_of
 from node.store import StoreError
+from node.store.classifier import load_model
 from node.store.store import read_audit_log
 
 ACTIONS = {"due": "create", "waiting": "create", "filed": "update"}  # on GitHub, by state
@@ -170,10 +175,11 @@ class IssueQueries(Reader):
             group, _, repository = subject.partition(" ")
             total = await run_in_slices(known_total(self._errors.canonical(group), self._known))
             is_approved = record.why == self._state.value("approve", subject)
+            request = read_request(self._state, group, repository)
             row = PullRow(
                 repository=repository,
                 group=group,
-                title=total.title if total else "",
+                title=total.title if total else request.title if request else "",
                 state=record.state,
                 number=record.number,
                 url=self._errors.issue_url(repository, record.number) if record.number else "",
@@ -187,6 +193,13 @@ class IssueQueries(Reader):
             )
             rows.append(row)
         return sorted(rows, key=lambda row: row.at)
+
+    async def fix_report(self) -> FixReport:
+        directory = places(self._settings.config, self._settings.environment).directory
+        return await run_in_slices(make_report(self._known, load_model(directory)))
+
+    async def proven_causes(self) -> dict[str, str]:
+        return dict(proven_causes(self._state))
 
     async def actions(self) -> list[Action]:
         """The newest entries of the audit log, the newest last."""

@@ -109,6 +109,8 @@ def control_application(queries: Queries, commands: Commands, metrics: Metrics) 
         ("GET", "issues"): lambda _: queries.issues(),
         ("GET", "ci"): lambda _: queries.ci(),
         ("GET", "pulls"): lambda _: queries.pulls(),
+        ("GET", "fixes"): lambda _: queries.fix_report(),
+        ("GET", "causes"): lambda _: queries.proven_causes(),
         ("GET", "actions"): lambda _: queries.actions(),
         ("POST", "panic"): _with_body(Panic, commands.panic),
         ("GET", "stats"): lambda request: queries.stats(bool(request.query_params.get("brief"))),

@@ -235,6 +235,9 @@ def add_pulls(verbs: Verbs) -> None:
         "pulls.classify_lines",
         "read errors as JSON lines from standard input, and classify their causes",
     )
+    verbs.add("analyze", "causes.analyze", "show errors by cause and month, and each fixer's results")
+    verb = verbs.add("train", "causes.train_model", "teach the classifier your own errors")
+    verb.text("--custom", 'JSON lines, each with "text" and "category"', metavar="FILE")
 
 
 def add_ci(verbs: Verbs) -> None:

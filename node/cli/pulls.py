@@ -9,6 +9,7 @@ from itertools import zip_longest
 
 import msgspec
 
+from aggregator.pulls.advice import ADVICE
 from aggregator.pulls.classify import Model, classify, text_of
 from aggregator.pulls.propose import CHECKING
 from aggregator.pulls.rules import Category
@@ -32,15 +33,16 @@ class Classified(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     category: Category | None = None
     confidence: float | None = None
+    advice: str = ""
     error: str = ""  # why a line is neither a record nor a text
 
 
 def classify_lines(cli: Cli) -> Iterator[Answer]:
     """The cause of each error in standard input. A line is a record or a text, as JSON."""
-    from node.jobs.pulls import load_model  # slow to import, and the other commands do without
+    from node.store.classifier import load_model  # slow to import, and the other commands do without
 
-    model = load_model()
-    for line in read_lines():
+    model = load_model(cli.places.directory)
+    for line, _ in read_lines():
         yield classify_line(line, model)
 
 
@@ -51,8 +53,10 @@ def classify_line(line: bytes, model: Model) -> Answer:
         reason = redact_text(str(error))
         return Answer(Classified(error=reason), reason, PROBLEM)
     cause = classify(text, model)
-    classified = Classified(category=cause.category, confidence=cause.confidence)
-    return Answer(classified, f"{cause.category} ({cause.confidence:.0%})")
+    classified = Classified(
+        category=cause.category, confidence=cause.confidence, advice=ADVICE[cause.category]
+    )
+    return Answer(classified, f"{cause.category} ({cause.confidence:.0%}): {classified.advice}")
 
 
 def read_text(line: bytes) -> str:
@@ -128,7 +132,7 @@ def shown(row: PullRow) -> str:
         ("Fixer", row.fixer),
         ("Created", ago(row.at)),
         ("Attempts", row.attempt),
-        ("Checks", row.attempt and (row.checks or "undecided")),
+        ("Checks", row.number and (row.checks or "undecided")),
         ("Files", ", ".join(row.files)),
     ]
     return fields((name, value) for name, value in pairs if value)

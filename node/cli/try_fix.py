@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator
 from difflib import unified_diff
 from functools import partial
 from pathlib import Path
+from shlex import quote
 
 import msgspec
 import structlog
@@ -21,7 +22,9 @@ from aggregator.github import Failure
 from aggregator.pulls.calls import Head, ReadHead
 from aggregator.pulls.fix import Change, Checkout, Fix
 from aggregator.pulls.fixers import search_fix
+from aggregator.pulls.fixers.engine import Evidence
 from aggregator.pulls.propose import NO_SAMPLE, why_wrong
+from aggregator.pulls.suggest import suggest_check
 from aggregator.records.record import BadRecord, ErrorRecord, decode, parse_traceback
 from aggregator.redact import redact_text
 from aggregator.text import BREAK, escape_controls
@@ -29,6 +32,7 @@ from node import sandbox
 from node.cli.command import Answer, Cli, Problem, Usage
 from node.cli.preview import LINE_BYTES
 from node.clock import SystemClock
+from node.config import SetupError
 from node.config.live import LiveSettings, policy_of
 from node.jobs.fixing import Files, Fixing, Workshop
 from node.sandbox.check import read_contents
@@ -66,13 +70,17 @@ def try_fix(cli: Cli, name: str = "", checkout: str = "", no_check: bool = False
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.CRITICAL))
 
     async def run(archive: Path) -> Tried:
-        fixing = Fixing(WORKSHOP, cli.loaded.config.pulls, cli.environment, repository, archive)
+        fixing = Fixing(
+            WORKSHOP, cli.loaded.config.pulls, cli.environment, repository, archive, cli.places.directory
+        )
         try:
             files = await (
                 open_folder(fixing, Path(checkout), record) if checkout else download(fixing, cli)
             )
+            if not cli.as_json:
+                print_suggestion(fixing, files)
             return await attempt(fixing, record, files, no_check)
-        except sandbox.SandboxError as error:
+        except (sandbox.SandboxError, SetupError) as error:
             return Tried(None, str(error))
         except Failure as failure:
             raise Problem(
@@ -131,6 +139,17 @@ async def download(fixing: Fixing, cli: Cli) -> Files:
     return await fixing.read_files(head, partial(github.read_history, fixing.repository, head.sha))
 
 
+def print_suggestion(fixing: Fixing, files: Files) -> None:
+    if not fixing.extra and (line := suggest_check(files.checkout.files)):
+        command = (
+            f"aggregator config set pulls.checks.{fixing.repository or 'OWNER/REPOSITORY'} {quote(line)}"
+        )
+        print(
+            f"To run the project's tests with every fix:\n  {escape_controls(command)}\n",
+            file=sys.stderr,
+        )
+
+
 async def attempt(fixing: Fixing, record: ErrorRecord, files: Files, no_check: bool) -> Tried:
     fix, why = await fixing.find(record, files)
     if fix is None:
@@ -141,6 +160,8 @@ async def attempt(fixing: Fixing, record: ErrorRecord, files: Files, no_check: b
         if sys.stderr.isatty():
             print(f"Checking the fix of {fix.fixer} in the sandbox ...", file=sys.stderr)
         checked = await fixing.check(fix)
+        if second := fixing.plan_second_fix(Evidence(record), files, fix, checked):
+            fix, checked = second, await fixing.check(second)
         if why := why_wrong(checked):
             return Tried(None, why.replace(BREAK, ""))
         passed = "The check fails without the change, and passes with it." if fix.check else ""

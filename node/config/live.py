@@ -75,17 +75,11 @@ def scope_of(config: Config) -> Scope:
 
 def issue_address(config: Config, repository: str, number: int) -> str:
     """The web page of an issue."""
-    return f"{_site_of(config)}/{repository}/issues/{number}"
+    return f"{config.github.site}/{repository}/issues/{number}"
 
 
 def run_address(config: Config, repository: str, run: int) -> str:
-    return f"{_site_of(config)}/{repository}/actions/runs/{run}"
-
-
-def _site_of(config: Config) -> str:
-    """On an enterprise server, the API is a path below the site."""
-    api = config.github.api_url.rstrip("/")
-    return "https://github.com" if api == "https://api.github.com" else api.removesuffix("/api/v3")
+    return f"{config.github.site}/{repository}/actions/runs/{run}"
 
 
 # Reloading

@@ -28,6 +28,7 @@ CLIENT_VARIABLES = frozenset({"AGGREGATOR_LOG_LINES"})  # aggregator.client read
 TYPES = {
     "`bool`": "true or false",
     "`int`": "a whole number",
+    "`float`": "a number",
     "`str`": "text",
     "`array`": "a list",
     "`object`": "a table",

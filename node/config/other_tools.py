@@ -42,7 +42,7 @@ NO_COUNTERPART = {
         ("GITHUB_TOKEN", "GH_TOKEN"), "the node reads this variable itself; it is never stored"
     ),
     "github_token": "a token is never stored; give the node GITHUB_TOKEN",
-    "min_confidence": "every failure gets an issue, and a fix must pass its check",
+    "min_confidence": "every failure gets an issue; pulls.min_confidence limits only coding agents",
     "rate_limits.max_prs_per_hour": "the limit is always 3 an hour and 10 a day",
     "pr_settings.create_draft": "pull requests always begin as drafts",
     "pr_settings.add_labels": "pull requests get the label error-aggregator",

@@ -36,6 +36,8 @@ RepositoryOrNone = Annotated[
     str, Meta(pattern=r"^([A-Za-z0-9][A-Za-z0-9-]{0,38}/[A-Za-z0-9._-]{1,100})?\Z")
 ]
 LoopbackPort = Annotated[str, Meta(pattern=r"^((localhost|127\.[0-9.]+|\[::1\]):[0-9]{1,5})?\Z")]
+ModelName = Annotated[str, Meta(pattern=r"^(\w[\w.:@+/-]{0,200})?\Z")]
+Dollars = Annotated[float, Meta(ge=0.01, le=100_000)]
 Threshold = Annotated[int, Meta(ge=1, le=2**31)]
 Number = Annotated[int, Meta(ge=0, le=2**31)]
 Severity = Annotated[str, Meta(pattern=rf"^({'|'.join(limits.SEVERITIES)})\Z")]
@@ -198,6 +200,12 @@ class Github(Struct, frozen=True):
         """All repositories that get issues."""
         return sorted({self.repository, *self.routes.values()} - {""})
 
+    @property
+    def site(self) -> str:
+        """The address of the web pages. On an enterprise server, the API is a path below it."""
+        api = self.api_url.rstrip("/").removesuffix("/api/v3")
+        return api.replace("://api.", "://") if api.endswith((".github.com", ".ghe.com")) else api
+
 
 class Pulls(Struct, frozen=True):
     """Pull requests that fix errors."""
@@ -209,6 +217,10 @@ class Pulls(Struct, frozen=True):
         tuple[Text, ...],
         'Program and arguments that must succeed with every fix, such as ["make", "test"]. It runs in a sandbox.',
     ] = ()
+    checks: Annotated[
+        Mapping[Repository, Text],
+        'A shell command instead of `check` for individual repositories, such as "npm ci && npm test".',
+    ] = {}
     network: Annotated[
         bool, "Let checks use the network. If false, fixes that install packages are not proposed."
     ] = True
@@ -224,14 +236,41 @@ class Pulls(Struct, frozen=True):
         tuple[Text, ...],
         'CI jobs that a fix may skip in part or allow to fail, such as "coverage" or "nightly.yml:*".',
     ] = ()
+    model: Annotated[
+        ModelName, 'Model of the coding agent, such as "anthropic/claude-sonnet-4-5". Empty: no agent.'
+    ] = ""
+    model_url: Annotated[
+        str,
+        Meta(pattern=r"^(https?://[!-?A-~]+)?\Z"),
+        'URL of a compatible server for `model`, such as "http://localhost:8000/v1", without credentials.',
+    ] = ""
+    fallback_model: Annotated[ModelName, "Model that takes over if `model` fails."] = ""
+    cost_per_attempt: Annotated[Dollars, "US dollars after which an attempt of `model` stops."] = 1.0
+    cost_per_day: Annotated[Dollars, "US dollars for all attempts of the fleet in 24 hours."] = 10.0
+    min_confidence: Annotated[
+        float, Meta(ge=0, le=1), "Confidence in the cause of an error, from 0 to 1, that an agent needs."
+    ] = 0.0
     engine: Annotated[
         tuple[Text, ...],
-        "Program and arguments, such as a coding agent, for errors that no fixer can repair. Needs `check`.",
+        "Program and arguments instead of `model`, for errors that no fixer can repair. Needs a check.",
     ] = ()
     copilot: Annotated[
         tuple[Repository, ...],
         "Repositories in which Copilot gets the issues that no fixer can repair. List them in `repositories`, too.",
     ] = ()
+    review: Annotated[
+        tuple[Repository, ...], "Repositories in which Copilot reviews our pull requests."
+    ] = ()
+    review_all: Annotated[
+        tuple[Repository, ...], "Repositories in which Copilot reviews all pull requests."
+    ] = ()
+
+    def allows(self, repository: str) -> bool:
+        return repository.lower() in map(str.lower, self.repositories)
+
+    def check_of(self, repository: str) -> tuple[str, ...]:
+        own = (line for name, line in self.checks.items() if name.lower() == repository.lower())
+        return next((("sh", "-ec", line) for line in own if line), self.check)
 
 
 class Ci(Struct, frozen=True):

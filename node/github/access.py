@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from email.utils import parsedate_to_datetime
 from pathlib import Path
 from typing import Any, TypeVar
-from urllib.parse import urlsplit
+from urllib.parse import quote, urlsplit
 
 import msgspec
 import structlog
@@ -46,6 +46,7 @@ from aggregator.pulls.calls import (
     AssignCopilot,
     CreatePull,
     ListFiles,
+    ListLabelled,
     ListOwnCommits,
     ListPulls,
     MarkReady,
@@ -53,7 +54,9 @@ from aggregator.pulls.calls import (
     ReadChecks,
     ReadHead,
     ReadPull,
+    ReadTimeline,
     RemoveLabel,
+    RequestReview,
     UnassignCopilot,
 )
 from aggregator.pulls.fix import OldFile
@@ -61,7 +64,7 @@ from aggregator.reason import Reason
 from node.clock import Clock
 from node.config import Config, ConfigError
 from node.config.live import LiveSettings
-from node.github import actions, claims, comments, issues, pulls, source
+from node.github import actions, checks, claims, comments, issues, pulls, source, timeline
 from node.github.client import GitHubClient, GitHubStatistics, get, send
 from node.github.errors import Elsewhere
 from node.github.files import read_history
@@ -77,6 +80,8 @@ T = TypeVar("T")
 PROBE = {"path": ".github/workflows/probe.yml", "mode": "100644", "type": "blob", "content": "\n"}
 BODIES = {"Workflows: write": {"tree": [PROBE]}}
 PLACES = {
+    "Checks: read": "commits/{branch}/check-runs",
+    "Commit statuses: read": "commits/{branch}/status",
     "Actions: read": "actions/workflows",
     "Workflows: write": "git/trees",
     "Issues: write": "issues",
@@ -105,7 +110,10 @@ HANDLERS: dict[type[Call[Any]], Callable[[Session, Any], Awaitable[Any]]] = {
     ReadPull: pulls.read_pull,
     ListOwnCommits: pulls.list_own_commits,
     ListFiles: pulls.list_files,
-    ReadChecks: pulls.read_checks,
+    ReadChecks: checks.read_checks,
+    ListLabelled: timeline.list_labelled,
+    ReadTimeline: timeline.read_timeline,
+    RequestReview: pulls.request_review,
     PushCommit: pulls.push_commit,
     CreatePull: pulls.create_pull,
     AddLabels: pulls.add_labels,
@@ -159,7 +167,7 @@ class GitHub(Session):
         if it is there. Nothing can come of such a request. `CLAIM_REFUSED`: the repository has no commit.
         """
         repository = await self.readable(name)
-        url = f"{repository.url}/{PLACES[permission]}"
+        url = f"{repository.url}/{PLACES[permission].format(branch=quote(repository.default_branch))}"
         try:
             if permission.endswith("read"):
                 await self.client.read(lambda g: get(g, url))
@@ -316,8 +324,7 @@ class GitHubAccess:
 
 def _host(config: Config) -> str:
     """The host whose token is looked for."""
-    host = urlsplit(config.github.api_url).hostname or "github.com"
-    return "github.com" if host == "api.github.com" else host
+    return urlsplit(config.github.site).hostname or "github.com"
 
 
 def _app(config: Config) -> App | None:

@@ -21,13 +21,15 @@ class WireNewComment(msgspec.Struct, frozen=True):
     created_at: datetime
     body: str | None = None
     user: WireUser | None = None
+    html_url: str = ""
 
 
 def read_dated(text: str) -> list[tuple[float, NewComment]]:
     found: list[tuple[float, NewComment]] = []
     for wire in msgspec.json.decode(text, type=list[WireNewComment]):
         number, author = int(wire.issue_url.rpartition("/")[2]), wire.user.login if wire.user else ""
-        comment = NewComment(wire.id, number, author, (wire.body or "")[:COMMENT_CHARS])
+        on_pull = f"/pull/{number}#" in wire.html_url
+        comment = NewComment(wire.id, number, author, (wire.body or "")[:COMMENT_CHARS], on_pull)
         found.append((wire.created_at.timestamp(), comment))
     return found
 

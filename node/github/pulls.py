@@ -1,4 +1,4 @@
-"""Pull requests, their branches and checks, and the files of a commit.
+"""Pull requests, their branches, and the files of a commit.
 
 Each function carries out the call that has its name.
 """
@@ -17,12 +17,14 @@ import msgspec
 import requests
 import trio
 from github import Github, GithubException, UnknownObjectException
+from github.Repository import Repository
 from msgspec.structs import replace
 
 from aggregator.github import NotSent, ReadRights, Rejected, Unsure
 from aggregator.issues.listing import INSIDERS
 from aggregator.pulls.calls import (
     BRANCHES,
+    PULLS_OFF,
     AddLabels,
     AssignCopilot,
     CreatePull,
@@ -35,20 +37,22 @@ from aggregator.pulls.calls import (
     Pull,
     Pulls,
     PushCommit,
-    ReadChecks,
     ReadHead,
     ReadPull,
     RemoveLabel,
+    RequestReview,
     UnassignCopilot,
 )
+from aggregator.pulls.propose import FIXER
 from aggregator.reason import Reason
 from aggregator.text import rfc3339
 from node.github.claims import AUTHOR, create_object
 from node.github.client import PER_PAGE, TIMEOUT, get, send
-from node.github.errors import about_issue, says
+from node.github.errors import about_issue, says, text_of
 from node.github.files import check_base, restore_archive
 from node.github.issues import NEWEST_FIRST, WireUser, change_part, read_page
-from node.github.repository import Session, read_rights
+from node.github.repository import RepositoryFacts, Session, read_rights
+from node.github.token import TokenKind
 
 T = TypeVar("T")
 
@@ -58,6 +62,9 @@ EXECUTABLE, FILE = "100755", "100644"
 # GitHub takes only the first name in requests, and mostly shows the second one.
 COPILOT_BOT = "copilot-swe-agent[bot]"
 COPILOT_LOGINS = (COPILOT_BOT, "Copilot")
+REVIEWER = "copilot-pull-request-reviewer[bot]"
+SIGNER = "noreply@github.com"  # the committer of the commits that GitHub signs
+RULES = ("reference update failed", "rule violation", "protected branch")  # in a 422
 CLOSES = re.compile(r"\b(?:fixes|closes|resolves) [\w./-]{0,140}#(\d{1,9})\b", re.IGNORECASE)
 
 
@@ -78,6 +85,7 @@ class WirePull(msgspec.Struct, frozen=True):
     head: WireBranch
     base: WireBranch
     created_at: datetime
+    title: str = ""
     body: str | None = None
     draft: bool = False
     user: WireUser | None = None
@@ -102,6 +110,8 @@ def pull_of(wire: WirePull) -> Pull:
         created_at=wire.created_at.timestamp(),
         closed_at=wire.closed_at.timestamp() if wire.closed_at else 0.0,
         copilot_fixes=tuple(map(int, CLOSES.findall(wire.body or ""))) if by_copilot else (),
+        by_copilot=by_copilot,
+        unfinished=by_copilot and wire.title.startswith("[WIP]"),
         outsider="" if by_member or by_copilot or author.endswith("[bot]") else author,
         member=author if by_member else "",
     )
@@ -132,7 +142,12 @@ async def list_pulls(session: Session, call: ListPulls) -> Pulls:
     def convert(text: str) -> list[Pull]:
         return [pull_of(wire) for wire in msgspec.json.decode(text, type=list[WirePull])]
 
-    page = await read_page(session.client, f"{repository.url}/pulls", query, convert)
+    try:
+        page = await read_page(session.client, f"{repository.url}/pulls", query, convert)
+    except Rejected:  # a bare 404 if they are off
+        if RepositoryFacts.read(await session.readable(call.repository, 0.0)).has_pulls:
+            raise
+        raise Rejected(Reason.REJECTED, PULLS_OFF) from None
     pulls = [await check_member(session, call.repository, pull) for pull in page.items]
     return Pulls(tuple(pulls), page.at)
 
@@ -144,11 +159,17 @@ async def read_pull(session: Session, call: ReadPull) -> Pull:
 
 async def list_own_commits(session: Session, call: ListOwnCommits) -> tuple[OwnCommit, ...]:
     def convert(data: Any) -> tuple[OwnCommit, ...]:
-        # A person who amends our commit becomes its committer, but not its author.
-        own = (each for each in data if each["commit"]["committer"]["email"] == AUTHOR["email"])
+        own = (each for each in data if _is_own(each["commit"]))
         return tuple(OwnCommit(each["sha"], each["commit"]["message"]) for each in own)
 
     return await _read_part(session, call, "/commits", convert)
+
+
+def _is_own(commit: dict[str, Any]) -> bool:
+    """A person who amends our commit becomes its committer, but not its author."""
+    committer = commit["committer"]["email"]
+    by_app = committer == SIGNER and commit["author"]["name"].endswith("[bot]")
+    return bool(FIXER.search(commit["message"])) if by_app else committer == AUTHOR["email"]
 
 
 async def list_files(session: Session, call: ListFiles) -> tuple[str, ...]:
@@ -169,42 +190,6 @@ async def _read_part(
     return await session.client.read(read)
 
 
-async def read_checks(session: Session, call: ReadChecks) -> tuple[str, ...]:
-    """Two requests. GitHub has two kinds of checks: check suites, and the older statuses.
-
-    A fine-grained token cannot read check suites, so the workflow runs of GitHub Actions must do.
-    """
-    repository = await session.readable(call.repository)
-    commit = f"{repository.url}/commits/{call.sha}"
-    page = {"per_page": PER_PAGE}
-
-    def read(g: Github) -> tuple[str, ...]:
-        try:
-            data = get(g, f"{commit}/check-suites", page)
-            # Apps that never check anything have an empty suite, which stays queued for ever.
-            suites = [each for each in data["check_suites"] if _reports(each)]
-        except GithubException as error:
-            if not says(error, 403, "not accessible"):
-                raise
-            query = {"head_sha": call.sha, **page}
-            url = f"{repository.url}/actions/runs"
-            data = get(g, url, query)
-            suites = data["workflow_runs"]
-        status = get(g, f"{commit}/status", page)
-        return (
-            *(str(each["conclusion"] or "pending") for each in suites),
-            *(str(each["state"]) for each in status["statuses"]),
-        )
-
-    return await session.client.read(read)
-
-
-def _reports(suite: dict[str, Any]) -> bool:
-    app: dict[str, Any] = suite.get("app") or {}
-    waits = suite["conclusion"] is None and not suite.get("latest_check_runs_count")
-    return not waits or app.get("slug") == "github-actions"
-
-
 async def push_commit(session: Session, call: PushCommit) -> str:
     """Base, tree, commit, branch. Only the last request changes anything, and GitHub does it atomically."""
     repository = await session.writable(call.repository)
@@ -222,9 +207,10 @@ async def push_commit(session: Session, call: PushCommit) -> str:
     commit: dict[str, Any] = {
         "message": call.message,
         "parents": [call.previous, call.base] if call.previous else [call.base],
-        "author": author,
-        "committer": author,
     }
+    # GitHub signs the commit of an app, unless it names an author or a committer.
+    if session.client.token.kind not in (TokenKind.APP, TokenKind.INSTALLATION):
+        commit |= {"author": author, "committer": author}
 
     def create(g: Github) -> str:
         tree = create_object(g, repository, "trees", {"base_tree": base_tree, "tree": files})
@@ -232,30 +218,46 @@ async def push_commit(session: Session, call: PushCommit) -> str:
             return call.previous
         return create_object(g, repository, "commits", {**commit, "tree": tree})
 
-    sha = await session.client.read(create)
-    if sha == call.previous:
-        return sha
+    try:
+        sha = await session.client.read(create)
+        if sha == call.previous:
+            return sha
+        return await session.client.write(call.action, lambda g: _move_branch(g, repository, call, sha))
+    except Rejected as failure:
+        is_denied = failure.reason in (Reason.FORBIDDEN, Reason.REPOSITORY_MISSING)
+        if is_denied and any(each.path.startswith(".github/workflows/") for each in call.changes):
+            text = "the token may not change workflow files; run aggregator doctor"
+            raise Rejected(Reason.REJECTED, text) from None
+        raise
 
-    def move(g: Github) -> None:
+
+def _move_branch(g: Github, repository: Repository, call: PushCommit, sha: str) -> str:
+    """Returns our commit at its head. An earlier try may have put it there, with a date that GitHub chose."""
+    try:
+        if call.previous:
+            url = f"{repository.url}/git/refs/heads/{quote(call.branch)}"
+            send(g, "PATCH", url, {"sha": sha, "force": False})
+        else:
+            repository.create_git_ref(f"refs/heads/{call.branch}", sha)
+    except GithubException as error:
+        if any(says(error, 422, words) for words in RULES):
+            text = f"a branch rule forbids the push; allow branches in {BRANCHES} ({text_of(error)})"
+            raise Rejected(Reason.REJECTED, text) from None
+        if not says(error, 422, "already exists") and not says(error, 422, "not a fast forward"):
+            raise
         try:
-            if call.previous:
-                url = f"{repository.url}/git/refs/heads/{quote(call.branch)}"
-                send(g, "PATCH", url, {"sha": sha, "force": False})
-            else:
-                repository.create_git_ref(f"refs/heads/{call.branch}", sha)
-        except GithubException as error:
-            if not says(error, 422, "reference") and not says(error, 422, "not a fast forward"):
-                raise
-            try:
-                head = repository.get_git_ref(f"heads/{call.branch}").object.sha
-            except UnknownObjectException:  # a read may lag
-                raise Unsure(Reason.GITHUB_AWAY, f"cannot read the branch {call.branch}") from None
-            # an earlier try may have done it, and its answer was lost
-            if head != sha:
-                raise Rejected(Reason.BRANCH_TAKEN, call.branch) from None
-
-    await session.client.write("push commit", move)
+            head = repository.get_git_ref(f"heads/{call.branch}").object.sha
+        except UnknownObjectException:  # a read may lag
+            raise Unsure(Reason.GITHUB_AWAY, f"cannot read the branch {call.branch}") from None
+        if head != sha and _content(g, repository, head) != _content(g, repository, sha):
+            raise Rejected(Reason.BRANCH_TAKEN, call.branch) from None
+        return head
     return sha
+
+
+def _content(g: Github, repository: Repository, sha: str) -> tuple[object, ...]:
+    commit = get(g, f"{repository.url}/git/commits/{sha}")
+    return commit["tree"], commit["parents"], commit["message"], commit["committer"]["email"]
 
 
 async def create_pull(session: Session, call: CreatePull) -> Pull:
@@ -308,6 +310,18 @@ async def mark_ready(session: Session, call: MarkReady) -> None:
         )
 
     await session.client.write("mark ready for review", mark)
+
+
+async def request_review(session: Session, call: RequestReview) -> None:
+    repository = await session.writable(call.repository)
+    url = f"{repository.url}/pulls/{call.number}/requested_reviewers"
+    try:
+        await session.client.write(
+            call.action, lambda g: send(g, "POST", url, {"reviewers": [REVIEWER]})
+        )
+    except Rejected as failure:
+        text = f"Copilot cannot review #{call.number}; the token's account needs a Copilot plan ({failure.text})"
+        raise Rejected(Reason.REJECTED, text) from None
 
 
 async def assign_copilot(session: Session, call: AssignCopilot) -> bool:

@@ -43,6 +43,7 @@ class RepositoryFacts:
     archived: bool
     has_issues: bool
     push: bool  # True also if GitHub does not say: an app gets False for everything, even for what it has just read
+    has_pulls: bool = True
 
     @classmethod
     def read(cls, repository: Repository) -> "RepositoryFacts":
@@ -52,6 +53,7 @@ class RepositoryFacts:
             private=bool(data.get("private", False)),
             archived=bool(data.get("archived", False)),
             has_issues=bool(data.get("has_issues", True)),
+            has_pulls=bool(data.get("has_pull_requests", True)),
             push=bool(permissions.get("push", True)) or not permissions.get("pull", True),
         )
 

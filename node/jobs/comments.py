@@ -1,4 +1,4 @@
-"""Twice a minute, the filer of a repository carries out the commands in its new comments."""
+"""Twice a minute, the filer of a repository carries out the commands in its new comments and labels."""
 
 from collections import defaultdict
 
@@ -6,7 +6,8 @@ import structlog
 import trio
 
 from aggregator.github import Failure
-from aggregator.issues.comments import Position, obey_comments
+from aggregator.issues.comments import COMMANDS, Position, obey_comments
+from aggregator.pulls.requests import LabelPosition, obey_labels, pull_commands
 from aggregator.state import SharedState
 from node.context import Context
 from node.jobs.issues import IssueService
@@ -21,6 +22,7 @@ class CommentService:
     def __init__(self, context: Context, shared: SharedState, issues: IssueService) -> None:
         self._context, self._shared, self._issues = context, shared, issues
         self._positions = defaultdict[str, Position](Position)
+        self._labels = defaultdict[str, LabelPosition](LabelPosition)
         self._failing = set[str]()  # repositories whose failure is in the log
 
     async def run(self) -> None:
@@ -37,8 +39,10 @@ class CommentService:
         """Raises `StoreError`."""
         with_issues = {key.repository for key, fact in self._shared.facts() if fact.number}
         configured = self._context.settings.repositories
+        config = self._context.settings.config
+        with_pulls = filter(config.pulls.allows, config.github.repositories)
         obeyed = 0
-        for repository in sorted(with_issues):
+        for repository in sorted(with_issues.union(with_pulls)):
             if repository.lower() in configured and not self._issues.why_not(repository):
                 obeyed += await self._obey(repository)
         if obeyed:
@@ -49,9 +53,15 @@ class CommentService:
         if await issues.github.check_token() or (github := issues.github.github) is None:
             return 0
         position, now = self._positions[repository], self._context.clock.now()
-        steps = obey_comments(repository, position, self._shared, issues.filing_settings, now)
+        has_pulls = self._context.settings.config.pulls.allows(repository)
+        shared, settings = self._shared, issues.filing_settings
+        commands = COMMANDS | pull_commands(shared, repository, has_pulls)
+        steps = obey_comments(repository, position, shared, settings, now, commands)
         try:
             obeyed = await issues.performer.run(github, steps)
+            if has_pulls:
+                labels = obey_labels(repository, self._labels[repository], shared, settings, now)
+                await issues.performer.run(github, labels)
         except Failure as failure:
             if repository not in self._failing:
                 log.warning("could not follow comments", repository=repository, reason=str(failure))

@@ -1,27 +1,32 @@
 """Find the fix of one error in the files of a repository, and check it. Nothing here talks to GitHub."""
 
 from collections.abc import Awaitable, Callable, Mapping
-from functools import cache
-from importlib import resources
 from pathlib import Path
 from typing import NamedTuple
 
-import msgspec
 import trio
 
 from aggregator.ci.facts import read_facts
+from aggregator.github import Issue
 from aggregator.pulls import restraint
 from aggregator.pulls.calls import Head
-from aggregator.pulls.classify import Model, classify, text_of
+from aggregator.pulls.classify import classify, text_of
 from aggregator.pulls.failed_job import why_no_agent, why_no_fix
 from aggregator.pulls.fix import Checked, Checkout, Command, Fix, NoFix, OldFile
 from aggregator.pulls.fixers import choose_history
-from aggregator.pulls.fixers.engine import engine_fix
-from aggregator.pulls.propose import NO_FIXER, UNFIT
+from aggregator.pulls.fixers.engine import ENGINE, Evidence, engine_fix
+from aggregator.pulls.propose import NO_FIXER, UNFIT, why_wrong
+from aggregator.pulls.suggest import suggest_check
 from aggregator.records.record import ErrorRecord
+from node.config import SetupError
+from node.config.models import find_models
 from node.config.schema import Pulls
+from node.jobs.agent import agent_command, agent_variables
+from node.store.classifier import load_model
 
 ReadHistory = Callable[[str], Awaitable[tuple[OldFile, ...]]]  # the earlier texts of a path
+
+NO_CHECK = "the coding agent needs the command that runs the tests; set pulls.check"
 
 
 class Workshop(NamedTuple):
@@ -53,13 +58,6 @@ class Files(NamedTuple):
         )
 
 
-@cache
-def load_model() -> Model:
-    """The model that classifies the causes of errors."""
-    data = resources.files("aggregator.pulls").joinpath("model.json").read_bytes()
-    return msgspec.json.decode(data, type=Model)
-
-
 class Fixing(NamedTuple):
     """The work on one repository, whose files are in `archive`."""
 
@@ -68,19 +66,39 @@ class Fixing(NamedTuple):
     environment: Mapping[str, str]
     repository: str
     archive: Path
+    directory: Path | None = None  # of the node's state, which may have a trained classifier
 
     @property
     def extra(self) -> tuple[Command, ...]:
         """The operator's commands, which must pass with every fix."""
-        return (self.config.check,) if self.config.check else ()
+        check = self.config.check_of(self.repository)
+        return (check,) if check else ()
+
+    @property
+    def uses_model(self) -> bool:
+        return bool(self.config.model) and not self.config.engine
+
+    @property
+    def cost(self) -> float:
+        """The dollars that a run of the agent may cost; 0 for the operator's own engine."""
+        return self.config.cost_per_attempt if self.uses_model else 0.0
+
+    def require_agent(self) -> None:
+        """Raises `SetupError` if a run of the agent would surely fail."""
+        if not self.config.network:
+            raise SetupError("the coding agent needs the network, and pulls.network is false")
+        if self.uses_model:
+            find_models(self.config, self.environment)
 
     async def read_files(self, head: Head, read_history: ReadHistory) -> Files:
         """Raises the workshop's `trouble`."""
         checkout = await trio.to_thread.run_sync(self.workshop.read_checkout, self.archive)
         return Files(head, checkout._replace(optional_jobs=self.config.optional_jobs), read_history, {})
 
-    async def find(self, sample: ErrorRecord, files: Files) -> tuple[Fix | None, str]:
-        """A fix, or why there is none."""
+    async def find(
+        self, sample: ErrorRecord, files: Files, issue: Issue | None = None
+    ) -> tuple[Fix | None, str]:
+        """A fix, or why there is none. `issue`: a person has asked for the fix there."""
         job = read_facts(sample)
         if job and (why := why_no_fix(job, files.head.branch)):
             return None, why
@@ -89,21 +107,46 @@ class Fixing(NamedTuple):
             if fix := await trio.to_thread.run_sync(self.workshop.find_fix, sample, checkout):
                 return fix, ""
         except NoFix as refusal:
-            fix, why = await trio.to_thread.run_sync(self.plan_agent, sample)
+            fix, why = await trio.to_thread.run_sync(self.plan_agent, Evidence(sample, issue), files)
             return fix, f"{UNFIT}{refusal}" if why == NO_FIXER else why and f"{why}; {refusal}"
-        return await trio.to_thread.run_sync(self.plan_agent, sample)
+        return await trio.to_thread.run_sync(self.plan_agent, Evidence(sample, issue), files)
 
-    def plan_agent(self, sample: ErrorRecord) -> tuple[Fix | None, str]:
-        """The fix that a coding agent would make, or why it gets no turn."""
-        job, cause = read_facts(sample), classify(text_of(sample), load_model())
-        if why := why_no_agent(job) if job else restraint.why_manual(cause):
+    def plan_agent(self, evidence: Evidence, files: Files) -> tuple[Fix | None, str]:
+        """The fix that a coding agent would make, or why it gets no turn. A request overrules the classifier."""
+        config, check = self.config, self.config.check_of(self.repository)
+        if evidence.record and not evidence.issue and (why := self._why_manual(evidence.record)):
             return None, why
-        if self.config.engine and self.config.check:
-            return engine_fix(self.config.engine, self.config.check, sample), ""
-        return None, NO_FIXER
+        if not self.uses_model:
+            return (
+                (engine_fix(config.engine, check, evidence), "")
+                if config.engine and check
+                else (None, NO_FIXER)
+            )
+        if not check and (line := suggest_check(files.checkout.files)):
+            check = ("sh", "-ec", line)
+        if not check:
+            return None, NO_CHECK
+        return engine_fix(agent_command(config.cost_per_attempt), check, evidence), ""
+
+    def plan_second_fix(
+        self, evidence: Evidence, files: Files, fix: Fix, checked: Checked
+    ) -> Fix | None:
+        """The agent's turn, if the change of a fixer has failed its check."""
+        if fix.fixer == ENGINE or not checked.failed_before or not why_wrong(checked):
+            return None
+        failed = {"change": fix.title, "output": checked.output}
+        return self.plan_agent(evidence._replace(failed_fix=failed), files)[0]
+
+    def _why_manual(self, sample: ErrorRecord) -> str:
+        if job := read_facts(sample):
+            return why_no_agent(job)
+        cause = classify(text_of(sample), load_model(self.directory))
+        return restraint.why_manual(cause, self.config.min_confidence)
 
     async def check(self, fix: Fix) -> Checked:
-        """Check a fix in the sandbox. Raises the workshop's `trouble`."""
+        """Check a fix in the sandbox. Raises the workshop's `trouble`, and `SetupError`."""
         config, environment = self.config, self.environment
         variables = {name: environment[name] for name in config.environment if name in environment}
+        if fix.fixer == ENGINE and self.uses_model:
+            variables |= agent_variables(find_models(config, environment))
         return await self.workshop.check(fix, self.archive, variables, self.extra, config.network)

@@ -14,31 +14,31 @@ import structlog
 import trio
 from msgspec.structs import replace
 
-from aggregator.github import Call, EditIssue, Failure, NotSent, ReadSample, Rejected, Steps, ask
+from aggregator.github import Call, EditIssue, Failure, NotSent, Rejected, Steps, ask
 from aggregator.issues.due import Knowledge, bundle, filed_number, judge
 from aggregator.issues.listing import DAY, read_open
 from aggregator.issues.schedule import Place
 from aggregator.issues.task import FilingTask, Outcome, RetryState
 from aggregator.pulls import copilot, restraint
-from aggregator.pulls.calls import ListPulls, Pulls, ReadHead, ReadPull, RemoveLabel
+from aggregator.pulls.calls import PULLS_OFF, ListPulls, Pulls, ReadHead, ReadPull, RemoveLabel
 from aggregator.pulls.choose import OUTAGE, choose, count_room, due_groups, why_paused
-from aggregator.pulls.fix import Fix
 from aggregator.pulls.follow import OpenPull, follow, known_releases, try_again
 from aggregator.pulls.propose import (
-    CHECKING,
     MANUAL,
     NO_FIXER,
-    NO_SAMPLE,
     UNFIT,
     Proposal,
+    explain,
     leave_to_people,
     postpone,
     save,
     settle,
 )
 from aggregator.pulls.recover import find_lost
+from aggregator.pulls.report import note_merge, note_return
+from aggregator.pulls.requests import bundle_of, read_request
+from aggregator.pulls.reviews import request_reviews
 from aggregator.pulls.rounds import begin_rounds, find_broken, read_round
-from aggregator.pulls.workflow_file import diff_workflows
 from aggregator.reason import Reason
 from aggregator.state import (
     Decision,
@@ -51,12 +51,14 @@ from aggregator.state import (
 )
 from aggregator.text import brief
 from node.clock import run_in_slices
+from node.config import SetupError
 from node.context import Context
+from node.jobs.attempts import Attempts, NoProposal
 from node.jobs.fixing import Files, Fixing, Workshop
-from node.jobs.fixing import load_model as load_model
 from node.jobs.issues import IssueService
 from node.jobs.perform import draw_nonce, drive
 from node.store import StoreError
+from node.store.classifier import load_model as load_model
 
 if TYPE_CHECKING:
     from node.github.access import GitHub
@@ -66,6 +68,7 @@ T = TypeVar("T")
 # The issue is open after a run with this outcome.
 OPEN = frozenset({Reason.CREATED, Reason.FOUND, Reason.UPDATED, Reason.UP_TO_DATE, Reason.REOPENED})
 NEWS = {"ready": Reason.PULL_READY, "failed": Reason.PULL_FAILED}  # by state
+COPILOT_NEWS = {"green": Reason.PULL_READY, "red": Reason.PULL_FAILED}  # by its checks
 AGAIN = DAY  # seconds before the node looks again for a fix of an error that had none
 
 log = structlog.get_logger("pulls")
@@ -100,7 +103,8 @@ class PullService:
         self._swept: set[str] = set()  # repositories that `panic --close` has searched for lost drafts
         self._tried: dict[Place, float] = {}  # elapsed time when no fix was found
         self._retries: defaultdict[Place, RetryState] = defaultdict(RetryState)
-        self._checking = trio.CancelScope()
+        self._returned: set[Place] = set()  # errors that have just reopened their issue
+        self._attempts = Attempts(context, known.shared, issues)
         self._wake = trio.Event()
 
     def on_outcomes(self, outcomes: Sequence[Outcome]) -> None:
@@ -108,18 +112,25 @@ class PullService:
         capped = (each for each in outcomes if each.reason is Reason.CAP_REACHED)
         self._capped = {(each.repository, each.group) for each in capped}
         self._seen.update((each.repository, each.group) for each in outcomes if each.reason in OPEN)
+        reopened = (each for each in outcomes if each.reason is Reason.REOPENED)
+        self._returned.update(
+            (each.repository, each.group) for each in reopened if self._is_allowed(each.repository)
+        )
         self._wake.set()
 
     def on_commit(self, _facts: object, decisions: Sequence[Decision]) -> None:
         """Follow the orders of operators at once."""
         for decision in decisions:
             is_reset = decision.kind == "pull" and decision.value is None
+            if is_reset:
+                group, _, repository = decision.subject.partition(" ")
+                self._attempts.forget(repository, group)
             if is_reset or decision.kind in ("approve", "breaker", "panic"):
                 self._tried.clear()
                 self._swept.clear()
                 self._wake.set()
         if is_stopped(self._shared):
-            self._checking.cancel()
+            self._attempts.cancel()
 
     def may_fix(self, service: str) -> bool:
         """Whether pull requests are on for the errors of `service`."""
@@ -127,7 +138,7 @@ class PullService:
         return is_on and self._is_allowed(self._settings.policy.repository_of(service))
 
     def _is_allowed(self, repository: str) -> bool:
-        return repository.lower() in map(str.lower, self._settings.config.pulls.repositories)
+        return self._settings.config.pulls.allows(repository)
 
     async def run(self) -> None:
         """Work after each run of issues, until cancelled."""
@@ -147,7 +158,7 @@ class PullService:
                     await self._close_all(repository)
                 elif self._is_allowed(repository) and self._issues.why_not(repository) is None:
                     await self._work(repository)
-            except (Failure, StoreError, OSError, self._workshop.trouble) as error:
+            except (Failure, StoreError, SetupError, OSError, self._workshop.trouble) as error:
                 log.warning("cannot propose fixes now", repository=repository, reason=str(error))
             except Exception:  # fixers read any repository, and a bug in one must not stop the node
                 log.exception("could not look for a fix", repository=repository)
@@ -156,15 +167,37 @@ class PullService:
         if await self._issues.github.check_token():
             return
         broken = find_broken(self._shared, (group for place, group in self._seen if place == repository))
-        listed = await self._drive(ask(ListPulls(repository)))
+        listed = await self._list(repository)
         await self._record_lost(repository, listed)
         failed = await self._follow_all(repository, listed)
+        await self._record_returns(repository)
         await self._drive(begin_rounds(self._shared, repository, broken))
         await self._propose_all(repository, listed, failed)
+        of_all = repository.lower() in map(str.lower, self._config.review_all)
+        if of_all or repository.lower() in map(str.lower, self._config.review):
+            await self._drive(request_reviews(self._shared, repository, listed, of_all))
+
+    async def _list(self, repository: str) -> Pulls:
+        try:
+            return await self._drive(ask(ListPulls(repository)))
+        except Rejected as failure:
+            for group in await self._choose(repository) if failure.text == PULLS_OFF else ():
+                if self._record((repository, group)) is None and (
+                    task := await self._task(repository, group)
+                ):
+                    await self._hold(task, PULLS_OFF)
+            raise
+
+    async def _record_returns(self, repository: str) -> None:
+        for group in [group for place, group in self._returned if place == repository]:
+            for call in note_return(self._shared, group, repository):
+                await self._perform(call)
+            self._returned.discard((repository, group))
 
     async def _propose_all(self, repository: str, listed: Pulls, failed: list[OpenPull]) -> None:
         room = count_room(self._shared, repository, listed, self._issues.filing_settings.login)
         due = await self._choose(repository) if room > 0 else []
+        failed = [this for this in failed if not self._must_wait(repository, this.group)]
         if not failed and not due:
             return
         try:
@@ -204,7 +237,7 @@ class PullService:
                 if red := await self._follow(this, listed):
                     failed.append(this._replace(record=red))
             except Rejected as failure:
-                if failure.stops:
+                if failure.stops and failure.reason is not Reason.FORBIDDEN:
                     raise
                 about = {"repository": repository, "number": record.number}
                 log.warning("cannot check the state of a pull request", reason=str(failure), **about)
@@ -220,24 +253,36 @@ class PullService:
             return None
         pull = next((each for each in listed.pulls if each.number == record.number), None)
         pull = pull or await self._drive(ask(ReadPull(repository, record.number)))
+        if pull.merged:
+            await self._perform(
+                await run_in_slices(note_merge(group, repository, record, pull.closed_at, self._known))
+            )
         done = await self._drive(follow(this, pull, settings, listed.at))
         self._report(this, done.record)
         return done.record if done.failed else None
 
     async def _try_again(self, this: OpenPull, files: Files) -> None:
         task = await self._task(this.repository, this.group)
-        fix, _ = await self._find_fix(task, files) if task else (None, "")
         proposal = None
-        if task and fix and not restraint.why_off(fix.fixer, self._shared):
-            try:
-                proposal = await self._check(task, fix, files)
-            except self._workshop.trouble as error:
-                log.warning("could not check a fix", group=this.group, reason=str(error))
+        if task:
+            issue = await self._drive(read_open(this.repository, task.number)) if task.request else None
+            made = await self._attempts.make(
+                task, issue, self._fixing(this.repository), files, this.record
+            )
+            if isinstance(made, Proposal):
+                proposal = made
+            else:
+                log.warning("could not make a fix again", group=this.group, reason=made.why)
         settings = self._issues.filing_settings
         steps = try_again(this, proposal, self._config.protected, settings)
         self._report(this, await self._drive(steps))
+        self._attempts.forget(this.repository, this.group)
 
     def _report(self, this: OpenPull, now: PullRecord) -> None:
+        if now.state == "assigned" and now.checks != this.record.checks:
+            self._notify(
+                Outcome(this.group, this.repository, "filed", COPILOT_NEWS[now.checks], now.number)
+            )
         if now.state == this.record.state:
             return
         log.info("pull request changed", repository=this.repository, number=now.number, state=now.state)
@@ -253,52 +298,59 @@ class PullService:
         capped = [group for place, group in self._capped if place == repository]
         resting = {place for place, tried in self._tried.items() if elapsed - tried < AGAIN}
         due = due_groups(self._shared, repository, seen, now)
-        fresh = (group for group in due if (repository, group) not in resting)
+        fresh = (
+            group
+            for group in due
+            if (repository, group) not in resting and not self._must_wait(repository, group)
+        )
         chosen, held = await run_in_slices(choose(fresh, capped, self._known))
         for group in held:
             if self._record((repository, group)) is None:
                 await self._drive(save(group, repository, PullRecord("none", at=int(now), why=OUTAGE)))
         return chosen
 
+    def _must_wait(self, repository: str, group: str) -> bool:
+        return self._attempts.must_wait(
+            group, self._record((repository, group)), self._fixing(repository)
+        )
+
     async def _take_up(self, repository: str, group: str, files: Files, listed: Pulls) -> bool:
         """Propose a fix, or record why there is none. Returns whether there is a new pull request."""
         place, settings = (repository, group), self._issues.filing_settings
         task = await self._task(repository, group)
         issue = None
-        if task and not await self._is_muted(group):
+        if task and (task.request or not await self._is_muted(group)):
             issue = await self._drive(read_open(repository, task.number))
         self._tried[place] = self._clock.elapsed()
         if not task or not issue:
             self._seen.discard(place)
             return False
-        fix, why = await self._find_fix(task, files)
+        made = await self._attempts.make(task, issue, self._fixing(repository), files)
         has_copilot = repository.lower() in map(str.lower, self._config.copilot)
-        if not fix and not (has_copilot and why.startswith((NO_FIXER, UNFIT))):
-            await self._drive(leave_to_people(task, why, self._record(place), settings))
+        if has_copilot and isinstance(made, NoProposal) and made.why.startswith((NO_FIXER, UNFIT)):
+            why = why_paused(copilot.COPILOT, self._shared, repository, task.now)
+            made = NoProposal(why, copilot.COPILOT, is_paused=True)
+        if isinstance(made, Proposal):
+            fixer, protected = made.fix.fixer, self._config.protected
+            steps = settle(made, listed, self._shared, protected, settings, self._retries[place])
+        elif made.why:
+            await self._decline(task, made)
             return False
-        fixer = fix.fixer if fix else copilot.COPILOT
-        none = PullRecord("none", fixer=fixer, at=int(task.now))
-        if why := why_paused(fixer, self._shared, repository, task.now):
-            steps = save(group, repository, replace(none, why=why))
-        elif fix is None:
-            steps = copilot.hand_over(task, settings, self._retries[place])
         else:
-            try:
-                proposal = await self._check_visibly(task, fix, files)
-            except self._workshop.trouble as error:
-                await self._drive(postpone(task, replace(none, why=str(error)), None, settings))
-                return False
-            protected, retry = self._config.protected, self._retries[place]
-            steps = settle(proposal, listed, self._shared, protected, settings, retry)
+            fixer, steps = made.fixer, copilot.hand_over(task, settings, self._retries[place])
         self._tried.pop(place, None)
         try:
             record = await self._drive(steps)
         except Rejected as failure:  # the token may not do it, so do not check the fix again and again
             self._tried[place] = self._clock.elapsed()
-            await self._drive(save(group, repository, replace(none, why=brief(failure))))
+            await self._drive(
+                save(group, repository, PullRecord("none", fixer, int(task.now), why=brief(failure)))
+            )
             raise
         if record is None:
             return False
+        if record.state != "waiting" or record.after:
+            self._attempts.forget(repository, group)
         log.info(
             "looked for a fix", group=group, state=record.state, number=record.number, reason=record.why
         )
@@ -318,13 +370,23 @@ class PullService:
                     postpone(task, none, self._record(place), self._issues.filing_settings)
                 )
 
-    async def _check_visibly(self, task: FilingTask, fix: Fix, files: Files) -> Proposal:
-        """As `_check`. Meanwhile, `pulls list` shows the check on all machines."""
-        before = self._record((task.repository, task.group))
-        if before is None or before.state == "none":
-            running = PullRecord("none", fixer=fix.fixer, at=int(task.now), why=CHECKING)
-            await self._drive(save(task.group, task.repository, running))
-        return await self._check(task, fix, files)
+    async def _decline(self, task: FilingTask, made: NoProposal) -> None:
+        place, settings = (task.repository, task.group), self._issues.filing_settings
+        if made.is_paused:
+            self._tried.pop(place, None)
+            await self._hold(task, made.why, made.fixer)
+        elif made.fixer:
+            none = PullRecord("none", made.fixer, int(task.now), why=made.why)
+            await self._drive(postpone(task, none, None, settings))
+        else:
+            await self._drive(leave_to_people(task, made.why, self._record(place), settings))
+
+    async def _hold(self, task: FilingTask, why: str, fixer: str = "") -> None:
+        """Record why there is no pull request yet. A person who has asked for one gets a comment."""
+        none, settings = PullRecord("none", fixer, int(task.now), why=why), self._issues.filing_settings
+        await self._drive(
+            explain(task, none, settings) if task.request else save(task.group, task.repository, none)
+        )
 
     async def _download(self, repository: str) -> Files:
         head = await self._drive(ask(ReadHead(repository)))
@@ -336,30 +398,9 @@ class PullService:
 
     def _fixing(self, repository: str) -> Fixing:
         environment = self._settings.environment
-        return Fixing(self._workshop, self._config, environment, repository, self._archive)
-
-    async def _find_fix(self, task: FilingTask, files: Files) -> tuple[Fix | None, str]:
-        """A fix, or why there is none."""
-        total = task.bundle.total
-        sample = await (
-            self._perform(ReadSample(total, task.group))
-            if task.bundle.ci
-            else self._issues.read_sample(total)
+        return Fixing(
+            self._workshop, self._config, environment, repository, self._archive, self._archive.parent
         )
-        if sample is None:
-            return None, NO_SAMPLE
-        return await self._fixing(task.repository).find(sample, files)
-
-    async def _check(self, task: FilingTask, fix: Fix, files: Files) -> Proposal:
-        """Check a fix in the sandbox. Raises the workshop's `trouble`, and `NotSent` if an operator stops it."""
-        fixing = self._fixing(task.repository)
-        if not is_stopped(self._shared):
-            with trio.CancelScope() as self._checking:
-                checked = await fixing.check(fix)
-                if self._is_allowed(task.bundle.repository):
-                    diff = diff_workflows(checked.changes, files.checkout.files)
-                    return Proposal(task, fix, checked, files.head, fixing.extra, diff)
-        raise NotSent(Reason.STOPPED)
 
     async def _is_muted(self, group: str) -> bool:
         verdicts = await run_in_slices(judge(group, self._known, self._settings.policy))
@@ -376,11 +417,21 @@ class PullService:
         since = fact.since if fact else now
         made = await run_in_slices(bundle(group, repository, since, self._known, self._settings.policy))
         number = filed_number(group, repository, shared)
+        if request := read_request(shared, group, repository):
+            made, number = made or bundle_of(group, repository, request), number or request.number
         if made is None or not number:
             return None
         merged = read_round(shared, group, repository).number
         made = replace(made, generation=made.generation + merged)
-        return FilingTask(made, now, draw_nonce(), number=number, kind="pull", round=merged)
+        return FilingTask(
+            made,
+            now,
+            draw_nonce(),
+            number=number,
+            kind="pull",
+            round=merged,
+            request=request.count if request else 0,
+        )
 
     async def _close_all(self, repository: str) -> None:
         """An operator wants all our pull requests closed."""

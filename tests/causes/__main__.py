@@ -35,6 +35,7 @@ WRITTEN = Path(__file__).with_name("written.txt")
 HELD_OUT = Path(__file__).with_name("held_out.jsonl")
 BLIND = Path(__file__).with_name("blind.jsonl")
 MODEL = Path(__file__).parents[2] / "aggregator" / "pulls" / "model.json"
+COMMON = MODEL.with_name("common.json")  # for `pulls train`: every third example that we wrote
 PARTS = 5  # for cross-validation
 PROJECTS = 2  # a word that fewer projects print is left out
 WORDS = 3_200  # the most telling ones
@@ -129,6 +130,8 @@ def main() -> None:
     texts = read_texts()
     model = learn(texts)
     MODEL.write_bytes(msgspec.json.encode(model) + b"\n")
+    common = [{"category": each.category, "text": each.text} for each in read_written()[::3]]
+    COMMON.write_bytes(msgspec.json.encode(common) + b"\n")
     report(f"{len(texts)} texts, cross-validated by project", measure(cross_validate(texts)))
     for path in (HELD_OUT, BLIND):
         causes = [(text, classify(text.text, model)) for text in read_texts(path)]

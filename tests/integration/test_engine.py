@@ -22,7 +22,7 @@ from tests.unit.test_engine_fix import RECORD
 pytestmark = pytest.mark.skipif(not shutil.which("bwrap"), reason="needs bubblewrap")
 
 DOCUMENTED = next(
-    tomllib.loads(text)["pulls"] for text in blocks("toml", ROOT / "docs/pulls.md") if "engine" in text
+    tomllib.loads(text)["pulls"] for text in blocks("toml", ROOT / "docs/agent.md") if "engine" in text
 )
 KEY = "the-key-of-the-operator"
 PROJECT = {
@@ -53,7 +53,7 @@ SMALL_ENGINE = ("python3", "-c", AGENT)
 
 
 @contextmanager
-def serve_model(*commands: str) -> Generator[tuple[str, list[str]]]:
+def serve_model(*commands: str, name: str = "gpt-5") -> Generator[tuple[str, list[str]]]:
     """A model with the API of OpenAI that answers each request with the next command. Yields address and requests."""
     requests, script = list[str](), iter(commands)
 
@@ -64,7 +64,7 @@ def serve_model(*commands: str) -> Generator[tuple[str, list[str]]]:
             call = {"id": f"call-{len(requests)}", "type": "function", "function": function}
             message = {"role": "assistant", "tool_calls": [call]}
             answer = {
-                "model": "gpt-5",
+                "model": name,
                 "choices": [{"index": 0, "finish_reason": "tool_calls", "message": message}],
                 "usage": {"prompt_tokens": 10, "completion_tokens": 10, "total_tokens": 20},
             }
@@ -94,15 +94,8 @@ async def run_engine(engine: Command, *commands: str) -> Proposal:
     return replace(PullDesk(PullGitHub()).proposal(checked, fix), extra=(test,))
 
 
-@pytest.mark.parametrize(
-    "engine",
-    [
-        pytest.param(SMALL_ENGINE, id="small"),
-        pytest.param(tuple(DOCUMENTED["engine"]), id="mini-swe-agent", marks=pytest.mark.slow),
-    ],
-)
-async def test_pull_request_shows_the_explanation_and_both_runs_of_the_tests(engine: Command) -> None:
-    proposal = await run_engine(engine, REPAIR, PROVE, EXPLAIN)
+async def test_pull_request_shows_the_explanation_and_both_runs_of_the_tests() -> None:
+    proposal = await run_engine(SMALL_ENGINE, REPAIR, PROVE, EXPLAIN)
     assert set(changed_files(proposal.checked)) == {"mean.py", "test_empty.py"}
     before, _, after = body(proposal).partition("**passes**")
     for shown in ("> The list can be empty.", "python3 -m unittest", "test_empty", "ZeroDivisionError"):

@@ -138,13 +138,15 @@ async def test_checks_can_be_read_with_every_kind_of_token(world: World) -> None
     head = await world.github().perform(ReadHead(SHOP))
     assert await world.github().perform(ReadChecks(SHOP, head.sha)) == ()
     await world.control("POST", "/runs", conclusion="success")
-    await world.control("POST", "/runs", conclusion="action_required")
+    await world.control(
+        "POST", "/runs", conclusion="action_required", workflow="Deploy", path="deploy.yml"
+    )
     await world.control("POST", "/statuses", state="pending", context="deploy")
     areas = {"metadata": "read", "contents": "read", "actions": "read", "statuses": "read"}
     token = await world.token(login="fleet-bot", kind="fine-grained", permissions=areas)
-    for github in (world.github(), world.github(token)):
+    for github, hidden in ((world.github(), []), (world.github(token), ["hidden:Checks"])):
         found = await github.perform(ReadChecks(SHOP, head.sha))
-        assert sorted(found) == ["action_required", "pending", "success"]
+        assert sorted(found) == ["action_required", *hidden, "pending", "success"]
 
 
 async def test_draft_becomes_ready_for_review(world: World) -> None:

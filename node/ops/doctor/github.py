@@ -3,8 +3,10 @@
 from aggregator.github import Failure
 from aggregator.reason import Reason
 from node.api.schemas import Finding
+from node.config import SetupError
 from node.config.fleet import FLEET
 from node.config.live import policy_of, watched_by
+from node.config.models import find_models
 from node.github.access import GitHub
 from node.github.errors import LIMIT_WAIT
 from node.github.repository import RepositoryFacts
@@ -19,7 +21,16 @@ PERMISSIONS = {
     "Issues: write": "to create, update and label issues",
     "Contents: write": "to reserve issues with git refs",
 }
-FOR_PULLS = {"Pull requests: write": "to propose fixes"}
+FOR_PULLS = {
+    "Pull requests: write": "to propose fixes",
+    "Actions: read": "to see whether the workflows of a draft are green",
+    "Commit statuses: read": "to see whether the statuses of a draft are green",
+}
+# Most fixes work without these.
+HELPFUL = {
+    "Workflows: write": "fixes of workflow files are refused (a classic token needs the scope workflow)",
+    "Checks: read": "drafts become ready without the checks of other apps (a fine-grained token cannot get it)",
+}
 FOR_CI = {"Actions: read": "to read failed runs and their logs"}
 FOR_CI_FIXES = {"Workflows: write": "to repair workflow files (for a classic token: the scope workflow)"}
 NAMED = 20  # services that are named at most
@@ -103,7 +114,11 @@ async def check_permissions(
     needed = PERMISSIONS | (FOR_PULLS if name.lower() in allowed else {})
     if name.lower() in watched_by(case.config):
         needed |= FOR_CI | (FOR_CI_FIXES if name.lower() in allowed else {})
-    for permission, purpose in needed.items():
+    if name.lower() in allowed and not facts.has_pulls:
+        del needed["Pull requests: write"]
+        found.append(problem("pulls", "has pull requests disabled", "enable them in its settings", name))
+    helpful = HELPFUL if name.lower() in allowed else {}
+    for permission, purpose in (helpful | needed).items():
         try:
             reason = await github.lacks(name, permission)
         except Failure as failure:
@@ -113,6 +128,9 @@ async def check_permissions(
             found.append(ok("permission", f"{permission} is granted", name))
         elif reason is Reason.CLAIM_REFUSED:
             found.append(problem("repository", "has no commits yet", "push a first commit", name))
+        elif permission not in needed:
+            remedy = f"if you need that, use a token (or app) with this permission: {TOKENS}"
+            found.append(unknown("permission", f"{permission} is missing, so {purpose}", remedy, name))
         else:
             remedy = f"grant this permission to the token (or app) at {TOKENS}"
             found.append(
@@ -170,7 +188,38 @@ def check_pulls(case: Case) -> list[Finding]:
         if name.lower() not in map(str.lower, pulls.repositories):
             remedy = "add the repository to pulls.repositories"
             found.append(problem("pulls", "Copilot gets none of its issues", remedy, name))
-    if pulls.engine and not pulls.check:
+    for name in sorted({*pulls.review, *pulls.review_all}):
+        if not pulls.allows(name):
+            remedy = "add the repository to pulls.repositories"
+            found.append(problem("pulls", "Copilot reviews none of its pull requests", remedy, name))
+    if pulls.model:
+        found.append(check_model(case))
+    if pulls.engine and not all(map(pulls.check_of, pulls.repositories or [""])):
         remedy = "set pulls.check to the command that runs your tests"
         found.append(problem("pulls", "does not run without a check", remedy, "pulls.engine"))
     return found
+
+
+def check_model(case: Case) -> Finding:
+    """Whether the coding agent can start. Nothing is sent to its provider."""
+    pulls, about = case.config.pulls, "pulls.model"
+    if pulls.engine:
+        return problem("pulls", "has no effect beside pulls.engine", "clear one of them", about)
+    if not pulls.repositories or not pulls.network:
+        return problem(
+            "pulls", "never runs", "set pulls.repositories, and leave pulls.network on", about
+        )
+    if pulls.cost_per_attempt > pulls.cost_per_day:
+        return problem(
+            "pulls", "never runs", "raise pulls.cost_per_day to pulls.cost_per_attempt", about
+        )
+    try:
+        find_models(pulls, case.environment)
+    except SetupError as error:
+        found, _, remedy = str(error).partition(": ")
+        return problem("pulls", found, remedy, about)
+    return ok(
+        "pulls",
+        f"{pulls.model}, up to ${pulls.cost_per_day:.2f} a day; not tried with its provider",
+        about,
+    )

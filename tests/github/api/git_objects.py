@@ -166,6 +166,8 @@ async def create_commit(call: Call) -> Answer:
             raise Problem(422, "Parent SHA does not exist or is not a commit object")
     author = person_of(call, body.get("author"), Person(call.user.login, call.user.email, int(call.now)))
     committer = person_of(call, body.get("committer"), author)
+    if call.installation and not body.keys() & {"author", "committer"}:
+        committer = Person("GitHub", view.SIGNER, int(call.now))
     if "\0" in message:
         raise Problem(422, "message contains a NUL character")
     sha = await commits.write_commit(git, tree, tuple(parents), author, committer, message)

@@ -63,6 +63,8 @@ async def write(call: Call, change: Change, now: float) -> Ref:
 async def create(call: Call) -> Answer:
     call.need("write", "contents")
     name, sha = fields.needed(call.fields, "ref"), fields.needed(call.fields, "sha")
+    if call.repository.branch_rule and name.startswith("refs/heads/"):
+        raise Problem(422, "Reference update failed")
     async with call.repository.ref_lock:
         made = await write(call, await plan_create(call.repository.git, name, sha), call.world.now())
     return created(view.ref(call.links, call.repository, made))

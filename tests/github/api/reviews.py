@@ -5,7 +5,7 @@ from __future__ import annotations
 from tests.github.acts import issues
 from tests.github.api.lookup import the_pull
 from tests.github.model.pulls import Review
-from tests.github.model.users import User
+from tests.github.model.users import COPILOT, User
 from tests.github.view import people
 from tests.github.view import pull as view
 from tests.github.wire import fields
@@ -23,6 +23,9 @@ def reviewers(call: Call, logins: list[str], author: User) -> list[User]:
     """All of them, or 422: one bad name fails the whole call."""
     found: list[User] = []
     for login in logins:
+        if login == "copilot-pull-request-reviewer[bot]" and call.repository.copilot:
+            found.append(COPILOT)
+            continue
         user = call.world.find_user(login)
         if user == author:
             raise Problem(422, OWN)

@@ -116,6 +116,15 @@ async def opened_pull(ask: Ask) -> Issue:
     )
 
 
+async def linked(ask: Ask) -> Issue:
+    """The timeline shows that the pull request `source` mentions the issue. A link in the sidebar has no source."""
+    source = ask.repository.issues.get(ask.body.get("source", 0))
+    detail = {"source": {"type": "issue", "issue": view.full_issue(ask.links, source)}} if source else {}
+    kind = "cross-referenced" if source else "connected"
+    issues.touched(ask.world, ask.issue, ask.now, ask.person, kind, **detail)
+    return ask.issue
+
+
 async def readied(ask: Ask) -> Issue:
     pulls.set_draft(ask.world, ask.issue, ask.person, ask.now, draft=bool(ask.body.get("draft", False)))
     return ask.issue
@@ -135,6 +144,7 @@ ACTIONS: dict[str, Callable[[Ask], Awaitable[Issue]]] = {
     "transfer": transferred,
     "delete": deleted,
     "open_pull": opened_pull,
+    "link": linked,
     "ready": readied,
     "merge": merged,
 }

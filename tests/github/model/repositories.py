@@ -40,6 +40,8 @@ class Repository:
     archived: bool = False
     empty: bool = False  # without any commit yet
     has_issues: bool = True
+    has_pull_requests: bool = True
+    branch_rule: bool = False  # forbids new branches
     copilot: bool = True
     description: str | None = None
     roles: dict[str, str] = field(default_factory=dict[str, str])  # login in lower case -> role

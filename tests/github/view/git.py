@@ -21,6 +21,8 @@ UNSIGNED = {
     "payload": None,
     "verified_at": None,
 }
+SIGNED = UNSIGNED | {"verified": True, "reason": "valid"}
+SIGNER = "noreply@github.com"
 
 
 def git_url(links: Links, repository: Repository, kind: str, sha: str) -> str:
@@ -60,7 +62,7 @@ def inner(links: Links, repository: Repository, value: Commit) -> dict[str, Any]
         "committer": person(value.committer),
         "message": value.message,
         "tree": {"sha": value.tree, "url": git_url(links, repository, "tree", value.tree)},
-        "verification": UNSIGNED,
+        "verification": SIGNED if value.committer.email == SIGNER else UNSIGNED,
     }
 
 

@@ -105,6 +105,8 @@ def check_state(call: Call, route: Route, repository: Repository) -> None:
     archived = repository.archived or call.world.switches.look("STA-04", call.method, call.path)
     if archived and call.method not in READS and not route.when_archived:
         raise Problem(403, "Repository was archived so is read-only.")
+    if not repository.has_pull_requests and route.below_repository.startswith("/pulls"):
+        raise not_found()
     empty = repository.empty or call.world.switches.look("STA-02", call.method, call.path)
     if empty and route.below_repository.startswith(GIT_FOLDERS) and not route.when_empty:
         raise Problem(409, "Git Repository is empty.")

@@ -1,0 +1,46 @@
+"""Each run of a coding agent costs money. The filer records it for the fleet before it starts.
+
+So neither a failure, nor a restart, nor another filer repeats it within a day. A run counts with all that it may cost,
+because only the sandbox knows the real amount, and it may die before it tells.
+"""
+
+import msgspec
+
+from aggregator.github import SaveDecision, Steps, ask
+from aggregator.issues.listing import DAY
+from aggregator.state import SharedState, issue_subject, read_pull
+from aggregator.state.fixes import AgentRun
+
+RAN = "the coding agent has run, and its result waits for GitHub; after a restart, it waits for a day"
+KEPT = 20  # runs of one error, because other nodes refuse a large decision
+
+
+def record_run(
+    shared: SharedState, group: str, repository: str, dollars: float, now: float
+) -> Steps[None]:
+    subject = issue_subject(group, repository)
+    runs = [*_recent(shared.value("agent", subject), now), AgentRun(int(now), round(dollars * 100))]
+    if len(runs) > KEPT:
+        runs[:2] = [AgentRun(runs[1].at, runs[0].cents + runs[1].cents)]
+    return ask(SaveDecision("agent", subject, [list(run) for run in runs]))
+
+
+def has_run_today(shared: SharedState, group: str, repository: str, now: float) -> bool:
+    """A person who resets or approves the fix allows another run. So does the end of a pull request in its way."""
+    subject = issue_subject(group, repository)
+    record = read_pull(shared.value("pull", subject))
+    if record is None or record.state == "waiting":
+        return False
+    return bool(_recent(shared.value("agent", subject), now))
+
+
+def why_too_costly(shared: SharedState, attempt: float, day: float, now: float) -> str:
+    """Why the fleet cannot afford an attempt now; empty: it can. The limits are in dollars."""
+    spent = sum(run.cents for each in shared.decisions("agent") for run in _recent(each.value, now))
+    if attempt and spent + round(attempt * 100) > round(day * 100):
+        return f"another attempt could exceed ${day:.2f} in 24 hours; wait, or raise pulls.cost_per_day"
+    return ""
+
+
+def _recent(value: object, now: float) -> list[AgentRun]:
+    return [run for run in msgspec.convert(value or [], list[AgentRun]) if now - run.at < DAY]

@@ -1,0 +1,70 @@
+"""The language models of the coding agent, with their addresses and keys."""
+
+import re
+from collections.abc import Mapping
+from typing import NamedTuple
+
+from aggregator.client.settings import trim
+from node.config.load import SetupError, find_credential
+from node.config.schema import Pulls
+from node.config.typed import decode_file
+from node.config.values import Secret
+
+KEY_CREDENTIAL, FALLBACK_CREDENTIAL = "model-key", "fallback-model-key"
+NEED_KEYS = ("anthropic", "openai")  # other providers may have their own way to log in
+
+
+class LanguageModel(NamedTuple):
+    name: str  # with its provider
+    url: str  # empty: that of the provider
+    key: Secret
+
+
+def find_models(config: Pulls, environment: Mapping[str, str]) -> list[LanguageModel]:
+    """The model, and its fallback. A key never goes to another provider. Raises `SetupError`."""
+    first = _find(config.model, config.model_url, _read_key(environment, KEY_CREDENTIAL), environment)
+    if not config.fallback_model:
+        return [first]
+    url, key = "", _read_key(environment, FALLBACK_CREDENTIAL)
+    if not key and _provider(config.fallback_model) == _provider(config.model):
+        url, key = first.url, first.key.reveal()
+    return [first, _find(config.fallback_model, url, key, environment, FALLBACK_CREDENTIAL)]
+
+
+def _find(
+    name: str, url: str, key: str, environment: Mapping[str, str], credential: str = KEY_CREDENTIAL
+) -> LanguageModel:
+    provider = _provider(name)
+    variable = f"{provider.upper()}_API_KEY"
+    url = url or trim(environment.get(f"{provider.upper()}_BASE_URL", ""))
+    key = key or _clean(environment.get(variable, ""), variable)
+    if not key and not url and provider in NEED_KEYS:
+        raise SetupError(
+            f"{name} has no key: give the node the systemd credential {credential} or {variable}, and restart it"
+        )
+    # The client insists on a key, also for a server that asks for none.
+    return LanguageModel(
+        name if "/" in name else f"{provider}/{name}", url, Secret(key or (url and "none"))
+    )
+
+
+def _provider(name: str) -> str:
+    if "/" in name:
+        return name.partition("/")[0]
+    return "anthropic" if name.startswith("claude") else "openai"
+
+
+def _read_key(environment: Mapping[str, str], credential: str) -> str:
+    path, source = find_credential(environment, credential), f"the credential {credential}"
+    try:
+        return _clean(decode_file(path.read_bytes(), "replace"), source) if path else ""
+    except OSError as error:
+        raise SetupError(f"cannot read {source} ({error.strerror}): check its mode") from None
+
+
+def _clean(text: str, source: str) -> str:
+    lines = [line for line in text.splitlines() if not line.lstrip().startswith("#")]
+    key = trim(re.sub(r"^(?:(?:export +)?[A-Z_]{1,40}_KEY *=|Bearer )", "", trim("\n".join(lines))))
+    if not re.fullmatch(r"[!-~]{0,4096}", key):
+        raise SetupError(f"{source} contains no valid key: write one line with the key and nothing else")
+    return key

@@ -1,0 +1,47 @@
+"""The model that classifies causes: the installed one, or the one that `pulls train` left in the state directory."""
+
+import os
+import tempfile
+from functools import lru_cache
+from importlib import resources
+from pathlib import Path
+
+import msgspec
+
+from aggregator.pulls.classify import Model
+from aggregator.pulls.rules import CATEGORIES
+from aggregator.text import UNREADABLE
+from node.config import SetupError
+
+FILE = "classifier.json"
+
+
+def load_model(directory: Path | None = None) -> Model:
+    """A user who may not enter `directory` gets the installed model. Raises `SetupError` and `OSError`."""
+    if directory is None or not os.path.isfile(directory / FILE):
+        return _decode(resources.files("aggregator.pulls").joinpath("model.json").read_bytes())
+    try:
+        return _decode((directory / FILE).read_bytes())
+    except (*UNREADABLE, ValueError):
+        raise SetupError(
+            f"{directory / FILE} is damaged: delete it, and run `aggregator pulls train` again"
+        ) from None
+
+
+@lru_cache(maxsize=1)
+def _decode(data: bytes) -> Model:
+    model = msgspec.json.decode(data, type=Model)
+    if not all(0 <= index < len(CATEGORIES) for weights in model.words.values() for index in weights):
+        raise ValueError("unknown category")
+    return model
+
+
+def save_model(directory: Path, model: Model) -> None:
+    """Raises `OSError`."""
+    directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=directory) as folder, Path(folder, FILE).open("wb") as file:
+        os.fchmod(file.fileno(), 0o600)
+        file.write(msgspec.json.encode(model))
+        file.flush()
+        os.fsync(file.fileno())
+        os.replace(file.name, directory / FILE)

@@ -1,0 +1,45 @@
+"""The keys of the coding agent, and the check that it gets if none is configured."""
+
+import pytest
+
+from aggregator.pulls.suggest import suggest_check
+from node.config import SetupError
+from node.config.models import find_models
+from node.config.schema import Pulls
+
+
+def test_key_goes_only_to_its_provider(tmp_path):
+    def keys(fallback, **variables):
+        config = Pulls(model="claude-sonnet-4-5", fallback_model=fallback)
+        return [
+            each.key.reveal()
+            for each in find_models(config, {"CREDENTIALS_DIRECTORY": str(tmp_path), **variables})
+        ]
+
+    for saved in (b"first\n", "first\r\n".encode("utf-16"), b'# mine\nexport ANTHROPIC_API_KEY="first"'):
+        (tmp_path / "model-key").write_bytes(saved)
+        assert keys("anthropic/claude-haiku-4-5") == ["first", "first"]
+    assert keys("gpt-5", OPENAI_API_KEY="second") == ["first", "second"]
+    with pytest.raises(SetupError, match="fallback-model-key or OPENAI_API_KEY"):
+        keys("gpt-5")
+
+
+def test_own_server_needs_no_key():
+    (model,) = find_models(Pulls(model="coder", model_url="http://127.0.0.1:8000/v1"), {})
+    assert (model.name, model.url) == ("openai/coder", "http://127.0.0.1:8000/v1")
+
+
+def test_check_is_suggested_from_the_files():
+    package = '[build-system]\nrequires = []\n[project.optional-dependencies]\ntest = ["x"]'
+    for files, part in [
+        ({"a.py": "", "requirements.txt": ""}, "-r requirements.txt && python -m pytest"),
+        ({"a.py": "", "pyproject.toml": package}, "-e '.[test]'"),
+        ({"a.py": "", "pyproject.toml": '[project]\ndependencies = ["a>1"]'}, "pytest 'a>1'"),
+        ({"a.py": "", "pyproject.toml": "[broken", "uv.lock": ""}, "uv run --frozen"),
+        ({"manage.py": ""}, "manage.py test"),
+        ({"package.json": '\ufeff{"scripts": {"test": "jest"}}', "package-lock.json": ""}, "npm ci"),
+        ({"go.mod": "", "tools/a.py": ""}, "go test"),
+        ({"Makefile": "test:\n\t./run"}, "make test"),
+    ]:
+        assert part in suggest_check(files), files
+    assert suggest_check({"package.json": "[]", "README.md": ""}) == ""

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from aggregator.records.record import ErrorRecord
+from aggregator.records.record import ErrorRecord, Frame
 from aggregator.signature.frames import INTERPRETER, place_of
 
 Command = tuple[str, ...]  # a program and its arguments; no shell is involved
@@ -171,9 +171,13 @@ _FOR_DEVELOPMENT = re.compile(
 
 def find_raising_file(record: ErrorRecord, files: Mapping[str, str]) -> str | None:
     """The project's own file that raised the error. None: it was other code, or it is not certain."""
-    frames = record.exceptions[0].frames if record.exceptions else []
-    frame = next((each for each in reversed(frames) if place_of(each).rank != INTERPRETER), None)
+    frame = find_raising_frame(record)
     return find_file(frame.file, files) if frame else None
+
+
+def find_raising_frame(record: ErrorRecord) -> Frame | None:
+    frames = record.exceptions[0].frames if record.exceptions else []
+    return next((each for each in reversed(frames) if place_of(each).rank != INTERPRETER), None)
 
 
 def find_file(file: str, files: Mapping[str, str]) -> str | None:
@@ -195,7 +199,37 @@ def find_files(names: Iterable[str], files: Mapping[str, str]) -> Iterator[str |
         common = takewhile(by_ending.__contains__, _endings(inner))
         longest = inner if is_installed else max(common, key=len, default=inner)
         found = by_ending.get(longest, [])
-        yield found[0] if len(found) == 1 else None
+        if len(found) > 1:  # tests often mirror the package
+            found = (
+                [longest]
+                if longest in found
+                else [path for path in found if not is_for_development(path.removesuffix(longest))]
+            )
+        if "node_modules/" in name:
+            yield None
+        elif len(found) == 1:
+            yield found[0]
+        else:
+            yield None if is_installed else _find_script(name, files)
+
+
+def _find_script(name: str, files: Mapping[str, str]) -> str | None:
+    """The source of a command such as /usr/local/bin/backup, which may have had another name."""
+    folder, _, command = name.rpartition("/")
+    if not folder.endswith("bin"):
+        return None
+    copies = re.compile(rf"(?:COPY|ADD|install|cp|ln) (?:.{{0,200}} )?(\S+) +{re.escape(name)}(?!\S)")
+    found = {
+        join_path(place, source)
+        for path, text in files.items()
+        if "Dockerfile" in path or path.endswith(("Makefile", "install.sh"))
+        for source in copies.findall(text)
+        for place in folders_above(path)
+    } & files.keys()
+    found = found or {
+        path for path in files if f"/{path}".endswith(f"/{command}.py") and files[path].startswith("#!")
+    }
+    return found.pop() if len(found) == 1 else None
 
 
 def _endings(path: str) -> Iterator[str]:
@@ -234,6 +268,17 @@ def folders_above(path: str) -> list[str]:
     """`a/b/c.py` gives `a/b/`, `a/` and an empty text."""
     parts = path.split("/")[:-1]
     return ["".join(f"{part}/" for part in parts[:length]) for length in range(len(parts), -1, -1)]
+
+
+def join_path(folder: str, name: str) -> str:
+    """The path of `name` in `folder`, without `.` and `..`."""
+    parts = list[str]()
+    for part in (folder + name).split("/"):
+        if part == ".." and parts:
+            parts.pop()
+        elif part not in ("", "."):
+            parts.append(part)
+    return "/".join(parts)
 
 
 PARSED_CHARS = 48 * 1024  # of a file, because parsing blocks the node even in a thread

@@ -25,7 +25,7 @@ def pack_folder(folder: Path, archive: Path) -> None:
     with tarfile.open(archive, "w:gz", compresslevel=1) as tar:
         for path in paths:
             tar.dereference = not (folder / path).is_symlink()  # a hard link becomes a file
-            tar.add(folder / path, f"repository/{path}", recursive=False)
+            tar.add(folder / path, f"repository/{path}", recursive=False, filter=_as_in_git)
 
 
 def read_history(folder: Path, path: str) -> tuple[OldFile, ...]:
@@ -34,6 +34,12 @@ def read_history(folder: Path, path: str) -> tuple[OldFile, ...]:
     return tuple(
         OldFile(each, path, _ask_git(folder, "cat-file", "blob", f"{each}:./{path}")) for each in commits
     )
+
+
+def _as_in_git(member: tarfile.TarInfo) -> tarfile.TarInfo:
+    """Git knows no read-only files."""
+    member.mode = 0o755 if member.mode & 0o100 else 0o644
+    return member
 
 
 def _walk(folder: Path) -> Iterator[str]:

@@ -236,10 +236,6 @@ def test_package_is_added_in_the_style_of_the_others(layout: str) -> None:
 WORKER = {"worker/main.py": IMPORTS, "requirements.txt": "requests\n"}
 LEFT_ALONE: dict[str, tuple[ErrorRecord, Files]] = {
     "it is listed, but nobody installed it": (crash(), {**WORKER, "requirements.txt": "PyYAML>=6\n"}),
-    "it is installed for development only": (
-        crash(),
-        {**WORKER, "requirements-dev.txt": "pytest\npyyaml\n"},
-    ),
     "it is an extra": (
         crash(),
         {
@@ -256,14 +252,6 @@ LEFT_ALONE: dict[str, tuple[ErrorRecord, Files]] = {
         crash(),
         {**WORKER, "worker/main.py": "try:\n    import yaml\nexcept ImportError:\n    yaml = None\n"},
     ),
-    "the module is optional elsewhere": (
-        crash(),
-        {**WORKER, "worker/load.py": "try:\n    import yaml\nexcept ImportError:\n    yaml = None\n"},
-    ),
-    "only one function needs it": (
-        crash(),
-        {**WORKER, "worker/main.py": "def load():\n    import yaml\n"},
-    ),
     "the program went on without it": (crash(handled=True), WORKER),
     "the module belongs to the project": (crash(), {**WORKER, "lib/yaml/__init__.py": ""}),
     "a library imports it": (crash("/venv/lib/python3.12/site-packages/other/main.py"), WORKER),
@@ -274,10 +262,6 @@ LEFT_ALONE: dict[str, tuple[ErrorRecord, Files]] = {
     "the package is there, but has no such module": (
         crash(missing="sklearn.externals"),
         {**WORKER, "worker/main.py": "from sklearn.externals import joblib\n"},
-    ),
-    "two files list the dependencies": (
-        crash(),
-        {**WORKER, "pyproject.toml": '[project]\nname = "worker"\ndependencies = ["requests"]\n'},
     ),
     "Pipenv": (crash(), {**WORKER, "Pipfile": "[packages]\nrequests = '*'\n"}),
     "hashes": (crash(), {**WORKER, "requirements.txt": "requests==2.0 \\\n    --hash=sha256:00\n"}),

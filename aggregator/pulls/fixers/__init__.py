@@ -9,14 +9,16 @@ from aggregator.pulls.fix import Checkout, Fix, Fixer, NoFix
 from aggregator.pulls.fixers.code_style import repair_style
 from aggregator.pulls.fixers.environment_example import add_to_environment_example
 from aggregator.pulls.fixers.executable import make_executable
-from aggregator.pulls.fixers.node_package import add_node_package
-from aggregator.pulls.fixers.python_package import add_python_package
+from aggregator.pulls.fixers.node_package import add_node_package, find_node_lists
+from aggregator.pulls.fixers.python_package import add_python_package, find_python_lists
+from aggregator.pulls.fixers.version_limit import limit_version
 from aggregator.pulls.fixers.workflow import repair_workflow
 from aggregator.pulls.fixers.yaml_tabs import replace_yaml_tabs
 from aggregator.records.record import ErrorRecord
 
 FIXERS: Mapping[str, Fixer] = {
     "python-package": add_python_package,
+    "version-limit": limit_version,
     "node-package": add_node_package,
     "environment-example": add_to_environment_example,
     "executable": make_executable,
@@ -57,6 +59,12 @@ def search_fix(record: ErrorRecord, checkout: Checkout) -> Fix | None:
 
 def choose_history(record: ErrorRecord, checkout: Checkout) -> list[str]:
     """The files whose earlier texts `search_fix` can use for this error."""
+    for error, find_lists in product(_find_errors(record), (find_python_lists, find_node_lists)):
+        try:
+            if paths := find_lists(error, checkout.files):
+                return paths
+        except NoFix:
+            continue
     return []
 
 

@@ -7,10 +7,15 @@ newest ones in November 2026.
 
 from typing import NamedTuple
 
+from aggregator.pulls.fixers.import_names import NAMES
+
+TABLE_PYTHON = 11  # these versions may have no release for a Python older than 3.11
+
 
 class Distribution(NamedTuple):
     name: str
-    version: str
+    version: str  # empty: unknown
+    extras: str = ""  # separated by commas
 
 
 # `module:distribution==version`. One name stands for both if they are equal.
@@ -326,7 +331,8 @@ _ENTRIES = """
 def _read(entry: str) -> tuple[str, Distribution]:
     requirement, _, version = entry.partition("==")
     module, _, name = requirement.partition(":")
-    return module, Distribution(name or module, version)
+    return module, Distribution(name or module.replace("_", "-").replace(".", "-"), version)
 
 
-DISTRIBUTIONS = dict(map(_read, _ENTRIES.split()))  # by module, such as `yaml` or `google.cloud.storage`
+# By module, such as `yaml` or `google.cloud.storage`.
+DISTRIBUTIONS = dict(map(_read, (NAMES + _ENTRIES).split()))

@@ -3,117 +3,52 @@
 import json
 import re
 from bisect import bisect
-from collections.abc import Mapping
-from shlex import join
+from collections.abc import Iterator, Mapping
+from shlex import quote
 from typing import NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
 from aggregator.pulls.fix import (
     Checkout,
-    Command,
     Fix,
+    NoFix,
+    Resolver,
     find_file,
     find_raising_file,
     folders_above,
     is_for_development,
+    join_path,
     run_in,
     script,
 )
 from aggregator.pulls.fixers.insert import insert_item
-from aggregator.pulls.fixers.python_manifest import choose_specifier
+from aggregator.pulls.fixers.node_lock import LOCKS, OTHER_LOCKS, install_for_production
+from aggregator.pulls.fixers.node_lock import plan_installation as plan_installation
+from aggregator.pulls.fixers.node_names import VERSIONS
+from aggregator.pulls.fixers.python_manifest import BOM, choose_specifier
+from aggregator.pulls.loading import load_node
+from aggregator.pulls.sources import require_running
 from aggregator.records.record import ErrorRecord
 from aggregator.text import UNREADABLE
 
-# Well-known packages that programs need when they run. Others get no fix, because a stranger may own the public name
-# of a private package. The versions were the newest ones in December 2026.
-_PACKAGES = """
-    @anthropic-ai/sdk@1.10.0 @apollo/client@4.3.8 @apollo/server@5.5.2 @aws-sdk/client-dynamodb@3.1178.0
-    @aws-sdk/client-lambda@3.1178.0 @aws-sdk/client-s3@3.1178.0 @aws-sdk/client-secrets-manager@3.1178.0
-    @aws-sdk/client-ses@3.1178.0 @aws-sdk/client-sns@3.1178.0 @aws-sdk/client-sqs@3.1178.0
-    @aws-sdk/client-ssm@3.1178.0 @aws-sdk/lib-dynamodb@3.1178.0 @aws-sdk/lib-storage@3.1178.0
-    @aws-sdk/s3-request-presigner@3.1178.0 @azure/cosmos@4.10.1 @azure/identity@4.14.1
-    @azure/keyvault-secrets@4.12.0 @azure/service-bus@7.10.0 @azure/storage-blob@12.34.0
-    @elastic/elasticsearch@9.5.1 @fastify/cors@11.4.3 @fastify/jwt@10.2.8 @fastify/multipart@10.1.9
-    @fastify/static@10.1.11 @google-cloud/bigquery@9.3.0 @google-cloud/firestore@9.4.1
-    @google-cloud/logging@12.1.0 @google-cloud/pubsub@6.4.1 @google-cloud/secret-manager@7.2.0
-    @google-cloud/storage@8.4.0 @google-cloud/tasks@7.1.0 @grpc/grpc-js@1.14.7 @grpc/proto-loader@0.8.1
-    @hapi/hapi@21.4.10 @influxdata/influxdb-client@1.35.0 @koa/router@15.7.0 @langchain/core@1.5.0
-    @langchain/openai@1.8.5 @nestjs/axios@12.0.1 @nestjs/common@12.6.3 @nestjs/config@12.0.1
-    @nestjs/core@12.6.3 @nestjs/jwt@12.0.2 @nestjs/passport@12.0.0 @nestjs/platform-express@12.6.3
-    @nestjs/schedule@12.0.2 @nestjs/swagger@12.1.3 @nestjs/typeorm@12.0.3 @octokit/core@7.0.8
-    @octokit/rest@22.0.1 @opentelemetry/api@1.10.0 @opentelemetry/sdk-node@0.301.2 @prisma/client@7.10.1
-    @sendgrid/mail@8.1.6 @sentry/browser@11.12.0 @sentry/node@11.16.0 @slack/bolt@5.1.0
-    @slack/web-api@8.2.0 @tanstack/react-query@5.108.4 @trpc/client@11.25.2 @trpc/server@11.25.2
-    adm-zip@0.6.1 agenda@6.2.6 ai@7.0.185 ajv@8.20.0 ajv-formats@3.0.1 amqp-connection-manager@5.0.0
-    amqplib@2.3.1 apollo-server@3.13.0 apollo-server-express@3.13.0 applicationinsights@3.17.0
-    archiver@8.0.0 argon2@0.45.1 async@3.2.6 async-retry@1.3.3 aws-sdk@2.1693.0 axios@1.21.1
-    axios-retry@4.5.0 basic-ftp@6.2.3 bcrypt@6.0.0 bcryptjs@3.0.3 bee-queue@2.0.0 better-sqlite3@13.2.0
-    big.js@7.0.1 bignumber.js@11.1.5 bluebird@3.7.2 bn.js@5.2.5 body-parser@2.4.0 bottleneck@2.19.5
-    boxen@9.0.0 bull@4.16.5 bullmq@6.7.6 bunyan@2.0.5 cacheable-request@13.0.19 cassandra-driver@4.10.0
-    chalk@6.0.1 cheerio@1.2.0 chokidar@6.0.0 class-transformer@0.5.1 class-validator@0.15.1
-    cli-progress@3.12.0 cli-table3@0.6.5 clone-deep@4.0.1 colors@1.4.0 commander@15.1.0
-    compression@1.8.2 config@5.0.1 connect@3.7.0 convict@6.2.5 cookie@2.0.2 cookie-parser@1.4.7
-    cookie-session@2.1.1 cors@2.8.6 cosmiconfig@10.0.1 cron@4.4.0 croner@11.0.0 cross-fetch@4.1.0
-    cross-spawn@7.0.6 crypto-js@4.2.0 csurf@1.11.0 csv-parse@7.0.3 csv-parser@3.2.1 csv-stringify@6.9.0
-    cuid@3.0.0 dataloader@2.2.3 date-fns@4.4.0 date-fns-tz@3.2.0 dayjs@1.11.23 dd-trace@6.21.0
-    debug@4.4.3 decimal.js@10.6.0 deepmerge@4.3.1 discord.js@14.28.1 dompurify@3.4.18 dotenv@18.0.10
-    dotenv-expand@1000.0.0 ejs@7.0.2 env-var@7.5.0 envalid@8.2.0 ethers@6.17.0 eventemitter3@5.0.4
-    exceljs@4.4.0 execa@10.2.1 express@5.3.0 express-async-errors@3.1.1 express-jwt@8.5.1
-    express-rate-limit@8.7.4 express-session@1.19.0 express-validator@7.3.2 fast-csv@5.0.8
-    fast-deep-equal@3.1.3 fast-glob@3.3.3 fast-json-stable-stringify@2.1.0 fast-xml-parser@5.12.1
-    fastify@5.12.8 figlet@1.12.0 file-type@22.3.0 firebase@13.2.0 firebase-admin@14.5.1
-    firebase-functions@7.4.0 form-data@4.0.6 fs-extra@11.4.1 geolib@3.3.14 glob@15.0.0 globby@16.2.4
-    google-auth-library@11.3.4 google-protobuf@4.0.3 googleapis@188.0.0 got@16.1.0 graphql@17.1.0
-    graphql-request@7.4.0 graphql-tag@2.12.7 graphql-yoga@6.0.1 gray-matter@4.0.3 handlebars@4.7.10
-    hbs@4.3.1 he@2.0.0 helmet@8.3.0 hono@4.13.23 hot-shots@17.1.1 http-errors@2.0.1 http-proxy@1.18.1
-    http-proxy-agent@9.1.0 http-proxy-middleware@4.2.1 https-proxy-agent@9.1.0 i18n@0.15.4
-    i18next@27.2.11 iconv-lite@0.7.3 immer@11.2.10 immutable@5.2.1 influx@5.12.0 ini@7.0.0
-    inquirer@14.3.1 io-ts@2.2.22 ioredis@6.1.0 ip@2.0.1 ipaddr.js@2.5.0 jimp@1.6.1 joi@18.3.2
-    jose@6.2.19 js-yaml@5.5.0 jsdom@31.0.1 json5@2.2.3 jsonschema@1.5.0 jsonwebtoken@9.0.3 jszip@3.10.2
-    jwks-rsa@4.1.0 kafkajs@2.2.4 keyv@6.1.0 kleur@4.1.5 knex@3.3.0 koa@3.3.0 koa-bodyparser@4.4.1
-    koa-router@14.0.0 ky@2.1.0 langchain@1.6.7 level@10.0.0 libp2p@3.3.11 limiter@4.1.0 lodash@4.18.1
-    lodash-es@4.18.1 log4js@6.9.1 loglevel@1.9.2 lowdb@7.0.1 lru-cache@11.5.3 luxon@3.7.2
-    mailgun.js@14.0.1 markdown-it@15.0.3 marked@18.2.1 mathjs@15.2.0 memcached@2.2.2 meow@14.1.0
-    method-override@3.0.0 micromatch@4.0.8 mikro-orm@7.2.1 mime@4.1.2 mime-types@3.0.2 minimatch@11.0.9
-    minimist@1.2.8 minio@8.0.7 mitt@3.0.1 mkdirp@3.0.1 moment@2.31.0 moment-timezone@0.6.6 mongodb@7.8.0
-    mongoose@9.12.1 morgan@1.12.1 mqtt@5.16.1 ms@2.1.3 mssql@12.7.16 multer@2.5.0 multiformats@14.0.5
-    mustache@4.2.0 mysql@2.18.1 mysql2@3.26.1 nanoid@6.0.2 nats@2.29.3 nconf@0.13.0 nedb@1.8.0
-    needle@3.5.0 neo4j-driver@6.3.0 newrelic@14.5.1 next@16.5.0 node-cache@5.1.2 node-cron@4.6.0
-    node-fetch@3.3.2 node-schedule@2.1.1 node-statsd@0.1.1 node-telegram-bot-api@2.1.0 nodemailer@10.6.1
-    nunjucks@3.2.4 oauth2-server@3.1.1 object-hash@3.0.0 objection@4.4.3 octokit@5.0.5 openai@7.60.0
-    openid-client@6.9.1 ora@10.0.0 oracledb@26.0.0 otplib@13.5.0 p-limit@7.3.3 p-map@7.1.1
-    p-queue@10.0.0 p-retry@9.0.0 papaparse@5.7.1 passport@0.7.0 passport-google-oauth20@2.0.0
-    passport-jwt@4.0.1 passport-local@1.0.0 pdf-lib@1.17.1 pdf-parse@2.4.5 pdfkit@0.21.0 pg@8.23.1
-    pg-hstore@2.3.4 pg-promise@12.7.1 picocolors@1.1.1 pino@10.4.0 pino-http@11.0.0 pino-pretty@13.2.0
-    playwright@1.65.2 playwright-core@1.65.2 polka@0.5.2 prom-client@15.1.3 prompts@2.4.2
-    protobufjs@8.8.1 pug@3.0.4 puppeteer@25.16.0 puppeteer-core@25.16.0 qrcode@1.5.4 qs@6.17.1
-    query-string@10.0.0 ramda@0.32.0 rate-limiter-flexible@11.4.0 rc@1.2.8 react@19.3.1 react-dom@19.3.1
-    react-redux@9.3.1 react-router-dom@7.18.5 redis@6.4.0 redux@5.0.1 reflect-metadata@0.2.2
-    regenerator-runtime@0.14.1 restify@12.0.0 rimraf@6.1.4 rxjs@7.8.2 sanitize-html@2.18.1 semver@7.8.6
-    sequelize@6.37.8 serialport@13.0.0 serve-static@2.2.1 sharp@0.35.6 shelljs@0.10.0 shortid@2.2.17
-    signale@1.4.0 simple-git@4.0.2 slugify@1.6.9 socket.io@4.8.4 socket.io-client@4.8.4 sockjs@0.3.24
-    socks-proxy-agent@10.1.0 speakeasy@2.0.0 sqlite3@6.0.1 ssh2@1.17.0 ssh2-sftp-client@12.1.1
-    stripe@23.2.0 styled-components@6.6.0 superagent@10.4.2 superstruct@2.0.2 svelte@5.60.1
-    swagger-jsdoc@6.3.0 swagger-ui-express@5.0.1 swr@2.5.1 tar@8.1.5 tedious@20.3.9 telegraf@4.16.3
-    tmp@0.2.7 tmp-promise@3.0.3 toml@5.0.1 tslib@2.9.1 twilio@6.2.0 type-graphql@1.1.1 typeorm@1.1.4
-    ua-parser-js@2.0.10 ulid@3.0.2 underscore@1.13.8 undici@8.12.4 unzipper@0.12.5 user-agents@2.1.198
-    uuid@14.0.3 validator@13.15.35 viem@2.58.8 vue@3.5.47 web3@4.16.0 winston@3.19.0
-    winston-daily-rotate-file@5.0.0 ws@8.23.0 xlsx@0.18.5 xml2js@0.6.2 yaml@2.9.1 yargs@18.2.0 yup@1.7.1
-    zeromq@6.8.0 zod@4.6.7 zustand@5.1.0
-"""
-_VERSIONS = {name: version for name, _, version in (each.rpartition("@") for each in _PACKAGES.split())}
-
 # Node names the importing file after the first line. `require` says "module" and `import` says "package".
 _MESSAGE = re.compile(
-    r"Cannot find (?P<kind>module|package) '(?P<name>(?:@[\w.-]+/)?[\w.-]+)(?:/[^'\n]*)?'"
+    r"Cannot find (?P<kind>module|package) '(?P<name>(?:@[\w.-]{1,100}/)?\w[\w.-]{0,100})(?:/[^'\n]*)?'"
     r"(?:\s+Require stack:\s+- (?P<required>[^\n]+).*| imported from (?P<imported>[^\n]+).*)?",
     re.DOTALL,
 )
-_LOCKS = ("package-lock.json", "pnpm-lock.yaml", "yarn.lock")
-_OTHER_LOCKS = ("npm-shrinkwrap.json", "bun.lock", "bun.lockb")
-_PNPM = {"5": "pnpm@7", "6": "pnpm@8", "9": "pnpm@9"}  # by the version of the lock file
-_QUIET = ("--silent", "--no-audit", "--no-fund")
+_RANGE = re.compile(
+    r"^[\d~^<>=*][\w.~^<>=*| -]{0,80}$"
+)  # of versions in a registry, not a path or an address
+# Reads the answer of `npm view`, and prints the newest release of each major version.
+_MAJORS = """\
+const found = [JSON.parse(require("fs").readFileSync(0))].flat()[0], majors = new Map()
+const compare = (a, b) => a.localeCompare(b, "en", {numeric: true})
+for (const each of [found.versions].flat().sort(compare))
+  if (/^[0-9.]+$/.test(each) && compare(each, found.version) <= 0) majors.set(each.match(/^(0[.])?[0-9]+/)[0], each)
+console.log("versions:", [...majors.values()].reverse().slice(0, 9).map(each => "v" + each).join(" "))"""
 _LOAD = {
     "module": ("node", "-e", 'require("NAME")'),
     "package": ("node", "--input-type=module", "-e", 'import "NAME"'),
@@ -123,56 +58,171 @@ _LOAD = {
 class _Manifest(msgspec.Struct, rename="camel"):
     """A package.json."""
 
+    name: str = ""
     dependencies: dict[str, str] = {}
     dev_dependencies: dict[str, str] = {}
     peer_dependencies: dict[str, str] = {}
     optional_dependencies: dict[str, str] = {}
 
 
+class _Evidence(NamedTuple):
+    version: str  # a range is copied, and a version is written like the others
+    place: str
+    is_own: bool = True  # the project has used this very version
+    is_range: bool = True
+
+
 def add_node_package(record: ErrorRecord, checkout: Checkout) -> Fix | None:
-    """Add a well-known package that own code always loads."""
-    files = checkout.files
-    message = _MESSAGE.fullmatch(record.message)
-    if not message or record.handled or message["name"] not in _VERSIONS:
+    """Add a package that is well known, or that the repository vouches for. Raises `NoFix`.
+
+    Other names get no fix, because a stranger may own the public name of a private package.
+    """
+    files, message = checkout.files, _MESSAGE.fullmatch(record.message.strip())
+    if not message:
         return None
     name = message["name"]
-    named = message["required"] or message["imported"]
-    loading = _find_source(named, files) if named else find_raising_file(record, files)
-    if loading is None or is_for_development(loading) or not _is_needed(name, files[loading]):
-        return None
-    manifests = [f"{folder}package.json" for folder in folders_above(loading)]
-    manifests = [path for path in manifests if path in files]
-    if not manifests or _is_own(name, files):
-        return None
-    try:
-        if any(name in _read_names(files[path]) for path in manifests):
-            return None
-    except UNREADABLE:
-        return None
-    folder = manifests[0].removesuffix("package.json")
-    content = _add_dependency(files[manifests[0]], name)
+    loading, manifest = _examine(message, record, files)
+    evidence = next(_find_evidence(name, manifest, checkout), None)
+    if not evidence and name not in VERSIONS:
+        raise NoFix(
+            f"unknown name: `{name}` is no well-known package, and no list, lock file or recent commit names it"
+        )
+    folder = manifest.removesuffix("package.json")
     installation = plan_installation(folder, files)
-    if content is None or installation is None:
-        return None
+    if installation is None:
+        locks = [
+            path
+            for above in folders_above(folder)
+            for each in (*OTHER_LOCKS, *LOCKS)
+            if (path := above + each) in files
+        ]
+        raise NoFix(
+            f"unsupported layout: only npm, pnpm and Yarn 1 are supported, and cannot renew `{locks[0]}`"
+        )
     renewed = " The project's package manager updated the lock file." if installation.renew else ""
-    return Fix(
-        fixer="node-package",
-        title=f"Add {name} to the dependencies",
-        reason=f"`{loading}` loads `{name}`, but `{manifests[0]}` does not list it.{renewed}",
-        changes=(checkout.change(manifests[0], content),),
-        edit=(installation.renew,) if installation.renew else (),
-        check=(
-            run_in(installation.folder, *installation.install, installation.production),
-            run_in(folder, *(word.replace("NAME", name) for word in _LOAD[message["kind"]])),
+
+    def make(specifier: str, origin: str) -> Fix:
+        content = _add_dependency(files[manifest].removeprefix(BOM), name, specifier)
+        if content is None:
+            raise NoFix(f"unsupported layout: `{manifest}` has a form that the fixer cannot edit safely")
+        return Fix(
+            fixer="node-package",
+            title=f"Add {name} to the dependencies",
+            reason=f"`{loading}` loads `{name}`, but `{manifest}` does not list it.{renewed}",
+            changes=(checkout.change(manifest, BOM * files[manifest].startswith(BOM) + content),),
+            edit=(installation.renew,) if installation.renew else (),
+            only=(manifest, *(path for each in LOCKS if (path := installation.folder + each) in files)),
+            check=(
+                install_for_production(installation, files),
+                run_in(folder, *(word.replace("NAME", name) for word in _LOAD[message["kind"]])),
+            ),
+            network=True,
+            origin=origin,
+            load=load_node(loading, folder, name),
+        )
+
+    def write(version: str) -> str:
+        others = [
+            each
+            for each in _read(files[manifest]).dependencies.values()
+            if _RANGE.match(each) and each[0] != ">"
+        ]
+        return (choose_specifier(others, version) or f"^{version}") if version else "*"
+
+    def remake(version: str, is_older: bool) -> Fix:
+        how = "newer major versions failed the check" if is_older else "it is the newest one"
+        return make(write(version), f"Version {version} is a guess: {how}.")
+
+    if evidence:
+        fix = make(
+            evidence.version if evidence.is_range else write(evidence.version),
+            f"The version comes from {evidence.place}.",
+        )
+    else:
+        fix = make(write(VERSIONS[name]), "The version is a guess, because the repository names none.")
+    view = f'npm view --json {quote(name)} version versions >"$TMPDIR/versions"'
+    command = script(folder, view, f'node -e {quote(_MAJORS)} <"$TMPDIR/versions"')
+    return replace(
+        fix,
+        resolver=Resolver(
+            command, remake, first=not evidence, trusted=bool(evidence and evidence.is_own)
         ),
-        network=True,
     )
 
 
-def _read_names(text: str) -> set[str]:
-    """All packages that a package.json lists, for whatever purpose. Raises one of `UNREADABLE`."""
-    manifest = msgspec.json.decode(text, type=_Manifest)
-    return {name for each in msgspec.structs.astuple(manifest) for name in each}
+def find_node_lists(record: ErrorRecord, files: Mapping[str, str]) -> list[str]:
+    """The package.json that may once have had the missing package. Raises `NoFix`."""
+    message = _MESSAGE.fullmatch(record.message.strip())
+    return [_examine(message, record, files)[1]] if message else []
+
+
+def _examine(message: re.Match[str], record: ErrorRecord, files: Mapping[str, str]) -> tuple[str, str]:
+    """The file that loads the package, and its package.json."""
+    name, named = message["name"], message["required"] or message["imported"]
+    if record.handled:
+        raise NoFix(f"the program handled the error, so `{name}` may be optional")
+    found = _find_source(named.strip(), files) if named else find_raising_file(record, files)
+    loading = require_running(found, record, files)
+    manifests = [path for folder in folders_above(loading) if (path := f"{folder}package.json") in files]
+    if not manifests:
+        raise NoFix(f"unsupported layout: there is no package.json above `{loading}`")
+    for path in manifests:
+        if name in _read(files[path]).dependencies:
+            raise NoFix(f"`{path}` already lists {name}: install it on the machine")
+        if name in _read_ranges(files[path]):
+            raise NoFix(f"`{path}` lists {name} only for development, as a peer or as an option")
+    if not _is_needed(name, files[loading]):
+        raise NoFix(f"`{loading}` loads `{name}` only as an option, or no longer at all")
+    if _is_own(name, files):
+        raise NoFix(f"`{name}` is a module of the project, not a package")
+    # A package.json that only sets the type of modules is no project.
+    return loading, next(
+        (path for path in manifests if _read(files[path]) != _Manifest() or '"type"' not in files[path]),
+        manifests[-1],
+    )
+
+
+def _read(text: str) -> _Manifest:
+    """A damaged file lists nothing."""
+    try:
+        return msgspec.json.decode(text.removeprefix(BOM), type=_Manifest)
+    except UNREADABLE:
+        return _Manifest()
+
+
+def _read_ranges(text: str) -> dict[str, str]:
+    """All packages that a package.json lists, for whatever purpose."""
+    read = _read(text)
+    return (
+        read.peer_dependencies | read.optional_dependencies | read.dev_dependencies | read.dependencies
+    )
+
+
+def _find_evidence(name: str, manifest: str, checkout: Checkout) -> Iterator[_Evidence]:
+    """The best comes first."""
+    files = checkout.files
+    for commit, path, text in checkout.history:
+        if path == manifest and _RANGE.match(written := _read_ranges(text).get(name, "")):
+            yield _Evidence(written, f"the history of `{path}`, at commit {commit[:7]}")
+    word, version = re.escape(name), r"(\d+\.\d+\.\d+)"
+    from_npm = rf'": ?\{{\s*"version": ?"{version}"(?!,\s*"resolved": ?"(?!http))'
+    entries = (
+        rf'"node_modules/{word}{from_npm}|^    "{word}{from_npm}',
+        rf"^  '?/?{word}[@/]{version}['(:_]",
+        rf'^"?{word}@[\d~^<>=*].*\s+version "{version}"',
+    )
+    for folder in folders_above(manifest):
+        for lock, entry in zip(LOCKS, entries, strict=True):
+            if found := re.findall(entry, files.get(folder + lock, ""), re.MULTILINE):
+                yield _Evidence("".join(found[-1]), f"`{folder}{lock}`", is_own=False, is_range=False)
+    for path in sorted(
+        (path for path in files if path.endswith("/package.json")), key=is_for_development
+    ):
+        if _RANGE.match(written := _read_ranges(files[path]).get(name, "")):
+            yield _Evidence(written, f"`{path}`", is_own=False)
+    types = re.match(r"[~^]?([1-9]\d*)\.", _read_ranges(files[manifest]).get(f"@types/{name}", ""))
+    if types:
+        yield _Evidence(f"^{types[1]}.0.0", f"that of `@types/{name}`", is_own=False)
 
 
 def _find_source(file: str, files: Mapping[str, str]) -> str | None:
@@ -182,82 +232,86 @@ def _find_source(file: str, files: Mapping[str, str]) -> str | None:
 
 
 def _is_needed(name: str, source: str) -> bool:
-    """Whether a statement at the start of a line loads the package. One in a function or a `try` may be optional."""
-    name = rf"['\"]{re.escape(name)}(?:/[^'\"]*)?['\"]"
-    imported = rf"(?:import|export)\b[^;'\"]{{0,2000}}{name}"
-    required = rf"(?:(?:const|let|var)\s+(?:[\w$]+|\{{[^}}]{{0,2000}}\}})\s*=\s*)?require\(\s*{name}"
-    return bool(re.search(rf"^(?:{imported}|{required})", source, re.MULTILINE))
+    """Whether the code loads the package outside of any `try`."""
+    loads = re.compile(rf"(?:\b(?:require|import)\(\s?|\b(?:from|import) ?)['\"]{re.escape(name)}['\"/]")
+    guard: int | None = None  # the indentation of the outermost open `try`
+    for line in source.splitlines():
+        code, indent = line.strip(), len(line) - len(line.lstrip())
+        if not code or code.startswith(("//", "/*", "*", "import type ")) or code == "{":
+            continue
+        if guard is None or indent <= guard:
+            guard = indent if re.search(r"\btry ?(?:\{|$)", code) else None
+        if guard is None and loads.search(code):
+            return True
+    return False
 
 
 def _is_own(name: str, files: Mapping[str, str]) -> bool:
-    """Whether the name can mean a file of the project, because its settings say where else to look for modules."""
-    has_paths = any(
-        re.search(r'"baseUrl"|"paths"|"_moduleAliases"|NODE_PATH', text)
-        for path, text in files.items()
-        if re.search(r"(?:^|/)(?:[jt]sconfig[^/]*\.json|package\.json|\.env[^/]*|Dockerfile)$", path)
-    )
-    own = re.compile(rf"(?:.*/)?{re.escape(name)}(?:/index)?\.[cm]?[jt]sx?")
-    return has_paths and any(map(own.fullmatch, files))
+    """Whether the name is a package of the workspace, or the project's settings lead from it to an own file."""
+    places = list[str]()
+    for path, text in files.items():
+        if not re.search(
+            r"(?:^|/)(?:[jt]sconfig[^/]*\.json|package\.json|\.env[^/]*|Dockerfile)$", path
+        ):
+            continue
+        aliases = text.partition('"_moduleAliases"' if path.endswith("package.json") else '"paths"')[
+            2
+        ].partition("}")[0]
+        is_package = _read(text).name == name and not is_for_development(path)
+        if is_package or re.search(
+            rf'"{re.escape(name)}(?:/\*)?" ?:(?! ?\["[./]*node_modules)', aliases
+        ):
+            return True
+        folder = folders_above(path)[0]
+        roots = re.findall(r'(?:"baseUrl": ?"|NODE_PATH[= ]"?(?:/app/?)?)([\w./-]*)', text)
+        places += [join_path(folder, f"{root}/{name}") for root in roots]
+        for start, targets in re.findall(r'"([^"*]*)\*": ?\[([^\]]*)', aliases):
+            for target in re.findall(r'"([^"]+)"', targets) if name.startswith(start) else ():
+                places.append(
+                    join_path(
+                        folder, f"{''.join(roots[:1])}/{target.replace('*', name.removeprefix(start))}"
+                    )
+                )
+    own = re.compile(rf"(?:{'|'.join(map(re.escape, places))})(?:/.+)?\.[cm]?[jt]sx?")
+    return bool(places) and any(map(own.fullmatch, files))
 
 
-def _add_dependency(text: str, name: str) -> str | None:
-    """`text` of a package.json with one dependency more, written like the others. None: there is no safe way."""
-    document = json.loads(text)
-    old = list(document.pop("dependencies", {}).items())
-    if not old:
+def _add_dependency(text: str, name: str, specifier: str) -> str | None:
+    """`text` of a package.json with one dependency more. None: there is no safe way."""
+    try:
+        old = list(msgspec.json.decode(text, type=_Manifest).dependencies.items())
+    except UNREADABLE:
         return None
-    specifier = choose_specifier([version for _, version in old], _VERSIONS[name])
-    new = (name, specifier or f"^{_VERSIONS[name]}")
     names = [each for each, _ in old]
     position = bisect(names, name) if names == sorted(names) else len(names)
-    expected = [*old[:position], new, *old[position:]]
-    neighbour = old[max(position - 1, 0)]
-    for candidate in insert_item(text, _write(neighbour), _write(new), before=position == 0):
+    expected = [*old[:position], (name, specifier), *old[position:]]
+    document = json.loads(text) | {"dependencies": dict(expected)}
+    for candidate in _insert(
+        text, old[max(position - 1, 0)] if old else None, (name, specifier), position == 0
+    ):
         try:
             now = json.loads(candidate)
         except ValueError:
             continue
-        if list(now.pop("dependencies").items()) == expected and now == document:
+        if now == document and list(now["dependencies"].items()) == expected:
             return candidate
     return None
 
 
-def _write(dependency: tuple[str, str]) -> str:
-    return ": ".join(json.dumps(each, ensure_ascii=False) for each in dependency)
+def _insert(
+    text: str, neighbour: tuple[str, str] | None, new: tuple[str, str], before: bool
+) -> Iterator[str]:
+    if neighbour:
+        for colon in (": ", ":", " : "):
+            yield from insert_item(text, _write(neighbour, colon), _write(new, colon), before=before)
+        return
+    spacing = re.search(r'(\r?\n)([ \t]+)"', text)
+    end, indent = spacing.groups() if spacing else ("", "")
+    block = f'"dependencies": {{{end}{indent * 2}{_write(new, ": ")}{end}{indent}}}'
+    yield re.sub(r'"dependencies" ?: ?\{\s*\}', lambda _: block, text, count=1)
+    start = text[: text.rfind("}")].rstrip()
+    yield f"{start}{'' if start.endswith('{') else ','}{end}{indent}{block}{text[len(start) :]}"
 
 
-class Installation(NamedTuple):
-    folder: str  # in which to install
-    install: Command
-    production: str  # the option that leaves out what only developers need
-    renew: Command = ()  # the lock file; empty: there is none
-
-
-def plan_installation(folder: str, files: Mapping[str, str]) -> Installation | None:
-    """How to install the packages of the project in `folder`. None: we do not know its lock file."""
-    for above in folders_above(folder):
-        if any(above + name in files for name in _OTHER_LOCKS):
-            return None
-        npm, pnpm, yarn = (files.get(above + name) for name in _LOCKS)
-        if npm is not None:
-            version = re.search(r'"lockfileVersion": (\d)', npm)
-            keep_format = (f"--lockfile-version={version[1]}",) if version else ()
-            renew = ("npm", "install", "--package-lock-only", "--ignore-scripts", *keep_format, *_QUIET)
-            return Installation(above, ("npm", "ci", *_QUIET), "--omit=dev", run_in(above, *renew))
-        if pnpm is not None:
-            named = re.search(r'"packageManager": "(pnpm@[\d.]+)', files.get(f"{above}package.json", ""))
-            version = re.match(r"lockfileVersion: '?(\d)", pnpm)
-            tool = named[1] if named else _PNPM.get(version[1]) if version else None
-            if not tool:
-                return None
-            install = ("npx", "--yes", tool, "install")
-            renew = run_in(above, *install, "--lockfile-only")
-            return Installation(above, (*install, "--frozen-lockfile"), "--prod", renew)
-        if yarn is not None:
-            if "# yarn lockfile v1" not in yarn:
-                return None
-            install = ("npx", "--yes", "yarn@1", "install", "--silent", "--non-interactive")
-            # It has no option to write nothing but the lock file.
-            renew = script(above, f'{join(install)} --ignore-scripts --modules-folder "$TMPDIR/modules"')
-            return Installation(above, (*install, "--frozen-lockfile"), "--production", renew)
-    return Installation(folder, ("npm", "install", "--no-package-lock", *_QUIET), "--omit=dev")
+def _write(dependency: tuple[str, str], colon: str) -> str:
+    return colon.join(json.dumps(each, ensure_ascii=False) for each in dependency)

@@ -1,0 +1,78 @@
+"""Commands that ask pip in the sandbox which versions of a package suit a project."""
+
+from collections.abc import Mapping
+from shlex import join
+
+from aggregator.pulls.fix import Command, script, use_environment
+from aggregator.pulls.fixers.python_lock import python_of
+from aggregator.pulls.fixers.python_manifest import read_dependencies
+from aggregator.pulls.fixers.python_project import Project
+
+# Both programs begin with this. `releases` are those that the project's oldest Python can install, the newest first.
+_RELEASES = """\
+import json, re, subprocess, sys
+name, oldest, *rest = sys.argv[1:]
+def python(*words):
+    return subprocess.run([sys.executable, "-I", *words], stdout=subprocess.PIPE, universal_newlines=True)
+def pip(*words):
+    return python("-m", "pip", *words)
+listed = pip("index", "versions", name, *(["--python-version", oldest] if oldest else [])).stdout
+releases = re.findall(r"[^ ,]+", listed.partition("versions:")[2].partition("\\n")[0])
+if not releases:
+    sys.exit(f"the package index has no release of {name} for Python {oldest or 3}")
+def newest_of_each(series):
+    found = {}
+    for release in releases:
+        found.setdefault(series(release.split("+")[0].split(".")), release.split("+")[0])
+    return found
+"""
+_CHOOSE = """\
+done = pip("install", "--quiet", "--dry-run", "--ignore-installed", "--report", "-", *rest, f"{name}<={releases[0]}")
+plain = lambda text: re.sub(r"[-_.]+", "-", text).lower()
+for each in [] if done.returncode else json.loads(done.stdout)["install"]:
+    if plain(each["metadata"]["name"]) == plain(name) and each["metadata"]["version"] in releases:
+        del releases[: releases.index(each["metadata"]["version"])]
+majors = newest_of_each(lambda parts: tuple(parts[: 2 if parts[0] == "0" else 1]))
+print("\\nversions:", *("v" + each for each in list(majors.values())[:9]))
+"""
+# It steps back through the minor versions, ever faster, until one has the name. Then it bisects.
+_FIND_REMOVAL = """\
+minors = list(newest_of_each(lambda parts: ".".join(parts[:2])).items())
+def look(index):
+    if pip("install", "--quiet", "--only-binary", name, f"{name}=={minors[index][1]}").returncode:
+        return "unusable"
+    if not python("-c", rest[0]).returncode:
+        return "has"
+    return "unusable" if python("-c", rest[1]).returncode else "lacks"
+lacks, end, seen = -1, len(minors), {}
+while lacks + 1 < end:
+    index = min(lacks + 1 + max(lacks, 0) // 2, (lacks + end) // 2)
+    seen[index] = look(index)
+    lacks, end = (index, end) if seen[index] == "lacks" else (lacks, index)
+if lacks < 0 or seen.get(end) != "has":
+    sys.exit(f"found no release of {name} that removed this name")
+print("\\nversions: v" + minors[lacks][0])
+"""
+
+
+def ask_for_versions(name: str, project: Project, files: Mapping[str, str]) -> Command:
+    """The version that pip chooses beside the other dependencies, then the newest of each older major version."""
+    others = list[str]()
+    for path, kind in project.manifests:
+        if kind == "requirements":
+            others += ["-r", path.removeprefix(project.folder)]
+        elif kind != "poetry":
+            others += [each.text for each in read_dependencies(kind, files[path]) if each.name]
+    return _run(_CHOOSE, project, name, f"3.{project.oldest}" if project.oldest else "", *others)
+
+
+def ask_for_removal(name: str, module: str, statement: str, project: Project) -> Command:
+    """The first minor version with which `statement` fails."""
+    return _run(_FIND_REMOVAL, project, name, "", statement, f"import {module}")
+
+
+def _run(program: str, project: Project, *arguments: str) -> Command:
+    environment = use_environment("venv", "pip>=22.2", python=python_of(project))
+    return script(
+        project.folder, *environment, join(["python", "-I", "-c", _RELEASES + program, *arguments])
+    )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import errno
+import fcntl
 import os
 import select
 import stat
@@ -41,6 +42,7 @@ class Relay:
         pairs = ((process.stdout, OUTPUT), (process.stderr, ERRORS))
         pipes = {pipe.fileno(): (pipe, target) for pipe, target in pairs if pipe}
         poll = select.poll()
+        ended = None
         with contextlib.ExitStack() as stack:
             for pipe, _ in pipes.values():
                 poll.register(stack.enter_context(pipe), select.POLLIN)
@@ -48,14 +50,32 @@ class Relay:
                 ended = os.pidfd_open(process.pid)
                 stack.callback(os.close, ended)
                 poll.register(ended, select.POLLIN)
-            # Ask twice, because the command may write and end while one call looks at the descriptors.
-            while (
-                pipes and poll.poll() and (ready := [each for each, _ in poll.poll() if each in pipes])
-            ):
-                for source in ready:
-                    if not self._copy(source, pipes[source][1]):
-                        poll.unregister(source)
-                        pipes.pop(source)[0].close()
+            output = process.stdout.fileno() if process.stdout else None
+            if output is not None:
+                poll.register(OUTPUT, 0)  # tells only that its reader has left
+
+            def close(source: int) -> None:
+                poll.unregister(source)
+                pipes.pop(source)[0].close()
+                if source == output:
+                    poll.unregister(OUTPUT)
+
+            def copy_ready(timeout: int | None) -> bool:
+                """Returns whether the command still runs."""
+                ready = dict(poll.poll(timeout))
+                for source, (_, target) in list(pipes.items()):
+                    # A silent command such as `tail -f` must learn too that nobody reads.
+                    is_open = self._copy(source, target) if source in ready else target not in ready
+                    if not is_open:
+                        close(source)
+                return ended not in ready
+
+            while pipes and copy_ready(None):
+                pass
+            # The command's last words fit into its pipes. More comes from a process that it left behind.
+            size = max((fcntl.fcntl(source, fcntl.F_GETPIPE_SZ) for source in pipes), default=0)
+            for _ in range(size // READ_BYTES + 2):
+                copy_ready(0)
             # Without a reader, the next write would kill the process that was left behind.
             cat = "/bin/cat" if os.path.exists("/bin/cat") else "cat"
             for pipe, target in pipes.values():

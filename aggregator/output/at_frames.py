@@ -1,4 +1,4 @@
-"""Reads the stack traces of JavaScript, Java and .NET: `Type: message`, then lines that begin with `at`."""
+"""Reads the stack traces of JavaScript and Java: `Type: message`, then lines that begin with `at`."""
 
 import re
 
@@ -10,14 +10,14 @@ from aggregator.output.raised import AT, BEFORE, Frame, Raised, Read, reverse_fr
 MESSAGE_LINES = 100  # of a message that begins with a type
 
 _HEAD = re.compile(
-    r"^(?P<before>Exception in thread \"[^\"]{0,256}\" |Uncaught |Unhandled exception\. "
+    r"^(?P<before>Exception in thread \"[^\"]{0,256}\" |Uncaught "
     r"|Caused by: |\s{1,16}\[cause\]: )?"
     r"(?:<ref \*\d{1,9}> )?"  # Node marks an error that refers to itself
     r"(?P<type>[A-Za-z_$][\w.$]{0,255})(?: \[\w{1,99}\])?(?::(?: (?P<message>.*)|$)|$)"
 )
 _MORE = re.compile(r"^\s{1,16}\.\.\. (?P<count>\d{1,9}) (?:more|common frames omitted)$")
 _BETWEEN = re.compile(
-    r"^ {0,9}(?:\.\.\. \d{1,9} lines matching cause stack trace|--- End of .{0,99} ---$)"
+    r"^ {0,9}\.\.\. \d{1,9} lines matching cause stack trace|^ {0,9}--- End of .{0,99} ---$"
 )
 # `console.error("Upload failed:", error)` prints the type within a line.
 _WITHIN = re.compile(r"(?<= )[\w.$]{0,99}(?:Error|Exception)(?: \[\w{1,99}\])?: ")
@@ -91,6 +91,11 @@ def find_head(lines: list[str], first: int, frame: int) -> int:
             for index, found in typed
             if index in near and found["type"][0].isupper() and not is_other(lines[index])
         ]
+        or [
+            index
+            for index, found in typed
+            if not near and found["type"][0].isupper() and found["message"]
+        ][-1:]
         # The message may quote the log of another program.
         or [n for n in window[-BEFORE:] if (found := _HEAD.match(lines[n])) and _is_type(found["type"])][
             -1:

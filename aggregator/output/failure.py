@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from itertools import pairwise
 from typing import NamedTuple
 
+from aggregator.output.javascript import find_thrown
 from aggregator.output.log_line import read_log_line
 from aggregator.output.noise import says_error, says_problem
 from aggregator.output.prefixes import remove_prefix
@@ -22,7 +23,7 @@ LAST_LINES = 3  # in which any sentence about an error counts
 _DIAGNOSTIC = re.compile(
     r"^(?:\S{1,255}[\d)](?::| -) (?:(?:fatal )?error\b|[A-Z]{1,4}\d{3,4}\b)| {1,9}\d{1,9}:\d{1,9} {1,9}error "
     r"|[A-Z]{1,4}\d{3,4} (?:\[\*\] )?[A-Z`]|error\[|FAIL(?:ED|URE)?\b|[\w.]{1,99}(?:Error|Exception): "
-    r"|(?:PHP )?Parse error: )"
+    r"|(?:PHP )?Parse error: |(?:Failed to|Unable to|Could not|Cannot) [^\t,;|]++$)"
 )
 # Formatters and linters name the files that they can repair. The fixer for code style reads these lines.
 _STYLE = re.compile(
@@ -69,6 +70,8 @@ def read_mixed(lines: Sequence[str]) -> Failure:
     test, shown = find_failed_test(lines)
     if failure.trace or test:
         return failure._replace(logs=failure.trace.lines if failure.trace else shown)
+    if failure.reason and failure.reason == find_thrown(lines):
+        return failure._replace(logs=[failure.reason])
     words = [line for line in lines[-OUTPUT_LINES:] if not _is_data(line)]
     reason, style = read_failure(words).reason, _find_style_report(words)
     logs = [

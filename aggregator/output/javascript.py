@@ -12,6 +12,7 @@ _IN_JAVASCRIPT = re.compile(
     r"(?: \{)?$"
 )
 _SHOWN = re.compile(r"^(?:file://)?(?P<file>/.{1,1024}):(?P<line>\d{1,9})$")
+_SAYS = re.compile(r"""[{,] (?:code|message|msg|error|reason): (['"`])(.{1,500}?)\1(?=,| \})""")
 _ALIAS = re.compile(r" \[as [^\]]{1,99}\]$")
 
 
@@ -48,4 +49,8 @@ def find_thrown(lines: Sequence[str]) -> str:
     shown = last[start + 1 : end]
     if any(AT.match(line) for line in shown):
         return ""
-    return " ".join(line.strip() for line in shown if line and not line.startswith("(Use `"))
+    text = " ".join(line.strip() for line in shown if line and not line.startswith("(Use `"))
+    if text.startswith("["):  # an error without frames, whose message comes first
+        return text
+    # In quotes, these words would count as values.
+    return ": ".join(found[2] for found in _SAYS.finditer(text)) or text

@@ -24,8 +24,9 @@ _LEVEL_KEYS = (
     "@level",
     "@l",
     "priority",
+    "at",
 )
-_MESSAGE_KEYS = ("msg", "message", "event", "@message", "@m", "@mt", "fields.message")
+_MESSAGE_KEYS = ("msg", "message", "event", "@message", "@m", "@mt", "fields.message", "desc")
 _CAUSE_KEYS = ("err", "error", "err.message", "error.message", "fields.error", "reason", "cause")
 _STACK_KEYS = (
     *(
@@ -40,7 +41,10 @@ _STACK_KEYS = (
     *("exception.stacktrace", "exc_info", "traceback", "@x"),
 )
 
-_PAIR = re.compile(r'(?<!\S)([\w.@\-]{1,64})=("(?>(?:[^"\\]|\\.){0,32768})"|\S*+)')
+_PAIR = re.compile(
+    r'(?<!\S)([\w.@\-]{1,64})=("(?>(?:[^"\\]|\\.){0,32768})"|\'[^\']{0,999}+\'(?!\S)|\S*+)'
+)
+_SPEAKER = re.compile(r"^(?:(?:\[[^\]]{1,99}\]:?|\S{1,99}:) ){1,3}(?=(?:time|ts|t|level|lvl|at)=)")
 _GLOG = re.compile(r"^(?P<level>[IWEF])\d{4} [\d:.]{8,18} {1,9}\d{1,18} \S{1,255}\] ")
 _SYSLOG = re.compile(r"^<(?P<level>[0-7])>")
 _NAMES = "|".join(word for word in _LEVELS if len(word) > 1 and word != "exception")
@@ -111,12 +115,15 @@ def _parse_json(line: str) -> dict[str, Any]:
 
 def _parse_logfmt(line: str) -> dict[str, Any]:
     line = line.lstrip("0123456789-/:.,+TZ ")  # a time without a name
+    line = _SPEAKER.sub("", line) if "=" in line else line
     if not _PAIR.match(line):
         return {}
     return {name.lower(): _unquote(value) for name, value in _PAIR.findall(line)}
 
 
 def _unquote(value: str) -> str:
+    if value.startswith("'"):
+        return value.strip("'")
     try:
         return json.loads(value, strict=False) if value.startswith('"') else value
     except ValueError:

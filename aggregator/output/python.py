@@ -114,7 +114,7 @@ class _Chain:
         raised = self.raised
         raised.module, raised.type = split_type(found["type"]) if found else ("", "")
         raised.message = _HINT.sub("", (found["message"] or "") if found else text)
-        if raised.type.endswith("SyntaxError") and self._place:
+        if raised.type.endswith(("SyntaxError", "IndentationError", "TabError")) and self._place:
             # as `str()` of it says
             raised.message += f" ({self._place.file.rpartition('/')[2]}, line {self._place.line})"
         return raised

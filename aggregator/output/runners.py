@@ -1,4 +1,4 @@
-"""Finds the first failed test in the report of pytest, `go test`, Jest, Vitest or a runner that prints TAP."""
+"""Finds the first failed test in the report of pytest, `go test`, Jest, Vitest, Minitest, RSpec or TAP."""
 
 import re
 from collections.abc import Sequence
@@ -15,13 +15,14 @@ _PYTEST_SUMMARY = re.compile(
 )
 _PYTEST_PLACE = re.compile(r"^\S{1,255}\.py:\d{1,9}: ")
 _EXCEPTION = re.compile(r"^[\w.]{1,99}(?:Error|Exception)\b")
+_GO_TEST = re.compile(r"^--- FAIL: (\S{1,255})")
+_GO_SAYS = re.compile(r"^(?: {4,40}\S{1,255}\.go:\d{1,9}:| {4,40}\tError: {1,20}\t|panic:) ?(\S.*)")
+_GO_TURN = re.compile(r"^=== (?:RUN|CONT|NAME) {1,9}(\S{1,255})")
 
 # The line that names a failed test, and the one below it that says why.
 _OTHERS = (
-    (
-        re.compile(r"^--- FAIL: (\S{1,255})"),
-        re.compile(r"^(?: {4,40}\S{1,255}\.go:\d{1,9}:|panic:) (.+)"),
-    ),
+    (re.compile(r"^([A-Z][\w:]{0,255}#test_.{1,255}?)(?: \[.{1,999}\])?:$"), re.compile(r"^(\S.*)")),
+    (re.compile(r"^rspec \S{1,255} # (.+)"), re.compile(r"^ {1,9}Failure/Error: (.+)")),
     (
         re.compile(r"^ {0,40}not ok \d{1,9} (?:- )?([^#]++)$"),
         re.compile(r"^ {1,40}(?:error|message): '?([^|>].*?)'?$"),
@@ -36,6 +37,8 @@ def find_failed_test(lines: Sequence[str]) -> tuple[str, list[str]]:
     for index, line in enumerate(lines):
         if _PYTEST_PART.match(line):
             return _read_pytest(lines[index:])
+        if named := _GO_TEST.match(line):
+            return _read_go(named[1], lines, index)
         for test, why in _OTHERS:
             if named := test.match(line):
                 below = takewhile(
@@ -45,6 +48,25 @@ def find_failed_test(lines: Sequence[str]) -> tuple[str, list[str]]:
                 said = next(filter(None, map(why.match, below)), None)
                 return (f"{named[1]}: {said[1]}", [line, said.string]) if said else (named[1], [line])
     return "", []
+
+
+def _read_go(name: str, lines: Sequence[str], index: int) -> tuple[str, list[str]]:
+    """A failure looks like a log line, so the last line of the test counts. With `-v`, it stands above the result."""
+    below = list(
+        takewhile(lambda line: line.startswith((" ", "panic: ")), lines[index + 1 : index + LINES])
+    )
+    failed = {name, *(found[1] for line in below if (found := _GO_TEST.match(line.lstrip())))}
+    above: list[str] = []
+    running = ""
+    for line in lines[:index]:
+        if turn := _GO_TURN.match(line):
+            running = turn[1]
+        elif running in failed:
+            above.append(line)
+    said = next(filter(None, map(_GO_SAYS.match, reversed(above + below))), None)
+    if not said:
+        return name, [lines[index]]
+    return f"{name}: {said[1].partition(' [recovered')[0]}", [lines[index], said.string]
 
 
 def _read_pytest(lines: Sequence[str]) -> tuple[str, list[str]]:

@@ -5,7 +5,7 @@ from itertools import groupby
 from typing import NamedTuple
 
 from aggregator import limits
-from aggregator.output import at_frames, go, javascript, launchers, python, ruby, rust
+from aggregator.output import at_frames, dotnet, go, javascript, launchers, python, ruby, rust
 from aggregator.output.lines import TAIL_LINES, clean
 from aggregator.output.noise import is_aftermath
 from aggregator.output.prefixes import Numbered, split_sources
@@ -132,6 +132,9 @@ def _scan(lines: list[str], is_running: bool) -> Iterator[tuple[Raised, int, int
             raised, index = python.read_python(lines, start)
             raised, end = _cut_message(lines, start, (raised, index), is_running)
             index = end if is_running else index
+        elif "   at " in line[:22] and (head := dotnet.find_head(lines, free, index)) is not None:
+            raised, index = dotnet.read_dotnet(lines, head, index)
+            start, end = head, index
         elif "at " in line[:22] and AT.match(line):
             start = at_frames.find_head(lines, free, index)
             raised, index = at_frames.read_at(lines, start, index)

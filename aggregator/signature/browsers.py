@@ -8,11 +8,14 @@ TYPES = frozenset(
 OVERFLOW = "Maximum call stack size exceeded"
 
 _READING = r"Cannot read properties of \g<nothing> (reading '\g<name>')"
+_SETTING = r"Cannot set properties of \g<nothing> (setting '\g<name>')"
 _NOTHING = r"(?P<nothing>null|undefined)"
 _NAME = r"(?P<name>[\w$#\-]{1,100}+)"
 _WORDINGS = {
     rf"can't access property \"?{_NAME}\"?(?:, .{{1,300}} is| of) {_NOTHING}": _READING,
+    rf"{_NOTHING} is not an object \(evaluating '[^=]{{0,300}}\.{_NAME} ?=[^=>].{{0,300}}\)": _SETTING,
     rf"{_NOTHING} is not an object \(evaluating '.{{0,300}}[.\[][\"']?{_NAME}[\"']?\]?'\)": _READING,
+    rf"Cannot set property '{_NAME}' of {_NOTHING}": _SETTING,
     rf"Cannot read property '{_NAME}' of {_NOTHING}": _READING,
     r"(.{1,200} is not a (?:function|constructor))(?:\. \(In| \(evaluating) '.{1,600}\)": r"\1",
     rf"(?:Can't find variable:|assignment to undeclared variable) {_NAME}": r"\1 is not defined",

@@ -14,11 +14,11 @@ _FAILED = re.compile(
 _ARGUMENT = re.compile(r"(?:\bb(?=['\"])|\w{0,12}Path\()|([^\s'\"`,\[\]()\\]++)")
 _PREPARATION = re.compile(r"\b(?:cd|set|export|source) [^;&]{1,200}+(?:&&|;)")
 _CHANGING = re.compile(r"\Atmp[\w.]{6,}|[\d.]{0,20}\d[0-9a-f]{0,64}")
-_SUBCOMMAND = re.compile(r"\A[a-z][a-z\-]{1,24}\Z")
+_SUBCOMMAND = re.compile(r"\A[a-z][a-z:\-]{1,24}\Z")
 _READ = 400  # characters of a command
 # These start the program that follows them.
 _STARTERS = frozenset(
-    "sudo env nice nohup time timeout exec xargs sh bash dash zsh python node ruby perl php npx".split()  # noqa: SIM905
+    "sudo env nice nohup time timeout exec xargs sh bash dash zsh python node ruby perl php npx java uvx".split()  # noqa: SIM905
 )
 _WITH_SUBCOMMANDS = frozenset(
     """
@@ -26,7 +26,20 @@ _WITH_SUBCOMMANDS = frozenset(
     podman poetry rclone restic systemctl terraform uv yarn
     """.split()  # noqa: SIM905
 )
-_WITH_VALUE = ("-C", "-n", "-H", "--namespace", "--context", "--profile", "--prefix", "--repo")
+_RUNNERS = ("uv run", "poetry run", "conda run")  # a program follows
+_WITH_SCRIPTS = ("npm run", "pnpm run", "yarn run", "docker compose")
+_WITH_VALUE = (
+    "-cp",
+    "-classpath",
+    "-C",
+    "-n",
+    "-H",
+    "--namespace",
+    "--context",
+    "--profile",
+    "--prefix",
+    "--repo",
+)
 
 
 class Command(NamedTuple):
@@ -51,8 +64,13 @@ def _name_command(arguments: list[str]) -> str:
             break  # source code follows
         if is_value or argument[0] == "-" or "=" in argument or (program and argument[0].isdigit()):
             continue
-        if program in _WITH_SUBCOMMANDS:
-            return f"{program} {argument}" if _SUBCOMMAND.match(argument) else program
+        if program in _WITH_SUBCOMMANDS or program in _WITH_SCRIPTS:
+            if not _SUBCOMMAND.match(argument):
+                break
+            program = f"{program} {argument}"
+            if program in _RUNNERS or program in _WITH_SCRIPTS:
+                continue
+            break
         name = argument.rpartition("/")[2]
         program = _CHANGING.sub("", name)
         if program not in _STARTERS and program not in _WITH_SUBCOMMANDS:

@@ -4,6 +4,7 @@ These functions read templates, in which numbers and quoted texts are placeholde
 """
 
 import re
+from functools import partial
 
 from aggregator.signature.values import N, Q
 
@@ -22,10 +23,32 @@ _FIELD = re.compile(
     r"(\b\w{1,40}+(?: = |=|:(?=[^\s:])))([^=:()\[\]{}]{1,120}?)(?=[,;]? ?\b\w{1,40}+(?: ?=|:)| ?[)\]}]|\Z)"
 )
 _RUBY_OBJECT = re.compile(r"(#<[A-Z][\w:]{0,99}+) \w{1,40}+: (?>(?:<[a-z]{1,5}>|[^<>]){1,2048})>?")
+# Other forms: the text that shows one, the whole object, and one of its fields.
+_FORMS = tuple(
+    (sign, re.compile(whole), re.compile(field))
+    for sign, whole, field in (
+        # `<Guest: Ida>` of Django
+        (
+            ": ",
+            r"(?<!#)<[A-Z]\w{1,40}+(?<!Exception): [^<>]{1,120}+>",
+            r"\A(<\w{1,41}+: )([^>]{1,120}+)",
+        ),
+        # `<Guest name=Ida city=Rome>`
+        (
+            "=",
+            r"<[A-Z]\w{1,40}+ \w{1,40}+=(?>(?:<[a-z]{1,5}>|[^<>]){1,400})>",
+            r"( \w{1,40}+=)([^=]{1,120}?)(?=,? \w{1,40}+=|>\Z)",
+        ),
+        # `{name: Ida, city: Rome}`
+        ("{", r"\{\w{1,40}+: [^{},]{1,120}+, [^{}]{1,400}+\}", r"(\b\w{1,40}+: )([^,}]{1,120}+)"),
+        # `Array ( [name] => Ida )` of PHP
+        ("] => ", r"\( \[[^()]{1,800}+\)", r"(\[\w{1,40}+\] =>)([^\[)]{1,120}+)"),
+    )
+)
 # Such fields say what went wrong.
 _TELLING = re.compile(
     r"(?i)(?:code|status|reason|err|error|errno|message|msg|description|details?|cause|type|kind|op|method|device"
-    r"|class|path|field|property|constraint|column|table)\W{1,3}\Z"
+    r"|class|path|field|property|constraint|column|table)\W{1,4}\Z"
 )
 _NO_WORD = re.compile(r"<[a-z]{1,5}>|\[redacted\]|\b(?:None|True|False)\b|%s")
 _LETTER = re.compile(r"[^\W\d_]")
@@ -39,9 +62,16 @@ def fold_dumps(template: str) -> str:
         template = _DUPLICATE.sub(_replace_list, template)
     if "#<" in template:
         template = _RUBY_OBJECT.sub(r"\1>", template)
+    for sign, whole, field in _FORMS:
+        if sign in template:
+            template = whole.sub(partial(_fold_fields, field), template)
     return (
         _fold_objects(template) if "=" in template or "{" in template or "map[" in template else template
     )
+
+
+def _fold_fields(field: re.Pattern[str], whole: re.Match[str]) -> str:
+    return field.sub(_replace_value, whole[0])
 
 
 def _fold_objects(template: str) -> str:

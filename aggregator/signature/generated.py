@@ -5,10 +5,11 @@ import re
 # A stack trace that was read from text has `.` in place of `$`.
 _PROXY = re.compile(
     r"[$.]{1,2}(?:Hibernate(?:Basic)?Proxy|ByteBuddy|MockitoMock|(?:Enhancer|FastClass|KeyFactory)By\w{1,40}+)[$.].*"
-    r"|\$auxiliary\$.*|[$.]{2}Lambda\b.*|_[$.]{2}_(?:jvst|javassist|Weld).*"
+    r"|\$auxiliary\$.*|[$.]{2}(?:Lambda\b|ExternalSyntheticLambda).*|_[$.]{2}_(?:jvst|javassist|Weld).*"
     r"|(?:\A|(?:proxy\d{0,4}+)?\.)[$.]Proxy\d{1,9}+\Z|(?<=Generated)\w{1,30}Accessor\d{1,9}+\Z"
     r"|_(?:Accessor|Instantiator)_[a-z0-9]{5,7}\Z|(?<=[A-Za-z])\${1,2}(?=[a-f]{0,15}\d)[0-9a-f]{7,32}\Z"
 )
+_COUNTED_PROXY = re.compile(r"(?<=SpringCGLIB[$.]{2})\d{1,9}+")  # the first one is 0
 # The groups of a match stay.
 _NUMBERED = re.compile(
     r"\Alambda\$(\w{1,200}+)\$[0-9a-f$]{1,20}+\Z"  # Java
@@ -71,6 +72,8 @@ def without_numbers(name: str) -> str:
     """The name of a function or class without the numbers that change between processes and builds."""
     if not _DIGIT.search(name):
         return name
+    if "CGLIB" in name:
+        name = _COUNTED_PROXY.sub("0", name)
     return _NUMBERED.sub(lambda found: "".join(found.groups("")), name)
 
 

@@ -35,6 +35,11 @@ _REASONS = frozenset(
     stderr strerror cmd command
     """.split()  # noqa: SIM905
 )
+# The last word of an expression says what it is: `message.sender` is a value, and `response.text` a reason.
+_VALUES = frozenset(
+    "name username login user sender author owner customer tenant product item title city id".split()  # noqa: SIM905
+)
+_ANSWERS = ("text", "body", "content", "output", "stdout")
 
 
 class Format(NamedTuple):
@@ -81,8 +86,12 @@ def _read_gaps(message: str, texts: list[str]) -> list[str] | None:
 def _is_word(value: str, gap: str, before: str) -> bool:
     if not value[:1].isalpha() or len(value) > VALUE_CHARS or before.endswith(("'", '"', "`")):
         return False
-    names = _NAME_PART.findall(gap.partition("!")[0])
-    if _CONSTANT.search(gap) or not _REASONS.isdisjoint(map(str.lower, names)):
+    names = [name.lower() for name in _NAME_PART.findall(gap.partition("!")[0])] or [""]
+    is_value = names[-1] in _VALUES
+    is_field = is_value and names[0] in ("message", "msg", "details")
+    if _CONSTANT.search(gap) or not (is_field or _REASONS.isdisjoint(names)):
+        return False
+    if names[-1] in _ANSWERS and len(names) > 1 and before.endswith(": "):
         return False
     if value.isupper() and (
         "_" in value or _SETTING.search(before)
@@ -90,7 +99,7 @@ def _is_word(value: str, gap: str, before: str) -> bool:
         return False
     words = value.split(", ")[0].split()
     is_phrase = len(words) > 1 and words[-1].islower() and before.endswith((": ", "- ", "("))
-    if is_phrase or len(words) > VALUE_WORDS:
+    if (is_phrase and not is_value) or len(words) > VALUE_WORDS:
         return False
     return bool(_NUMBERED.match(value)) or all(each.stands == each.text for each in find_values(value))
 

@@ -5,6 +5,7 @@ import os
 import random
 import subprocess
 import sys
+import time
 
 import msgspec
 import pytest
@@ -75,6 +76,23 @@ def test_exec_ends_at_a_closed_pipe_and_fails_at_a_full_disk(shell, node):
     assert shell(f"{A} exec -- echo data >/dev/full").returncode == 1
     (record,) = node.wait_records(1)
     assert record["message"] == "cannot write standard output: No space left on device"
+
+
+def test_a_silent_command_learns_that_nobody_reads(shell):
+    wait = "import select; p = select.poll(); p.register(1, 0); print(1, flush=True); p.poll()"
+    assert shell(f"{A} exec -- '{sys.executable}' -c '{wait}' | head -1").stdout == b"1\n"
+
+
+def test_exec_does_not_wait_for_a_busy_background_process(options):
+    command = f"{A} exec -- sh -c 'yes & head -c 300000 /dev/zero'"
+    with subprocess.Popen(command, stdout=subprocess.PIPE, **options) as process:
+        deadline = time.monotonic() + SECONDS
+        while process.poll() is None:
+            assert time.monotonic() < deadline
+            process.stdout.read(16_384)
+            time.sleep(0.005)
+        assert process.returncode == 0
+        assert len(process.stdout.read(1_000_000)) == 1_000_000  # `yes` runs on
 
 
 def test_exec_names_the_test_that_failed(shell, node, tmp_path):

@@ -7,6 +7,7 @@ So a change first asks the node which file it reads. If that is another one, and
 import os
 import shutil
 import subprocess
+import sys
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -109,6 +110,9 @@ def get_setting(cli: Cli, key: str) -> Answer:
                 f"{key} is not set. {setting.key} has entries for: {', '.join(entry.value) or 'nothing'}"
             )
         entry = msgspec.structs.replace(entry, key=key, value=entry.value[name])
+    for warning in cli.loaded.warnings:
+        if warning.startswith(f"{setting.key} "):
+            print(f"warning: {warning}", file=sys.stderr)  # scripts read standard output
     return Answer(entry, literal(entry.value))
 
 

@@ -21,7 +21,7 @@ LOG ?=
 MINUTES ?= 60
 SITUATION ?=
 
-.PHONY: help demo web-demo screenshot unit test test-all trace faults slow soak compatibility compatibility-chat fuzz check surface format types setup upgrade clean simulate venv install uninstall show-install
+.PHONY: help demo web-demo screenshot unit test test-all trace faults slow soak compatibility compatibility-chat fuzz check surface format types setup upgrade clean simulate package venv install uninstall show-install
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 14
@@ -128,8 +128,11 @@ venv: ## install the node into a virtual environment, without root: DIR (~/aggre
 install: ## install the service on this machine: PREFIX (/usr/local), DESTDIR (docs/install.md)
 	@PYTHON='$(PYTHON)' PREFIX='$(PREFIX)' DESTDIR='$(DESTDIR)' sh tools/install.sh install
 
-show-install: ## test install and uninstall on a clean Debian, with restarts under load (root; about five minutes)
-	@sh tests/machine/show.sh
+package: ## build a .deb and a folder of wheels in DIST (dist): docs/packages.md
+	@PYTHON='$(if $(filter file,$(origin PYTHON)),,$(PYTHON))' DIST='$(DIST)' sh tools/package.sh
+
+show-install: $(STAMP) ## test the packages and `make install` on a clean Debian, with upgrades and restarts under load (root)
+	@SHOW_PYTHON=$(BIN)/python sh tests/machine/show.sh
 
 uninstall: ## remove the service; keep data and settings
 	@PREFIX='$(PREFIX)' DESTDIR='$(DESTDIR)' sh tools/install.sh uninstall

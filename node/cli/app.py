@@ -301,7 +301,12 @@ def add_reports(verbs: Verbs) -> None:
     text = "report the errors in a running log, or in the journal of a unit"
     verb = verbs.add_bare("follow", "report.follow", text, prefix_chars="\0", add_help=False)
     verb.add_argument("arguments", nargs=argparse.REMAINDER)
-    verbs = Verbs(verbs.add_bare("units", "", "report systemd services that fail"))
+    verbs = Verbs(verbs.add_bare("units", "", "install the node's service; report services that fail"))
+    for name, text in (
+        ("install", "install the node's systemd units, after pip has installed the node"),
+        ("uninstall", "stop the node and remove these units; keep settings and data"),
+    ):
+        verbs.add(name, f"service.{name}", text).flag("--user", "a node of your user, not of the system")
     for name, text in (
         ("enable", "report each failure of these services"),
         ("disable", "undo `enable`"),

@@ -4,41 +4,7 @@ set -eu
 UNITS="error-aggregator.service error-aggregator.socket error-aggregator-datagram.socket"
 SOCKET=/run/error-aggregator/ingest.sock
 PYTHON=/usr/local/lib/error-aggregator/bin/python
-
-say() { printf '\n\033[1m%s\033[0m\n' "$*"; }
-fail() {
-    echo "FAILED: $*" >&2
-    journalctl --no-pager -u error-aggregator.service -n 30 -o cat >&2
-    exit 1
-}
-property() { systemctl show --value -p "$1" error-aggregator.service; }
-counted() { # occurrences of a service
-    aggregator errors --json | "$PYTHON" -c "
-import json, sys
-print(sum(row['services'].get('$1', 0) for row in json.load(sys.stdin)))"
-}
-await() { # until the command says so; 60 s at most
-    tries=0
-    until [ "$(eval "$1")" = "$2" ]; do
-        tries=$((tries + 1))
-        [ $tries -lt 300 ] || fail "$1: is '$(eval "$1")', should be '$2'"
-        sleep 0.2
-    done
-}
-# shellcheck disable=SC2016
-load() { # reports by carol's programs, $2 of them shells, while "$1" happens; prints and checks the sums
-    before=$(counted load)
-    rm -f /tmp/load.stop
-    setpriv --reuid carol --regid carol --init-groups "$PYTHON" /src/tests/machine/load.py /tmp/load.stop "$2" >/tmp/load.json &
-    sleep 2
-    eval "$1"
-    sleep 2
-    touch /tmp/load.stop
-    wait $! || fail "the load: $(cat /tmp/load.json)"
-    cat /tmp/load.json
-    await 'counted load' $((before + $("$PYTHON" -c "import json; print(json.load(open('/tmp/load.json'))['sent'])")))
-    echo "counted: $((  $(counted load) - before ))"
-}
+. /src/tests/machine/checks.sh
 
 say "two users who may report, one who may not"
 useradd --groups error-aggregator alice
@@ -148,6 +114,19 @@ runuser -u bob -- python3 -c 'import socket; socket.create_server(("127.0.0.1", 
 python3 -c 'import sys, urllib.request; urllib.request.urlopen(sys.argv[1], sys.argv[2].encode(), 60)' \
     "http://127.0.0.1:9465/api/1/store/?sentry_key=$key" '{"message": "sent to a stopped node"}'
 aggregator errors | grep 'sent to a stopped node' || fail "the event is lost"
+
+say "an upgrade keeps the previous program until the new one has started"
+old=/usr/local/lib/error-aggregator.old
+total=$(counted load)
+touch /usr/local/lib/error-aggregator/first
+cp /etc/error-aggregator/config.toml /root/config.toml
+echo 'nonsense = 1' >>/etc/error-aggregator/config.toml
+make --no-print-directory -C /src install WHEELS=/dist/wheels && fail "the failed start was not noticed"
+[ -e $old/first ] || fail "the previous program is gone"
+cp /root/config.toml /etc/error-aggregator/config.toml
+make --no-print-directory -C /src install WHEELS=/dist/wheels
+[ ! -e $old ] || fail "the previous program is still there"
+await 'counted load' "$total"
 
 say "doctor"
 aggregator doctor --offline || fail "doctor found a problem"

@@ -3,13 +3,15 @@
 # break, upgrade, uninstall. Every step is checked; the first that fails ends it.
 # As root, with debootstrap and systemd-nspawn (apt-get install debootstrap systemd-container).
 # SHOW_DIR (/var/tmp/error-aggregator-show) keeps the clean Debian for the next time: about 600 MB.
+# Usage: show.sh [build] [package] [source]     by default all three; the last two use what `build` has left
 set -eu
 cd "$(dirname "$0")/../.."
 place=${SHOW_DIR:-/var/tmp/error-aggregator-show}
 base=$place/base
 machine=$place/machine
+dist=$place/dist
 trust=/etc/ssl/certs/ca-certificates.crt # the machine trusts whom this one trusts
-packages=systemd,systemd-sysv,dbus,python3,python3-venv,python3-dev,gcc,libc6-dev,libgmp-dev,make,netcat-openbsd,procps
+packages=systemd,systemd-sysv,dbus,python3,python3-venv,make,netcat-openbsd,procps
 
 say() { printf '\n\033[1m%s\033[0m\n' "$*"; }
 fail() {
@@ -22,49 +24,78 @@ for each in debootstrap systemd-nspawn nsenter; do
     command -v "$each" >/dev/null || fail "$each is missing: apt-get install debootstrap systemd-container util-linux"
 done
 
-say "a clean Debian 12 in $place"
-if [ ! -e "$base/.complete" ]; then
+say "a clean Debian 12 without a compiler in $place"
+if [ "$(cat "$base/.complete" 2>/dev/null)" != "$packages" ]; then
     rm -rf "$base"
     mkdir -p "$place"
     debootstrap --variant=minbase --include="$packages,ca-certificates" bookworm "$base" \
         "${SHOW_MIRROR:-http://deb.debian.org/debian}" >"$place/debootstrap.log" || fail "see $place/debootstrap.log"
-    touch "$base/.complete"
+    echo "$packages" >"$base/.complete"
 fi
-rm -rf "$machine"
-cp -a --reflink=auto "$base" "$machine"
 
-# Not booted, with the network: building needs the package index. Nothing but the source is shared.
+reset() {
+    rm -rf "$machine"
+    cp -a --reflink=auto "$base" "$machine"
+}
+# Not booted, with the network: building needs the package index.
 build() {
     systemd-nspawn --quiet --directory="$machine" --register=no --keep-unit --pipe --bind-ro="$PWD:/src" \
-        --bind-ro="$trust" --setenv=PIP_CERT="$trust" "$@"
+        --bind="$dist:/dist" --bind-ro="$trust" --setenv=PIP_CERT="$trust" "$@"
 }
-say "make install"
-build make --no-print-directory -C /src install
-
-say "boot, without any network"
-systemd-nspawn --quiet --directory="$machine" --register=no --keep-unit --private-network --link-journal=no \
-    --bind-ro="$PWD:/src" --boot >"$place/boot.log" 2>&1 &
-container=$!
-leader=
-off() {
-    if [ -n "$leader" ]; then kill -s RTMIN+4 "$leader" 2>/dev/null || true; fi # systemd's word for: power off
-    wait "$container" || true
-}
-trap off EXIT
-tries=0
-until leader=$(pgrep -P "$container" | head -1) && [ -n "$leader" ]; do
-    tries=$((tries + 1))
-    [ $tries -lt 300 ] || fail "the machine did not boot: see $place/boot.log"
-    sleep 0.1
-done
 inside() {
     nsenter -t "$leader" -m -u -i -n -p -C -r -w -- env -i HOME=/root LANG=C.UTF-8 TERM=dumb \
         PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin "$@"
 }
-until inside systemctl is-system-running >/dev/null 2>&1; do
-    tries=$((tries + 1))
-    [ $tries -lt 900 ] || fail "the machine did not come up: see $place/boot.log"
-    sleep 0.1
-    leader=$(pgrep -P "$container" | head -1) # the first one may have been a helper of systemd-nspawn
+boot() {
+    say "boot, without any network"
+    systemd-nspawn --quiet --directory="$machine" --register=no --keep-unit --private-network --link-journal=no \
+        --bind-ro="$PWD:/src" --bind-ro="$dist:/dist" --boot >"$place/boot.log" 2>&1 &
+    container=$!
+    tries=0
+    until leader=$(pgrep -P "$container" | head -1) && [ -n "$leader" ]; do
+        tries=$((tries + 1))
+        [ $tries -lt 300 ] || fail "the machine did not boot: see $place/boot.log"
+        sleep 0.1
+    done
+    until inside systemctl is-system-running >/dev/null 2>&1; do
+        tries=$((tries + 1))
+        [ $tries -lt 900 ] || fail "the machine did not come up: see $place/boot.log"
+        sleep 0.1
+        leader=$(pgrep -P "$container" | head -1) # the first one may have been a helper of systemd-nspawn
+    done
+}
+off() {
+    if [ -n "$hub" ]; then kill "$hub" 2>/dev/null || true; fi
+    if [ -n "$leader" ]; then kill -s RTMIN+4 "$leader" 2>/dev/null || true; fi # systemd's word for: power off
+    wait
+    leader='' hub=''
+}
+leader='' hub=''
+trap off EXIT
+
+mkdir -p "$dist"
+[ $# -gt 0 ] || set -- build package source
+for part; do
+    reset
+    case $part in
+    build)
+        say "make package"
+        build make --no-print-directory -C /src package DIST=/dist
+        ;;
+    package)
+        boot
+        # The GitHub stand-in listens on the loopback of the machine.
+        nsenter -t "$leader" -n "${SHOW_PYTHON:-.venv/bin/python}" -m tests.github --json >"$machine/root/hub.json" &
+        hub=$!
+        inside sh /src/tests/machine/package.sh
+        ;;
+    source)
+        say "make install"
+        build make --no-print-directory -C /src install
+        boot
+        inside sh /src/tests/machine/inside.sh
+        ;;
+    *) fail "$part: expected build, package or source" ;;
+    esac
+    off
 done
-inside sh /src/tests/machine/inside.sh

@@ -1,0 +1,19 @@
+# A node in a container: see docs/packages.md. This file was never built on a real container engine.
+FROM python:3.13-slim AS build
+COPY . /src
+RUN sh /src/tools/venv.sh python3 /opt/error-aggregator
+
+FROM python:3.13-slim
+COPY --from=build /opt/error-aggregator /opt/error-aggregator
+COPY configs/error-aggregator.toml /etc/error-aggregator/config.toml
+RUN groupadd --system --gid 970 error-aggregator \
+    && useradd --system --uid 970 --gid 970 --home-dir /var/lib/error-aggregator error-aggregator \
+    && install -d -o 970 -g 970 -m 0700 /var/lib/error-aggregator \
+    && install -d -o 970 -g 970 -m 0755 /run/error-aggregator \
+    && install -d -o 970 -g 970 -m 3733 /var/spool/error-aggregator \
+    && chown -R 970:970 /etc/error-aggregator
+ENV PATH=/opt/error-aggregator/bin:$PATH
+USER 970:970
+VOLUME /etc/error-aggregator /var/lib/error-aggregator /var/spool/error-aggregator /run/error-aggregator
+EXPOSE 4718
+CMD ["aggregator", "node"]

@@ -1,0 +1,36 @@
+# Functions for the scripts that run in the machine.
+
+say() { printf '\n\033[1m%s\033[0m\n' "$*"; }
+fail() {
+    echo "FAILED: $*" >&2
+    journalctl --no-pager -u error-aggregator.service -n 30 -o cat >&2
+    exit 1
+}
+property() { systemctl show --value -p "$1" error-aggregator.service; }
+counted() { # occurrences of a service
+    aggregator errors --json | "$PYTHON" -c "
+import json, sys
+print(sum(row['services'].get('$1', 0) for row in json.load(sys.stdin)))"
+}
+await() { # until the command says so; 60 s at most
+    tries=0
+    until [ "$(eval "$1")" = "$2" ]; do
+        tries=$((tries + 1))
+        [ $tries -lt 300 ] || fail "$1: is '$(eval "$1")', should be '$2'"
+        sleep 0.2
+    done
+}
+# shellcheck disable=SC2016
+load() { # reports by carol's programs, $2 of them shells, while "$1" happens; prints and checks the sums
+    before=$(counted load)
+    rm -f /tmp/load.stop
+    setpriv --reuid carol --regid carol --init-groups "$PYTHON" /src/tests/machine/load.py /tmp/load.stop "$2" >/tmp/load.json &
+    sleep 2
+    eval "$1"
+    sleep 2
+    touch /tmp/load.stop
+    wait $! || fail "the load: $(cat /tmp/load.json)"
+    cat /tmp/load.json
+    await 'counted load' $((before + $("$PYTHON" -c "import json; print(json.load(open('/tmp/load.json'))['sent'])")))
+    echo "counted: $((  $(counted load) - before ))"
+}

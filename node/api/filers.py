@@ -111,14 +111,12 @@ class Filers:
         if views:
             config = self._combine()
             self._combined = config, policy_of(config)
-        causes = {peer: why_unanswered(cluster, peer) for peer in others - views.keys()}
-        for repository, peer in cluster.election.find_last_filers().items():
-            if repository not in filers:
-                causes[peer] = "is offline"
-        named = sorted(
-            f"{machine_name(cluster.replica.state, peer)}, which creates the issues, {cause}"
-            for peer, cause in causes.items()
-        )
+        causes = [
+            (machine_name(cluster.replica.state, peer), why_unanswered(cluster, peer))
+            for peer in others - views.keys()
+        ]
+        causes += [(name, "is offline") for name in name_absent_filers(cluster)]
+        named = sorted(f"{name}, which creates the issues, {cause}" for name, cause in causes)
         return f"This is this machine's own answer: {'; '.join(named)}." if named else ""
 
     async def _fetch(self, cluster: "Cluster", peer: str, views: dict[str, CheckedView]) -> None:
@@ -152,6 +150,15 @@ class Filers:
         ]
         digest = hashlib.sha256(msgspec.msgpack.encode((settings, outcomes))).digest()
         return View(digest) if digest == known_digest else View(digest, settings, outcomes)
+
+
+def name_absent_filers(cluster: "Cluster | None") -> list[str]:
+    """The machines that created the issues of a repository which has no filer now."""
+    if cluster is None:
+        return []
+    filers, last = cluster.election.find_filers(), cluster.election.find_last_filers()
+    absent = {last[each] for each in last.keys() - filers.keys()}
+    return sorted(machine_name(cluster.replica.state, peer) for peer in absent)
 
 
 def why_unanswered(cluster: "Cluster", peer: str) -> str:

@@ -13,8 +13,9 @@ import structlog
 import trio
 from msgspec.structs import replace
 
+from aggregator.reason import Reason
 from aggregator.state import machine_name
-from node.api.filers import why_unanswered
+from node.api.filers import name_absent_filers, why_unanswered
 from node.api.schemas import Summary
 from node.api.services import Services
 from node.api.status import summary_of
@@ -73,7 +74,10 @@ async def run_everywhere(services: Services) -> Summary:
     cluster, me = services.cluster, services.context.peer
     filers = set(cluster.election.find_filers().values()) if cluster else {me}
     if cluster is None or filers <= {me}:
-        return summary_of(await services.issues.bundle())
+        own = summary_of(await services.issues.bundle())
+        absent = name_absent_filers(cluster) if own.reason == Reason.FILING_OFF.name else []
+        offline = [f"{name} creates the issues, but is offline. Start its node" for name in absent]
+        return replace(own, reason="", problems=offline) if offline else own
     summaries = [await _run_here(services)]
     await trio.sleep(GOSSIP)
     asked: list[str] = []

@@ -303,6 +303,7 @@ class Filing(msgspec.Struct, frozen=True, kw_only=True):
     waiting: dict[str, int] = {}  # the same by reason
     candidates: list[str] = []  # repositories for which this node may file
     trouble: dict[str, str] = {}  # by repository: the reason why it may not
+    absent: list[str] = []  # machines that created the issues, are offline, and have no successor
 
 
 class TokenStatus(msgspec.Struct, frozen=True):

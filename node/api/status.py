@@ -16,6 +16,7 @@ from aggregator.reason import Reason
 from aggregator.redact import redact_command
 from aggregator.state import is_stopped
 from aggregator.text import plural, rfc3339
+from node.api.filers import name_absent_filers
 from node.api.fleet import MemberList
 from node.api.fleet_health import find_fleet_problems, find_join_problems
 from node.api.reader import Reader
@@ -132,6 +133,7 @@ class StatusQueries(Reader):
                 waiting=dict(Counter(verdict.reason.name for _, verdict in due)),
                 candidates=self._github.candidates(),
                 trouble=self._github.trouble(),
+                absent=name_absent_filers(cluster),
             ),
             bundle=summary_of(self._issues.last) if self._issues.last else None,
             enabled=config.filing.is_on,

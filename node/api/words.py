@@ -134,6 +134,8 @@ def issues_text(status: Status) -> str:
         return f"{'on' if status.filing.enabled else off}; created by {', '.join(names)}"
     if status.filing.paused:
         return "paused; to continue: aggregator resume"
+    if status.filing.absent and not status.filing.candidates:
+        return f"waiting for {', '.join(status.filing.absent)} to come back online"
     if not status.filing.enabled:
         return f"off; to create them: {TURN_ON}"
     if status.filing.candidates and not status.settled:

@@ -88,5 +88,8 @@ def _redact_each(texts: list[str]) -> Slowly[list[str]]:
 
 
 def _redact_fields(struct: T, *names: str) -> T:
-    texts = {name: _redact_name(getattr(struct, name)) for name in names}
-    return replace(struct, **texts)
+    for name in names:
+        text = getattr(struct, name)
+        if (redacted := _redact_name(text)) != text:
+            struct = replace(struct, **{name: redacted})
+    return struct

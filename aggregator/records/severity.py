@@ -46,6 +46,8 @@ def severity_of(record: ErrorRecord) -> Severity:
     levels: list[Severity] = [_severity_by_text(record.type_name, record.message)]
     counted = {0}
     for index, exception in enumerate(record.exceptions):
+        if index == 0 and exception.type == record.type_name:
+            continue  # it is in `levels` already
         if index == 0 or (exception.link in ("cause", "member") and exception.parent in counted):
             counted.add(index)
             levels.append(_severity_by_text(exception.type, record.message_of(index)))

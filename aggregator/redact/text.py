@@ -6,6 +6,7 @@ import re
 from collections.abc import Sequence
 
 from aggregator.redact.assignments import hide_assigned, is_secret_name, may_name_secret
+from aggregator.redact.needles import is_plain
 from aggregator.redact.public import hide_personal
 from aggregator.redact.shapes import REDACTED, find_shapes, hide_shapes, lazy_pattern
 from aggregator.steps import Slowly, finish
@@ -36,7 +37,7 @@ _ESCAPED_COLOUR = lazy_pattern(r"\\{1,4}(?:x1|u001)[bB](?:\[[0-9;]{0,32}+[mK]|\(
 
 def redact_text(text: str) -> str:
     """`text` without its secrets and terminal colours."""
-    return finish(redact_text_in_steps(text))
+    return text if is_plain(text) else finish(redact_text_in_steps(text))
 
 
 def redact_for_signature(text: str) -> str:
@@ -50,6 +51,8 @@ def redact_public(text: str) -> str:
 
 
 def redact_text_in_steps(text: str, keep_complaints: bool = True) -> Slowly[str]:
+    if is_plain(text):
+        return text
     if "\x1b" in text:  # loggers put colours between a name and its value
         text = _COLOUR().sub("", text)
     if ("1b[" in text or "1B[" in text) and may_name_secret(text.lower()):

@@ -12,6 +12,7 @@ from urllib.parse import quote, quote_plus, unquote
 from aggregator import limits
 from aggregator.redact.assignments import is_quantity, is_secret_name, is_secret_variable
 from aggregator.redact.complaints import is_complaint
+from aggregator.redact.needles import is_plain
 from aggregator.redact.shapes import REDACTED, lazy_pattern
 from aggregator.redact.text import QUOTES, hide_options, redact_text, redact_text_in_steps
 from aggregator.steps import Slowly, finish
@@ -67,11 +68,14 @@ def home_to_tilde(text: str, home: str = "") -> str:
     """`text` with `~` for home directories: those of all common systems, and `home`."""
     if len(home) > 1:
         text = re.sub(rf"{re.escape(home.rstrip('/'))}(?![\w.\-])", "~", text)
-    return _HOME().sub("~", text)
+    may_have_home = "/home/" in text or "/root" in text or "Users" in text or "Documents" in text
+    return _HOME().sub("~", text) if may_have_home else text
 
 
 def make_private(text: str, home: str = "", known: Sequence[str] = ()) -> str:
     """`text` without its secrets and the `known` ones, and with `~` for home directories."""
+    if not known and is_plain(text):
+        return home_to_tilde(text, home)
     return finish(make_private_in_steps(text, home, known))
 
 

@@ -152,7 +152,8 @@ def _make_place(module: str, file: str, function: str, in_app: bool | None) -> P
             module, file = module.replace(hash, "<n>"), file.replace(hash, "00000000")
         module = without_numbers(module)
     module, function = _module_name(module, file), _function_name(without_numbers(function))
-    is_middleware = bool(_MIDDLEWARE.search(f"{module}.{function}"))
+    name = f"{module}.{function}"
+    is_middleware = "iddleware" in name and bool(_MIDDLEWARE.search(name))
     around = rank == APP and (is_middleware or function.rpartition(".")[2] in _AROUND)
     return Place(rank, module, function, around)
 

@@ -10,6 +10,7 @@ nobody can make two errors collide.
 """
 
 from collections.abc import Hashable
+from functools import lru_cache
 from typing import Annotated
 
 import msgspec
@@ -50,6 +51,7 @@ class _Exception(ExceptionInfo, frozen=True):
 _Stack = Annotated[list[_Exception], FEW_EXCEPTIONS]
 _decode = msgspec.msgpack.Decoder(_Stack).decode
 _decode_json = msgspec.json.Decoder(_Stack).decode
+_counted_name = lru_cache(maxsize=256)(counted_name)  # of checked records, so the names are short
 
 
 def is_long(sent: Sent, frame: memoryview) -> bool:
@@ -203,10 +205,10 @@ class KnownErrors:
             first=0.0,
             last=0.0,
             severity=limits.SEVERITIES.index(severity),
-            service=counted_name(sent.service or self._service),
+            service=_counted_name(sent.service or self._service),
             user=user,
-            release=counted_name(sent.release),
-            environment=counted_name(sent.environment),
+            release=_counted_name(sent.release),
+            environment=_counted_name(sent.environment),
             cause=cause.hash,
             ended=record.ended,
         )

@@ -127,16 +127,17 @@ class Sampler:
         time = Slice()
         while self._queues:
             # One crafted sample can take a second, so the user with the least time goes first.
-            if sample := self._take_step(min(self._queues, key=self._spent.__getitem__)):
+            if sample := self._take_turn(min(self._queues, key=self._spent.__getitem__), time):
                 samples.append(sample)
             if time.is_over():
                 break
         return samples
 
-    def _take_step(self, user: int) -> Sample | None:
+    def _take_turn(self, user: int, time: Slice) -> Sample | None:
+        """One step. A user who is alone goes on, because to measure a step costs as much as to take it."""
         queue, began = self._queues[user], thread_time_ns()
         try:
-            return next(queue[0])
+            return time.take(queue[0]) if len(self._queues) == 1 else next(queue[0])
         except StopIteration as end:
             queue.popleft()
             if not queue:

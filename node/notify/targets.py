@@ -9,7 +9,6 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from importlib import import_module
 
-import httpx
 import trio
 
 from aggregator.client.settings import trim
@@ -130,6 +129,8 @@ async def post(address: Secret, body: bytes, seconds: float | None = None) -> st
 
     Redirections are not followed. No error text holds the address, which is a secret.
     """
+    import httpx  # it takes 3 MiB, and most nodes have no webhook
+
     reason = ""
     seconds = seconds or SECONDS
     headers = {"content-type": "application/json"}

@@ -24,6 +24,7 @@ from tests.sender import Disconnected, Sender, frame, new_session
 CONNECTIONS = 50
 SIGNATURES = 5_000
 SINGLES = 400
+PATIENCE = 60.0  # seconds
 
 
 def pipelined(path: Path, data: bytes, records: int, hello: bool) -> float:
@@ -46,7 +47,10 @@ def pipelined(path: Path, data: bytes, records: int, hello: bool) -> float:
 def against_node(data: bytes, records: int) -> float:
     with tempfile.TemporaryDirectory() as directory, DaemonProcess(Path(directory), QUIET) as node:
         pipelined(node.socket, stream(SMALL, 2_000), 2_000, hello=True)  # warm up
-        return pipelined(node.socket, data, records, hello=True)
+        rate = pipelined(node.socket, data, records, hello=True)
+        node.kill()
+        assert sum(node.counts().values()) == 2_000 + records, "acknowledged records are not on disk"
+        return rate
 
 
 QUIET = ""
@@ -80,8 +84,11 @@ def reachable(path: Path) -> bool:
 
 
 def wait(condition: Callable[[], bool]) -> None:
+    deadline = time.monotonic() + PATIENCE
     while not condition():
-        time.sleep(0.01)
+        if time.monotonic() > deadline:
+            raise TimeoutError(f"the reference did not start or finish within {PATIENCE:.0f} s")
+        time.sleep(0.002)
 
 
 def throughput(size: str, records: int, rounds: int) -> dict[str, float]:

@@ -1,0 +1,115 @@
+"""`make bench`: prints the table of docs/performance.md. Each figure stands beside its reference from the same run."""
+
+import argparse
+import os
+import platform
+import shutil
+import subprocess
+import tempfile
+import time
+from pathlib import Path
+from statistics import mean, median
+
+from tests.benchmarks import rsyslog
+from tests.benchmarks.fleet_idle import cpu, idle_fleet
+from tests.benchmarks.ingest import against_ceiling, against_node, pipelined
+from tests.benchmarks.loads import SMALL, WIDE, distinct, stream
+from tests.fleet.harness import ROOT, DaemonProcess
+
+REFERENCE = "f80939c"  # the first release
+LOADS = (("1 KB", SMALL, 200_000, 1.5), ("4.5 KB", WIDE, 70_000, 1.0))  # with the goal against rsyslog
+NEW_ERRORS = 2_000  # so few that both releases keep a sample of each
+IDLE_SECONDS = 30.0
+REST = 0.3  # seconds in which a node that has finished takes less than 1 % of a core
+COLUMNS = "| {:<28} | {:>9} | {:>9} | {:>5} | {:<13} |"
+
+
+def show(*cells: str) -> None:
+    print(COLUMNS.format(*cells), flush=True)
+
+
+def compare(name: str, ours: list[float], theirs: list[float], unit: str, goal: str) -> None:
+    a, b = median(ours), median(theirs)
+    show(name, f"{a:,.0f}{unit}", f"{b:,.0f}{unit}", f"{a / b:.2f}", goal)
+
+
+def measure_ingest(rounds: int) -> str:
+    """Like the other parts, it returns a note about what it could not measure."""
+    missing = rsyslog.find_missing()
+    for name, like, records, goal in LOADS:
+        data = stream(like, records)
+        node, ceiling, syslog = [], [], []
+        for _ in range(rounds):
+            ceiling.append(against_ceiling(data, records))
+            node.append(against_node(data, records))
+            if not missing:
+                syslog.append(rsyslog.against_rsyslog(len(data) // records, records))
+        compare(f"ingest of {name}, ceiling", node, ceiling, "/s", "0.6 or more")
+        if syslog:
+            compare(f"ingest of {name}, rsyslog", node, syslog, "/s", f"{goal} or more")
+    return missing and f"The comparison with rsyslog needs {missing}."
+
+
+def cpu_at_rest(node: DaemonProcess) -> float:
+    while True:
+        before = cpu(node)
+        time.sleep(REST)
+        if cpu(node) - before < REST / 100:
+            return before
+
+
+def cost_of_new_error(source: Path) -> tuple[float, float]:
+    """Microseconds of CPU time until the acknowledgement, and until the sample is stored, too."""
+    with (
+        tempfile.TemporaryDirectory() as directory,
+        DaemonProcess(Path(directory), environment={"PYTHONPATH": str(source)}) as node,
+    ):
+        pipelined(node.socket, stream(SMALL, 20), 20, hello=True)  # this compiles the expressions
+        data, began = distinct(NEW_ERRORS), cpu_at_rest(node)
+        pipelined(node.socket, data, NEW_ERRORS, hello=True)
+        acknowledged, stored = cpu(node) - began, cpu_at_rest(node) - began
+    return acknowledged / NEW_ERRORS * 1e6, stored / NEW_ERRORS * 1e6
+
+
+def measure_new_errors(rounds: int) -> str:
+    command = ["git", "archive", REFERENCE, "aggregator", "node"]
+    archive = shutil.which("git") and subprocess.run(command, cwd=ROOT, capture_output=True).stdout
+    if not archive:
+        return f"The comparison with {REFERENCE} needs a clone with its history."
+    with tempfile.TemporaryDirectory() as directory:
+        subprocess.run(["tar", "x"], cwd=directory, input=archive, check=True)
+        # so that it starts without the libraries that we do not install
+        shutil.copy(ROOT / "node/cluster/slim_libp2p.py", Path(directory, "node/__init__.py"))
+        costs = [(cost_of_new_error(ROOT), cost_of_new_error(Path(directory))) for _ in range(rounds)]
+    for index, name in enumerate(("new error, acknowledged", "new error, with its sample")):
+        ours, theirs = [a[index] for a, _ in costs], [b[index] for _, b in costs]
+        compare(name, ours, theirs, " µs", "1.0 or less")
+    return ""
+
+
+def measure_idle(_rounds: int) -> str:
+    found = idle_fleet(3, IDLE_SECONDS)
+    show("idle node, memory", f"{mean(found['memory_mib']):.1f} MiB", "", "", "90 or less")
+    show("idle node, CPU", f"{found['cpu_percent_mean']:.2f} %", "", "", "0.7 or less")
+    return ""
+
+
+PARTS = {"ingest": measure_ingest, "new": measure_new_errors, "idle": measure_idle}
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog="python -m tests.benchmarks", description=__doc__)
+    parser.add_argument("--only", choices=PARTS)
+    parser.add_argument("--rounds", type=int, choices=range(1, 10), default=3)
+    given = parser.parse_args()
+    machine = f"{os.cpu_count()} cores ({platform.machine()}), Python {platform.python_version()}"
+    print(f"{machine}, load {os.getloadavg()[0]:.1f}. The method is in docs/performance.md.\n")
+    show("figure", "node", "reference", "ratio", "goal")
+    print(COLUMNS.format(*"-----").replace(" ", "-"))
+    notes = [measure(given.rounds) for name, measure in PARTS.items() if given.only in (None, name)]
+    for note in filter(None, notes):
+        print(f"\n{note}")
+
+
+if __name__ == "__main__":
+    main()

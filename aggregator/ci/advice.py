@@ -6,6 +6,8 @@ ADVICE = {
     "type_error": "Correct the first type error. If that code did not change, look for a new release of a dependency.",
     "compile_error": "Correct the first error of the compiler. The later ones often follow from it.",
     "test_failure": "Run the first failing test locally, at the commit of this run.",
+    "coverage": "Add tests for the new code. The report above the key line shows what they miss.",
+    "killed": "A signal stopped the step. Look for a lack of memory, a time limit or a runner that shut down.",
     "timeout": "Look at the last output. If the job was still making progress, raise its time limit.",
     "dependency_missing": "Check the name and version of the package, and install it before this step.",
     "vulnerability": "Update the named package to a version without the vulnerability.",

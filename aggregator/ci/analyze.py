@@ -34,8 +34,10 @@ _ACTION = re.compile(r"Run (?:\S+/\S+@\S+|docker://\S+)$")
 _SETTINGS = ("shell: ", "with:", "env:")
 _CLEAN_UP = ("Post job cleanup.", "Cleaning up orphan processes")
 _FORMATTER = re.compile(
-    r"(?i)prettier|\b(?:go|rust)?fmt\b|\bformatt(?:ing|ed|er)\b|(?:ruff|clang|dotnet)[ -]format\b|spotless|^black\b"
+    r"(?i)prettier|\b(?:go|rust)?fmt\b(?!\.)|\bformatt(?:ing|ed|er)\b|(?:ruff|clang|dotnet)[ -]format\b"
+    r"|spotless|^black\b"
 )
+_KILLED = (" 124.", " 137.", " 143.")  # exit codes after `timeout`, SIGKILL and SIGTERM
 _OF_STYLE = ("formatting", "lint", "outdated_files")
 _SILENT = Form(0, "no_output", re.compile(""))
 _CONFIDENCE = ((forms.DIAGNOSTIC, 0.9), (forms.FATAL, 0.75), (forms.ERROR, 0.6), (0, 0.3))
@@ -55,7 +57,7 @@ class Analysis(msgspec.Struct, frozen=True):
     category: str = "unknown"
     confidence: float = 0.0  # from 0 to 1, by the form of the first key line
     advice: str = ""
-    reason: str = ""  # why the first test failed, or else the first key line
+    reason: str = ""  # why the first test failed; empty if the log only names it
     style_report: tuple[str, ...] = ()  # lines in which a formatter or linter names files
     fix: bool = True  # False: a pattern of the operator forbids a pull request
 
@@ -72,13 +74,14 @@ class _Step:
         self.part = "script" if title else "output"  # between them are the settings
         self.clues = Clues(own)
         self.has_exited = False  # with a status other than 0
+        self.was_killed = False
         self.after_error: int | None = None  # lines since the last `##[error]`
 
     def add(self, line: Line, marker: str) -> None:
         if marker in ("endgroup", "error"):
             self.part = "output"
         if line.is_marked and line.text.startswith("Process completed with exit code"):
-            self.has_exited = True
+            self.has_exited, self.was_killed = True, line.text.endswith(_KILLED)
         elif self.part == "output":
             if not self.has_exited and marker not in ("endgroup", "debug", "start-action", "end-action"):
                 self.clues.add(line)
@@ -176,7 +179,7 @@ class Analyzer:
 
     def _describe(self, step: _Step, ranked: list[Clue]) -> Analysis:
         best, detail = ranked[0], ranked[0].find_detail()
-        chosen = {best.line.bare: best}
+        chosen = {} if detail and best.form is forms.MOCHA else {best.line.bare: best}
         if detail:
             chosen.setdefault(detail.bare, best._replace(line=detail))
         for clue in ranked:
@@ -187,7 +190,8 @@ class Analyzer:
         command = "\n".join(line.text for line in step.script).strip() or title.removeprefix("Run ")
         own = self._patterns.get(best.form)
         category = (own and own.category) or _categorize(best, detail, title)
-        why = detail if detail and best.form.category == "test_failure" else best.line
+        if step.was_killed and best.form.weight < forms.FATAL:
+            category = "killed"
         confidence = next(share for weight, share in _CONFIDENCE if best.form.weight >= weight)
         return Analysis(
             key_lines=tuple(KeyLine(clue.line.number, text) for text, clue in chosen.items()),
@@ -198,7 +202,7 @@ class Analyzer:
             category=category,
             confidence=own.confidence if own else confidence,
             advice=(own and own.advice) or ADVICE.get(category, ADVICE["unknown"]),
-            reason=re.sub(r"^E {3,}", "", why.bare),
+            reason=_explain(best, detail),
             style_report=tuple(step.clues.style_report) if category in _OF_STYLE else (),
             fix=own.fix if own else True,
         )
@@ -209,11 +213,22 @@ def _shorten(text: str) -> str:
     return text.rstrip() if len(text) <= LINE_CHARS else f"{text[:LINE_CHARS].rpartition(' ')[0]} …"
 
 
+def _explain(clue: Clue, detail: Line | None) -> str:
+    text = clue.line.bare
+    if clue.form.category != "test_failure" or clue.form.weight >= forms.OWN:
+        return text
+    if detail:
+        return detail.bare
+    if clue.form.line.groups and (name := clue.form.line.match(text)):
+        return text[name.end(1) :].partition(" - ")[2]
+    return re.sub(r"^E {3,}", "", text)
+
+
 def _categorize(clue: Clue, detail: Line | None, step: str) -> str:
     text = f"{clue.line.bare}\n{detail.bare if detail else ''}"
     named = clue.form.category
     if named == "test_failure":  # neither the name of a test nor the values that it compares are a cause
-        why = detail.bare if detail else text.partition(" - ")[2] if clue.form.line.groups else text
+        why = _explain(clue, detail)
         return named if re.search(r"(?i)assert|\bexpect|\bwant", why) else match_rule(why) or named
     if named and clue.form.weight >= forms.FATAL:
         return named

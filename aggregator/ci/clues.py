@@ -7,6 +7,7 @@ counts, because the step survived the earlier ones.
 
 import math
 import re
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
@@ -23,6 +24,7 @@ KEPT = 3  # clues of one form
 GAP = 300  # lines after which a new list of diagnostics begins
 TESTS = 100
 STYLE_LINES = 180
+ROUTINE = 10  # a line that a step prints so often did not stop it
 
 # BuildKit, Turborepo, pnpm, concurrently, and a time.
 _PREFIX = re.compile(
@@ -35,6 +37,7 @@ _HARMLESS = re.compile(
 _ONLY_STATUS = re.compile(
     r"(?:failed|exited|completed|did not complete successfully:)(?: with)?(?: exit)? (?:code|status):? \(?\d+\W*$"
     r"|non-zero exit status|Command failed|exited \(\d|subprocess-exited-with-error"
+    r"|[,:] \d+ (?i:failed|failures?)(?:,|\.?$)"
 )
 _STYLE = re.compile(
     r"[Ww]ould reformat|reformatted |unformatted: |--> |\[warn\] |/\S+\.\w+$|\S++ [A-Z]+\d+ \[\*\]|- hook id: "
@@ -42,6 +45,8 @@ _STYLE = re.compile(
 )
 _PATH = re.compile(r"(?:[-*M] +)?[\w.@/-]+\.[A-Za-z]\w*$")
 _GO_MESSAGE = re.compile(r"\S+_test\.go:\d+: \S|Error: ")
+_DIGITS = re.compile(r"\d+")
+_MOCHA_TEST = re.compile(r"^\d+\) ((?:.+\n){0,6}?.+):$", re.MULTILINE)
 _LAST_WORDS = Form(forms.LAST_WORDS, "", re.compile(""))
 
 
@@ -104,11 +109,25 @@ class Clues:
         self._scan(len(self.lines))
         scored = list(self._weigh_end())
         for key, clues in self._kept.items():
-            weight = clues[0].form.weight
-            fading = 0 if weight >= forms.OWN else 4 if weight >= forms.DIAGNOSTIC else 9
-            score = weight - fading * math.log10(1 + (self.lines[-1].number - self._last[key]) / 3)
+            score = self._score(clues[0], self._last[key])
             scored += [(score - 30 * turn, clue) for turn, clue in enumerate(clues)]
         return [clue for _, clue in sorted(scored, key=lambda each: -each[0])]
+
+    def _score(self, clue: Clue, last: int) -> float:
+        """`last`: the number of the last line of its form."""
+        form, weight = clue.form, clue.form.weight
+        if weight >= forms.OWN:
+            return weight
+        if form is forms.WARNING and id(forms.STRICT) in self._kept:
+            weight = forms.DIAGNOSTIC
+        elif weight < forms.DIAGNOSTIC and _is_routine(clue):
+            weight -= 12
+        has_failed_tests = id(forms.COUNT) in self._kept or any(self._tests.values())
+        if last < self._last.get(id(forms.ALL_PASSED), 0) and not has_failed_tests:
+            # The tests expected this error. A diagnostic may come from a task that ran beside them.
+            weight -= 45 if weight >= forms.TEST else 12 if weight < forms.DIAGNOSTIC else 0
+        fading = 4 if weight >= forms.DIAGNOSTIC or form is forms.VERDICT else 9
+        return weight - fading * math.log10(1 + (self.lines[-1].number - last) / 3)
 
     def list_tests(self, ranked: Sequence[Clue]) -> tuple[str, ...]:
         """A runner may name a test in several forms, so only the best form counts."""
@@ -136,6 +155,10 @@ class Clues:
         below = self.lines[index + 1] if index + 1 < len(self.lines) else line
         if "--> " in below.text and below.bare.startswith("--> ") and forms.ABOVE_PLACE.line.match(text):
             return forms.ABOVE_PLACE
+        if not form and forms.BELOW_FRAME.line.match(text) and self._ends_traceback(index):
+            return forms.BELOW_FRAME
+        if not form and "FAIL" in text and text.count(" ") > 1 and forms.VERDICT.line.search(text):
+            form = None if _HARMLESS.search(text.lower()) else forms.VERDICT
         if not form or form.weight < forms.FATAL:
             lower = text.lower()
             if line.is_marked:
@@ -146,6 +169,9 @@ class Clues:
             return None
         return form
 
+    def _ends_traceback(self, index: int) -> bool:
+        return any(line.bare.startswith('File "') for line in self.lines[max(0, index - 3) : index])
+
     def _keep(self, form: Form, index: int, text: str) -> None:
         key, line = id(form), self.lines[index]
         kept = self._kept.setdefault(key, [])
@@ -155,6 +181,9 @@ class Clues:
             names = self._tests.setdefault(key, {})
             if form.line.groups and len(names) < TESTS and (found := form.line.match(text)):
                 names[found[1].strip()] = None
+            elif form is forms.MOCHA and not names:
+                below = "\n".join(each.bare for each in self.lines[index : index + AROUND])
+                names |= {" ".join(name.split()): None for name in _MOCHA_TEST.findall(below)}
         elif form.category or form.weight >= forms.DIAGNOSTIC or text.startswith("npm "):
             if distance > GAP:
                 kept.clear()
@@ -169,12 +198,15 @@ class Clues:
     def _weigh_end(self) -> Iterator[tuple[float, Clue]]:
         """The last lines, for programs whose forms we do not know."""
         public = hide_multiline([line.text for line in self.lines[-4 * AROUND :]])
+        times = Counter(map(_shape, self.lines[-2 * AROUND :]))
         for distance, line in enumerate(self.lines[: -2 * AROUND : -1]):
             text = line.bare
             weight = reason.weigh(text).weight
             if line.text != public[-1 - distance] or not any(map(str.isalpha, text)):
                 continue
-            if weight == reason.ERROR and not _is_vague(text) and not _HARMLESS.search(text.lower()):
+            if times[_shape(line)] >= ROUTINE:
+                score = forms.LAST_WORDS + 4 * weight
+            elif weight == reason.ERROR and not _is_vague(text) and not _HARMLESS.search(text.lower()):
                 score = forms.ERROR - 6
             else:
                 score = (
@@ -186,6 +218,14 @@ class Clues:
                 score - 9 * math.log10(1 + distance / 3),
                 self._clue(_LAST_WORDS, len(self.lines) - 1 - distance),
             )
+
+
+def _shape(line: Line) -> str:
+    return _DIGITS.sub("", line.text)
+
+
+def _is_routine(clue: Clue) -> bool:
+    return [*map(_shape, clue.around)].count(_shape(clue.line)) >= ROUTINE
 
 
 def _is_vague(text: str) -> bool:

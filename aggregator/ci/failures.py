@@ -27,6 +27,10 @@ GATE_SECONDS = 30
 
 TIMED_OUT = "exceeded the maximum execution time"
 _NO_REASON = re.compile(r"Process completed with exit code|The operation was cancell?ed")
+_OF_OTHER_JOBS = re.compile(
+    r"(?i)alls-green|\bneeds\.|\b(?:required|dependent|upstream|needed|previous|matrix|some|more) "
+    r"(?:\w+ ){0,5}jobs?\b|\"result\": \"failure\"|\bfailure\W* [!=]=? \W*(?:success|failure)\b"
+)
 _KEY = re.compile(r"^( +)([\w-]+):[ \t]*(.*)", re.MULTILINE)
 
 
@@ -118,16 +122,19 @@ def find_failures(
         if len(alike) < LOGS:
             alike.append((yield from read_log(run, job, new_analyzer)))
         failure = describe_job(run, job, alike[-1])
-        if failure.job.category == "no_output" and may_be_gate(job, failed):
+        if is_gate(job, failure, failed):
             continue
         failures.append(as_timeout(failure, earlier) if job.conclusion == "timed_out" else failure)
     return failures
 
 
-def may_be_gate(job: Job, failed: Sequence[Job]) -> bool:
+def is_gate(job: Job, failure: JobFailure, failed: Sequence[Job]) -> bool:
     """Many workflows end with a job that only fails if another one did."""
     follows = any(each.started < job.started and each.ended <= job.started for each in failed)
-    return follows and job.seconds <= GATE_SECONDS
+    if not follows or job.seconds > GATE_SECONDS or failure.job.tests:
+        return False
+    words = f"{failure.job.command}\n{failure.excerpt}"
+    return failure.job.category == "no_output" or bool(_OF_OTHER_JOBS.search(words))
 
 
 def read_log(run: Run, job: Job, new_analyzer: NewAnalyzer) -> Steps[Analysis | str]:
@@ -181,9 +188,10 @@ def describe_job(run: Run, job: Job, log: Analysis | str) -> JobFailure:
         tests=tuple(test[: limits.NAME_CHARS] for test in log.tests[:TESTS]),
     )
     place = f"Step {about.step} of job {name}" if about.step else f"Job {name}"
-    return JobFailure(
-        job.id, about, lines[0] if lines else f"{place} printed no reason", log.excerpt, log.reason
-    )
+    message = lines[0] if lines else f"{place} printed no reason"
+    if log.category == "killed":  # its last line is chance
+        message = f"{place} was killed"
+    return JobFailure(job.id, about, message, log.excerpt, log.reason)
 
 
 def as_timeout(failure: JobFailure, earlier: Sequence[Job]) -> JobFailure:

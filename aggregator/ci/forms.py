@@ -28,6 +28,27 @@ _RAISED = r"(?>(?:\w++(?:\.|::|\$))*)\w*(?:Error|Exception|Failure)(?: \[\w+\])?
 _WHY = rf"{_RAISED}|(?i:expected|received|assert|thrown:|failed asserting|cannot |timed? ?out|error:)"
 _ANY = r".*\w"
 
+COUNT = _form(
+    SUMMARY,
+    "",
+    r"(?:=+ |Tests:? +|Errors +|Found |✖ )?[1-9]\d* (?:failed|errors?|problems?|vulnerabilit)"
+    r"|=+ \d+ passed.*, \d+ errors? in |test result: FAILED|FAILED \(",
+)
+MOCHA = _test(r"[1-9]\d* failing$", _WHY, TEST - 5)  # the failed tests follow
+ALL_PASSED = _form(
+    LAST_WORDS, "", r"=+ \d+ passed|Test(?:s| Suites):? +(?:\d+ skipped, )?\d+ passed|test result: ok"
+)
+WARNING = _form(
+    SUMMARY - 5, "lint", rf"(?:{_PLACE}|{_FILE}): (?i:warning)|\d+:\d+ +warning |WARNING +- "
+)
+# After such a line, the warnings are the reason.
+STRICT = _form(
+    SUMMARY,
+    "",
+    r"build finished with problems, \d+ warning|Aborted with \d+ warning|ESLint found too many warn"
+    r"|error: warnings found and -Werror",
+)
+
 # The first form that matches counts.
 FORMS = (
     # pytest, unittest
@@ -35,18 +56,22 @@ FORMS = (
         rf"E {{3,}}(?:{_RAISED}|assert |Failed: |fixture '|(?>(?:\w++\.)*)[A-Z]\w+: )", weight=TEST + 12
     ),
     _test(r"(?:FAILED|ERROR) ([^\s:]++(?:::[^\s\[]++(?:\[.*?\])?|(?<=\.py)))(?: - .*)?$"),
+    _test(r"([^\s:]++::\S++) (?:FAILED|ERROR)\b", weight=TEST - 15),
+    _test(r"\[gw\d+\] \[[ \d%/]+\] (?:FAILED|ERROR) (\S+)", weight=TEST - 15),
     _test(r"(?:FAIL|ERROR): (\w+ \([\w.]+\))", _RAISED),
     # Jest, Vitest, Playwright, Mocha, Bun, TAP, Node.js
     _test(r"● Test suite failed to run", _ANY),
     _test(r"● (?!Console|[ (/]|\S+\.service|\w+ Warning|Validation Error|Cannot log)(.+)", _WHY),
     _test(r"FAIL  +((?:\S+ +){1,3}> .+|\S+(?= \[ ))", _WHY),
     _test(r"\d+\) ((?:\[[^\]]+\] \u203a )?\S+:\d+:\d+ \u203a [^─]+)", _WHY),
-    _test(r"[1-9]\d* failing$", _WHY, TEST - 5),
+    MOCHA,
     _test(r"\(fail\) (.+?)(?: \[[\d.]+m?s\])?$"),
     _test(r"not ok \d+ (?:- )?([^#]++)$", rf"(?:error|message): [^|>]|{_RAISED}"),
     _test(r"[✖✕\u00d7✗✘] (.+?) \(?[\d.]+ ?m?s\)?$", _RAISED, TEST - 12),
     # Go, Ginkgo, Rust
     _test(r"(?:--- FAIL:|=== FAIL: \S+) (\S+) \(", r"\S+\.go:\d+: \S|Error: |panic: "),
+    _test(r'\{"Time":"[^"]+","Action":"fail","Package":"[^"]+","Test":"([^"]+)"'),
+    _test(r"\[(?:FAIL|PANICKED!|TIMEDOUT)\] (.*\[(?:It|\w+Each|\w+Suite)\].*)", weight=TEST + 4),
     _test(r"\[(?:FAIL|FAILED|PANICKED)\] \w", weight=TEST - 8),
     _test(r"thread '(?!main')[^']+' (?:\(\d+\) )?panicked at ", _ANY),
     _test(r"test (\S+(?: - .+)?) \.\.\. FAILED", weight=TEST - 6),
@@ -58,11 +83,24 @@ FORMS = (
     _test(r"Failure/Error: ", _WHY, TEST + 5),
     _test(r"rspec \S+ # (.+)"),
     _test(r"([A-Z][\w:]++#test_\S+?)(?: \[\S+\])?:$", _ANY),
-    _test(r"\d+\) ([\w\\]+::\w+|test .+ \([\w.]+\)$)", _ANY),
+    _test(r"\d+\) ([\w\\]+::\w+|test .+ \([\w.]+\)$)", r"(?!\S+:\d+$).*\w"),
     _test(r"\[  FAILED  \] ([\w/]+\.[\w/]+)"),
     _test(r"\d+ - (\S+) \((?:Failed|Timeout|SEGFAULT|Subprocess aborted)\)", weight=TEST - 12),
     _test(r"(//\S+) +(?:FAILED|TIMEOUT) in ", weight=TEST - 12),
     _test(r"FAIL: (\S+(?: :: \S+)?)(?:$| \()", weight=TEST - 15),
+    # Karma, ScalaTest, Meson, Perl, Dart, XCTest
+    _test(r"(?:Chrom|Firefox|Safari|Edge)[\w .]+\([^)]+\) (.+) FAILED$", _ANY),
+    _test(r"(?:\[info\] +)?- (.+) \*\*\* FAILED \*\*\*", _ANY),
+    _test(r"\d+/\d+ (\S++(?: [/-] \S++)?) +(?:FAIL|TIMEOUT|ERROR) ", weight=TEST - 12),
+    _test(r"# +Failed test '(.+)'"),
+    _test(r"\d\d:\d\d \+[\d ~-]+: (.+) \[E\]$", _ANY),
+    _test(r"Test [Cc]ase '(.+)' failed "),
+    _form(
+        DIAGNOSTIC + 5,
+        "coverage",
+        r"FAIL Required test coverage|(?:ERROR: )?Coverage (?:failure: |for .* does not meet)"
+        r"|Jest: .* threshold .*(?:not met|exceeded)",
+    ),
     _test(r"No tests? (?:files )?(?:were )?found|=* ?no tests ran", weight=DIAGNOSTIC + 5),
     # Formatters
     _form(
@@ -113,6 +151,13 @@ FORMS = (
         r"│ (?:critical|high|moderate|low) +│|Severity: \w+$|Vulnerability #\d",
         r".*[a-z]",
     ),
+    _form(
+        FATAL + 5,
+        "outdated_files",
+        r"go: (?:updates to go\.mod needed|inconsistent vendoring)|\[?ERR_PNPM_OUTDATED_LOCKFILE"
+        r"|(?:➤ YN0028: \W*|error:? )?(?:[Tt]he|Your) lock ?file .*(?:needs to be updated|been modified)"
+        r"|pyproject\.toml changed significantly",
+    ),
     _form(FATAL, "", r"Execution failed for task |A problem occurred \w+ing ", r"> "),
     _form(FATAL, "", r"\[ERROR\] (?:Failed to execute goal|Plugin \S+ or one|Non-\w+ )"),
     _form(FATAL, "configuration_error", r"\[(?:ERROR|FATAL)\] .* line \d+, column \d+$"),
@@ -123,7 +168,9 @@ FORMS = (
     _form(FATAL - 4, "lint", r"[^.].{0,120}?\.{3}Failed$", r"(?!- (?:hook id|duration|exit code))\S"),
     _form(ERROR, "outdated_files", r"diff --git |modified: +\S", r"[-+](?![-+])"),
     _form(ERROR, "", r"npm (?:ERR!|error) (?!syscall )\S"),
+    STRICT,
     # Any program
+    _form(FATAL + 10, "killed", r"The runner has received a shutdown signal"),
     _form(FATAL + 5, "timeout", r"The operation was canceled\.$"),
     _form(
         TEST + 5,
@@ -133,11 +180,17 @@ FORMS = (
     _form(
         DIAGNOSTIC + 5,
         "",
-        r"panic: |fatal error: |Fatal Python error|==\d+==ERROR: |WARNING: DATA RACE|FATAL ERROR",
+        r"panic: |fatal error: |Fatal Python error|==\d+==ERROR: |WARNING: DATA RACE|FATAL ERROR"
+        r"|\S++ \S++(?<=\d:) .*Assertion .* failed\.$|terminate called after ",
     ),
     _form(FATAL + 5, "", r"thread 'main' .*panicked at ", _ANY),
     _form(FATAL + 3, "", rf"(?:Caused by: |Exception in thread \S+ |Uncaught )?(?!Error:){_RAISED}"),
-    _form(ERROR + 4, "", r"(?:[\w./-]++: |│ )?(?i:error|fatal)(?:\(\w+\))?: +\S", r"Caused by: \S|╰─▶"),
+    _form(
+        ERROR + 4,
+        "",
+        r"(?!ERROR: usage)(?:[\w./-]++: |│ )?(?i:error|fatal)(?:\(\w+\))?: +\S",
+        r"Caused by: \S|╰─▶",
+    ),
     _form(
         ERROR - 4,
         "",
@@ -147,17 +200,20 @@ FORMS = (
     _form(
         SUMMARY + 10, "", r"FAIL\s+\S|FAILED: |> Task \S+ FAILED|_{3,} \S.* _{3,}$|\S*Dockerfile\S*:\d+$"
     ),
-    _form(
-        SUMMARY,
-        "",
-        r"(?:=+ |Tests:? +|Found |✖ )?[1-9]\d* (?:failed|errors?|problems?|vulnerabilit)|test result: FAILED",
-    ),
-    _form(SUMMARY - 5, "lint", rf"{_PLACE}: (?i:warning)|\d+:\d+ +warning "),
+    COUNT,
+    ALL_PASSED,
+    WARNING,
 )
 
 # rustc, Clippy and Ruff put the place below the message.
 ABOVE_PLACE = _form(DIAGNOSTIC, "lint", r"(?!warning|note|help|info)[\w-]+[: ]", r"--> ")
 ANNOTATION = _form(FATAL + 2, "", _ANY)  # a line that the step itself marked as an error
+# Python ends a traceback with the exception, whatever its name is.
+BELOW_FRAME = _form(FATAL + 3, "", r"(?>(?:\w++\.)*)[A-Z][a-z]\w+: \S")
+# The verdict of a test runner that we do not know. It is searched anywhere in a line.
+VERDICT = _form(
+    ERROR - 4, "", r"(?<!\d )(?<!BUILD )(?<![\w'\"=/-])FAIL(?:ED)?\b(?!\W*\d+\b(?!\.)| code)"
+)
 # This form is searched anywhere in a line, in small letters.
 CAUSE = _form(
     FATAL,

@@ -27,6 +27,14 @@ _DURATION = re.compile(r"\s*[(\[][\d.]+ ?m?s[)\]]")
 _WORD = re.compile(r"(?<![<\w])\w")
 _NAME = re.compile(r"""['"`]((?!tmp)[A-Za-z_:.-]{2,80})['"`]""")
 _POSITION = re.compile(r"(?<=\w)(?::\d+){1,2}\b|\(\d+,\d+\)")
+_RUNNER = re.compile(r"(?i)\b(?:ubuntu|macos|windows)-(?:latest|\d)[\w.-]*")
+_OFFERED = re.compile(r" \(from versions: .*")  # pip lists other ones for each Python, and each week
+# What differs in the name of one test between the jobs of a matrix, or after lines were added above it.
+_VARYING = re.compile(
+    r"(?<=[\w)])\[.*\]$|(?<=\w)\(\w+: .*\)$"  # parameters
+    r"|^\[[^\]]+\] \u203a |:\d+:\d+(?= \u203a)| \(line \d+\)"  # browser and position
+)
+_OLD_UNITTEST = re.compile(r"^(\w+) \(([\w.]+\.[A-Z]\w*)\)$")  # before Python 3.11
 
 
 class FailedJob(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -100,16 +108,16 @@ def _choose_test(failure: JobFailure, known: Mapping[str, CiError]) -> ErrorReco
 
 def _tests_of(failure: JobFailure) -> list[str]:
     """Without parameters, and the same on every operating system."""
-    names = (re.sub(r"(?<=\w)\[.*\]$", "", test).replace("\\", "/") for test in failure.job.tests)
-    return sorted(set(names))
+    names = (_VARYING.sub("", test).replace("\\", "/") for test in failure.job.tests)
+    return sorted({_OLD_UNITTEST.sub(r"\1 (\2.\1)", name) for name in names})
 
 
 def _reason_of(failure: JobFailure) -> str:
     """The key line without tests, positions and values; empty if nothing is left."""
     job = failure.job
-    if not job.key_lines or job.kind != "failure":
+    if not job.key_lines or job.kind != "failure" or job.category == "killed":
         return ""
-    line = (failure.reason if job.tests else "") or job.key_lines[0]
+    line = _OFFERED.sub("", failure.reason if job.tests else job.key_lines[0])
     for test in sorted(job.tests, key=len, reverse=True):
         line = line.replace(test, "")
     for values in re.findall(r" \(([^)]*)", job.job):
@@ -127,12 +135,12 @@ def _reason_of(failure: JobFailure) -> str:
 
 def _place_of(job: FailedJob) -> str:
     step = "" if job.kind == "timeout" else make_template(job.step)  # time ends in any step
-    return f"{job.kind} {make_template(without_matrix(job.job))} {step}"
+    return f"{job.kind} {make_template(_RUNNER.sub('0', without_matrix(job.job)))} {step}"
 
 
 def _record(failure: JobFailure, cause: str, subject: str) -> ErrorRecord:
     """`subject`: the test or step that the title names, unless the key line does."""
-    job, message = failure.job, failure.message
+    job, message = failure.job, re.sub(f"{_DURATION.pattern}$", "", failure.message)
     name = job.name if subject in message else redact_text(subject)
     parts = [CI_FINGERPRINT, job.repository, job.workflow, cause]
     return ErrorRecord(

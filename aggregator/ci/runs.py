@@ -54,6 +54,11 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
         return self.conclusion in RED
 
     @property
+    def tests_other_branch(self) -> bool:
+        """A pull request from the default branch has its name and commit, but tests the merge into another one."""
+        return self.on_default and self.event.startswith("pull_request")
+
+    @property
     def branch_key(self) -> str:
         return "" if self.on_default else short_hash(self.branch, 5)
 
@@ -68,6 +73,7 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
             each
             for each in runs
             if (each.path, each.branch, each.from_fork) == (self.path, self.branch, False)
+            and not each.tests_other_branch
             and each.id != self.id
             and (each.is_green or each.is_red)
         )
@@ -101,6 +107,8 @@ class Scope(NamedTuple):
         """Why a run never becomes an error; empty: it is watched."""
         if run.from_fork:
             return "it comes from a fork"
+        if run.tests_other_branch:
+            return "it checks a pull request into another branch"
         if run.branch.startswith(OWN_BRANCHES):
             return "it checks a fix of error-aggregator"
         if not run.on_default and not any(fnmatchcase(run.branch, each) for each in self.branches):

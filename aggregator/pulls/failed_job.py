@@ -62,7 +62,7 @@ def why_no_fix(facts: JobFacts, default_branch: str) -> str:
 
 def why_no_agent(facts: JobFacts) -> str:
     """Empty: a coding agent may try."""
-    if facts.kind in ("timeout", "no-log") or facts.category == "no_output":
+    if facts.kind in ("timeout", "no-log") or facts.category in ("no_output", "killed"):
         return "the log of the job names no cause"
     category = facts.category
     if category == "docker_build":  # the line below the summary may show that a download failed

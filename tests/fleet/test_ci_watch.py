@@ -101,6 +101,7 @@ def test_only_watched_red_runs_become_errors(ci, shop):
         ci.run("failure", branch=branch)
     ci.run("failure", fork="stranger/shop")
     ci.run("failure", fork=None)
+    ci.run("failure", event="pull_request")
     ci.run("failure", path=".github/workflows/docs.yml", workflow="Manual")
     ci.run("success", jobs=[{"name": "optional", "conclusion": "failure"}])
     assert [job.branch for job in jobs_of(filer.poll())] == ["release/2"]

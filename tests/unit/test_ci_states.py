@@ -21,6 +21,7 @@ from aggregator.state import Decision
 from aggregator.state.ci import CiError, Cursor
 from aggregator.steps import finish
 from tests.fleet.workflows import failing, job_log
+from tests.unit.ci_logs import step
 
 START, DAY = 1_800_000_000, 86_400
 
@@ -162,6 +163,36 @@ def test_failures_are_grouped_by_test_or_key_line(one, other, same):
     assert (groups(one, job="test (3.11)") == groups(other, job="test (3.12)", name="Renamed")) is same
 
 
+@pytest.mark.parametrize(
+    ("output", "one", "other", "same"),
+    [
+        ("FAIL: test_a (m.Cart{})\nAssertionError: 1 != 2", "", ".test_a", True),
+        ("1) [{}] \u203a c.spec.ts:18:3 \u203a pays", "chromium", "firefox", True),
+        ("1) c.spec.ts:{}:3 \u203a pays", "18", "25", True),
+        ("test src/a.rs - total (line {}) ... FAILED", "3", "9", True),
+        ("Failed Shop.Cart.Adds(x: {}) [1 ms]\nAssert.Equal() Failure", "1", "2", True),
+        ("ERROR: Could not find a version for a==9 (from versions: {})", "none", "1.0, 2.0", True),
+        ("Compiling {}\n##[error]Process completed with exit code 137.", "serde", "tokio", True),
+        ("1 failing\n\n1) Cart\n  {}:\n AssertionError: 1 == 2", "adds", "pays", False),
+        ("[FAIL] Operator [It] {}\n--- FAIL: TestSuite (4s)", "scales", "deletes", False),
+        ("a.py::{} FAILED [ 9%]\nE   assert 1 == 2", "test_a", "test_b", False),
+        ("//{0}:a FAILED in 1s\n//{0}:b FAILED in 1s", "cart", "mail", False),
+    ],
+)
+def test_only_the_cause_tells_errors_apart(output, one, other, same):
+    first, second = (groups(step("./check", output.format(each), status=0)) for each in (one, other))
+    assert (first == second) is same
+
+
+def test_title_has_no_duration():
+    failures = failures_of({Job(1, "test", "failure"): job_log("--- FAIL: TestTax (4.02s)")})
+    assert sign(make_records(failures, {})[0]).title.endswith("TestTax")
+
+
+def test_runner_in_the_name_of_a_job_is_a_detail():
+    assert groups(job_log(), job="Test on ubuntu-latest") == groups(job_log(), job="Test on macos-14")
+
+
 def test_shards_with_one_reason_are_one_error_and_workflows_stay_apart():
     assert len(set(groups(failing("test_a", why=REFUSED), failing("test_b", why=REFUSED)))) == 1
     assert groups(failing("test_a")) != groups(failing("test_a"), path="nightly.yml")
@@ -189,6 +220,13 @@ def test_gate_that_only_repeats_a_failure_is_no_error():
     silent = job_log(command="exit 1")
     assert [each.id for each in failures_of({test: failing("test_a"), gate: silent})] == [1]
     assert [each.id for each in failures_of({gate: silent})] == [2]
+    for log, expected in (
+        (job_log("Some of the required to succeed jobs failed"), [1]),
+        (job_log("##[error]One or more jobs failed"), [1]),
+        (job_log("No luck", command='[ "failure" = "success" ] || ./complain'), [1]),
+        (job_log("error: the chat refused the token"), [1, 2]),
+    ):
+        assert [each.id for each in failures_of({test: failing("test_a"), gate: log})] == expected
 
 
 def test_fixers_can_read_the_key_lines_of_a_redacted_sample():

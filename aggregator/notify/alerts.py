@@ -8,11 +8,11 @@ from aggregator import limits
 from aggregator.counts.history import DAY
 from aggregator.counts.writer import OVERFLOW
 from aggregator.issues.due import Knowledge, signatures_of
-from aggregator.notify.events import OFFLINE, Event, name_machines
-from aggregator.state import canonical
+from aggregator.notify.events import OFFLINE, Event, harmless, name_machines
+from aggregator.state import canonical, machine_name
 from aggregator.state.outages import cover_of
 from aggregator.steps import Slowly
-from aggregator.text import rfc3339
+from aggregator.text import count_machines, rfc3339
 
 FACTOR, LEAST = 10, 100  # a spike has ten times the busiest window of the last day, and at least 100
 LATE = 60.0  # seconds after its end in which a window is still examined
@@ -97,6 +97,8 @@ def offline_event(peers: Collection[str], known: Knowledge, now: float) -> Event
     names = name_machines(peers, known)
     text = f"{names[0]} has been offline for ten minutes, and did not stop cleanly"
     if len(peers) > 1:
-        more = " and others" if len(peers) > len(names) else ""
-        text = f"{len(peers):,} machines have been offline for ten minutes: {', '.join(names)}{more}"
+        hosts = count_machines(sorted(machine_name(known.shared, peer) for peer in peers))
+        shown = ", ".join(map(harmless, hosts[: len(names)]))
+        more = " and others" if len(hosts) > len(names) else ""
+        text = f"{len(peers):,} machines have been offline for ten minutes: {shown}{more}"
     return Event(kind=OFFLINE, at=rfc3339(now), text=text, machines=names, machine_count=len(peers))

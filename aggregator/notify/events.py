@@ -132,7 +132,7 @@ def filing_event(
         kind=news.kind, at=rfc3339(now), text=reason.value, reason=reason.name, repository=repository
     )
     if news.waiting:
-        detail = f" ({_harmless(outcome.text)})" if outcome.text else ""
+        detail = f" ({harmless(outcome.text)})" if outcome.text else ""
         hint = "; see `aggregator doctor`" if news.kind == FAILURE else ""
         waiting = plural(news.waiting, "error")
         text = f"{reason.value}{detail}; waiting: {waiting} for {repository}{hint}"
@@ -151,10 +151,10 @@ def describe(event: Event, known: Knowledge) -> Slowly[Event]:
     title = truncate(one_line(redact_strictly(total.title)), TEXT_BYTES)
     severity = limits.SEVERITIES[total.severity]
     frequent = sorted(total.services, key=lambda name: (-total.services[name], name))
-    services = [_harmless(name) for name in frequent[:SERVICES]]
+    services = [harmless(name) for name in frequent[:SERVICES]]
     releases = sorted(filter(None, total.releases), key=lambda name: (-total.releases[name], name))
     about = ", ".join([severity, plural(total.count, "time"), *services])
-    release = "" if is_outage(event.group) else _harmless(first_release(event.group, known))
+    release = "" if is_outage(event.group) else harmless(first_release(event.group, known))
     about += f", first seen in release {release}" if release else ""
     text = f"{event.text}: {title} ({about})"
     return replace(
@@ -165,7 +165,7 @@ def describe(event: Event, known: Knowledge) -> Slowly[Event]:
         count=total.count,
         services=services,
         first_release=release,
-        releases=[_harmless(name) for name in releases[:SERVICES]],
+        releases=[harmless(name) for name in releases[:SERVICES]],
         machines=name_machines(total.nodes, known),
         machine_count=len(total.nodes),
     )
@@ -173,10 +173,10 @@ def describe(event: Event, known: Knowledge) -> Slowly[Event]:
 
 def name_machines(peers: Iterable[str], known: Knowledge) -> list[str]:
     names = sorted({machine_name(known.shared, peer) for peer in peers})
-    return [_harmless(name) for name in names[:SERVICES]]
+    return [harmless(name) for name in names[:SERVICES]]
 
 
-def _harmless(text: str) -> str:
+def harmless(text: str) -> str:
     return truncate(plain(redact_public(text)), TEXT_BYTES)
 
 

@@ -413,7 +413,7 @@ async def test_invalid_decision_is_refused_with_a_reason(tmp_path: Path):
             (DecisionRequest(action="mute", subject="s1-nothing"), "there is no error s1-nothing"),
             (DecisionRequest(action="mute", subject=name(2), until="rate"), "above 0"),
             (DecisionRequest(action="burn", subject=name(2)), "is not a decision"),
-            (DecisionRequest(action="merge", subject=name(2)), "is too short"),
+            (DecisionRequest(action="merge", subject=name(2)), "empty name"),
         ):
             with pytest.raises(Refused, match=why):
                 await ask(client.decide, decision)

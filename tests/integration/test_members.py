@@ -102,7 +102,9 @@ class Situation:
         network: Any = SimpleNamespace(peers=lambda: self.links, addresses=[], others=[])
         sync: Any = SimpleNamespace(compared=self.compared)
         rotation: Any = SimpleNamespace(rotate=self.rotate, make_seal=self.make_seal)
-        context: Any = SimpleNamespace(clock=FixedClock(), store=SimpleNamespace(trouble=None))
+        context: Any = SimpleNamespace(
+            clock=FixedClock(), store=SimpleNamespace(trouble=None), settings=None
+        )
         first_sync = FirstSync(ELAPSED)
         first_sync.on_complete(ELAPSED, ELAPSED)
         election = Election(self.replica, first_sync, context, eligibility)
@@ -113,6 +115,8 @@ class Situation:
             election=election,
             neighbours=lambda: [link.peer_id for link in self.links],
             rotation=rotation,
+            make_presence=lambda: Presence(incarnation="r", at=NOW, version="1.2"),
+            answers_directly=lambda _peer: False,
             attendance=Attendance(context, self.replica, network, None),
         )
 

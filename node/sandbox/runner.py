@@ -196,6 +196,7 @@ class Copy:
             # All copies use what the first one has downloaded.
             "XDG_CACHE_HOME": os.path.join(room, "cache"),
             "npm_config_cache": os.path.join(room, "cache", "npm"),
+            "PIP_COMPILE": "0",  # a check imports few of the installed modules
             "PIP_DISABLE_PIP_VERSION_CHECK": "1",
             # The archive has no tags, from which many projects compute their version.
             "SETUPTOOLS_SCM_PRETEND_VERSION": "0",

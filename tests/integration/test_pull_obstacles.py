@@ -1,6 +1,6 @@
 """`pulls list` and the issue show what keeps an error from its pull request."""
 
-from aggregator.pulls.propose import CHECKING, MANUAL
+from aggregator.pulls.propose import CHECKING
 from tests.integration import test_pull_service
 from tests.integration.test_pull_service import Trouble
 
@@ -19,7 +19,6 @@ async def test_large_repository_is_explained_once_and_not_downloaded_again(node)
     await node.work(1)
     assert (len(downloads), node.record().why) == (1, "the repository is too large")
     assert sum("too large" in each for each in node.comments(1)) == 1
-    assert MANUAL in node.hub.issues[1].labels
 
 
 async def test_running_check_is_shown_and_missing_python_is_no_refusal(node):

@@ -63,16 +63,26 @@ def ask_for_versions(name: str, project: Project, files: Mapping[str, str]) -> C
             others += ["-r", path.removeprefix(project.folder)]
         elif kind != "poetry":
             others += [each.text for each in read_dependencies(kind, files[path]) if each.name]
-    return _run(_CHOOSE, project, name, f"3.{project.oldest}" if project.oldest else "", *others)
+    python, oldest = python_of(project), f"3.{project.oldest}" if project.oldest else ""
+    # This installs nothing, so the machine's own pip will do if it is new enough. That saves seconds.
+    has_pip = (
+        f"{python} -I -c 'import pip; assert int(pip.__version__.split(\".\")[0]) > 22' 2>/dev/null"
+    )
+    choose = (
+        f"if {has_pip}; then python={python}; else",
+        *_create_environment(project),
+        "python=python; fi",
+    )
+    return script(
+        project.folder, *choose, f'"$python" -I -c {join([_RELEASES + _CHOOSE, name, oldest, *others])}'
+    )
 
 
 def ask_for_removal(name: str, module: str, statement: str, project: Project) -> Command:
     """The first minor version with which `statement` fails."""
-    return _run(_FIND_REMOVAL, project, name, "", statement, f"import {module}")
+    search = ["python", "-I", "-c", _RELEASES + _FIND_REMOVAL, name, "", statement, f"import {module}"]
+    return script(project.folder, *_create_environment(project), join(search))
 
 
-def _run(program: str, project: Project, *arguments: str) -> Command:
-    environment = use_environment("venv", "pip>=22.2", python=python_of(project))
-    return script(
-        project.folder, *environment, join(["python", "-I", "-c", _RELEASES + program, *arguments])
-    )
+def _create_environment(project: Project) -> tuple[str, ...]:
+    return use_environment("venv", "pip>=22.2", python=python_of(project))

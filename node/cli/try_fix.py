@@ -154,6 +154,10 @@ async def attempt(fixing: Fixing, record: ErrorRecord, files: Files, no_check: b
     fix, why = await fixing.find(record, files)
     if fix is None:
         return Tried(None, why)
+    if no_check and fix.resolver and not fix.changes:
+        return Tried(
+            None, "only the sandbox can find out whether a release removed the name: omit --no-check"
+        )
     if no_check:
         changes, notes = fix.changes, describe_unchecked(fix)
     else:

@@ -57,7 +57,13 @@ def limit_version(record: ErrorRecord, checkout: Checkout) -> Fix | None:
     own = [*filter(None, find_files((each.file for each in record.exceptions[0].frames), files))]
     if not own or not is_run(own[-1], record, files) or is_own_module(module, own[-1], files):
         return None
-    project, top = find_project(own[-1], files), module.partition(".")[0]
+    top = module.partition(".")[0]
+    try:
+        project = find_project(own[-1], files)
+    except NoFix:
+        if top in DISTRIBUTIONS:
+            raise
+        return None  # the module may be one of Python itself, so the layout is not the reason
     known = next(
         (
             version

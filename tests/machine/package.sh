@@ -21,7 +21,7 @@ crash() { # three times, and wait for the issue
 }
 open_page() {
     systemctl start error-aggregator-web
-    await "fetch \"\$(aggregator web --show-address | grep -o 'http[^ ]*')\" 2>/dev/null | grep -c 'no $1 today'" 1
+    await "fetch \"\$(aggregator web --show-address | grep -m1 -o 'http[^ ]*')\" 2>/dev/null | grep -c 'no $1 today'" 1
     echo "the web page shows the error"
 }
 

@@ -72,7 +72,7 @@ def read_errors(issue: Issue) -> list[ErrorRecord]:
 
 def _read_error(text: str) -> ErrorRecord:
     _, start, rest = text.rpartition("Traceback (most recent call last):")
-    if start and (trace := parse_traceback(start + rest.partition("\n\n")[0])):
+    if trace := parse_traceback(start + rest.partition("\n\n")[0] if start else text):
         message, *messages = trace.messages
         return ErrorRecord(message=message, messages=messages, exceptions=trace.exceptions)
     return ErrorRecord(message=text, logs=text.splitlines())

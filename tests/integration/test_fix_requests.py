@@ -126,6 +126,12 @@ async def test_fixer_gets_the_stack_trace_in_an_issue(node):
     assert node.record("issue-1").fixer == FIX.fixer
 
 
+async def test_fixer_gets_a_stack_trace_of_node(node):
+    await node.world.person("open", body="```\nTypeError: no cart\n    at total (/app/cart.js:3:9)\n```")
+    await node.act("comment", body="/fix")
+    assert node.examined[0].exceptions[0].frames[0].file == "/app/cart.js"
+
+
 async def test_each_request_without_a_fix_gets_one_reason(node):
     node.start(model="")
     await node.world.person("open")

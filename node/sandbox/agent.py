@@ -76,7 +76,8 @@ def run(agent, task: str) -> str:
     try:
         status = agent.run(task)["exit_status"]
     except Exception as error:
-        return f"failed: {' '.join(str(error).split())[:200]}"
+        text = str(error).partition(" You can permanently set")[0]  # that advice does not work here
+        return f"failed: {' '.join(text.split())[:200]}"
     limit = (
         f"pulls.cost_per_attempt with ${agent.cost:.2f}" if agent.cost else f"the limit of {STEPS} steps"
     )

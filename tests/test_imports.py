@@ -22,7 +22,7 @@ PURE = {
     "collections", "configparser", "dataclasses",
     "difflib", "ruamel.yaml",
     "datetime", "enum", "fnmatch", "functools", "hashlib", "heapq", "hmac", "itertools", "json", "math", "msgspec",
-    "re", "shlex", "statistics", "tomllib", "types", "typing", "unicodedata", "urllib.parse",
+    "re", "shlex", "statistics", "tomllib", "types", "typing", "unicodedata", "urllib.parse", "zlib",
 }  # fmt: skip
 CLIENT = ("aggregator/client/", "aggregator/__init__.py", "aggregator/__main__.py")
 CLIENT_USES = {

@@ -16,7 +16,13 @@ def test_operator_approves_the_fix_of_a_labelled_issue(shop, start):
     shop.hub.steer(
         "/issues", {"repository": shop.name, "login": "writer", "permission": "push", **issue}
     )
-    node = start(changed={"pulls.repositories": [shop.name], "pulls.protected": ["*.sh"]})
+    node = start(
+        changed={
+            "pulls.repositories": [shop.name],
+            "filing.takeover_age": "10m",
+            "pulls.protected": ["*.sh"],
+        }
+    )
 
     def wait_for(state):
         def is_reached():

@@ -220,6 +220,7 @@ def _combine(members: list[Entry]) -> Entry:
         first=earliest.first,
         first_release=earliest.first_release,
         last=max(each.last for each in members),
+        rise=max(each.rise for each in members),
         is_exact=all(each.is_exact for each in members),
         members=tuple(each.signature for each in members),
     )

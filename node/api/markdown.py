@@ -2,10 +2,11 @@
 
 import msgspec
 
+from aggregator import limits
 from aggregator.records.record import ErrorRecord
 from aggregator.records.traceback_text import request_and_task, trace
 from aggregator.text import code_span, fenced, plural, truncate
-from node.api.schemas import Detail
+from node.api.schemas import Detail, ErrorRow
 from node.api.words import change_text, literal, reason_text, share_texts
 
 LOG_LINES = 20
@@ -13,19 +14,31 @@ BLOCK_BYTES = 8_000
 ERRORS = 10  # titles of a merged group
 
 
+def heading_row(rows: list[ErrorRow]) -> ErrorRow:
+    """The most frequent error of a group, with the age, trend and severity that the list gives the whole group."""
+    earliest = min(rows, key=lambda each: each.first_seen)
+    return msgspec.structs.replace(
+        max(rows, key=lambda each: (each.count, each.total)),
+        first_seen=earliest.first_seen,
+        first_release=earliest.first_release,
+        new=earliest.new,
+        last_seen=max(each.last_seen for each in rows),
+        rise=max(each.rise for each in rows),
+        severity=max((each.severity for each in rows), key=limits.SEVERITIES.index),
+    )
+
+
 def error_markdown(detail: Detail) -> str:
     if not detail.errors:
         return f"The node has no counts of {code_span(detail.group)}."
-    row, *others = sorted(detail.errors, key=lambda each: -each.total)
-    first, last = (
-        min(each.first_seen for each in detail.errors),
-        max(each.last_seen for each in detail.errors),
-    )
+    row = heading_row(detail.errors)
+    others = [each for each in detail.errors if each.signature != row.signature]
+    others.sort(key=lambda each: -each.total)
     facts = [
         ("Error", code_span(row.signature)),
         ("Together with", ", ".join(code_span(each.title) for each in others[:ERRORS])),
         ("Severity", row.severity),
-        ("Seen", f"{plural(detail.shares.total, 'time')}, first {first}, last {last}"),
+        ("Seen", f"{plural(detail.shares.total, 'time')}, first {row.first_seen}, last {row.last_seen}"),
         ("First release", row.first_release and code_span(row.first_release)),
         ("Trend", change_text(row)),
         ("By hour, until now", " ".join(map(str, detail.hours.counts))),

@@ -13,7 +13,7 @@ from aggregator.counts.history import DAY, KEPT_DAYS
 from aggregator.counts.tally import counted_name
 from aggregator.counts.trend import HOUR, Bins, Scope
 from aggregator.state import joined, machine_name
-from aggregator.state.outages import all_outages
+from aggregator.state.outages import all_outages, is_outage
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
 from node.api.error_index import ErrorIndex
@@ -27,6 +27,7 @@ RELEASES = 3  # that a page names for its new errors
 QUARTER = HOUR // 4
 WORDS = 12  # of one search
 _WORD = re.compile(r'["“]([^"”]+)["”]|([^\s"“”]+)')
+_LINE = re.compile(r"(\.[a-z]{1,5})(?::\d+){1,2}$")  # as in cart.py:31, which changes with each release
 
 
 class BadFilterError(ValueError):
@@ -53,7 +54,9 @@ class Search:
 
         `folded`: merged errors share one entry, and so do those of an outage.
         """
-        words = [quoted or bare for quoted, bare in _WORD.findall(wanted.text.casefold())]
+        words = [
+            quoted or _LINE.sub(r"\1", bare) for quoted, bare in _WORD.findall(wanted.text.casefold())
+        ]
         if len(words) > WORDS:
             raise BadFilterError(
                 f"the search has {len(words)} words: use at most {WORDS}, or put them in quotes"
@@ -66,7 +69,7 @@ class Search:
     ) -> Slowly[Selection]:
         entries = yield from self._catalog.entries(self._context.clock.now())
         for word, sampled in words.items():
-            entries = yield from _with_word(entries, word, sampled)
+            entries = yield from self._with_word(entries, word, sampled)
         if wanted.severity:
             entries = yield from keep(
                 entries, lambda each: limits.SEVERITIES[each.severity] == wanted.severity
@@ -81,6 +84,15 @@ class Search:
         if folded:
             entries = yield from fold(entries, (yield from self._find_shared_rows()))
         return Selection(entries, scope, self.bins_from(start))
+
+    def _with_word(self, entries: list[Entry], word: str, sampled: set[str]) -> Slowly[list[Entry]]:
+        if word.startswith("s1-"):
+            sampled = sampled | {each.signature for each in entries if each.signature.startswith(word)}
+        elif is_outage(word):
+            outages = all_outages(self._known.shared)
+            groups = {group for name in outages if name.startswith(word) for group in outages[name]}
+            sampled = sampled | {each.signature for each in entries if each.group in groups}
+        return keep(entries, lambda each: word in each.text or each.signature in sampled)
 
     def _find_start(self, since: str) -> float | None:
         """The start of the window, or in the history of the day, that was so long ago. None: the lookback."""
@@ -152,12 +164,6 @@ class Search:
                 if all(self._errors.outage_of(name, each) == outage for each in repositories):
                     rows |= dict.fromkeys(joined(self._known.shared, group), outage)
         return rows
-
-
-def _with_word(entries: list[Entry], word: str, sampled: set[str]) -> Slowly[list[Entry]]:
-    if word.startswith("s1-"):
-        sampled = sampled | {each.signature for each in entries if each.signature.startswith(word)}
-    return keep(entries, lambda each: word in each.text or each.signature in sampled)
 
 
 def cut_page(entries: list[Entry], wanted: ErrorFilter, now: float) -> Slowly[tuple[list[Entry], int]]:

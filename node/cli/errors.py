@@ -55,7 +55,7 @@ def errors(
         severity=severity,
         limit=limit or (SHOWN if page or sys.stdout.isatty() else 0),
         page=page or 1,
-        text=" ".join(words),
+        text=search_text(words),
         **more,
     )
     if cli.as_json:
@@ -64,11 +64,21 @@ def errors(
     return Answer(found.rows, lambda _: page_text(found, wanted))
 
 
+def search_text(words: Sequence[str]) -> str:
+    """Put back the quotes around a phrase, which the shell has removed."""
+    return " ".join(
+        f'"{each}"' if " " in each and '"' not in each else each for each in map(str.strip, words)
+    )
+
+
 def page_text(page: ErrorPage, wanted: ErrorFilter) -> str:
     pages = math.ceil(page.total / wanted.limit) if wanted.limit else 1
     if page.total and not page.rows:
         return f"The list has only {plural(pages, 'page')}."
-    if not page.rows and wanted.text:
+    if not page.rows and (wanted.service or wanted.release or wanted.machine or wanted.environment):
+        longer = "" if wanted.since or wanted.text else " For older errors: --since 30d"
+        return f"No errors match. A filter needs the whole name.{longer}"
+    if not page.rows and (wanted.text or wanted.state or wanted.severity):
         return "No errors match."
     lines = [errors_table(page.rows)]
     if not all(row.exact for row in page.rows):
@@ -107,10 +117,11 @@ def cells_of(row: ErrorRow) -> tuple[str, ...]:
 
 
 def sparkline(counts: Sequence[int], width: int) -> str:
-    """At most `width` bars. The newest one always stands for a whole number of steps."""
-    size = math.ceil(len(counts) / width) or 1
-    sums = [sum(counts[max(end - size, 0) : end]) for end in range(len(counts), 0, -size)]
-    return "".join(BARS[math.ceil(each * (len(BARS) - 1) / (max(sums) or 1))] for each in reversed(sums))
+    """At most `width` bars. Each shows a mean, because their numbers of steps may differ by one."""
+    bars = min(len(counts), width)
+    parts = [counts[len(counts) * bar // bars : len(counts) * (bar + 1) // bars] for bar in range(bars)]
+    means = [sum(part) / len(part) for part in parts]
+    return "".join(BARS[math.ceil(each / (max(means) or 1) * (len(BARS) - 1))] for each in means)
 
 
 def series_lines(label: str, series: Series, form: str) -> list[tuple[str, str]]:

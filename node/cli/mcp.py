@@ -99,7 +99,7 @@ class Tools:
         found = self._cli.node.search(wanted)
         rows = [
             {
-                "name": row.signature,
+                "name": row.outage if row.outage and row.members > 1 else row.signature,
                 "title": row.title,
                 "times" if row.exact else "times_at_most": row.matched,
                 "trend": change_text(row),

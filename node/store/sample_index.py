@@ -5,6 +5,7 @@ The first search reads all samples, and later ones only the new rows. A node on 
 
 import sys
 from functools import partial
+from itertools import zip_longest
 from sqlite3 import Connection
 
 import msgspec
@@ -28,12 +29,14 @@ class _Frame(msgspec.Struct, gc=False):
 
 class _Exception(msgspec.Struct, gc=False):
     type: str = ""
+    module: str = ""
     frames: list[_Frame] = []
 
 
 class _Searched(msgspec.Struct, gc=False):
     """The fields of a record that a search covers."""
 
+    type: str = ""
     message: str = ""
     messages: list[str] = []
     exceptions: list[_Exception] = []
@@ -97,11 +100,14 @@ def _read_texts(signature: str, data: bytes) -> _Texts:
         record = _decoder.decode(data)
     except UNREADABLE:
         record = _Searched()
-    names = {exception.type for exception in record.exceptions}
+    names = set[str]()
     for exception in record.exceptions:
         for frame in exception.frames:
             names.update((f"{frame.module}.{frame.function}", frame.file))
-    messages = "\n".join(each[:MESSAGE_CHARS] for each in (record.message, *record.messages))
+    # as in the last line of a stack trace, which people paste
+    types = [f"{each.module}.{each.type}" for each in record.exceptions] or [record.type]
+    lines = zip_longest(types, (record.message, *record.messages), fillvalue="")
+    messages = "\n".join(f"{name}: {text[:MESSAGE_CHARS]}" for name, text in lines)
     return _Texts(signature, messages.casefold(), sys.intern("\n".join(sorted(names)).casefold()))
 
 

@@ -39,5 +39,5 @@ def _file_now(node: Client, name: str) -> None:
     rows = node.show(name).errors
     if rows and rows[0].state in ("new", "refused") and not rows[0].issues:
         node.decide(DecisionRequest(action="refile", subject=name))
-    if problems := node.bundle(dry_run=False).problems:
+    if problems := node.bundle(dry_run=False, fleet=True).problems:
         raise Refused(f"The issue was requested, but it has to wait: {'; '.join(problems)}")

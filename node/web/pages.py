@@ -13,10 +13,10 @@ from aggregator.records.record import ErrorRecord
 from aggregator.records.traceback_text import request_and_task
 from aggregator.signature import explain
 from node.api.client import Client, Refused
-from node.api.markdown import error_markdown
+from node.api.markdown import error_markdown, heading_row
 from node.api.schemas import ErrorFilter, PeerRow
 from node.web.render import View, problem
-from node.web.stack import stack_of
+from node.web.stack import log_of, stack_of
 
 ROWS = 50  # on one page of errors
 ACTIVITY_ROWS = 15  # on one page of each list
@@ -38,7 +38,7 @@ def paging(request: Request, key: str, total: int, size: int) -> Paging:
 
 def errors(node: Client, request: Request) -> View:
     given = {key: value.strip() for key, value in request.query_params.items() if value.strip()}
-    tab = given.get("state", "unmuted")
+    tab = given.get("state", "all" if "text" in given else "unmuted")
     fields = (
         {"sort": "trend", "since": "30d" if "text" in given else "24h"}
         | given
@@ -66,14 +66,16 @@ def error(node: Client, request: Request) -> View:
     samples = paging(request, "sample", len(detail.records), 1)
     shown = detail.records[samples.rows]
     record = msgspec.convert(shown[0], ErrorRecord) if shown else None
+    is_whole = "whole" in request.query_params
     values = {
         "detail": detail,
         "rows": rows,
-        "row": rows[0],
+        "row": heading_row(rows),
         "pulls": [each for each in node.pulls() if each.group in (detail.group, *detail.joined)],
         "samples": samples,
         "record": record,
-        "stack": stack_of(record) if record else [],
+        "stack": stack_of(record, is_whole) if record else [],
+        "logs": log_of(record, is_whole) if record else [],
         "doing": request_and_task(record) if record else {},
         "steps": explain(record).steps if record else [],
         "markdown": error_markdown(msgspec.structs.replace(detail, records=shown)),

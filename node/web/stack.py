@@ -1,27 +1,48 @@
 """A stack trace in the order in which people read it: the failing line first, then its callers, then the causes."""
 
-from itertools import groupby
-from typing import NamedTuple
+from itertools import accumulate, groupby
+from typing import Literal, NamedTuple
 
 from aggregator.records.record import ErrorRecord, Frame
 from aggregator.signature.frames import APP, place_of
 
 LINKS = {"cause": "Caused by", "context": "While handling", "member": "Contains"}
+# What a page shows until the reader asks for the whole sample:
+FRAMES = 50  # of all exceptions together
+LOG_CHARS = 12_000
+
+Kind = Literal["own", "library", "omitted"]
 
 
 class Raised(NamedTuple):
     link: str  # how it belongs to an earlier one
     type: str
     message: str
-    runs: list[tuple[bool, list[Frame]]]  # neighbouring frames, and whether they are the program's own
+    runs: list[tuple[Kind, list[Frame]]]  # neighbouring frames of one kind
 
 
-def stack_of(record: ErrorRecord) -> list[Raised]:
+def stack_of(record: ErrorRecord, is_whole: bool) -> list[Raised]:
     stack: list[Raised] = []
+    is_whole = is_whole or sum(len(each.frames) for each in record.exceptions) <= FRAMES
     for index, exception in enumerate(record.exceptions):
-        runs = groupby(reversed(exception.frames), key=lambda frame: place_of(frame).rank == APP)
-        frames = [(is_own, list(run)) for is_own, run in runs]
+        most = len(exception.frames) if is_whole else max(FRAMES // len(record.exceptions), 2)
+        frames = _find_runs(exception.frames[::-1], most)
         stack.append(
             Raised(LINKS.get(exception.link, ""), exception.type, record.message_of(index), frames)
         )
     return stack or [Raised("", record.type_name, record.message, [])]
+
+
+def _find_runs(frames: list[Frame], most: int) -> list[tuple[Kind, list[Frame]]]:
+    """Shows `most` frames: the failing one, then the program's own, then those of libraries."""
+    kinds: list[Kind] = ["own" if place_of(each).rank == APP else "library" for each in frames]
+    positions = range(len(frames))
+    for at in sorted(positions, key=lambda at: at > 0 and kinds[at] != "own")[most:]:
+        kinds[at] = "omitted"
+    runs = [list(run) for _, run in groupby(positions, kinds.__getitem__)]
+    return [(kinds[run[0]], [frames[at] for at in run]) for run in runs]
+
+
+def log_of(record: ErrorRecord, is_whole: bool) -> list[str]:
+    fitting = sum(size <= LOG_CHARS for size in accumulate(map(len, reversed(record.logs))))
+    return record.logs if is_whole else record.logs[-max(fitting, 1) :]

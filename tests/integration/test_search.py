@@ -8,13 +8,13 @@ import pytest
 
 from aggregator.counts.history import DAY
 from aggregator.counts.trend import HOUR
-from aggregator.records.record import ErrorRecord, encode
+from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, encode
 from aggregator.state import merge_subject
 from node.api.markdown import error_markdown
 from node.api.queries import Queries
 from node.api.schemas import ErrorFilter
 from node.api.search import BadFilterError
-from node.cli.errors import detail_text, page_text
+from node.cli.errors import detail_text, page_text, search_text, sparkline
 from tests.integration.view import NOW, RECORD, WINDOW, FakeView, some_view
 from tests.unit.factories import ALICE, BOB, name, tally
 
@@ -242,3 +242,48 @@ async def test_row_says_whether_its_issue_is_closed(world):
     for value, text in ((closing, "closed #6"), (None, "issue #6")):
         world.decide("closing", f"{name(1)} acme/shop", value)
         assert text in page_text(await world.page(), ErrorFilter())
+
+
+async def test_search_finds_what_people_paste(world):
+    message = "the pool has no free connection for user 7 after it has waited for 30 seconds"
+    cause = ExceptionInfo("Busy", "db.pool", "cause", frames=[Frame("get", "db", "db/pool.py", 31)])
+    world.occur(1, 1)
+    world.keep(
+        1,
+        encode(
+            ErrorRecord(message="no", messages=[message], exceptions=[ExceptionInfo("Failed"), cause])
+        ),
+    )
+    for words in (
+        ["db/pool.py:31"],
+        ["pool.py:31:7"],
+        ["db.pool.Busy:", "free"],
+        [f"db.pool.Busy: {message}"],
+    ):
+        assert await world.found(text=search_text(words)) == [(1, 1)], words
+    for words in (["connection free"], ["other.py:31"], ["pool:31"]):
+        assert await world.found(text=search_text(words)) == [], words
+
+
+@pytest.mark.parametrize("key", ["service", "release", "machine", "environment"])
+async def test_mistyped_filter_does_not_say_that_all_is_well(world, key):
+    world.occur(1, 1, releases={"2.1.0": 1})
+    wanted = {key: "2.1"}
+    assert "needs the whole name" in page_text(await world.page(**wanted), ErrorFilter(**wanted))
+
+
+def test_steady_error_has_a_flat_trend():
+    for steps in range(40):
+        assert sparkline([7] * steps, 10) == "█" * min(steps, 10)
+
+
+async def test_merged_errors_have_one_age_and_trend_in_list_and_detail(world):
+    world.occur(1, 900, 20 * DAY, releases={"1.0": 900})
+    world.occur(2, 1, 2 * HOUR, releases={"2.0": 1})
+    world.occur(2, 300, releases={"2.0": 300})
+    world.age()
+    world.decide("merge", merge_subject(name(1), name(2)), True)
+    [row] = (await world.page(since="30d", change="rising")).rows
+    assert (row.new, row.first_release) == (False, "1.0")
+    text = error_markdown(await world.queries.show(name(2)))
+    assert "**First release:** `1.0`\n- **Trend:** rising" in text

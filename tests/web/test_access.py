@@ -6,6 +6,7 @@ import re
 import ssl
 import subprocess
 from contextlib import ExitStack, contextmanager
+from types import SimpleNamespace
 
 import httpx
 import pytest
@@ -14,9 +15,13 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from mcp import Client as Agent
 from mcp import StdioServerParameters
+from starlette.requests import Request
 
+from node.api.schemas import PullRow
 from node.cli.command import Cli, Problem, Usage
 from node.cli.web import parse_listen, web
+from node.web import pages
+from node.web.render import render
 from tests.fleet.fleet import PATIENCE, FleetNode, Patient, name
 from tests.fleet.founding import reserve
 from tests.fleet.harness import DaemonProcess
@@ -111,6 +116,7 @@ def test_forms_change_exactly_the_errors_that_they_name(node, operator):
     submit("mute 7200", 4)
     submit("unmute", 3)
     assert {row.signature for row in node.control.errors() if row.state == "muted"} == {name(2), name(4)}
+    assert "No errors match" not in operator.get("/", params={"text": name(2)}).text
     assert "ends" in node.control.show(name(4)).mute
     submit("merge", 5, 6, 7)
     assert "3 errors with one issue" in operator.get(f"/errors/{name(5)}").text
@@ -135,6 +141,39 @@ def test_list_comes_in_pages_and_wrong_addresses_get_a_clear_page(operator):
     ):
         answer = operator.get(path)
         assert (answer.status_code, text in answer.text) == (status, True), path
+
+
+def test_long_sample_is_short_until_the_reader_asks_for_all(node, operator):
+    frames = [
+        {
+            "function": f"call_{n}_",
+            "module": "deep",
+            "file": "deep.py",
+            "source": "f('x') " * 25,
+            "in_app": n < 3,
+        }
+        for n in range(200)
+    ]
+    logs = [f"line {n}: {'so far so good, ' * 30}" for n in range(100)]
+    FleetNode.report_now(node, [error(99, exceptions=[{"type": "Deep", "frames": frames}], logs=logs)])
+    eventually(lambda: "/errors/" in operator.get("/?text=call_199_").text, "the sample is stored")
+    path = re.search(r'/errors/[^"]+', operator.get("/?text=call_199_").text)[0]
+    short, whole = operator.get(path).text, operator.get(f"{path}?whole=1").text
+    assert len(short) < 100_000
+    for text in ("<b>call_199_", "<b>call_0_", ">line 99:", "Show 150 more frames", "earlier lines"):
+        assert text in short
+    assert (whole.count('class="frame"'), whole.count(">line ")) == (200, 100)
+
+
+def test_fix_for_the_issue_of_a_person_is_approved_by_its_number():
+    pull = PullRow(
+        "a/b", "issue-7", "Slow cart", "waiting", 0, "", "agent", "", 1, "", ("cart.py",), "", True
+    )
+    node = SimpleNamespace(pulls=lambda: [pull], issues=list, decisions=list, actions=list)
+    request = Request({"type": "http", "method": "GET", "path": "/", "query_string": b"", "headers": []})
+    html = render(pages.activity(node, request), request, "write", "token").body.decode()
+    assert all(each in html for each in ('value="a/b#7"', "Slow cart", "cart.py"))
+    assert "/errors/" not in html
 
 
 def make_certificate(directory):

@@ -125,6 +125,35 @@ def test_buttons_copy_approve_and_file(visit, nodes):
     expect(page.locator("#decisions")).to_contain_text("Fix approved")
 
 
+def test_file_now_works_on_every_machine(visit, nodes):
+    for node in nodes:  # one of them is not the filer, and none has regular runs
+        name = node.control.search(ErrorFilter(state="new", sort="count", limit=1)).rows[0].signature
+        with web_process(node) as printed:
+            page = visit(java_script_enabled=False)
+            address = printed["address"].replace("/?", f"/errors/{name}?")
+
+            def is_filed(page=page, address=address):
+                """Presses again, because a busy filer may run before the decision reaches it."""
+                page.goto(address)
+                for button in page.get_by_role("button", name="File now").all():
+                    with page.expect_navigation():
+                        button.click()
+                return page.get_by_role("link", name="Issue acme/webshop#").count()
+
+            eventually(is_filed, f"the page of {node.name} shows the issue")
+
+
+def test_enter_in_a_checkbox_does_not_mute_without_javascript(visit):
+    page, posts = visit(java_script_enabled=False), []
+    page.on("request", lambda request: request.method == "POST" and posts.append(request.post_data))
+    box = page.locator("li.row input").first
+    box.check()
+    box.press("Enter")
+    page.get_by_role("button", name="Merge").click()
+    expect(page.locator("main")).to_contain_text("Select at least two")
+    assert ["action=merge" in each for each in posts] == [True]
+
+
 def test_outage_is_one_row_that_leads_to_its_errors(visit, nodes):
     nodes[0].report_now(list(outage()))
 
@@ -133,7 +162,9 @@ def test_outage_is_one_row_that_leads_to_its_errors(visit, nodes):
         return nodes[0].control.search(ErrorFilter(text="ConnectionRefused")).total == 1
 
     eventually(is_one_row, "the outage is known")
+    [row] = nodes[0].control.search(ErrorFilter(text="ConnectionRefused")).rows
     page = visit()
+    page.goto(f"/?text={row.outage[:11]}")
     page.locator("li.row", has_text="Outage: 8 errors").locator(".title").click()
     expect(page.locator("section", has_text="8 errors with one cause").locator("li")).to_have_count(8)
 

@@ -39,12 +39,10 @@ const KEYS = {
   j: () => move(1),
   k: () => move(-1),
   x: () => one("li.row:focus-within input")?.click(),
-  a: () => one("#selected :is(summary, button)")?.focus(),
+  a: () => one("#selected :is(summary, button:not([hidden]))")?.focus(),
 };
 
 on("keydown", (event) => {
-  // Enter in a checkbox would press the first button of its form, which mutes.
-  if (event.key === "Enter" && event.target.type === "checkbox") event.preventDefault();
   if (event.key === "Escape") {
     const summary = one(".menu[open] summary");
     summary?.click();

@@ -40,6 +40,7 @@ ROOM = 512  # errors, answers and clients of one batch: to count and answer them
 # seconds for which sessions are remembered, and back to which a record's own time is believed
 MEMORY = 30 * DAY
 PAUSE = 0.002  # seconds between two slices of redaction, unless a record arrives
+GATHER = 0.02  # seconds for which a batch may grow while all its clients have a backlog
 
 REPORTED = 4_096  # signatures that are remembered for `unless_since`; then all are forgotten
 SERVICES = 32  # further ones are counted together
@@ -89,6 +90,7 @@ class Reply:
     wanted: list[tuple[int, KnownError]] = field(default_factory=list[tuple[int, KnownError]])
     # without a session; or the reason
     single: list[KnownError | str] = field(default_factory=list[KnownError | str])
+    has_backlog: bool = False  # more records of the client were read, and wait for their turn
 
 
 class Client(Protocol):
@@ -144,10 +146,12 @@ class Batcher:
         self._reported: dict[str, float] = {}  # by signature: when it last occurred
         self._committing: Batch | None = None
         self._changed = trio.Event()
+        self._round_began = trio.Event()
         self.begin_round()
 
     def begin_round(self) -> None:
         """Read the clock. Call it before each round of `take`."""
+        self._round_began.set()
         self._now = self._clock.now()
         self.oldest = self._now - MEMORY
         day = int(self._now // DAY)
@@ -319,8 +323,26 @@ class Batcher:
                 max(PAUSE, self.load.break_left) if self.sampler.waiting else math.inf
             ):
                 await self._changed.wait()
+            if self._can_wait():
+                await self._gather()
             self._changed = trio.Event()
             await self._commit_batch()
+
+    def _can_wait(self) -> bool:
+        """Whether only heavy users wait for the batch, and the node has more of their records at hand."""
+        replies = self.batch.replies
+        if not replies or self.batch.room <= 0:
+            return False
+        return all(
+            reply.has_backlog and self.load.is_heavy(client.user) for client, reply in replies.items()
+        )
+
+    async def _gather(self) -> None:
+        """Let the batch grow. In a burst, a commit after each slice would cost a third of the time."""
+        with trio.move_on_after(GATHER):
+            while self._can_wait():
+                self._round_began = trio.Event()
+                await self._round_began.wait()
 
     async def _commit_batch(self) -> None:
         batch, self.batch = self.batch, Batch(self.batch.number + 1)

@@ -89,6 +89,7 @@ class RecordStream:
         if self.session and (self._last != last or self.session.next != expected):
             reply = self._reply()
             reply.ack = max(reply.ack, self._last)
+            reply.has_backlog = self.paused and not self._only_writer  # a spool waits for its commit
             batch.sessions[self.session] = self.session.next
 
     def finish(self) -> None:

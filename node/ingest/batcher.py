@@ -25,7 +25,8 @@ from aggregator.redact import redact_text
 from aggregator.text import UNREADABLE
 from node.clock import Clock, Load, Slice
 from node.config.schema import Client as ClientSettings
-from node.ingest.known_errors import KnownError, KnownErrors, is_long
+from node.ingest.defences.long_records import is_long
+from node.ingest.known_errors import KnownError, KnownErrors
 from node.ingest.messages import LENGTH, Sent
 from node.ingest.repeats import LARGEST, Repeats, decode_head
 from node.ingest.sampler import Sampler
@@ -163,7 +164,7 @@ class Batcher:
     def take(
         self, sent: Sent, frame: memoryview, json: bool, sender: dict[str, Any], time: Slice
     ) -> KnownError | None:
-        """Count one record in the growing batch. Every entrance calls this. Raises `BadRecord`: then it is not counted.
+        """Count one record in the growing batch. All entrances call this. Raises `BadRecord`: then it is not counted.
 
         Returns None if `time` ended before a long record had its name. Then call it again in a later slice.
         """

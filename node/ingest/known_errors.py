@@ -34,14 +34,11 @@ from aggregator.signature.cause import find_cause
 from aggregator.steps import Slowly, finish
 from aggregator.text import UNREADABLE
 from node.clock import Slice
+from node.ingest.defences.long_records import Unfinished, is_long
 from node.ingest.messages import Sent
 
 GENERATION = 8192  # errors; as many as a node has room for in a window
 RESERVOIRS = 8192  # of one user
-SHORT_BYTES = 1024  # of further messages and a stack trace
-SHORT_MESSAGE_CHARS = 1024
-SHORT_FRAME_BYTES = 6 * 1024  # of a whole record
-UNFINISHED = 8  # errors of one user that are partly signed; each may hold 3 MiB
 
 
 class _Exception(ExceptionInfo, frozen=True):
@@ -52,14 +49,6 @@ _Stack = Annotated[list[_Exception], FEW_EXCEPTIONS]
 _decode = msgspec.msgpack.Decoder(_Stack).decode
 _decode_json = msgspec.json.Decoder(_Stack).decode
 _counted_name = lru_cache(maxsize=256)(counted_name)  # of checked records, so the names are short
-
-
-def is_long(sent: Sent, frame: memoryview) -> bool:
-    """Whether signing the record may take too long for one step."""
-    texts = len(sent.messages) + len(sent.stack_trace)
-    return (
-        texts > SHORT_BYTES or len(sent.message) > SHORT_MESSAGE_CHARS or len(frame) > SHORT_FRAME_BYTES
-    )
 
 
 def _without_variables(stack: bytes, json: bool) -> bytes:
@@ -135,7 +124,7 @@ class KnownErrors:
         self._service = service  # of records that name none
         self._young: dict[Hashable, KnownError] = {}
         self._old: dict[Hashable, KnownError] = {}
-        self._unfinished: dict[int, dict[Hashable, Slowly[KnownError]]] = {}  # by user
+        self._unfinished: Unfinished[KnownError] = Unfinished()
         self._reservoirs: dict[int, dict[Key, Reservoir]] = {}  # by user
 
     def find(self, sent: Sent, frame: memoryview, json: bool, user: int) -> KnownError:
@@ -162,21 +151,8 @@ class KnownErrors:
         key = _lasting_key(sent, json, user) or _key(sent, bytes(sent.exceptions), user)
         if key in self._young or key in self._old:
             return True
-        unfinished = self._unfinished.pop(user, {})
-        if key not in unfinished and len(unfinished) < UNFINISHED:
-            unfinished[key] = self._learn(sent, frame, json, user)
-        # Without room, finish the oldest one. If it were dropped, many clients would always begin again.
-        chosen = key if key in unfinished else next(iter(unfinished))
-        try:
-            time.take(unfinished[chosen])
-        except StopIteration as end:
-            del unfinished[chosen]
-            self._remember(chosen, end.value)
-        except BadRecord:  # `find` raises it again
-            del unfinished[chosen]
-        if unfinished:
-            self._unfinished[user] = unfinished
-        return chosen == key and key not in unfinished
+        steps = self._learn(sent, frame, json, user)
+        return self._unfinished.advance(user, key, steps, time, self._remember)
 
     def _remember(self, key: Hashable, error: KnownError) -> None:
         if len(self._young) >= GENERATION:

@@ -24,15 +24,15 @@ from aggregator.records.record import BadRecord, not_a_record
 from aggregator.text import UNREADABLE
 from node.clock import Slice
 from node.ingest.batcher import Batcher, Reply
+from node.ingest.defences.descriptors import call_with_alarms
+from node.ingest.defences.fair_queue import FairQueue
 from node.ingest.known_errors import KnownError
 from node.ingest.messages import JSON_STARTS, LENGTH, Answer, decode, decode_json, encode, service_in
 from node.ingest.record_stream import RecordStream
-from node.ingest.sampler import FairQueue
 from node.ingest.sockets import (
     ANCILLARY_BYTES,
     Bound,
     Peer,
-    call_with_alarms,
     peer_in,
     peer_of,
     refuse_descriptors,

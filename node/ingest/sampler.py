@@ -5,10 +5,10 @@ Each commit takes along what is redacted in one slice of time: a single new erro
 """
 
 import secrets
-from collections import Counter, OrderedDict, deque
-from collections.abc import Callable, Generator
+from collections import Counter, deque
+from collections.abc import Generator
 from time import thread_time_ns
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 import structlog
 from msgspec.structs import replace
@@ -18,55 +18,16 @@ from aggregator.records.record import BadRecord, ErrorRecord, decode, encode
 from aggregator.records.sample import SLOTS, next_due, redact_in_steps
 from node.clock import Slice
 from node.config.schema import Client
+from node.ingest.defences.fair_queue import FairQueue
+from node.ingest.defences.sample_quota import DAY_BYTES, SampleQuota
 from node.ingest.known_errors import Reservoir
 from node.store.counts import CountStore
 from node.store.store import SAMPLE_BYTES, Sample
 
-T = TypeVar("T")
-
-
-class FairQueue(Generic[T]):
-    """A queue in which users take turns, so a user with a thousand entries delays another user by one.
-
-    The entries of one user stay in order. An entry that already waits is not added again.
-    """
-
-    def __init__(self) -> None:
-        self._users: dict[int, OrderedDict[T, None]] = {}  # in the order of their next turns
-
-    def __bool__(self) -> bool:
-        return bool(self._users)
-
-    def add(self, user: int, entry: T, *, first: bool = False) -> None:
-        """`first`: before everything else of this user."""
-        entries = self._users.setdefault(user, OrderedDict())
-        entries[entry] = None
-        if first:
-            entries.move_to_end(entry, last=False)
-
-    def postpone(self, is_chosen: Callable[[int], bool]) -> None:
-        """Let all other users go before the chosen ones."""
-        for user in list(filter(is_chosen, self._users)):
-            self._users[user] = self._users.pop(user)
-
-    @property
-    def next_user(self) -> int:
-        """There must be one."""
-        return next(iter(self._users))
-
-    def take(self) -> T:
-        """The next entry. There must be one."""
-        user = self.next_user
-        entries = self._users.pop(user)
-        entry, _ = entries.popitem(last=False)
-        if entries:
-            self._users[user] = entries
-        return entry
-
+__all__ = ["DAY_BYTES", "FairQueue", "Sampler"]
 
 log = structlog.get_logger("ingest")
 
-DAY_BYTES = 16 * 1024 * 1024  # of one user, so that samples fill neither memory nor disk
 ID_BYTES = 16
 LEAST_BYTES = 1024  # that a record counts for
 DEFAULT = Client()
@@ -83,9 +44,7 @@ class Sampler:
         self._random = secrets.SystemRandom()
         self._queues: dict[int, deque[Redaction]] = {}  # by user; none is empty
         self._spent = Counter[int]()  # nanoseconds by user; a new queue starts level with the lowest
-        self._day = 0
-        # bytes of the day, by user, and by user and service
-        self._taken: Counter[int | tuple[int, str]] = Counter()
+        self._quota = SampleQuota()
 
     @property
     def waiting(self) -> bool:
@@ -103,11 +62,9 @@ class Sampler:
     ) -> None:
         """Keep the record if its user has room left for the day, and draw the number of the next one."""
         reservoir.due = next_due(reservoir.passed, self._random.random())
-        if day != self._day:
-            self._day = day
-            self._taken.clear()
+        self._quota.set_day(day)
         size = max(len(frame), LEAST_BYTES) + SAMPLE_BYTES
-        if not self._take_room(error.user, error.service, size, first=not reservoir.ids):
+        if not self._quota.take(error.user, error.service, size, first=not reservoir.ids):
             return
         ids = reservoir.ids
         slot = len(ids) if len(ids) < SLOTS else self._random.randrange(SLOTS)
@@ -146,15 +103,6 @@ class Sampler:
         finally:
             self._spent[user] += thread_time_ns() - began
 
-    def _take_room(self, user: int, service: str, size: int, *, first: bool) -> bool:
-        """A service gets at most half of what the other services of its user have left, and less for second samples."""
-        left = DAY_BYTES - self._taken[user] + self._taken[user, service]
-        if self._taken[user, service] + size > left // (2 if first else 4):
-            return False
-        self._taken[user] += size
-        self._taken[user, service] += size
-        return True
-
     def _redact(self, sample: Sample, json: bool, sender: dict[str, Any]) -> Redaction:
         """The sample without its secrets, in small steps; None if the record is only good enough to be counted."""
         try:
@@ -164,7 +112,7 @@ class Sampler:
             data = encode(redacted)
             # A stack trace can grow to 300 times its size when the node reads it.
             growth = len(data) - max(len(sample.record), LEAST_BYTES)
-            if growth > 0 and not self._take_room(sample.user, sample.service, growth, first=True):
+            if growth > 0 and not self._quota.take(sample.user, sample.service, growth, first=True):
                 raise BadRecord("its service has used up its space for today")
             return sample._replace(record=data)
         except BadRecord as error:

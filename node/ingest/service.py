@@ -16,10 +16,11 @@ from aggregator.records.record import ErrorRecord
 from node.clock import Clock
 from node.config import Config, Places
 from node.ingest.batcher import DROPPED, Batcher
+from node.ingest.defences.descriptors import on_alarm
 from node.ingest.delivery import Delivery, deliver, pack
 from node.ingest.messages import Answer
 from node.ingest.receiver import Receiver
-from node.ingest.sockets import NOTHING, Bound, Passed, bind, on_alarm
+from node.ingest.sockets import NOTHING, Bound, Passed, bind
 from node.ingest.spool import SpoolReader
 from node.store import Store
 from node.store.counts import CountStore

@@ -9,27 +9,23 @@ import contextlib
 import fcntl
 import grp
 import os
-import signal
 import socket
 import stat
 import struct
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from node.config import SetupError
 from node.config.values import LAST_PORT
 from node.identity import user_behind
-
-T = TypeVar("T")
 
 BACKLOG = 512  # connections that wait to be accepted
 RECEIVE_BYTES = 1024 * 1024  # datagrams that wait, in the kernel
 CONTROL_MODE = 0o600  # a client of the control socket may enable filing
 PATH_CHARS = 95  # the kernel takes 108 bytes, and the hidden name is longer
 OTHER_PLACE = "choose another path in each terminal: export AGGREGATOR_SOCKET=~/.aggregator/ingest.sock"
-ALARMS = 0.0005  # seconds between two
 CREDENTIALS = struct.Struct("iII")  # process, user and group; user ids above 2**31 are not negative
 ANCILLARY_BYTES = socket.CMSG_SPACE(CREDENTIALS.size)
 _SO_PASSRIGHTS = 83  # Python has no name for it
@@ -146,23 +142,6 @@ def peer_in(ancillary: list[tuple[int, int, bytes]]) -> Peer:
 def _peer(credentials: bytes) -> Peer:
     pid, uid, gid = CREDENTIALS.unpack(credentials)
     return Peer(pid, user_behind(uid), gid)
-
-
-def call_with_alarms(call: Callable[[], T], after: float = 0.0) -> T:
-    """Call what may close file descriptors that a client passed. From `after` seconds on, no such close takes long.
-
-    Closing a TCP socket with SO_LINGER waits for as long as the client wants, but a signal ends the wait. So this sends
-    signals until the call returns. It works only in the main thread, and needs `on_alarm` as handler of SIGALRM.
-    """
-    before = signal.setitimer(signal.ITIMER_REAL, after + ALARMS, ALARMS)
-    try:
-        return call()
-    finally:
-        signal.setitimer(signal.ITIMER_REAL, *before)
-
-
-def on_alarm(number: int, frame: object) -> None:
-    """Do nothing: that the signal arrives is enough."""
 
 
 def refuse_descriptors(sock: socket.socket) -> None:

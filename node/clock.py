@@ -46,6 +46,17 @@ class SystemClock:
         return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
+def until_beat(period: float) -> float:
+    """Seconds until the next multiple of `period` on trio's clock. A beat that is almost there is skipped."""
+    margin = period / 100
+    return period + margin - (trio.current_time() + margin) % period
+
+
+async def wait_beat(period: float) -> None:
+    """The pause of a periodic look. To wake the process costs more than most looks, so they all wake together."""
+    await trio.sleep(until_beat(period))
+
+
 class Slice:
     """Begins now. Work in small steps until it `is_over`, then await something."""
 
@@ -165,6 +176,6 @@ class LoopDelay:
     async def run(self) -> None:
         """Look again and again, until cancelled."""
         while True:
-            wanted = trio.current_time() + EVERY
+            wanted = trio.current_time() + until_beat(EVERY)
             await trio.sleep_until(wanted)
             self._seen.append(max(trio.current_time() - wanted, 0.0))

@@ -11,6 +11,7 @@ import trio
 from aggregator.cluster.absence import Absence, LastHeard, find_absences, find_last_heard
 from aggregator.cluster.replica import Replica
 from aggregator.counts.history import DAY
+from node.clock import wait_beat
 from node.cluster.network import Network
 from node.context import Context
 from node.store import StoreError
@@ -68,7 +69,7 @@ class Attendance:
                     self._network.set_absent(self._find_gone())
                     await self._save()
                     saved = current
-            await trio.sleep(LOOK)
+            await wait_beat(LOOK)
 
     async def say_goodbye(self) -> None:
         """Call this after `run` has ended, while gossip still runs."""

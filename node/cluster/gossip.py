@@ -18,7 +18,7 @@ from aggregator.cluster.presence import period
 from aggregator.cluster.replica import Replica, Validated
 from aggregator.counts.page import PageKey
 from aggregator.state import Decision, Fact, FactKey
-from node.clock import Clock
+from node.clock import Clock, wait_beat
 from node.cluster.network import Network
 from node.store import StoreError
 from node.store.counts import CountStore
@@ -120,7 +120,7 @@ class Gossip:
             if now >= sent_at + pause or replace(presence, at=sent.at) != sent:
                 await self._publish(self._replica.outbox.encode_presence(presence))
                 sent, sent_at, jitter = presence, now, self._random.uniform(0.8, 1.2)
-            await trio.sleep(LOOK)
+            await wait_beat(LOOK)
 
     async def _receive(self) -> None:
         async for peer, data in self._network.messages:

@@ -15,6 +15,7 @@ from aggregator.cluster.replica import Replica
 from aggregator.counts.history import DAY
 from aggregator.counts.page import PageKey, read_body
 from aggregator.text import UNREADABLE
+from node.clock import wait_beat
 from node.cluster.samples import SampleExchange
 from node.cluster.sync import Sync
 from node.context import Context
@@ -49,7 +50,7 @@ class Handover:
         task_status.started()
         while True:
             self._is_counting = False
-            await trio.sleep(QUIET)
+            await wait_beat(QUIET)
             self._pages = set(filter(self._replica.ledger.page, self._pages))
             if self._pages and not self._is_counting:
                 for peer in self._samples.find_keepers()[:1]:

@@ -18,7 +18,7 @@ from aggregator.cluster.membership import Member, decode_member, member_decision
 from aggregator.cluster.presence import FirstSync
 from aggregator.cluster.replica import Refusal, Replica
 from aggregator.reason import Reason
-from node.clock import Clock
+from node.clock import Clock, wait_beat
 from node.cluster.fleet_file import FleetFile
 from node.cluster.network import Network
 from node.store import StoreError
@@ -82,7 +82,7 @@ class Handshake:
                     if peer not in greeting and peer not in self._accepted:
                         greeting.add(peer)
                         nursery.start_soon(self._greet, peer, greeting)
-                await trio.sleep(LOOK)
+                await wait_beat(LOOK)
 
     def neighbours(self) -> list[str]:
         """Peer ids of the members that this node is connected with."""

@@ -15,7 +15,7 @@ from aggregator.cluster.invitation import NetworkKey, NetworkKeys, key_in_use, m
 from aggregator.cluster.membership import sign_ban
 from aggregator.cluster.replica import Replica
 from aggregator.text import rfc3339
-from node.clock import Clock
+from node.clock import Clock, wait_beat
 from node.cluster.fleet_file import FleetFile, load_fleet_key, save_keys
 from node.cluster.handshake import Handshake
 from node.cluster.network import Network
@@ -57,7 +57,7 @@ class KeyRotation:
     async def run(self) -> None:
         """Until cancelled: tell neighbours the keys, and switch in time."""
         while True:
-            await trio.sleep(LOOK)
+            await wait_beat(LOOK)
             key = key_in_use(self.keys, self._clock.now())
             if key != self._used:
                 self._used = key
@@ -65,6 +65,8 @@ class KeyRotation:
                 log.info("new network key in use", generation=key.generation)
             neighbours = self._handshake.neighbours()
             self._told = {peer: keys for peer, keys in self._told.items() if peer in neighbours}
+            if all(self._told.get(peer) == self.keys for peer in neighbours):
+                continue
             async with trio.open_nursery() as nursery:
                 for peer in neighbours:
                     if self._told.get(peer) != self.keys:

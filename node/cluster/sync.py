@@ -20,7 +20,7 @@ from aggregator.cluster.replica import Replica
 from aggregator.cluster.sync import Pulled, Turns, answer, fetch_pages, has_same_pages, pull, sums_for
 from aggregator.counts.page import Page, PageKey
 from aggregator.text import UNREADABLE, brief
-from node.clock import Clock
+from node.clock import Clock, wait_beat
 from node.cluster.gossip import Intake
 from node.cluster.network import Network
 from node.store import StoreError
@@ -76,7 +76,7 @@ class Sync:
                     nursery.start_soon(self._compare, peer, done)
                     with trio.move_on_after(PATIENCE):
                         await done.wait()
-                await trio.sleep(LOOK)
+                await wait_beat(LOOK)
 
     async def handle(self, peer: str, request: bytes) -> bytes:
         """Answer a member. Raises ValueError if it cannot be understood."""

@@ -17,7 +17,7 @@ import trio
 
 from aggregator.cluster.invitation import BadToken, Token
 from aggregator.reason import Reason
-from node.clock import Clock
+from node.clock import Clock, wait_beat
 from node.cluster import NetworkError, fleet_file
 from node.cluster.admission import INPUT_BYTES, ask_members, read_invitation, test_addresses
 from node.cluster.join import check_joinable, membership_for, save_fleet
@@ -99,8 +99,8 @@ class Joiner:
         """True when the node has joined, and must start its services again. False when `stop` is set."""
 
         async def keep_trying() -> None:
-            while not await self._try_sources():  # noqa: ASYNC110  # no event tells of a new file
-                await trio.sleep(LOOK)
+            while not await self._try_sources():  # no event tells of a new file
+                await wait_beat(LOOK)
             nursery.cancel_scope.cancel()
 
         async with trio.open_nursery() as nursery:

@@ -22,7 +22,7 @@ from aggregator.reason import Reason
 from aggregator.records.sample import redact_in_steps
 from aggregator.state.ci import Summary
 from aggregator.text import rfc3339
-from node.clock import run_in_slices
+from node.clock import run_in_slices, wait_beat
 from node.config import ConfigError
 from node.config.live import run_address, scope_of, watched_by
 from node.config.patterns import find_patterns_file, load_patterns
@@ -81,7 +81,7 @@ class CiService:
                 for repository in {*watched_by(config), *self.watches, *earlier} - busy:
                     busy.add(repository)
                     nursery.start_soon(attend, repository)
-                await trio.sleep(min(LOOK, config.ci.interval))
+                await wait_beat(min(LOOK, config.ci.interval))
 
     async def _attend(self, repository: str) -> None:
         settings, shared = self._context.settings, self._state.shared

@@ -35,7 +35,7 @@ from aggregator.notify import (
 from aggregator.state import machine_name
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
-from node.clock import run_in_slices
+from node.clock import run_in_slices, until_beat
 from node.config import Loaded
 from node.config.live import issue_address
 from node.context import Context
@@ -156,7 +156,7 @@ class Notifier:
                     "notifications failed", reason=f"{type(error).__name__}: {error}", exc_info=True
                 )
             self._wake = trio.Event()
-            with trio.move_on_after(LOOK):
+            with trio.move_on_after(until_beat(LOOK)):
                 await self._wake.wait()
 
     async def test(self) -> None:

@@ -14,6 +14,7 @@ import msgspec
 import structlog
 import trio
 
+from node.clock import wait_beat
 from node.config.values import checked, is_peer_id
 from node.identity import IdentityError, write_key
 from node.upgrade.fleet import upgrade_address_book
@@ -141,7 +142,7 @@ class AddressBook:
     async def keep_saved(self) -> None:
         """Save now and then, until cancelled."""
         while True:
-            await trio.sleep(SAVE_SECONDS)
+            await wait_beat(SAVE_SECONDS)
             await trio.to_thread.run_sync(self.save)
 
 

@@ -20,6 +20,7 @@ import msgspec
 import structlog
 import trio
 
+from node.clock import wait_beat
 from node.cluster import NetworkError
 from node.cluster.network.addressbook import ADDRESSES_PER_PEER, AddressBook
 from node.cluster.network.links import Links
@@ -78,7 +79,7 @@ class PeerExchange:
                         nursery.start_soon(self._ask, request, peer_id)
                 for departed in ask_at.keys() - members:
                     del ask_at[departed]
-                await trio.sleep(min(LOOK_SECONDS, every))
+                await wait_beat(min(LOOK_SECONDS, every))
 
     async def answer(self, peer_id: str, asked: bytes) -> bytes:
         """The handler of PROTOCOL."""

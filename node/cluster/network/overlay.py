@@ -20,6 +20,7 @@ import trio
 from libp2p.network.swarm import Swarm
 from multiaddr import Multiaddr
 
+from node.clock import until_beat
 from node.cluster import NetworkError
 from node.cluster.network.addressbook import AddressBook
 from node.cluster.network.host import Stack
@@ -28,6 +29,7 @@ from node.cluster.network.probe import FOREIGN, explain_failure
 from node.cluster.network.settings import NetworkSettings, library_id
 
 TICK_SECONDS = 0.25
+CALM_TICK_SECONDS = 1.0  # while all links have held for a while
 CUT_SECONDS = 60.0  # in which a peer that was cut is not dialled
 REPAIR_SECONDS = 8.0
 HIGHER_ID = 3  # times as long the node with the higher peer id waits, so that only one of two acts
@@ -177,7 +179,7 @@ class Overlay:
                     wanted = max(wanted, 1)
                 for peer_id in self._dialler.choose(wanted):
                     nursery.start_soon(self._dialler.dial, self._stack.swarm, peer_id)
-                await trio.sleep(TICK_SECONDS)
+                await trio.sleep(until_beat(CALM_TICK_SECONDS) if self._is_calm() else TICK_SECONDS)
             raise NetworkError("a libp2p service stopped")
 
     async def disconnect(self, peer_id: str, reason: str) -> None:
@@ -189,6 +191,9 @@ class Overlay:
         tell = log.info if peer_id in self._last else log.debug
         tell("link closed", peer=peer_id, reason=reason)
         await close_all(self._links.connections_of(peer_id))
+
+    def _is_calm(self) -> bool:
+        return min((link.age for link in self._last.values()), default=0) >= HELD_SECONDS
 
     def _next_shuffle(self) -> float:
         pause = self._settings.shuffle_every * random.uniform(0.5, 1.5)  # noqa: S311 - jitter

@@ -196,10 +196,12 @@ class Receiver:
         with trio.move_on_after(LAST_WORDS):
             while any(connection.unheard for connection in self._connections.values()):
                 await self._read_round()
-        await self._batcher.drain()
-        for connection in list(self._connections.values()):
-            self._send_away(connection, "stopping")
-        self._epoll.close()
+        try:
+            await self._batcher.drain()
+        finally:  # the samples of a burst may take longer than the node waits
+            for connection in list(self._connections.values()):
+                self._send_away(connection, "stopping")
+            self._epoll.close()
 
     async def _read_round(self) -> None:
         if self._ready:

@@ -160,6 +160,10 @@ class Frameworks:
 
     def _hook_end_of_children(self, util: Any) -> None:
         """An exception that ends a child is only printed, after the child has called this function."""
+        bootstrap = util.process.BaseProcess._bootstrap.__code__
+        if "print_exc" in bootstrap.co_names and "_exit_function" not in bootstrap.co_names:
+            self._hook_printing_in(bootstrap)
+            return
         exit_function = util._exit_function
 
         @functools.wraps(exit_function)
@@ -169,6 +173,22 @@ class Frameworks:
             exit_function(*args, **kwargs)
 
         util._exit_function = exit_child
+
+    def _hook_printing_in(self, bootstrap: object) -> None:
+        """Newer versions of Python call that function only when the exception is gone."""
+        import traceback
+
+        print_exc = traceback.print_exc
+
+        @functools.wraps(print_exc)
+        def report_and_print(*args: Any, **kwargs: Any) -> None:
+            exception = sys.exc_info()[1]
+            catcher = exception.__traceback__ if exception else None
+            if exception and catcher and catcher.tb_frame.f_code is bootstrap:
+                self._hooks.capture_end(exception)
+            print_exc(*args, **kwargs)
+
+        traceback.print_exc = report_and_print
 
     def _hook_start_of_children(self, spawn: Any) -> None:
         """A child that does not start by a fork knows nothing of an `install()` in the main function."""

@@ -148,13 +148,16 @@ def pull_commands(shared: SharedState, repository: str, is_allowed: bool) -> dic
     def is_requested(number: int) -> bool:
         return read_request(shared, f"{PREFIX}{number}", repository) is not None
 
+    def is_any(_number: int) -> bool:
+        return True
+
     def may_write(rights: Rights) -> bool:
         return rights.write
 
     if not is_allowed:
         return {name: Command(explain_off, may_write) for name in ("fix", "approve")}
     return {
-        "fix": Command(fix, may_write, lambda _: True),
+        "fix": Command(fix, may_write, is_any),
         "approve": Command(approve, may_write, is_requested),
     }
 

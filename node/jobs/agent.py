@@ -8,6 +8,7 @@ from node.config.models import LanguageModel
 
 AGENT = "mini-swe-agent==2.4.6"
 # Without the packages for its benchmarks and its user interface, which are large.
+# Before you raise LiteLLM, check that it finds the price of a Claude model. With 1.115.1, our test server got none.
 PACKAGES = "litellm==1.99.4 jinja2 platformdirs pydantic python-dotenv pyyaml requests rich tenacity"
 _START = f"""\
 python3 -I -m venv "$TMPDIR/agent"

@@ -37,6 +37,7 @@ def test_logic_bug_and_labelled_issue_each_become_a_draft(shop, start):
         node = start(
             changed={
                 "pulls.repositories": [shop.name],
+                "filing.takeover_age": "10m",
                 "pulls.model": "openai/gpt-5",
                 "pulls.environment": list(INDEX),
             },

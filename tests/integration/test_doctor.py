@@ -163,7 +163,9 @@ async def test_permissions_for_ci_are_named(tmp_path: Path) -> None:
     config = f'{FILING}\n[ci]\nenabled = true\n[pulls]\nrepositories = ["{SHOP}"]\n'
     async with github_world() as world:
         for level, missing in (("none", ["Actions", "Workflows"]), ("write", [])):
-            client = world.github(await permissions(actions=level, workflows=level)(world))
+            client = world.github(
+                await permissions(actions=level, workflows=level, statuses="read")(world)
+            )
             found = await examine(make_case(tmp_path, config, token=TOKEN, github=client))
             assert [
                 each.found.partition(":")[0] for each in problems(about(found, "permission"))

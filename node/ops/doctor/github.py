@@ -117,8 +117,10 @@ async def check_permissions(
     if name.lower() in allowed and not facts.has_pulls:
         del needed["Pull requests: write"]
         found.append(problem("pulls", "has pull requests disabled", "enable them in its settings", name))
-    helpful = HELPFUL if name.lower() in allowed else {}
-    for permission, purpose in (helpful | needed).items():
+    helpful = {
+        each: loss for each, loss in HELPFUL.items() if name.lower() in allowed and each not in needed
+    }
+    for permission, purpose in (needed | helpful).items():
         try:
             reason = await github.lacks(name, permission)
         except Failure as failure:

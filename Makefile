@@ -21,7 +21,7 @@ LOG ?=
 MINUTES ?= 60
 SITUATION ?=
 
-.PHONY: help demo web-demo screenshot unit test test-all trace faults slow soak compatibility compatibility-chat fuzz check surface format types setup upgrade clean simulate package venv install uninstall show-install
+.PHONY: help bench demo web-demo screenshot unit test test-all trace faults slow soak compatibility compatibility-chat fuzz check surface format types setup upgrade clean simulate package venv install uninstall show-install
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 14
@@ -54,6 +54,10 @@ slow: $(STAMP) ## run the slow tests: more kills, more errors, fixers with real 
 
 simulate: $(STAMP) ## run the simulator with many seeds: make simulate SEEDS=200 SEED_START=1
 	@$(BIN)/python -m tests.simulation all $(SEEDS) $(SEED_START)
+
+bench: $(STAMP) ## measure speed and memory beside their references (under 4 minutes; docs/performance.md)
+	@sh tools/unpack_rsyslog.sh "$(VENV)/rsyslog"
+	@$(BIN)/python -m tests.benchmarks $(BENCH_ARGS)
 
 soak: $(STAMP) ## run valid, hostile and stalled clients against two nodes: make soak MINUTES=60
 	@$(BIN)/python -m tests.soak $(MINUTES)

@@ -19,6 +19,7 @@ from node.api.schemas import Panic, PullRow
 from node.cli.command import PROBLEM, Answer, Cli, Usage
 from node.cli.preview import read_lines
 from node.cli.tables import GAP, NAME, NARROW, ago, fields, table
+from node.config import ConfigError
 
 OUTCOMES = {  # the columns, by state
     "merged": "MERGED",
@@ -41,7 +42,11 @@ def classify_lines(cli: Cli) -> Iterator[Answer]:
     """The cause of each error in standard input. A line is a record or a text, as JSON."""
     from node.store.classifier import load_model  # slow to import, and the other commands do without
 
-    model = load_model(cli.places.directory)
+    try:
+        model = load_model(cli.for_writing().places.directory)  # the settings file need not exist
+    except ConfigError:
+        print("Cannot read the settings, so a trained model is not used.", file=sys.stderr)
+        model = load_model()
     for line, _ in read_lines():
         yield classify_line(line, model)
 

@@ -20,7 +20,7 @@ from tests.sender import Map, error
 pytestmark = pytest.mark.skipif(not shutil.which("bwrap"), reason="needs bubblewrap")
 
 FILES = {
-    "worker.py": "import requests\nimport yaml\n\nprint(yaml.safe_load('a: 1'))\n",
+    "worker.py": "import requests\nimport yaml\n\nprint(yaml.__name__)\n",
     "requirements.txt": "requests==2.32.3\n",
 }
 # This fix installs nothing, so its check is quick.

@@ -295,7 +295,7 @@ def test_project_is_left_alone_if_the_cause_is_not_certain(layout: str) -> None:
 def test_lock_file_is_renewed_with_the_version_that_wrote_it() -> None:
     for layout, command in {
         "uv, sorted": "'uv<0.6'\nuv lock --quiet",
-        "Poetry, a program without a package": "poetry==1.8.3\npoetry lock --quiet --no-update",
+        "Poetry, a program without a package": "poetry==1.8.3\npoetry lock --no-update",
         "pip-tools": "--no-emit-find-links --output-file=requirements/main.txt requirements/main.in",
     }.items():
         record, files, _ = REPAIRED[layout]

@@ -172,5 +172,5 @@ def _use_poetry(lock: str, python: str, files: Mapping[str, str]) -> _Manager:
     if not version:
         raise NoFix(f"unsupported layout: `{lock}` comes from an unknown version of Poetry")
     poetry = (*create, *use_environment("tools", f"poetry=={version}"))
-    update = "poetry lock --quiet --no-update" if version.startswith("1.") else "poetry lock --quiet"
+    update = "poetry lock --no-update" if version.startswith("1.") else "poetry lock"
     return _Manager((*poetry, install, _USE_VENV), lock, (*poetry, update))

@@ -57,7 +57,7 @@ def test_member_ignores_further_invitations(machines, tmp_path):
     second.environment["CREDENTIALS_DIRECTORY"] = str(tmp_path)
     (tmp_path / "invitation").write_text(first.invite())
     second.start()
-    wait_for(lambda: first.control.status().peers)
+    wait_for(lambda: logged(second, "joined the fleet") and first.control.status().peers)
     second.stop()
     joined = (second.state / "fleet.json").read_bytes()
 

@@ -62,7 +62,8 @@ def the_pull(shop: Shop, **wanted: object) -> dict[str, Any]:
             (each for each in pulls if all(each[name] == value for name, value in wanted.items())), None
         )
 
-    found = eventually(look, f"a pull request {wanted}")
+    # The sandbox has a low priority, so a check takes minutes on a busy machine.
+    found = eventually(look, f"a pull request {wanted}", patience=4 * PATIENCE)
     assert found is not None
     return found
 

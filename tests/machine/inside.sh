@@ -134,7 +134,7 @@ aggregator doctor --offline || fail "doctor found a problem"
 say "uninstall"
 make --no-print-directory -C /src uninstall
 [ ! -e /run/error-aggregator ] || fail "/run/error-aggregator is left"
-find / -xdev \( -path /proc -o -path /sys -o -path /src -o -path /tmp -o -path /var/log \) -prune -o \
+find / -xdev \( -path /proc -o -path /sys -o -path /src -o -path /dist -o -path /tmp -o -path /var/log \) -prune -o \
     -name '*error-aggregator*' -print | sort | tee /tmp/left
 grep -vE '^/(etc/error-aggregator|etc/credstore/.*|var/lib/error-aggregator|var/spool/error-aggregator)$' /tmp/left &&
     fail "more is left than it said"

@@ -21,6 +21,7 @@ from node.api.client import Client
 from node.api.metrics import METRICS, PREFIX
 from node.api.server import control_application
 from node.cli.app import make_parser
+from node.cluster.admission import Tested
 from node.config import SETTINGS
 from node.upgrade import commands, settings
 
@@ -101,6 +102,7 @@ def list_json():
     """The JSON that no route has: that of commands, notifications and records."""
     yield from list_fields("json notification", Notification)
     yield from list_fields("json record", ErrorRecord)
+    yield from list_fields("json Tested", Tested)
     for file in pkgutil.iter_modules(node.cli.__path__, "node.cli."):
         if not file.name.endswith("__main__"):
             for name, kind in inspect.getmembers(import_module(file.name), inspect.isclass):

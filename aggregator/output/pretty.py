@@ -8,9 +8,10 @@ import re
 from aggregator.output.prefixes import Numbered
 from aggregator.output.python import HEADERS
 
-_TOP = re.compile(r"^( {0,40})[╭┌+][─\-]{1,300} Traceback \(most recent call last\) [─\-]")
+_TOP = re.compile(r"^( {0,40})[╭┌+][─\-]{1,300} Traceback [(a-z) ]{0,24}+[─\-]")
 _PLACE = re.compile(r"^(?P<file>\S.{0,1024}?):(?P<line>\d{1,9}) ?in ?(?P<function>[\w<>.]{1,256})$")
 _NO_FILE = re.compile(r"^in \S{1,256}:\d{1,9}$")
+_REST_OF_NAME = re.compile(r"^ {0,40}[│|] \w{1,256}+ {1,256}+[│|]")
 _MARKED = re.compile(r"^[❱>] {1,9}\d{1,9} (?P<source>.*)")
 _VALUE = re.compile(r"^ {4}[ │|]{0,300}+(?:└ |-> )")
 
@@ -47,7 +48,8 @@ def _read_box(lines: Numbered, start: int, indent: int, plain: Numbered) -> int:
             plain.append((number, f"    {source.rstrip()}"))
         is_place = text and not text.startswith((*" ❱>│╭╰|+",)) and not _NO_FILE.match(text)
         place = place[-1024:] + text if is_place else ""
-        if found := _PLACE.match(place):
+        is_broken = " " not in text and index < len(lines) and _REST_OF_NAME.match(lines[index][1])
+        if not is_broken and (found := _PLACE.match(place)):
             plain.append(
                 (number, '  File "{file}", line {line}, in {function}'.format(**found.groupdict()))
             )

@@ -5,7 +5,19 @@ from itertools import groupby
 from typing import NamedTuple
 
 from aggregator import limits
-from aggregator.output import at_frames, dotnet, go, javascript, launchers, python, ruby, rust
+from aggregator.output import (
+    at_frames,
+    dotnet,
+    faulthandler,
+    go,
+    indented,
+    javascript,
+    launchers,
+    php,
+    python,
+    ruby,
+    rust,
+)
 from aggregator.output.lines import TAIL_LINES, clean
 from aggregator.output.noise import is_aftermath
 from aggregator.output.prefixes import Numbered, split_sources
@@ -132,6 +144,11 @@ def _scan(lines: list[str], is_running: bool) -> Iterator[tuple[Raised, int, int
             raised, index = python.read_python(lines, start)
             raised, end = _cut_message(lines, start, (raised, index), is_running)
             index = end if is_running else index
+        elif indented.is_start(line):
+            block = indented.restore(lines, start)
+            lines[start : start + len(block)] = block
+            raised, length = _cut_message(block, 0, python.read_python(block, 0), is_running=True)
+            index = end = start + length
         elif "   at " in line[:22] and (head := dotnet.find_head(lines, free, index)) is not None:
             raised, index = dotnet.read_dotnet(lines, head, index)
             start, end = head, index
@@ -158,6 +175,10 @@ def _read_other(lines: list[str], start: int, is_running: bool) -> Read:
         return rust.read_rust(lines, start, is_running)
     if ruby.is_start(line):
         return ruby.read_ruby(lines, start)
+    if php.is_start(line):
+        return php.read_php(lines, start)
+    if line.startswith(faulthandler.START):
+        return faulthandler.read_crash(lines, start)
     return None, start + 1
 
 

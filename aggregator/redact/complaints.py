@@ -43,6 +43,7 @@ _WORDS = (
         requirements reset same scope secret segments server session short sign signature similar simple size spaces
         special start string strong symbol symbols taken than that the this to token try two type unique upper
         uppercase use used user username validation value variable verification was were with you your
+        bearer prefix scheme
         """.split()  # noqa: SIM905
     )
 )

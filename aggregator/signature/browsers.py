@@ -1,6 +1,7 @@
 """Each JavaScript engine has its own words for the same error. The signature uses those of V8 (Chrome, Node.js)."""
 
 import re
+from itertools import pairwise
 
 TYPES = frozenset(
     {"TypeError", "ReferenceError", "RangeError", "SyntaxError", "URIError", "InternalError"}
@@ -41,10 +42,35 @@ _WORDINGS = {
     r"reduce of empty array with no initial value": "Reduce of empty array with no initial value",
 }
 _PATTERNS = [(re.compile(rf"\A(?:{pattern})\Z"), words) for pattern, words in _WORDINGS.items()]
+_OF_FIREFOX = re.compile(
+    rf"\A(?:can't access property \"{_NAME}\", )?(?P<owner>\S{{1,200}}+) is {_NOTHING}\Z"
+)
+_ACCESS = re.compile(r"\A([\w$#]{1,100}+)( {0,9}=(?![=>]))?")
 
 
-def in_words_of_v8(message: str) -> str:
+def in_words_of_v8(message: str, source: str = "") -> str:
+    """`source`: the line that failed."""
+    if source and (completed := _complete_from_source(message, source)):
+        return completed
     for pattern, words in _PATTERNS:
         if found := pattern.match(message):
             return found.expand(words)
     return message
+
+
+def _complete_from_source(message: str, source: str) -> str:
+    """Firefox does not say whether a property was read or set, and may not name it. Empty if the line is ambiguous."""
+    found = _OF_FIREFOX.match(message)
+    if not found or "throw " in source:
+        return ""
+    accesses = {
+        (access[1], "set" if access[2] else "read")
+        for before, after in pairwise(source.split(f"{found['owner']}."))
+        if not (before[-1:].isalnum() or before.endswith((*"._$",)))
+        and (access := _ACCESS.match(after))
+        and found["name"] in (None, access[1])
+    }
+    if len(accesses) != 1:
+        return ""
+    name, verb = accesses.pop()
+    return in_words_of_v8(f"Cannot {verb} property '{name}' of {found['nothing']}")

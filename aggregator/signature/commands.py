@@ -11,6 +11,7 @@ _FAILED = re.compile(
     r"(?= (?:returned non-zero|timed out|died with|failed|exited with|exceeded the timeout)|\s{1,4}Exit code)",
     re.DOTALL,
 )
+_NOT_STARTED = re.compile(r'\A.{0,200}?Cannot run program (?P<quoted>"[^"]{1,400}+")')  # Java
 _ARGUMENT = re.compile(r"(?:\bb(?=['\"])|\w{0,12}Path\()|([^\s'\"`,\[\]()\\]++)")
 _PREPARATION = re.compile(r"\b(?:cd|set|export|source) [^;&]{1,200}+(?:&&|;)")
 _CHANGING = re.compile(r"\Atmp[\w.]{6,}|[\d.]{0,20}\d[0-9a-f]{0,64}")
@@ -49,6 +50,8 @@ class Command(NamedTuple):
 
 def find_command(message: str) -> Command | None:
     found = ("ommand" in message or "The process" in message) and _FAILED.match(message)
+    if not found and "Cannot run program" in message:
+        found = _NOT_STARTED.match(message)
     if not found:
         return None
     text = _PREPARATION.sub("", found["quoted"][:_READ])

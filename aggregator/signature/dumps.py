@@ -23,6 +23,15 @@ _FIELD = re.compile(
     r"(\b\w{1,40}+(?: = |=|:(?=[^\s:])))([^=:()\[\]{}]{1,120}?)(?=[,;]? ?\b\w{1,40}+(?: ?=|:)| ?[)\]}]|\Z)"
 )
 _RUBY_OBJECT = re.compile(r"(#<[A-Z][\w:]{0,99}+) \w{1,40}+: (?>(?:<[a-z]{1,5}>|[^<>]){1,2048})>?")
+# A lone field may say what went wrong, so it is a value only if it names a person or a row.
+_PERSON = r"(?:user|customer|tenant|account|owner|author|login|email)(?:_?(?:[Nn]ame|[Ii]d))?"
+_LONE_FIELD = re.compile(
+    rf"(\b[A-Z]\w{{1,40}}+(?:[(\[]| ?\{{ ?)(?:{_PERSON}|[Nn]ame|id|slug|title)(?: = |=))"
+    r"([^=:()\[\]{}]{1,120}?)(?= ?[)\]}])"
+)
+# `upload failed user=ida try=2`
+_LAST_FIELD = re.compile(rf"( {_PERSON}=)([\w.\-]{{1,64}}+)(?=(?: [\w.]{{1,40}}+=\S{{1,99}}+){{0,8}}\Z)")
+_OF_DATABASE = ("host=", "dbname=", "database=")  # its user is always the same
 # Other forms: the text that shows one, the whole object, and one of its fields.
 _FORMS = tuple(
     (sign, re.compile(whole), re.compile(field))
@@ -62,6 +71,10 @@ def fold_dumps(template: str) -> str:
         template = _DUPLICATE.sub(_replace_list, template)
     if "#<" in template:
         template = _RUBY_OBJECT.sub(r"\1>", template)
+    if "=" in template:
+        template = _LONE_FIELD.sub(_replace_value, template)
+        if not any(field in template for field in _OF_DATABASE):
+            template = _LAST_FIELD.sub(_replace_value, template)
     for sign, whole, field in _FORMS:
         if sign in template:
             template = whole.sub(partial(_fold_fields, field), template)

@@ -33,6 +33,11 @@ _CHOSEN = re.compile(
     r"|(?:[a-z]{2,22}+|[a-z]\d{1,2}[a-z]?)?(?>(?:[\-_]?(?:(?=.[a-z]{0,3}(?<=[AEIOUaeiouy]))[A-Z][a-z]{2,21}+"
     r"|API|URL|JSON|HTML|HTTP|XML|CSV|PDF|SQL|DOM|DB|UI|I[Ddn]|By|To|Of|On|Up|V?\d{1,3}+\Z)){1,6}))\Z"
 )
+# Small letters and digits in an order that words hardly have.
+_UNSPEAKABLE = re.compile(
+    r"[b-df-hj-np-tv-xz]{5}|q[a-km-tv-z]|j[b-df-hj-np-rtv-z]|[vz][bcdfhjkmnqstwx]|[bcdfghkpw][xzq]"
+    r"|(?<!\d)(?!2|18|11|64|32|3d|8s|(?<=[svh])\d)\d{1,4}[a-z]"
+)
 _BUILT = ("/assets/", "/chunks/", "/_nuxt/", "/_astro/", "/immutable/", "/_next/")
 
 _JVM = re.compile(
@@ -90,7 +95,8 @@ def find_bundle_hash(file: str) -> str:
         return hash
     if not found.start():  # the hash is the whole name
         return hash if is_built and len(hash) == 8 and not _CHOSEN.match(hash) else ""
-    is_usual = is_built and len(hash) == 8 and (script[1] == f"index-{hash}" or not hash[1:].islower())
+    is_random = not hash[1:].islower() or _UNSPEAKABLE.search(hash)
+    is_usual = is_built and len(hash) == 8 and (script[1] == f"index-{hash}" or is_random)
     return hash if is_usual or not _CHOSEN.match(hash) else ""
 
 

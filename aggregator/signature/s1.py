@@ -312,7 +312,7 @@ def template_of(record: ErrorRecord, index: int) -> str:
     message = _without_values(record, index, "0")
     kind = record.exceptions[index].type if record.exceptions else record.type
     if kind in browsers.TYPES and not _last_frame(record, index).file.endswith(".py"):
-        message = browsers.in_words_of_v8(message)
+        message = browsers.in_words_of_v8(message, _last_frame(record, index).source)
     return _make_template(message[: READ if index < WHOLE_MESSAGES else READ // 4])
 
 

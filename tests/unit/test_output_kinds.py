@@ -9,9 +9,17 @@ from aggregator.output.failure import read_failure, read_mixed
 from aggregator.output.lines import LineSplitter
 from aggregator.records.record import decode
 from aggregator.records.sentry import read_event
+from aggregator.redact import redact_for_signature, redact_text
+from aggregator.signature.generated import find_bundle_hash
 from aggregator.signature.s1 import sign
 
 TITLES = {
+    "php": "RuntimeException: cannot load in Silo.weigh",
+    "python-crash": "FatalError: Segmentation fault in mill.weigh",
+    **dict.fromkeys(
+        ("python-indented", "rich-narrow-box", "rich-wrapped", "rich-wrapped-narrow"),
+        "ValueError: the scale of the depot does not answer in mill.weigh_the_heavy_parcel",
+    ),
     "dotnet-task": "FormatException: The input string 'rye' was not in a correct format in P.Weigh",
     "dotnet-inner": "InvalidOperationException: cannot load in P.Weigh",
     "dotnet-overflow": "StackOverflowException in P.B",
@@ -136,3 +144,45 @@ def test_reasons_and_commands_keep_errors_apart():
         ("Command 'java -jar %s.jar' returned non-zero exit status 1.", ""),
     ):
         assert name(message % "jam", source) != name(message % "damp", source), message
+
+
+def test_source_line_completes_the_words_of_firefox():
+    reading = name("Cannot read properties of undefined (reading 'id')")
+    setting = name("Cannot set properties of undefined (setting 'id')")
+    for message in ("sack is undefined", 'can\'t access property "id", sack is undefined'):
+        assert name(message, "if (sack.id === rucksack.size) {") == reading
+        assert name(message, "sack.id = 3;") == setting
+    assert name("sack is undefined", "sack.id + sack.size") == name("sack is undefined") != reading
+
+
+@pytest.mark.parametrize(
+    ("text", "errors"),
+    [
+        ("cannot save User(name={})", 1),
+        ("cannot save User {{ Name = {} }}", 1),
+        ("upload failed user={}", 1),
+        ("upload failed customer_id={} try=2", 1),
+        ("upload failed stage={}", 2),
+        ("cannot use Codec(format={})", 2),
+        ("cannot connect to host=db user={}", 2),
+        ('Cannot run program "{}": error=13, Permission denied', 2),
+        ('Cannot run program "git" (in directory "/srv/{}"): error=13, Permission denied', 1),
+    ],
+)
+def test_lone_word_counts_unless_it_is_a_value(text, errors):
+    assert len({name(text.format(word)) for word in ("anna", "tar")}) == errors
+
+
+def test_hash_in_small_letters_is_no_word():
+    for hash in ("qwhzkrtp", "abc7defg", "ejtoxuba"):
+        assert find_bundle_hash(f"/assets/mill-{hash}.js") == hash
+    for word in ("settings", "workflow", "insights", "oauth2cb", "i18nutil", "s3upload", "jsonview"):
+        assert not find_bundle_hash(f"/assets/mill-{word}.js")
+
+
+def test_complaint_about_a_bearer_stays_and_keeps_its_name():
+    text, hidden = "authorization: missing bearer prefix", "authorization: [redacted]"
+    assert (redact_text(text), redact_for_signature(text)) == (text, hidden)
+    assert name(text) == name(hidden)
+    for header in ("Bearer swordfish", "Bearer swordfish is invalid", "invalid bearer token swordfish"):
+        assert "swordfish" not in redact_text(f"authorization: {header}")

@@ -29,6 +29,7 @@ class ListWorkflows(Call[dict[str, str]], frozen=True):
     """The names of the active workflows, by path."""
 
     repository: str
+    with_disabled: bool = False
 
 
 class ReadRun(Call[Run | None], frozen=True):

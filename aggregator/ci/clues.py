@@ -65,7 +65,7 @@ class Line(NamedTuple):
 class Clue(NamedTuple):
     form: Form
     line: Line
-    around: Sequence[Line]
+    around: list[Line]
 
     def find_detail(self) -> Line | None:
         """The line nearby that says why the test failed, or where the error is."""
@@ -96,6 +96,7 @@ class Clues:
         self._kept: dict[int, list[Clue]] = {}  # by the id of the form
         self._last: dict[int, int] = {}  # the number of the last line of each form
         self._tests: dict[int, dict[str, None]] = {}
+        self._unexplained: Clue | None = None  # a test of unittest whose traceback has not ended
 
     def add(self, line: Line) -> None:
         self.lines.append(line)
@@ -140,9 +141,19 @@ class Clues:
             text = self.lines[index].bare
             if len(self.style_report) < STYLE_LINES and _STYLE.match(text):
                 self.style_report.append(text)
+            if self._unexplained:
+                self._follow_traceback(self._unexplained, self.lines[index])
             if text and (form := self._find_form(index, text)):
                 self._keep(form, index, text)
         self._read = end
+
+    def _follow_traceback(self, clue: Clue, line: Line) -> None:
+        """The reason stands below the traceback, however long that is."""
+        is_reason = clue.form.detail and clue.form.detail.match(line.bare)
+        if is_reason and line.number > clue.around[-1].number:
+            clue.around.append(line)
+        if is_reason or line.bare.startswith(("=====", "Ran ")):
+            self._unexplained = None
 
     def _find_form(self, index: int, text: str) -> Form | None:
         line = self.lines[index]
@@ -191,6 +202,8 @@ class Clues:
             kept[:] = [self._clue(form, index), *kept[: KEPT - 1]]
         if len(kept) < KEPT and all(each.line.text != line.text for each in kept):
             kept.append(self._clue(form, index))
+            if form.category == "test_failure" and text.startswith(("FAIL: ", "ERROR: ")):
+                self._unexplained = kept[-1]
 
     def _clue(self, form: Form, index: int) -> Clue:
         return Clue(form, self.lines[index], self.lines[max(0, index - AROUND) : index + AROUND])

@@ -117,6 +117,11 @@ def end_if_quiet(error: CiError, now: int) -> CiError:
     return error
 
 
+def end_without_run(error: CiError) -> CiError:
+    """Its workflow file is gone, so no run will ever be green."""
+    return _enter(replace(error, red={}, green_run=0), "fixed")
+
+
 def with_rate(error: CiError, numbers: Collection[int]) -> CiError:
     """`numbers`: of the latest runs of its workflow."""
     runs = set(sorted({*numbers, error.numbers[-1]})[-NUMBERS:])

@@ -39,7 +39,7 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def workflow(self) -> str:
         """A short name for the workflow's file. Its display name may change with each run."""
-        return short_hash(self.path, 16)
+        return workflow_key(self.path)
 
     @property
     def position(self) -> Position:
@@ -126,6 +126,10 @@ class Scope(NamedTuple):
             )
 
         return (not self.workflows or is_in(self.workflows)) and not is_in(self.excluded)
+
+
+def workflow_key(path: str) -> str:
+    return short_hash(path, 16)
 
 
 def without_matrix(job: str) -> str:

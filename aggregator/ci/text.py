@@ -107,7 +107,9 @@ def status_line(error: CiError, settings: FilingSettings, now: float, turn: int)
     if error.is_flaky:
         return f"**Flaky:** it failed in {_rate(error)}, last in {_last_failure(error)}. {hidden}"
     state = f"**Broken** on {code_span(error.branch)} since {clock_time(error.since, now)} UTC."
-    if not error.is_open:
+    if not error.is_open and not error.green_run:
+        state = "**Ended:** its workflow file was deleted or renamed."
+    elif not error.is_open:
         state = f"**Fixed:** {_run(error, error.green_run, 'a later run')} is green."
     often = f"{plural(error.count, 'time')}, last " if error.count > 1 else ""
     return f"{state} It failed {often}in {_last_failure(error)}. {_commits(error)} {hidden}"
@@ -132,6 +134,8 @@ def why_reopened(error: CiError) -> str:
 
 def why_closed(error: CiError, settings: FilingSettings) -> str:
     green = _run(error, error.green_run, "a later run")
+    if not error.is_flaky and not error.green_run:
+        return "The workflow file was deleted or renamed. If it fails under another name, it gets a new issue."
     if not error.is_flaky:
         return f"Every job that had this failure is green in {green}."
     again = (

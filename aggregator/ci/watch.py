@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from aggregator.ci import flaky
 from aggregator.ci.calls import ListRuns, ListWorkflows, NewAnalyzer, ReadRun
-from aggregator.ci.runs import Run, Scope
+from aggregator.ci.runs import Run, Scope, workflow_key
 from aggregator.ci.shared import CURSOR, ERROR, WORKFLOW, read_cursor, read_errors, read_summaries
 from aggregator.ci.tracker import Found, Tracker
 from aggregator.github import Steps, ask
@@ -65,6 +65,8 @@ class Watch:
             yield from self._begin(runs, scope, now)
         elif not (yield from self._continue(self.cursor, runs, scope, now, is_sweep)):
             return
+        if is_sweep:
+            yield from self._end_deleted()
         self._polls += 1
         tracker = self.tracker
         tracker.errors = {group: flaky.end_if_quiet(each, now) for group, each in tracker.errors.items()}
@@ -166,6 +168,20 @@ class Watch:
             self.tracker.add(examined, is_first=is_first)
             self.found += examined.found
         return examined is not None
+
+    def _end_deleted(self) -> Steps[None]:
+        """End the errors of workflow files that left the default branch. A disabled workflow is still broken."""
+        errors = self.tracker.errors
+        broken = {
+            group: each for group, each in errors.items() if each.phase == "broken" and each.on_default
+        }
+        gone = {each.workflow for each in broken.values()}.difference(map(workflow_key, self._names))
+        if gone:
+            paths = yield from ask(ListWorkflows(self.repository, with_disabled=True))
+            gone.difference_update(map(workflow_key, paths))
+        errors |= {
+            group: flaky.end_without_run(each) for group, each in broken.items() if each.workflow in gone
+        }
 
     def _forget(self, swept: list[Run]) -> None:
         """Drop old runs, and workflows that were deleted or disabled."""

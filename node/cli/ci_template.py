@@ -35,7 +35,10 @@ class Workflow(NamedTuple):
 
 
 def template(cli: Cli, check: bool = False, package: str = "") -> Answer:
-    workflows, scope = read_workflows(Path.cwd()), scope_of(in_force(cli, read_fleet(cli)).config)
+    workflows, scope = (
+        read_workflows(Path.cwd(), strict=check),
+        scope_of(in_force(cli, read_fleet(cli)).config),
+    )
     # A workflow that others only call has no runs of its own.
     ordinary = [each for each in workflows if each.reports is None and each.events != ["workflow_call"]]
     names = sorted({each.name for each in ordinary if scope.includes(each.path, each.name)})
@@ -64,14 +67,28 @@ def compare(names: list[str], reporters: list[Workflow]) -> Answer:
     return Answer(changes, "\n".join([f"The list of workflows in {path} is outdated:", *lines]), PROBLEM)
 
 
-def read_workflows(start: Path) -> list[Workflow]:
+def read_workflows(start: Path, *, strict: bool = True) -> list[Workflow]:
+    """Unless `strict`, an invalid file is named after its path, as on GitHub."""
     folder = next((each / FOLDER for each in (start, *start.parents) if (each / FOLDER).is_dir()), None)
     if folder is None:
         raise Problem(f"there is no {FOLDER} here: run this in a checkout of the repository")
     files = sorted(
         each for each in folder.iterdir() if each.suffix in (".yml", ".yaml") and each.is_file()
     )
-    return list(filter(None, map(read_workflow, files)))
+    workflows: list[Workflow | None] = []
+    for file in files:
+        try:
+            workflows.append(read_workflow(file))
+        except Problem as problem:
+            if strict:
+                raise
+            print(
+                f"warning: {problem}\nIt is listed by its path. Repair it, and run this again.",
+                file=sys.stderr,
+            )
+            path = f"{FOLDER}/{file.name}"
+            workflows.append(Workflow(path, path, [], None))
+    return list(filter(None, workflows))
 
 
 def read_workflow(file: Path) -> Workflow | None:

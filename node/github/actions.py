@@ -38,7 +38,8 @@ BRANCH_AGE = 3_600.0  # seconds for which the name of the default branch is beli
 REMEMBERED = 100  # answers with their ETag, for each repository
 MOST_PAGES = 10  # of jobs or workflows
 LOG_BYTES, LOG_SECONDS = 2**30, 300.0  # the rest of a log is not read
-LOG_PAUSES = (0.0, 1.0, 3.0)  # seconds before each try
+LOG_PAUSES = (0.0, 1.0, 3.0, 6.0, 10.0, 20.0, 40.0, 40.0)  # seconds before each try
+LOG_FAILURES = 3  # downloads; the further tries only wait for a log to appear
 LOG_DELAY = 120.0  # seconds after the end of a job in which its log may still appear
 ABSENT = (Reason.REPOSITORY_MISSING, Reason.GONE)  # 404 and 410
 
@@ -196,7 +197,9 @@ async def list_workflows(session: Session, call: ListWorkflows) -> dict[str, str
             session, repository, "workflows", page, lambda text: _decode(text).workflows
         )
         names |= {
-            each.path: _name_of(each.name, each.path) for each in part.items if each.state == "active"
+            each.path: _name_of(each.name, each.path)
+            for each in part.items
+            if each.state == "active" or (call.with_disabled and each.state != "deleted")
         }
         if not part.next_url:
             break
@@ -260,6 +263,7 @@ async def analyze_log(session: Session, call: AnalyzeLog) -> Analysis | str:
         return str(headers["location"])
 
     trouble, since = "", rfc3339(call.job.step_started).rstrip("Z") if call.job.step_started else ""
+    failures = 0
     for pause in LOG_PAUSES:
         await trio.sleep(pause)
         try:
@@ -283,6 +287,10 @@ async def analyze_log(session: Session, call: AnalyzeLog) -> Analysis | str:
             trouble = "GitHub has none"
             if session.clock.now() - call.job.ended > LOG_DELAY:
                 break
+            continue
+        failures += 1
+        if failures == LOG_FAILURES:
+            break
     return trouble
 
 

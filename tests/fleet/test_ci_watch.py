@@ -6,10 +6,12 @@ from pathlib import Path
 
 import pytest
 import trio
+from msgspec.structs import replace
 
 from aggregator.ci.analyze import Analyzer
 from aggregator.ci.record import failed_job_of
 from aggregator.ci.runs import Scope
+from aggregator.ci.text import why_closed
 from aggregator.ci.watch import SWEEP_EVERY, Watch
 from aggregator.github import NotSent
 from aggregator.state import SharedState
@@ -17,7 +19,9 @@ from node.cli.ci_run import perform
 from node.clock import SystemClock
 from node.config import load
 from node.config.live import LiveSettings
+from node.github import actions
 from node.github.access import GitHubAccess
+from node.github.actions import LOG_PAUSES
 from node.jobs.perform import drive
 from tests.fleet.workflows import Workflows, failing, job_log
 
@@ -229,3 +233,34 @@ def test_stand_in_refuses_workflow_files_without_their_permission(ci, shop, kind
     for path, expected in ((".github/workflows/ci.yml", status), ("README", 201)):
         tree = [{"path": path, "mode": "100644", "type": "blob", "content": "x"}]
         assert shop.github.post("git/trees", {"tree": tree}, token=token).status_code == expected
+
+
+@pytest.mark.parametrize(
+    ("state", "phase"), [(None, "fixed"), ("deleted", "fixed"), ("disabled_manually", "broken")]
+)
+def test_error_ends_with_its_workflow_file(ci, shop, monkeypatch, state, phase):
+    def decode(text, original=actions._decode):  # the stand-in keeps all workflows active
+        lists = original(text)
+        return replace(
+            lists, workflows=[replace(each, state=state) for each in lists.workflows if state]
+        )
+
+    ci.red()
+    filer = Filer(shop)
+    assert filer.phases() == ["broken"]
+    monkeypatch.setattr(actions, "_decode", decode)
+    (error,) = Filer(shop, filer.shared).watch.tracker.errors.values()
+    assert error.phase == phase
+    assert error.is_open or "deleted or renamed" in why_closed(error, None)
+
+
+def test_log_that_appears_late_is_read(ci, shop, monkeypatch):
+    def pauses():
+        for number in range(1, len(LOG_PAUSES) + 1):
+            if sum(LOG_PAUSES[:number]) > 60:
+                ci.finish(run, "failure")
+            yield 0
+
+    run = ci.run("failure", log=None)
+    monkeypatch.setattr(actions, "LOG_PAUSES", pauses())
+    assert "test_total" in Filer(shop).first[0].record.message

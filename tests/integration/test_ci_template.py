@@ -54,7 +54,12 @@ def test_template_leaves_itself_out_and_check_names_each_change(folder):
 
 
 @pytest.mark.parametrize("content", [b"a: [", b"- a", b"name: [a]", b"\x00\x01\x80"])
-def test_broken_workflow_is_named(folder, content):
+def test_broken_workflow_is_named(folder, content, capsys):
     (folder / "c.yml").write_bytes(content)
     with pytest.raises(Problem, match=r"c\.yml is not a valid workflow"):
-        template(CLI)
+        template(CLI, check=True)
+    assert template(CLI).value["workflows"][:2] == [
+        ".github/workflows/b.yaml",
+        ".github/workflows/c.yml",
+    ]
+    assert "c.yml is not a valid workflow" in capsys.readouterr().err

@@ -35,3 +35,15 @@ def test_first_key_line_is_decisive(name):
     lines = found.key_lines if name in MISSED else found.key_lines[:1]
     assert decisive & {each.number for each in lines}, found.key_lines
     assert found.key_lines[0].text in found.excerpt
+
+
+@pytest.mark.parametrize("frames", [3, 30, 700])
+def test_reason_of_unittest_is_found_below_a_long_traceback(frames):
+    stack = "Traceback (most recent call last):\n" + '  File "m.py", line 3, in go\n    go()\n' * frames
+    output = "".join(
+        f"{'=' * 70}\nERROR: test_{each} (m.T.test_{each})\n{'-' * 70}\n{stack}OSError: no {each}\n\n"
+        for each in ("scale", "silo")
+    )
+    found = analyze(step("python -m unittest", f"{output}Ran 2 tests in 0.1s\n\nFAILED (errors=2)"))
+    assert found.reason == "OSError: no scale"
+    assert found.reason in found.excerpt

@@ -171,6 +171,14 @@ def describe(event: Event, known: Knowledge) -> Slowly[Event]:
     )
 
 
+def with_cause(event: Event, cause: str) -> Event:
+    """The event of an outage, named like its issue."""
+    if not cause or not event.title:
+        return event
+    title = truncate(one_line(redact_strictly(f"Outage: {cause}")), TEXT_BYTES)
+    return replace(event, title=title, text=event.text.replace(event.title, title, 1))
+
+
 def name_machines(peers: Iterable[str], known: Knowledge) -> list[str]:
     names = sorted({machine_name(known.shared, peer) for peer in peers})
     return [harmless(name) for name in names[:SERVICES]]

@@ -49,6 +49,12 @@ def members_of(shared: "SharedState", outage: str) -> Mapping[str, Cover]:
     return all_outages(shared).get(outage, {})
 
 
+def with_covered(shared: "SharedState", names: set[str]) -> set[str]:
+    """`names`, and the groups that the outages among them cover."""
+    outages = (members for outage, members in all_outages(shared).items() if outage in names)
+    return names | {group for members in outages for group, cover in members.items() if not cover.left}
+
+
 def all_outages(shared: "SharedState") -> Mapping[str, Mapping[str, Cover]]:
     return shared.derived("outage", _by_outage)
 

@@ -51,6 +51,7 @@ T = TypeVar("T")
 CLOSED = (Reason.CLOSED_QUIET, Reason.FLAPPING, Reason.NOT_PLANNED, Reason.DUPLICATE_LOST)
 TOP = 10  # errors that the statistics list
 RECORDS = 5  # samples in one answer
+NAMING = 2.0  # seconds that a list waits for the samples that name its outages
 RARE = [Verdict("new", Reason.BELOW_THRESHOLD)]
 
 
@@ -81,6 +82,11 @@ class ErrorQueries(Reader):
         entries, total = await run_in_slices(cut_page(found, wanted, self._clock.now()))
         page = await run_in_slices(sum_up(found, bins, self._clock.now()))
         rows = await run_in_slices(self._list(entries, scope, bins, lambda row: row))
+        with trio.move_on_after(NAMING):
+            for index, row in enumerate(rows):
+                if row.outage and row.members > 1:
+                    cause = await self._issues.outages.name_cause(row.outage)
+                    rows[index] = replace(row, title=cause or row.title)
         return replace(page, rows=rows, total=total)
 
     def _list(

@@ -15,6 +15,8 @@ if TYPE_CHECKING:
     from node.cluster.unattended import Joiner
 
 NAMED = 3  # machines in one finding; further ones are counted
+OFFLINE = "went offline without stopping cleanly"
+NOBODY_ANSWERS = "no other machine answers"
 JOIN_AGAIN = (
     "run `aggregator invite` on the first machine and `aggregator join` here, then restart this node"
 )
@@ -66,7 +68,7 @@ def _why_cut_off(cluster: "Cluster", now: float) -> tuple[str, str] | None:
     # The first machine outlives its workers. Any other one should reach at least the first.
     states = {each.state for each in cluster.attendance.absences().values()}
     if not cluster.first_sync.has_fleet_key and states != {"left"} and not cluster.attendance.offline():
-        return "no other machine answers", reach
+        return NOBODY_ANSWERS, reach
     return None
 
 
@@ -74,7 +76,7 @@ def _find_offline(cluster: "Cluster") -> list[Finding]:
     offline = cluster.attendance.offline()
     if not offline:
         return []
-    found = f"{_name(cluster, offline)} went offline without stopping cleanly"
+    found = f"{_name(cluster, offline)} {OFFLINE}"
     return [_problem(found, "start the node there, or check the network. This warning ends after a day")]
 
 

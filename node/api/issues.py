@@ -19,6 +19,7 @@ from aggregator.pulls.requests import read_request
 from aggregator.pulls.restraint import records
 from aggregator.state import Fact, FactKey
 from aggregator.state.lookups import first_name
+from aggregator.state.outages import with_covered
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
 from node.api.error_index import UnknownNameError
@@ -131,7 +132,7 @@ class IssueQueries(Reader):
             at=rfc3339(now),
             dry_run=True,
             unique=len(groups),
-            meeting_threshold=len(reached.intersection(groups)),
+            meeting_threshold=len(with_covered(self._state, reached).intersection(groups)),
             planned=planned,
         )
 

@@ -32,6 +32,7 @@ from aggregator.issues.task import FilingSettings, FilingTask, Outcome, RetrySta
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.state import canonical, is_stopped
+from aggregator.state.outages import with_covered
 from node.clock import run_in_slices
 from node.config.live import issue_address, settings_of
 from node.context import Context
@@ -102,7 +103,7 @@ class IssueService:
     ) -> None:
         self.github = github
         self.performer = Performer(context, state, known.shared, others.read_sample)
-        self.outages = OutageService(context, known, state)
+        self.outages = OutageService(context, known, state, self.read_sample)
         self.last: BundleResult | None = None
         self.outcome_counts = Counter[str]()  # since the start, by name of the reason
         self._context = context
@@ -264,7 +265,8 @@ class IssueService:
     async def _summarise(self, at: float, outcomes: list[Outcome], calls: int) -> BundleResult:
         """Count and log the outcomes."""
         groups = await run_in_slices(canonical_names(self._known.shared, self._known.ledger.groups()))
-        meeting = {key.group for key, _ in self._known.shared.facts()}.intersection(groups)
+        reached = {key.group for key, _ in self._known.shared.facts()}
+        meeting = with_covered(self._known.shared, reached).intersection(groups)
         done = BundleResult(at, len(groups), len(meeting), tuple(outcomes), calls)
         reasons = Counter(each.reason.name for each in outcomes)
         log.info(

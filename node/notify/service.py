@@ -6,7 +6,7 @@ and the notification is lost.
 """
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -32,7 +32,9 @@ from aggregator.notify import (
     notification,
     reports_problem,
 )
+from aggregator.notify.events import with_cause
 from aggregator.state import machine_name
+from aggregator.state.outages import is_outage
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
 from node.clock import run_in_slices, until_beat
@@ -54,6 +56,7 @@ ROOM_OF_USER = 20
 FEATURE = "events"
 TOPIC = "events"  # of direct requests
 HANDING_OVER = 10.0  # seconds
+NAMING = 5.0  # seconds that a notification waits for the samples that name its outages
 TEST = "test"  # a kind that no setting turns off
 STORED = "notified"  # key in the store
 
@@ -66,10 +69,18 @@ class HandedOver(msgspec.Struct, frozen=True):
 
 
 class Notifier:
-    """`window`: its length in seconds. `cluster`: None if this node belongs to no fleet."""
+    """`window`: its length in seconds. `cluster`: None if this node belongs to no fleet.
+
+    `name_cause` returns the words for an outage.
+    """
 
     def __init__(
-        self, context: Context, known: Knowledge, window: int, cluster: "Cluster | None"
+        self,
+        context: Context,
+        known: Knowledge,
+        window: int,
+        cluster: "Cluster | None",
+        name_cause: Callable[[str], Awaitable[str]] | None = None,
     ) -> None:
         self.sent: Counter[tuple[str, str]] = Counter()  # notifications by target and outcome
         # by target: why the last notification did not arrive, or an empty text
@@ -82,6 +93,7 @@ class Notifier:
         self._context = context
         self._known = known
         self._cluster = cluster
+        self._name_cause = name_cause
         self._outcomes: list[Outcome] | None = None  # None: no run has ended since the last look
         self._pulls: list[News] = []
         self._dedup = Dedup()
@@ -149,7 +161,7 @@ class Notifier:
                     events, omitted = self.waiting, self._omitted
                     self.waiting, self._omitted = [], 0
                     self._places.clear()
-                    await self._send(events, omitted)
+                    await self._send(await self._name_outages(events), omitted)
                     next_at = trio.current_time() + self._context.settings.config.notify.interval
             except Exception as error:  # a bug in this optional part must not stop the node
                 log.error(
@@ -164,6 +176,14 @@ class Notifier:
         text = "This is a test. Notifications from error-aggregator arrive here."
         now = self._context.clock.now()
         await self._send([Event(kind=TEST, at=rfc3339(now), text=text)])
+
+    async def _name_outages(self, events: list[Event]) -> list[Event]:
+        causes = dict[str, str]()
+        with trio.move_on_after(NAMING):
+            for event in events:
+                if self._name_cause and is_outage(event.group):
+                    causes[event.group] = await self._name_cause(event.group)
+        return [with_cause(each, causes.get(each.group, "")) for each in events]
 
     async def _send(self, events: list[Event], omitted: int = 0) -> None:
         async with self._sending:

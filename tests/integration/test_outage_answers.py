@@ -5,6 +5,8 @@ import pytest
 
 from aggregator.notify import NewErrors, new_error
 from aggregator.notify.alerts import Spikes
+from aggregator.records.record import ErrorRecord
+from aggregator.signature.cause import find_cause
 from aggregator.state import Fact, FactKey, IssueState
 from aggregator.steps import finish
 from node.api.commands import BadRequestError, Commands
@@ -12,6 +14,7 @@ from node.api.queries import Queries
 from node.api.schemas import DecisionRequest, ErrorFilter, ErrorRow
 from node.api.words import state_text
 from node.cli.errors import detail_text, errors_table
+from node.notify import Notifier
 from tests.integration.view import NOW, REPOSITORY, WINDOW, FakeView, examine
 from tests.unit.desk import expire
 from tests.unit.factories import name, tally
@@ -106,3 +109,27 @@ async def test_row_of_a_weekly_job_counts_its_history(tmp_path, weeks, state):
         view.count(tally(1, ended=True, first=NOW - ago, last=NOW - ago), window=WINDOW - ago)
     expire(view.known, WINDOW - DAY)
     assert [state_text(row) for row in await rows_of(view)] == [state]
+
+
+async def test_list_and_notification_name_the_host_of_an_outage(tmp_path, monkeypatch):
+    async def read_sample(_total):
+        return sample
+
+    view, sample = FakeView(tmp_path), ErrorRecord(message="connect ECONNREFUSED db:5432")
+    monkeypatch.setattr(view.issues.performer, "read_sample", read_sample)
+    strike(view, range(6), finish(find_cause(sample)).hash)
+    await view.issues.outages.review()
+    (row,) = (await Queries(view.services).search(ErrorFilter())).rows
+    assert row.title == "no connection to db:5432"
+    notifier = Notifier(view.services.context, view.known, 900, None, view.issues.outages.name_cause)
+    (event,) = await notifier._name_outages([finish(new_error(row.outage, view.known, REPOSITORY, NOW))])
+    assert event.text.startswith("6 errors with one cause: Outage: no connection to db:5432 (")
+
+
+async def test_errors_of_an_outage_count_as_due(tmp_path):
+    view = FakeView(tmp_path)
+    view.github.token = None
+    strike(view, range(6))
+    view.count(tally(9, 1), number=9)
+    for done in (await Queries(view.services).dry_run(), await view.issues.bundle()):
+        assert (done.unique, done.meeting_threshold) == (7, 6)

@@ -8,7 +8,10 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from aggregator.github import Failure
+from node.api.fleet_health import NOBODY_ANSWERS, OFFLINE
 from node.api.schemas import Finding
 from node.cluster.fleet_file import NODE_KEY, load_fleet
 from node.identity import COPIED, IdentityError, load, remedy_for_copy
@@ -21,6 +24,7 @@ TESTED = 4  # addresses that are tried at most
 TEST_SECONDS = 5.0  # for one address
 ROTATE = "on the first machine: aggregator rotate-key. An hour later, create new invitations"
 SURPLUS = "if it is yours, let it join again with a new invitation; if not: aggregator ban {}"
+SET_SEEDS = "set network.seeds to the address of a running machine"
 SET_CLOCK = "enable time synchronisation: timedatectl set-ntp true"
 NO_ANSWER = (
     "start the node on the other machine, and open its port for this machine. "
@@ -83,8 +87,19 @@ def check_key(case: Case) -> list[Finding]:
 async def check_machines(case: Case) -> list[Finding]:
     found = await check_connections(case)
     if case.node and case.node.fleet:
-        return [*case.node.fleet, *(each for each in found if each.state != OK)]
+        return join_findings(case.node.fleet, [each for each in found if each.state != OK])
     return found
+
+
+def join_findings(fleet: Sequence[Finding], connections: Sequence[Finding]) -> list[Finding]:
+    """If `fleet` says that machines are silent, the failed connection to them is a detail of that problem."""
+    silent = next((each for each in fleet if each.found.endswith((OFFLINE, NOBODY_ANSWERS))), None)
+    failed = next((each for each in connections if each.mend in (NO_ANSWER, SET_SEEDS)), None)
+    if not silent or not failed:
+        return [*fleet, *connections]
+    detail = failed.found.removeprefix(f"{NOBODY_ANSWERS}: ")
+    joined = replace(silent, found=f"{silent.found} ({detail})")
+    return [joined if each is silent else each for each in (*fleet, *connections) if each is not failed]
 
 
 async def check_connections(case: Case) -> list[Finding]:
@@ -134,7 +149,7 @@ async def check_connections(case: Case) -> list[Finding]:
         ]
     if node and node.others:
         found = f"{node.others} other machines are known, but none is connected, and their addresses are unknown"
-        return [problem("machines", found, "set network.seeds to the address of a running machine")]
+        return [problem("machines", found, SET_SEEDS)]
     return [ok("machines", "no other machine has joined yet (aggregator invite)")]
 
 
@@ -155,7 +170,7 @@ async def try_addresses(
         if reason is None:
             return ok("machines", f"another machine answers at {address}")
         reasons.append(reason)
-    return problem("machines", f"no other machine answers: {'; '.join(reasons)}", NO_ANSWER)
+    return problem("machines", f"{NOBODY_ANSWERS}: {'; '.join(reasons)}", NO_ANSWER)
 
 
 def check_notify(case: Case) -> list[Finding]:

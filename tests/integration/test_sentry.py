@@ -32,10 +32,9 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from aggregator.records.record import ErrorRecord, decode
-from node import app, http_server
+from node import http_server, ports
 from node.api.queries import Queries
 from node.api.server import serve
-from node.app import serve_sentry
 from node.cli import settings
 from node.config import load
 from node.config.live import LiveSettings
@@ -44,6 +43,7 @@ from node.identity import IdentityError
 from node.ingest import envelope, sentry
 from node.ingest.sentry import KEY_FILE, SentryReceiver, load_key
 from node.ingest.sockets import bind_loopback
+from node.ports import serve_sentry
 from node.store import StoreError, Trouble
 from node.store.store import newest_samples
 from tests.integration.command_line import CommandLine
@@ -657,7 +657,7 @@ async def serve_settings(
 async def test_port_opens_and_closes_when_the_settings_change(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(app, "LOOK", 0.01)
+    monkeypatch.setattr(ports, "LOOK", 0.01)
     with bind_loopback("127.0.0.1:0") as bound:
         address = f"127.0.0.1:{bound.getsockname()[1]}"
     async with trio.open_nursery() as nursery, httpx.AsyncClient(trust_env=False) as http:
@@ -681,7 +681,7 @@ async def test_port_opens_and_closes_when_the_settings_change(
 async def test_port_that_is_taken_is_reported_and_tried_again(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(app, "LOOK", 0.01)
+    monkeypatch.setattr(ports, "LOOK", 0.01)
     async with trio.open_nursery() as nursery:
         with bind_loopback("127.0.0.1:0") as other:
             address = f"127.0.0.1:{other.getsockname()[1]}"

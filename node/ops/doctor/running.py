@@ -1,0 +1,42 @@
+"""Gathers the facts that only a running node knows, and examines that node."""
+
+import dataclasses
+
+from node.api.fleet_health import find_fleet_problems, find_join_problems
+from node.api.queries import find_losses
+from node.api.schemas import Finding
+from node.api.services import Services
+from node.api.settings import find_setting_problems
+from node.config import Places
+from node.ops import doctor
+
+
+async def examine_node(
+    services: Services, paths: Places, service_names: list[str], offline: bool
+) -> list[Finding]:
+    """The findings of `aggregator doctor` about this node."""
+    facts = doctor.NodeFacts(
+        storage=services.context.store.trouble,
+        services=service_names,
+        losses=find_losses(services.ingest.losses, services.context.clock.now()),
+        sentry=services.sentry.trouble if services.sentry else "",
+    )
+    if cluster := services.cluster:
+        gone = {
+            peer for peer, absence in cluster.attendance.absences().items() if not absence.is_expected
+        }
+        facts = dataclasses.replace(
+            facts,
+            neighbours=cluster.neighbours(),
+            others=len(cluster.replica.roster.members()) - 1 - len(gone),
+            gone=len(gone),
+            fleet=find_fleet_problems(cluster, services.context.clock),
+            network=cluster.network.trouble,
+            surplus=cluster.replica.roster.find_surplus(),
+            crowded=cluster.handshake.is_crowded(),
+            # a presence may name 0.0.0.0, which nobody can dial
+            addresses=[each for each in cluster.network.others if each.rpartition("/")[2] not in gone],
+            clocks=cluster.clocks(),
+        )
+    found = await doctor.examine(doctor.make_case(services.issues.github, paths, offline, facts))
+    return found + find_join_problems(services.joiner) + find_setting_problems(services)

@@ -1,0 +1,94 @@
+"""Opens the control socket, the port for metrics and the port for SDKs, unless systemd has opened them."""
+
+import contextlib
+import dataclasses
+import socket
+from pathlib import Path
+
+import structlog
+import trio
+from starlette.applications import Starlette
+
+from node.api.metrics import Metrics
+from node.api.server import serve
+from node.config import Places, SetupError
+from node.config.live import LiveSettings
+from node.http_server import HttpServer
+from node.ingest.sentry import SentryReceiver
+from node.ingest.sockets import CONTROL_MODE, Bound, Passed, bind, bind_loopback
+
+log = structlog.get_logger("node")
+
+LOOK = 2.0  # seconds between two looks at the port for Sentry SDKs
+
+
+def use_passed_sockets(paths: Places, passed: Passed) -> Places:
+    """The paths of the sockets as they are. The settings do not move a socket that systemd keeps open."""
+    passed = {role: bound for role, bound in passed.items() if role != "sentry"}
+    moved = {role: bound.path for role, bound in passed.items() if getattr(paths, role) != bound.path}
+    for role, path in moved.items():
+        log.warning(
+            "the socket path from systemd overrides the settings",
+            place=str(path),
+            settings=str(getattr(paths, role)),
+        )
+    return dataclasses.replace(paths, **moved, passed=frozenset(passed))
+
+
+async def serve_socket(
+    passed: Bound | None,
+    path: Path,
+    control: Starlette,
+    task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
+) -> None:
+    """Answer on the control socket. Raises `SocketError` before it has started."""
+    with contextlib.closing(passed or bind(path, socket.SOCK_STREAM, CONTROL_MODE)) as bound:
+        await serve(bound.socket, control, task_status)
+
+
+async def serve_port(
+    address: str, metrics: Metrics, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
+) -> None:
+    """Serve the metrics on a loopback port. Any user can take that port first, so the node also runs without it."""
+    try:
+        bound = bind_loopback(address)
+    except SetupError as error:
+        log.error("the metrics port stays closed until the node restarts", reason=str(error))
+        task_status.started()
+        return
+    await metrics.serve(bound, task_status)
+
+
+async def serve_sentry(
+    settings: LiveSettings,
+    sentry: SentryReceiver,
+    passed: Bound | None,
+    task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
+) -> None:
+    """Serve Sentry SDKs on the port that the settings name now. If it cannot be opened, try again and again."""
+    while True:
+        address = settings.config.sentry.listen
+        async with trio.open_nursery() as nursery:
+            trouble = ""
+            try:
+                if address:
+                    sentry.load_key()
+                    await nursery.start(HttpServer(sentry.answer).run, open_port(address, passed))
+            except SetupError as error:
+                trouble = str(error)
+                if trouble != sentry.trouble:
+                    log.error("Sentry SDKs cannot report", reason=trouble)
+            sentry.trouble = trouble
+            task_status.started()
+            task_status = trio.TASK_STATUS_IGNORED
+            await trio.sleep(LOOK)
+            while not trouble and settings.config.sentry.listen == address:  # noqa: ASYNC110  # no event tells it
+                await trio.sleep(LOOK)
+            nursery.cancel_scope.cancel()
+
+
+def open_port(address: str, passed: Bound | None) -> socket.socket:
+    """The port for Sentry SDKs, which systemd may have opened already. Raises `SocketError`."""
+    if passed and address == "{}:{}".format(*passed.socket.getsockname()):
+        return passed.socket.dup()
+    return bind_loopback(address, "sentry.listen")

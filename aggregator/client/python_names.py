@@ -21,6 +21,7 @@ HEADERS = ("Traceback (most recent call last):", "Exception Group Traceback (mos
 FILE_BYTES = 1024 * 1024  # larger files are not read
 FILES = 100
 FRAMES = 500  # the functions of further ones keep their short names
+STATEMENT_LINES = 100  # that are searched for the beginning of a statement
 REPEATS = 3  # of a frame in one traceback; a recursion has a thousand
 
 _FRAME = re.compile(r'^([ |]{2,80}File "([^"]{1,4096})", line (\d{1,9}), in )([\w<>]{1,256})$')
@@ -150,10 +151,9 @@ def name_module(file: str, root: str) -> str:
 def qualify(source: Source, number: int, function: str) -> str:
     """`Cart.total` for the function `total` that contains line `number`."""
     is_inline = function.startswith("<")  # a lambda or comprehension
-    line = source.lines[number - 1]
     name = function if is_inline else ""
     # indentation of the last block that was found
-    inner = len(line) - len(line.lstrip()) if is_inline else -1
+    inner = _statement_indent(source, number) if is_inline else -1
     for start, indent, kind, block in reversed(source.blocks):
         if start > number or (block != function if inner < 0 else indent >= inner):
             continue
@@ -164,3 +164,16 @@ def qualify(source: Source, number: int, function: str) -> str:
         if not indent:
             break
     return name or function
+
+
+def _statement_indent(source: Source, number: int) -> int:
+    """The indentation of line `number`, or of the line that opens the brackets around it."""
+    *before, line = source.lines[max(0, number - STATEMENT_LINES) : number]
+    inner = len(line) - len(line.lstrip())
+    for line in reversed(before):
+        indent = len(line) - len(line.lstrip())
+        if line.strip() and indent < inner:
+            if not line.rstrip().endswith(("(", "[", "{")):
+                break
+            inner = indent
+    return inner

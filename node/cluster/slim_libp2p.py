@@ -38,9 +38,8 @@ class SystemResolver:
         family = FAMILIES.get(kind, socket.AF_UNSPEC)
         found = await trio.socket.getaddrinfo(host, None, family, socket.SOCK_STREAM)
         texts = [f"/ip{4 if each[0] == socket.AF_INET else 6}/{each[4][0]}/{rest}" for each in found]
-        return [
-            address.__class__(text) for text in sorted(set(texts))
-        ]  # nodes listen on IPv4 by default
+        # IPv4 comes first, because nodes listen on it by default
+        return [address.__class__(text) for text in sorted(set(texts))]
 
 
 class _Placeholder(ModuleType):

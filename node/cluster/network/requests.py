@@ -33,9 +33,8 @@ DIGEST_BYTES = 32
 HEAD = struct.Struct(">IB")
 
 STREAMS_PER_PEER = 16
-KEPT_IDLE_SECONDS = (
-    40.0  # the asking side; above the pause of peer exchange, and well below the next one
-)
+# the asking side; above the pause of peer exchange, and well below the next one
+KEPT_IDLE_SECONDS = 40.0
 IDLE_SECONDS = 60.0  # the answering side
 ANSWER_SECONDS = 30.0
 

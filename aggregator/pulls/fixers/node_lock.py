@@ -36,6 +36,11 @@ def plan_installation(folder: str, files: Mapping[str, str]) -> Installation | N
             return None
         npm, pnpm, yarn = (files.get(above + name) for name in LOCKS)
         manifest = files.get(f"{above}package.json", "")
+        # The lock file of an earlier tool may have been left behind.
+        if pnpm is not None and _find_manager("pnpm", manifest):
+            npm = None
+        elif yarn is not None and _find_manager("yarn", manifest):
+            npm = pnpm = None
         if npm is not None:
             version = re.search(r'"lockfileVersion": (\d)', npm)
             keep_format = (f"--lockfile-version={version[1]}",) if version else ()

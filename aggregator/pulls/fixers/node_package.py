@@ -31,7 +31,7 @@ from aggregator.pulls.fixers.python_manifest import BOM, choose_specifier
 from aggregator.pulls.loading import load_node
 from aggregator.pulls.sources import require_running
 from aggregator.records.record import ErrorRecord
-from aggregator.text import UNREADABLE
+from aggregator.text import UNREADABLE, join_with_and
 
 # Node names the importing file after the first line. `require` says "module" and `import` says "package".
 _MESSAGE = re.compile(
@@ -49,6 +49,20 @@ const compare = (a, b) => a.localeCompare(b, "en", {numeric: true})
 for (const each of [found.versions].flat().sort(compare))
   if (/^[0-9.]+$/.test(each) && compare(each, found.version) <= 0) majors.set(each.match(/^(0[.])?[0-9]+/)[0], each)
 console.log("versions:", [...majors.values()].reverse().slice(0, 9).map(each => "v" + each).join(" "))"""
+# Packages that are released together, and work only with the same version of each other.
+_FAMILIES = (
+    ("react", "react-dom"),
+    ("prisma", "@prisma/client"),
+    ("@trpc/server", "@trpc/client"),
+    ("@nestjs/common", "@nestjs/core", "@nestjs/platform-express", "@nestjs/platform-fastify"),
+)
+# Express 5 breaks these, mostly not before the first request. So the check cannot tell.
+_NEED_EXPRESS_4 = (
+    "express-mongo-sanitize",
+    "xss-clean",
+    "express-async-errors",
+    "apollo-server-express",
+)
 _LOAD = {
     "module": ("node", "-e", 'require("NAME")'),
     "package": ("node", "--input-type=module", "-e", 'import "NAME"'),
@@ -98,6 +112,14 @@ def add_node_package(record: ErrorRecord, checkout: Checkout) -> Fix | None:
         ]
         raise NoFix(
             f"unsupported layout: only npm, pnpm and Yarn 1 are supported, and cannot renew `{locks[0]}`"
+        )
+    present = [f"`{path}`" for each in LOCKS if (path := installation.folder + each) in files]
+    if len(present) > 1 and '"packageManager"' not in files.get(
+        f"{installation.folder}package.json", ""
+    ):
+        raise NoFix(
+            f"unsupported layout: {join_with_and(present)} belong to different tools; "
+            "name yours as `packageManager` in package.json"
         )
     renewed = " The project's package manager updated the lock file." if installation.renew else ""
 
@@ -199,11 +221,56 @@ def _read_ranges(text: str) -> dict[str, str]:
 
 
 def _find_evidence(name: str, manifest: str, checkout: Checkout) -> Iterator[_Evidence]:
-    """The best comes first."""
+    """The best comes first. Raises `NoFix`."""
     files = checkout.files
     for commit, path, text in checkout.history:
-        if path == manifest and _RANGE.match(written := _read_ranges(text).get(name, "")):
-            yield _Evidence(written, f"the history of `{path}`, at commit {commit[:7]}")
+        if path == manifest and (written := _read_ranges(text).get(name, "")):
+            if _RANGE.match(written) or written.startswith("catalog:"):
+                yield _Evidence(written, f"the history of `{path}`, at commit {commit[:7]}")
+            elif re.search("[:/]", written):
+                raise NoFix(
+                    f"`{path}` had {name} from a source of its own, and the public package may differ"
+                )
+    word = re.escape(name)
+    # What the project itself asks for goes before a version that only some library needs.
+    forced = re.search(
+        rf'"(?:overrides|resolutions)": ?\{{[^{{}}]*"{word}": ?"([^"]+)"', files[manifest]
+    )
+    if forced and _RANGE.match(forced[1]):
+        yield _Evidence(forced[1], f"the overrides in `{manifest}`")
+    yield from _find_former_entry(name, manifest, files)
+    listed = _read_ranges(files[manifest])
+    for relative in (each for family in _FAMILIES if name in family for each in family):
+        if _RANGE.match(listed.get(relative, "")):
+            yield _Evidence(listed[relative], f"that of `{relative}`", is_own=False)
+    if name == "express":
+        for plugin in filter(listed.__contains__, _NEED_EXPRESS_4):
+            yield _Evidence("^4.21.2", f"`{plugin}`, which needs Express 4")
+    types = re.match(r"[~^]?([1-9]\d*)\.", listed.get(f"@types/{name}", ""))
+    others = list(_find_elsewhere(name, manifest, files))
+    if types:
+        yield from (each for each in others if each.version.lstrip("~^").startswith(f"{types[1]}."))
+        yield _Evidence(f"^{types[1]}.0.0", f"that of `@types/{name}`", is_own=False)
+    yield from others
+
+
+def _find_former_entry(name: str, manifest: str, files: Mapping[str, str]) -> Iterator[_Evidence]:
+    """A lock file that nobody has renewed still has a copy of the project's list."""
+    word = re.escape(name)
+    for folder in folders_above(manifest):
+        project = re.escape(manifest.removeprefix(folder).rpartition("/")[0])
+        entries = {
+            "package-lock.json": rf'^    "{project}": \{{\r?\n(?:      .*\n)*? {{8}}"{word}": "([^"]+)"',
+            "pnpm-lock.yaml": rf"^  {project or '[.]'}:\r?\n(?:    .*\n)*? {{6}}'?{word}'?:\s+specifier: '?([^'\r\n]+)",
+        }
+        for lock, entry in entries.items():
+            found = re.search(entry, files.get(folder + lock, ""), re.MULTILINE)
+            if found and _RANGE.match(found[1]):
+                yield _Evidence(found[1], f"`{folder}{lock}`")
+
+
+def _find_elsewhere(name: str, manifest: str, files: Mapping[str, str]) -> Iterator[_Evidence]:
+    """The versions that libraries and the other projects of the repository use."""
     word, version = re.escape(name), r"(\d+\.\d+\.\d+)"
     from_npm = rf'": ?\{{\s*"version": ?"{version}"(?!,\s*"resolved": ?"(?!http))'
     entries = (
@@ -220,9 +287,6 @@ def _find_evidence(name: str, manifest: str, checkout: Checkout) -> Iterator[_Ev
     ):
         if _RANGE.match(written := _read_ranges(files[path]).get(name, "")):
             yield _Evidence(written, f"`{path}`", is_own=False)
-    types = re.match(r"[~^]?([1-9]\d*)\.", _read_ranges(files[manifest]).get(f"@types/{name}", ""))
-    if types:
-        yield _Evidence(f"^{types[1]}.0.0", f"that of `@types/{name}`", is_own=False)
 
 
 def _find_source(file: str, files: Mapping[str, str]) -> str | None:

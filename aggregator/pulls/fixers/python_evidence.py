@@ -4,8 +4,8 @@ Only packages from an index count. A stranger may own the public name of one tha
 """
 
 import re
-from collections.abc import Callable, Iterator
-from typing import NamedTuple
+from collections.abc import Callable, Collection, Iterator
+from typing import NamedTuple, cast
 
 from aggregator.pulls.fix import Checkout, folders_above, is_about_packages
 from aggregator.pulls.fixers.python_manifest import (
@@ -24,8 +24,10 @@ _NOT_FROM_INDEX = re.compile(r"^source = \{ (?!registry)|^\[package\.source\]", 
 _OWN_INDEX = re.compile(
     r"^(?:-[if] |--(?:extra-)?index-url|--find-links|\[\[tool\.uv\.index).*", re.MULTILINE
 )
+_FROM_ADDRESS = re.compile(r"^[^#\n]+#egg=([\w.-]+)", re.MULTILINE)
 _PIPFILE_LOCK = re.compile(r'"([\w.-]{1,100})": \{[^{}]*?"version": "==(\d[\w.]{0,40})"')
 _FLOOR = re.compile(r"(?:^|==|>=|~=|[~^]) ?(\d{1,9}(?:\.\d{1,9}){0,4}(?:\.?(?:post|rc|a|b)\d{1,9})?)")
+_EXACT = re.compile(r"=*\s*\d[\w.+]*")
 _MOST_LISTS = 100
 
 
@@ -39,6 +41,31 @@ class Evidence(NamedTuple):
     def version(self) -> str:
         found = _FLOOR.search(self.dependency.specifier)
         return found[1] if found else ""
+
+    def as_range(self, for_poetry: bool) -> Dependency | None:
+        """The entry for another list. None: it has an exact version, or none."""
+        written = self.dependency.specifier.strip(" ()")
+        if written in ("", "*") or _EXACT.fullmatch(written):
+            return None
+        if for_poetry or (written.startswith(("<", ">", "=", "!", "~=")) and "|" not in written):
+            return self.dependency
+        if not self.version:
+            return None
+        major, minor, *_ = *map(int, re.findall(r"\d+", self.version)), 0
+        keeps_minor = "." in self.version and not (major and written.startswith("^"))
+        limit = f"{major}.{minor + 1}" if keeps_minor else major + 1
+        return self.dependency._replace(specifier=f">={self.version},<{limit}")
+
+
+def find_own_source(names: Collection[str], checkout: Checkout) -> str:
+    """The list that last took the package from an address or a path, such as a fork. `names` are normalized."""
+    for _, path, text in checkout.history:
+        for each in read_packages(path, text):
+            if normalize(each.name) in names:
+                return path if "@" in each.text or not each.is_public else ""
+        if any(normalize(each) in names for each in _FROM_ADDRESS.findall(text)):
+            return path
+    return ""
 
 
 def find_evidence(
@@ -58,7 +85,7 @@ def find_evidence(
     paths = sorted(
         (path for path in files if is_about_packages(path) and not path.endswith(".json")), key=rank
     )
-    return [
+    found = [
         Evidence(dependency, path, commit, bool(commit) or not all(rank(path)[:2]))
         for commit, path, text in (
             *checkout.history,
@@ -67,6 +94,13 @@ def find_evidence(
         if indexes.issuperset(_OWN_INDEX.findall(text))
         for dependency in read_packages(path, text)
         if is_wanted(normalize(dependency.name)) and "@" not in dependency.text and dependency.is_public
+    ]
+    # What another list chooses for one Python or platform vouches only for the name.
+    return [
+        each._replace(dependency=Dependency(each.dependency.name, "", ""))
+        if ";" in each.dependency.text and not each.is_own
+        else each
+        for each in found
     ]
 
 
@@ -90,10 +124,20 @@ def read_packages(path: str, text: str) -> Iterator[Dependency]:
         return
 
 
+def _items(table: object) -> list[tuple[str, object]]:
+    return [*cast("dict[str, object]", table).items()] if isinstance(table, dict) else []
+
+
 def _read_pyproject(text: str) -> Iterator[Dependency]:
     document = read_toml(text)
     if dig(document, "tool", "poetry", "dependencies"):
         yield from read_dependencies("poetry", text)
+    poetry = dig(document, "tool", "poetry")
+    tables = [dig(each, "dependencies") for _, each in _items(dig(poetry, "group"))]
+    for table in (*tables, dig(poetry, "dev-dependencies")):
+        yield from (
+            Dependency(name, each, name) for name, each in _items(table) if isinstance(each, str)
+        )
     sources = normalize(str(dig(document, "tool", "uv", "sources")))
     lists = [
         dig(document, "project", "dependencies"),

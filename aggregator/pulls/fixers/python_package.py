@@ -17,7 +17,12 @@ from aggregator.pulls.fix import (
 )
 from aggregator.pulls.fixers.distributions import DISTRIBUTIONS, TABLE_PYTHON, Distribution
 from aggregator.pulls.fixers.import_names import EXTRAS, PROVIDERS, REMOVED_MODULES
-from aggregator.pulls.fixers.python_evidence import Evidence, find_evidence, read_packages
+from aggregator.pulls.fixers.python_evidence import (
+    Evidence,
+    find_evidence,
+    find_own_source,
+    read_packages,
+)
 from aggregator.pulls.fixers.python_lock import plan_check
 from aggregator.pulls.fixers.python_manifest import (
     Manner,
@@ -138,6 +143,10 @@ def _examine(name: str, record: ErrorRecord, checkout: Checkout) -> _Missing:
         raise NoFix(
             f"`{path}` already provides {package.name}, so the machine was installed in another way"
         )
+    if path := find_own_source(names, checkout):
+        raise NoFix(
+            f"`{path}` had {package.name} from a source of its own, and the public package may differ"
+        )
     extras = next((each.dependency.extras for each in evidence if each.dependency.extras), "")
     package = package._replace(extras=extras or _choose_extras(package.name, project, files))
     return _Missing(importing, statement, module, package, evidence, project, lacking)
@@ -254,8 +263,10 @@ def _choose_version(missing: _Missing, checkout: Checkout) -> tuple[Fix, bool, b
         origin = f"The version comes from {place}."
         if not best.dependency.specifier:
             origin = f"The entry comes from {place}. It had no version, so the newest one is a guess."
+        # Without a lock file that holds the version, a floor alone would install the newest one.
+        manner = "known" if best.is_own else "capped"
         return (
-            _make_fix(missing, best.version, "known", origin, checkout),
+            _make_fix(missing, best.version, manner, origin, checkout),
             False,
             best.is_own and bool(best.version),
         )
@@ -275,19 +286,24 @@ def _choose_version(missing: _Missing, checkout: Checkout) -> tuple[Fix, bool, b
 def _make_fix(missing: _Missing, version: str, manner: Manner, origin: str, checkout: Checkout) -> Fix:
     files, package, project = checkout.files, missing.package._replace(version=version), missing.project
     changes = list[Change]()
+    best = next((each for each in missing.evidence if each.dependency.specifier or each.commit), None)
     for path, kind in missing.lacking:
-        # An entry comes back as it was. A range from another list keeps its limits.
-        earlier = [each.dependency for each in missing.evidence if each.commit and each.path == path]
-        ranges = [
-            each.dependency
-            for each in missing.evidence[:1]
-            if re.search("[<!]|~=", each.dependency.specifier)
-        ]
-        content = add_dependency(kind, files[path], package, manner, next(iter(earlier + ranges), None))
-        if content is None:
-            raise NoFix(
-                f"unsupported layout: the list in `{path}` has a form that the fixer cannot edit safely"
-            )
+        # Entries come back as they were, one for each marker. A range from another list stays a range.
+        earlier = [each for each in missing.evidence if each.commit and each.path == path]
+        by_marker = {
+            each.dependency.text.partition(";")[2]: each.dependency
+            for each in reversed(earlier)
+            if each.commit == earlier[0].commit
+        }
+        content = files[path]
+        for model in [*reversed(by_marker.values())] or [
+            best.as_range(kind == "poetry") if best else None
+        ]:
+            content = add_dependency(kind, content, package, manner, model)
+            if content is None:
+                raise NoFix(
+                    f"unsupported layout: the list in `{path}` has a form that the fixer cannot edit safely"
+                )
         changes.append(checkout.change(path, content))
     plan = plan_check(project, missing.lacking, f"import {missing.module}", files)
     lists = join_with_and([f"`{each.path}`" for each in changes]) + (

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterator, Mapping
+from itertools import product
 from typing import NamedTuple
 
 from aggregator.pulls.fix import NOT_TEXT, NoFix, find_file, folders_above, join_path
@@ -32,6 +33,8 @@ FOR_DEVELOPERS = re.compile(
 )
 _INCLUDE = re.compile(r"(?<!\S)(?:-r|--requirement)[ =]?([\w./-]+)")
 _QUOTED_LIST = re.compile(r"['\"]([\w./-]{1,200}\.(?:txt|in))['\"]")
+_INLINE_LIST = re.compile(r"^# /// script\r?$", re.MULTILINE)
+_INSTALLS_ITSELF = re.compile(r"^(?:-e ?)?\./?(?:\[.*\])?[ \r]*$", re.MULTILINE)
 _COMMENT = re.compile(r"#.*")
 _BOUND = re.compile(r"(<=?|>=?|==|~=|!=|[~^]|) ?(?<![\d.])3\.(\d{1,2})(\.[\d*]{1,3})?")
 _PINNED = {  # files that name the Python that runs the project
@@ -56,10 +59,14 @@ class Project(NamedTuple):
 
 def find_project(path: str, files: Mapping[str, str]) -> Project:
     """The nearest project above `path`. Raises `NoFix`."""
+    if _INLINE_LIST.search(files.get(path, "")):
+        raise NoFix(f"unsupported layout: `{path}` lists its own dependencies in a comment")
     for folder in sorted(folders_above(path), key=lambda each: _is_inside_package(each, files)):
         try:
             if manifests := _find_manifests(folder, files):
                 return Project(folder, manifests, *_find_pythons(folder, files))
+            if dig(read_toml(files.get(f"{folder}pyproject.toml", "")), "project", "name"):
+                raise NoFix(f"unsupported layout: `{folder}pyproject.toml` has no list `dependencies`")
         except Unreadable as error:
             raise NoFix(f"the dependencies in `{folder or './'}` cannot be read: {error}") from None
     raise NoFix(
@@ -104,6 +111,8 @@ def _is_inside_package(folder: str, files: Mapping[str, str]) -> bool:
         return False
     if not folder or f"{folder}requirements" in files.get("Dockerfile", ""):
         return False
+    if any(folder.removesuffix("src/") + name in files for name in ("pyproject.toml", "setup.py")):
+        return True
     return any(each and f"{each}__init__.py" in files for each in folders_above(folder))
 
 
@@ -120,23 +129,56 @@ def _find_manifests(folder: str, files: Mapping[str, str]) -> list[Manifest]:
     if usual:
         names = {name for each in found for name in list_names(each, files)}
         # A list that shares nothing with the project's own one is for something else.
-        if not names or names & list_names(usual, files):
+        is_related = not names or names & list_names(usual, files)
+        includes_list = {each.path for each in found} & {*find_included(usual.path, files)}
+        includes_package = _INSTALLS_ITSELF.search(files[usual.path]) and _has_computed_list(
+            folder, files
+        )
+        if is_related and not includes_list and not includes_package:
             found.append(usual)
     empty = f"{folder}requirements.txt"
     if not found and empty in files and not without_comments(files[empty]).strip():
         found.append(Manifest(empty, "requirements"))
-    if not found and "install_requires" in files.get(f"{folder}setup.py", ""):
+    if not found and _has_computed_list(folder, files):
         raise NoFix(
             f"unsupported layout: `install_requires` in `{folder}setup.py` is not a literal list"
         )
-    return list(dict.fromkeys(found))
+    copies = _find_copies(found[0], folder, files) if found else ()
+    return list(dict.fromkeys([*found, *copies]))
+
+
+def _has_computed_list(folder: str, files: Mapping[str, str]) -> bool:
+    is_literal = any(each.kind == "setup.py" for each in _find_metadata(folder, files))
+    return "install_requires" in files.get(f"{folder}setup.py", "") and not is_literal
+
+
+def _find_copies(manifest: Manifest, folder: str, files: Mapping[str, str]) -> Iterator[Manifest]:
+    """Lists that repeat all of `manifest` for an image, such as that of `deploy/Dockerfile`."""
+    names = list_names(manifest, files)
+    with_code = {above for path in files if path.endswith(".py") for above in folders_above(path)} - {
+        folder
+    }
+    for path, text in files.items():
+        name = path.removeprefix(folder)
+        if not names or not path.startswith(folder) or "Dockerfile" not in name:
+            continue
+        places = (folder, folders_above(path)[0])
+        for place, listed in product(places, _INCLUDE.findall(without_comments(text))):
+            copy = join_path(place, listed)
+            if FOR_DEVELOPERS.search(f"{name} {listed}") or folders_above(copy)[0] in with_code:
+                continue
+            source = _find_source(copy, files) if copy.endswith((".txt", ".in")) else None
+            packages = read_dependencies("requirements", files[source.path]) if source else []
+            if source and names <= {normalize(each.name) for each in packages}:
+                yield source
 
 
 def _find_source(path: str, files: Mapping[str, str]) -> Manifest | None:
     """The file that people edit to change this requirements file."""
     source = f"{path.removesuffix('.txt')}.in"
     path = source if source in files else path
-    for each in find_included(path, files) if path in files else ():
+    included = find_included(path, files) if path in files else []
+    for each in sorted(included, key=lambda each: bool(FOR_DEVELOPERS.search(each.rpartition("/")[2]))):
         if files[each] == NOT_TEXT:
             raise NoFix(f"`{each}` is not UTF-8: save it in that encoding")
         if not GENERATED.search(files[each]) and read_dependencies("requirements", files[each]):

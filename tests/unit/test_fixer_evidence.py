@@ -129,3 +129,9 @@ def test_package_manager_chooses_among_lock_files():
         added(unloaded(), files)
     files["package.json"] = '{"packageManager": "pnpm@10.2.0"}'
     assert "pnpm@10.2.0" in show(search_fix(unloaded(), Checkout(files)).edit[0])
+
+
+@pytest.mark.parametrize(("end", "major"), [("", 2), (".default", 3)])
+def test_plain_require_gets_no_es_module(end, major):
+    files = NODE | {"src/web.js": f"const fetch = require('node-fetch'){end}\n"}
+    assert f'"^{major}.' in added(unloaded("node-fetch"), files)["package.json"]

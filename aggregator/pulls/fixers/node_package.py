@@ -63,6 +63,12 @@ _NEED_EXPRESS_4 = (
     "express-async-errors",
     "apollo-server-express",
 )
+# Later major versions are ES modules. A new Node lets `require` load them, but the first call fails.
+_LAST_FOR_REQUIRE = {
+    "boxen": "5.1.2", "camelcase": "6.3.0", "chalk": "4.1.2", "execa": "5.1.1", "got": "11.8.6",
+    "inquirer": "8.2.6", "mime": "3.0.0", "node-fetch": "2.7.0", "open": "8.4.2", "ora": "5.4.1",
+    "p-limit": "3.1.0", "p-map": "4.0.0", "p-retry": "4.6.2", "strip-ansi": "6.0.1",
+}  # fmt: skip
 _LOAD = {
     "module": ("node", "-e", 'require("NAME")'),
     "package": ("node", "--input-type=module", "-e", 'import "NAME"'),
@@ -97,6 +103,12 @@ def add_node_package(record: ErrorRecord, checkout: Checkout) -> Fix | None:
     name = message["name"]
     loading, manifest = _examine(message, record, files)
     evidence = next(_find_evidence(name, manifest, checkout), None)
+    is_required = re.search(
+        rf"\w ?= ?require\(['\"]{re.escape(name)}['\"]\)(?!\.default)", files[loading]
+    )
+    if not evidence and is_required and name in _LAST_FOR_REQUIRE:
+        place = "the use of `require`, because later major versions are ES modules"
+        evidence = _Evidence(_LAST_FOR_REQUIRE[name], place, is_own=False, is_range=False)
     if not evidence and name not in VERSIONS:
         raise NoFix(
             f"unknown name: `{name}` is no well-known package, and no list, lock file or recent commit names it"

@@ -7,6 +7,7 @@
 #   uninstall  all of that; state and configuration stay
 set -eu
 cd "$(dirname "$0")/.."
+umask 022 # the service's user must read the program
 python=${PYTHON:-python3}
 prefix=${PREFIX:-/usr/local}
 dest=${DESTDIR:-}

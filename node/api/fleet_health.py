@@ -7,7 +7,7 @@ from aggregator.cluster.features import FEATURES, find_missing
 from aggregator.reason import Reason
 from aggregator.state import machine_name
 from aggregator.text import count_machines, plural
-from node.api.schemas import Finding
+from node.api.schemas import NOT_JOINED, Finding
 from node.clock import Clock
 
 if TYPE_CHECKING:
@@ -39,7 +39,7 @@ def find_fleet_problems(cluster: "Cluster", clock: Clock) -> list[Finding]:
 
 def find_join_problems(joiner: "Joiner | None") -> list[Finding]:
     troubles = joiner.troubles() if joiner else []
-    return [_problem(f"this machine has not joined: {cause}", remedy) for cause, remedy in troubles]
+    return [_problem(f"{NOT_JOINED}: {cause}", remedy) for cause, remedy in troubles]
 
 
 def _why_cut_off(cluster: "Cluster", now: float) -> tuple[str, str] | None:

@@ -11,6 +11,8 @@ import msgspec
 from aggregator import limits
 from node.upgrade.fields import OldGroup, OldRotate, OldRotated, OldRow, OldRuled, OldRunner
 
+NOT_JOINED = "this machine has not joined"  # begins a warning
+
 
 class ErrorFilter(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Which errors to list. An empty value selects all."""

@@ -6,7 +6,7 @@ import textwrap
 from collections.abc import Sequence
 
 from aggregator.text import plural
-from node.api.schemas import Leading, Status
+from node.api.schemas import NOT_JOINED, Leading, Status
 from node.api.words import (
     MACHINE_STATES,
     TURN_ON,
@@ -73,6 +73,9 @@ def status_text(status: Status, lookback: str) -> str:
 def machines_text(status: Status) -> str:
     own, others = status.machines.get(status.node, "this one"), max(status.online - 1, len(status.peers))
     if not others and not status.offline:
+        # `init` would start another fleet, and then the node would never join
+        if any(each.startswith(NOT_JOINED) for each in status.warnings):
+            return f"{own} (waits to join a fleet)"
         return f"{own} (to add one: aggregator {'invite' if status.gossip else 'init'})"
     online = f"{own} and {plural(others, 'other')}" if others else own
     return f"{online} online, {status.offline:,} offline" if status.offline else online

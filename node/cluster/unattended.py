@@ -42,6 +42,10 @@ LONGEST_PAUSE = 30.0  # seconds between two attempts while nobody answers
 AFTER_REFUSAL = 300.0  # seconds; a wrong clock or a full disk may have been the cause
 
 
+class NotAdmittedYet(NetworkError):
+    """A member that has just started does not know yet which invitations are used up."""
+
+
 @dataclass
 class Source:
     """A place for an invitation, and the state of the one that is there."""
@@ -131,7 +135,10 @@ class Joiner:
                 joined = True
             pause = math.inf
         except NetworkError as error:
-            trouble = str(error), "start a node of the fleet, and open its port. This node keeps trying"
+            remedy = "start a node of the fleet, and open its port"
+            if isinstance(error, NotAdmittedYet):
+                remedy = "wait two minutes, or start the machine that made the invitation"
+            trouble = str(error), f"{remedy}. This node keeps trying"
             # Machines that boot together must not return together.
             pause = source.pause * random.uniform(0.5, 1)  # noqa: S311
             source.pause = min(2 * source.pause, LONGEST_PAUSE)
@@ -167,7 +174,7 @@ class Joiner:
             raise NetworkError(f"no machine answers ({why})")
         member = await ask_members(membership_for(node, token, before), token, node, tested)
         if not member.signature:
-            raise NetworkError("the machines that answer cannot admit it yet")
+            raise NotAdmittedYet("the machines that answer have not caught up with their fleet yet")
         save_fleet(directory, token, member, [each.address for each in tested], self._clock.now())
         if is_copy:
             save_identity(key, node)

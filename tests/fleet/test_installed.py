@@ -82,3 +82,11 @@ def test_script_installs_all_units() -> None:
     assert len(names) >= 7
     assert [name for name in names if name not in script] == []
     assert os.access(ROOT / "tools" / "install.sh", os.X_OK)
+
+
+def test_program_is_readable_under_a_strict_umask(tmp_path) -> None:
+    """`sudo` keeps the caller's umask. With `false` as Python, the script ends after its first folders."""
+    variables = os.environ | {"DESTDIR": str(tmp_path), "PREFIX": "/usr", "PYTHON": "false"}
+    command = ["sh", ROOT / "tools/install.sh", "install"]
+    subprocess.run(command, env=variables, umask=0o077, capture_output=True, check=False)
+    assert (tmp_path / "usr/lib").stat().st_mode & 0o777 == 0o755

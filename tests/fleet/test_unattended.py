@@ -33,6 +33,9 @@ def test_node_counts_and_explains_until_an_invitation_works(machines):
     file.write_text("ea1_nonsense")
     second.start()
     assert f"put a new invitation into {file}" in second.warnings()
+    status = second.run("status", check=False)
+    assert "waits to join a fleet" in status
+    assert "aggregator init" not in status
     for text, cause in ((once, "used up"), (expired, "expired"), (good, "no machine answers")):
         if text == good:
             first.stop()

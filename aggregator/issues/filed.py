@@ -10,11 +10,13 @@ from typing import NamedTuple
 import msgspec
 
 from aggregator.github import Issue, has_marker
-from aggregator.issues.due import Knowledge, Policy, filed_number, signatures_of
+from aggregator.issues.due import Bundle, Knowledge, Policy, bundle, filed_number, signatures_of
 from aggregator.issues.releases import Span, find_spans
 from aggregator.issues.task import OWN_LABEL
 from aggregator.state import FactKey, SharedState, canonical, generation_of, issue_subject, joined
 from aggregator.state.closing import Closing
+from aggregator.state.outages import outage_of
+from aggregator.steps import finish
 
 LONGEST_RUN = 900.0  # seconds
 
@@ -40,7 +42,7 @@ class Filed:
 
     def __init__(self, repository: str, known: Knowledge, policy: Policy, window: int) -> None:
         self.repository, self.shared, self.window = repository, known.shared, window
-        self._known, self._services = known, policy.routed_to(repository)
+        self._known, self._policy, self._services = known, policy, policy.routed_to(repository)
 
     def all(self) -> list[FiledIssue]:
         groups = {key.group for key, fact in self.shared.facts() if fact.number}
@@ -56,6 +58,12 @@ class Filed:
         """The issue with this number, if it belongs to the group or to one that is merged with it."""
         issues = filter(None, map(self.issue_of, sorted(joined(self.shared, group))))
         return next((each for each in issues if each.number == number), None)
+
+    def covered(self, group: str, now: float) -> Bundle | None:
+        """The bundle of a group that an outage covers, unless its own issue is known."""
+        if not outage_of(self.shared, group) or filed_number(group, self.repository, self.shared):
+            return None
+        return finish(bundle(group, self.repository, now, self._known, self._policy))
 
     def is_main(self, group: str, number: int) -> bool:
         """Whether this issue is the one that stands for the group and all that are merged with it."""

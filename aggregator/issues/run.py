@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
 from aggregator.github import Failure, ListIssues, NotSent, Rejected, Steps, ask
-from aggregator.issues.create import find_or_create
+from aggregator.issues.create import find_or_create, record_found
 from aggregator.issues.due import Knowledge, Policy
 from aggregator.issues.filed import Filed
 from aggregator.issues.listing import DAY, IssueList, Work, close_duplicates, with_numbers, with_triagers
@@ -77,8 +77,28 @@ def run(
             stopped = failure if failure.stops else None
             retry.stopped_run = failure.stops
     if stopped is None:
+        yield from record_covered(filed, listed, settings, job.now)
         yield from review(filed, ours, settings, retries, job.now)
     return outcomes
+
+
+def record_covered(filed: Filed, listed: IssueList, settings: FilingSettings, now: float) -> Steps[None]:
+    """Record the issues whose filer died before it could, if an outage has covered their errors since.
+
+    These errors are no longer due, so no task would find their issues.
+    """
+    for group in sorted(listed.by_group):
+        bundle = filed.covered(group, now)
+        if bundle is None:
+            continue
+        task = FilingTask(bundle, now, "found")  # it creates no issue, so any nonce will do
+        if found := listed.find(task):
+            try:
+                yield from record_found(
+                    Work(task, RetryState(bundle.generation), settings, listed), found
+                )
+            except Failure:  # the next run finds it again
+                return
 
 
 def do_task(work: Work) -> Steps[Outcome]:

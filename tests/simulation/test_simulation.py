@@ -53,6 +53,11 @@ def test_one_node_keeps_its_promises(seed: int) -> None:
     play(SCENARIOS["single_node"](seed))
 
 
+@pytest.mark.long
+def test_issue_of_a_killed_filer_is_recorded_although_an_outage_covers_its_error():
+    play(SCENARIOS["outages"](26))
+
+
 @pytest.mark.parametrize("seed", range(1, 7))
 @pytest.mark.long
 def test_a_fleet_keeps_its_promises(seed: int) -> None:

@@ -303,7 +303,7 @@ async def test_neighbour_with_two_simultaneous_connections_gets_one_stream(
 
         async def count(*args: Any) -> Any:
             nonlocal opened
-            opened += 1
+            opened += discovery.PROTOCOL not in args[1]  # peer exchange may open its own meanwhile
             return await open_stream(*args)
 
         monkeypatch.setattr(stack_of(alice).host, "new_stream", count)

@@ -27,7 +27,7 @@ _OWN_INDEX = re.compile(
 _FROM_ADDRESS = re.compile(r"^[^#\n]+#egg=([\w.-]+)", re.MULTILINE)
 _PIPFILE_LOCK = re.compile(r'"([\w.-]{1,100})": \{[^{}]*?"version": "==(\d[\w.]{0,40})"')
 _FLOOR = re.compile(r"(?:^|==|>=|~=|[~^]) ?(\d{1,9}(?:\.\d{1,9}){0,4}(?:\.?(?:post|rc|a|b)\d{1,9})?)")
-_EXACT = re.compile(r"=*\s*\d[\w.+]*")
+_EXACT = re.compile(r"\A={0,3}\s*\d[\w.+]*")
 _MOST_LISTS = 100
 
 

@@ -92,6 +92,7 @@ async def test_node_finds_the_fleet_through_its_address_book_without_the_seed(tm
         alice = await fleet.start("alice", seeds=known)
         bob = await fleet.start("bob", seeds=known)
         await linked(alice, bob)
+        await until(lambda: alice.addresses[0] in bob.others)  # she may have dialled him first
         await fleet.stop(seed)
         await fleet.stop(bob)
         assert stat.S_IMODE((tmp_path / "bob.json").stat().st_mode) == 0o600

@@ -31,6 +31,7 @@ PROTOCOL = "/error-aggregator/peers/1"
 MOST_TOLD = 32  # peers in an answer
 DEADLINE = 5.0  # seconds for an answer
 LOOK_SECONDS = 0.5  # between two looks for new neighbours
+CALM_SECONDS = 10.0  # age of all links from which the looks share the beat of other tasks
 FEW_PEERS = 8  # an address book with fewer takes announcements of unknown peers, too
 
 MDNS = ("224.0.0.251", 5353)
@@ -72,14 +73,15 @@ class PeerExchange:
         async with trio.open_nursery() as nursery:
             while True:
                 now = trio.current_time()
-                members = {link.peer_id for link in self._links.members()}
+                members = {link.peer_id: link.age for link in self._links.members()}
                 for peer_id in members:
                     if now >= ask_at.get(peer_id, 0.0):
                         ask_at[peer_id] = now + every
                         nursery.start_soon(self._ask, request, peer_id)
-                for departed in ask_at.keys() - members:
+                for departed in ask_at.keys() - members.keys():
                     del ask_at[departed]
-                await wait_beat(min(LOOK_SECONDS, every))
+                is_calm = min(members.values(), default=0) >= CALM_SECONDS
+                await (wait_beat if is_calm else trio.sleep)(min(LOOK_SECONDS, every))
 
     async def answer(self, peer_id: str, asked: bytes) -> bytes:
         """The handler of PROTOCOL."""

@@ -38,12 +38,12 @@ web-demo: $(STAMP) ## show the web page with a small fleet and four weeks of err
 screenshot: $(STAMP) ## renew the README's picture of the web page (needs Chromium, and the font Inter)
 	@$(BIN)/python -m tests.web --screenshot docs/web.png
 
-test: check ## check style and types, and run the quick tests (under 6 minutes)
+test: check ## check style and types, and run the quick tests
 	@sh tools/check_namespaces.sh
 	@$(BIN)/python -m pytest -n $(TEST_WORKERS) --dist loadfile --no-loadscope-reorder -m '$(TESTS)' $(TEST_ARGS)
 
 test-all: TESTS = not slow
-test-all: test ## the same with the demo and the long scenarios, as CI runs it (about 9 minutes)
+test-all: test ## the same with the demo and the long scenarios, as CI runs it (up to 20 minutes)
 
 faults: $(STAMP) ## kill, freeze and disconnect real nodes (under an hour): make faults FAULTS=kill,partition LOG=rounds.jsonl
 	@sh tools/check_namespaces.sh

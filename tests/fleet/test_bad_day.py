@@ -170,6 +170,7 @@ async def test_bad_day_makes_one_issue_for_each_problem(tmp_path):
             await some.linked()
             await database_goes_down(day, chat)
             await fix_is_rolled_out(day)
-            assert 2 <= sum("OperationalError" in line for line in chat.texts) <= 6, chat.texts
+            told = [line for line in chat.texts if "OperationalError" in line or "Outage: " in line]
+            assert 2 <= len(told) <= 6, chat.texts
             await backup_fails_every_night(day)
             assert len(day.issues()) == 6

@@ -1,109 +1,23 @@
-"""All verbs with their options, in the order of `aggregator --help`.
+"""All verbs with their options, in the order of `aggregator help --all`.
 
 A verb names the function that runs it, as `file.function` in this folder. Its file is imported only when the verb runs,
-so that a query is quick.
+so that a query is quick, and help needs only the standard library.
 """
 
 import argparse
 import sys
-from collections.abc import Sequence
 from importlib import import_module
 from pathlib import Path
 from typing import Any, NoReturn
 
 from aggregator import __version__, limits
-from node.cli.command import USAGE, Cli, execute
 from node.cli.encoding import escape_output
+from node.cli.help import EVERYDAY
+from node.cli.parser import ERROR, USAGE, Verb, Verbs
 from node.upgrade.commands import current_arguments, explain_retired
 
 STATES = ("new", "due", "waiting", "filed", "muted", "refused")
-ERROR = "a name from `aggregator errors`, its first characters, or its issue, such as '#6' or 6"
 JSON_LINES = "a name from `aggregator errors` (default: read errors as JSON lines from standard input)"
-
-
-class Verb(argparse.ArgumentParser):
-    def error(self, message: str) -> NoReturn:
-        """Say what is wrong in one line. The list of all commands or options would hide it."""
-        if message.startswith("argument COMMAND"):
-            message = message.partition(" (choose from")[0]
-        self.exit(USAGE, f"{self.prog}: {message}. For help: {self.prog} --help\n")
-
-    def text(self, name: str, text: str, **options: Any) -> None:
-        """An option or argument that is a text; empty by default."""
-        options.setdefault("default", "")
-        options.setdefault("type", readable)
-        self.add_argument(name, help=text, **options)
-
-    def flag(self, name: str, text: str) -> None:
-        self.add_argument(name, action="store_true", help=text)
-
-    def number(self, name: str, text: str, most: int = 2**31, default: int = 0) -> None:
-        def parse(given: str) -> int:
-            if not given.isdecimal() or not 1 <= int(given) <= most:
-                raise argparse.ArgumentTypeError(f"{given}: expected a number from 1 to {most}")
-            return int(given)
-
-        self.add_argument(name, metavar="N", type=parse, default=default, help=text)
-
-    def choice(self, name: str, text: str, choices: Sequence[str]) -> None:
-        metavar = name.removeprefix("--").upper()
-        self.text(
-            name, f"{text}: {', '.join(choices)}", choices=choices, metavar=metavar, type=str.lower
-        )
-
-    def further_errors(self) -> None:
-        self.text("further", "more errors", metavar="ERROR", nargs="*", default=[])
-
-    def places(self, default: str | None = argparse.SUPPRESS) -> None:
-        """These options may stand before or after the verb."""
-        self.add_argument(
-            "--config", type=Path, metavar="FILE", default=default, help="the configuration file"
-        )
-        self.add_argument(
-            "--socket", type=Path, metavar="PATH", default=default, help="the control socket of the node"
-        )
-
-
-class Verbs:
-    """The verbs of a parser, and their list for its help."""
-
-    def __init__(self, parser: argparse.ArgumentParser, *, required: bool = True) -> None:
-        self._parser = parser
-        self._verbs = parser.add_subparsers(
-            metavar="COMMAND", required=required, help=argparse.SUPPRESS, parser_class=Verb
-        )
-        parser.usage = "%(prog)s COMMAND ..." if required else "%(prog)s [COMMAND] ..."
-        parser.formatter_class = argparse.RawDescriptionHelpFormatter
-        parser.epilog = ""
-
-    def title(self, text: str) -> None:
-        """Begin a section of the list."""
-        self._parser.epilog = f"{self._parser.epilog}\n{text}:\n"
-
-    def add(self, name: str, run: str, text: str, **options: Any) -> Verb:
-        verb = self.add_bare(name, run, text, **options)
-        verb.places()
-        verb.add_argument("--json", dest="as_json", action="store_true", help="print JSON")
-        return verb
-
-    def add_query(self, name: str, run: str, text: str, **options: Any) -> Verb:
-        """A verb that only reads, so it may be repeated."""
-        verb = self.add(name, run, text, **options)
-        verb.flag("--watch", "refresh every 2 s")
-        return verb
-
-    def add_decision(self, name: str, text: str) -> Verb:
-        verb = self.add(name, "operate.decide", text)
-        verb.set_defaults(action=name)
-        verb.text("name", ERROR, metavar="ERROR")
-        return verb
-
-    def add_bare(self, name: str, run: str, text: str, **options: Any) -> Verb:
-        """A verb without common options."""
-        self._parser.epilog = f"{self._parser.epilog}  {name:<10} {text}\n"
-        verb = self._verbs.add_parser(name, description=text, allow_abbrev=False, **options)
-        verb.set_defaults(run=run)
-        return verb
 
 
 def make_parser() -> Verb:
@@ -113,14 +27,19 @@ def make_parser() -> Verb:
         "--version", action="version", version=f"aggregator {__version__}", help="print the version"
     )
     parser.places(default=None)
-    verbs = Verbs(parser)
+    parser.short_help = EVERYDAY
+    verbs = Verbs(parser, required=False)  # `main` asks for the verb, after any mistyped option
+    add_fleet(verbs)
+    add_operation(verbs)
+    add_reports(verbs)
     add_queries(verbs)
     add_decisions(verbs)
     add_pulls(verbs)
     add_ci(verbs)
-    add_reports(verbs)
-    add_fleet(verbs)
-    add_operation(verbs)
+    verbs.title("Get help")
+    verb = verbs.add_bare("help", "app.show_help", "list the everyday commands, or explain one command")
+    verb.text("words", "such as mute, or config set", metavar="COMMAND", nargs="*", default=[])
+    verb.add_argument("--all", "-a", dest="every", action="store_true", help="list all commands")
     return parser
 
 
@@ -323,7 +242,7 @@ def add_reports(verbs: Verbs) -> None:
 
 
 def add_fleet(verbs: Verbs) -> None:
-    verbs.title("Connect machines")
+    verbs.title("Set up and connect machines")
     verb = verbs.add("init", "init.init", "set up this machine as the first in a new fleet")
     verb.text("--name", "the name of the fleet (default: the name of this machine)")
     verb.text("--window", "the period by which the fleet counts (default: 15m)", metavar="TIME")
@@ -366,7 +285,9 @@ def add_operation(verbs: Verbs) -> None:
     verb = verbs.add("doctor", "doctor.doctor", "find problems on this machine, and say how to fix them")
     verb.flag("--offline", "do not contact GitHub")
     verb.flag("--verbose", "show all findings, not only the problems")
-    verb = verbs.add("enable", "settings.enable", "create issues on GitHub")
+    verb = verbs.add(
+        "enable", "settings.enable", "turn on GitHub issues, the CI watch, Sentry or OpenTelemetry"
+    )
     verb.text("--github-repo", "the repository for the issues", metavar="OWNER/REPO")
     verb.flag("--ci", "watch GitHub Actions, and count failed runs as errors")
     verb.flag("--sentry", "accept errors from Sentry SDKs and print the DSN; does not turn on issues")
@@ -374,8 +295,13 @@ def add_operation(verbs: Verbs) -> None:
     verb.text(
         "--github-token", "show how to give the token to the node; does not store TOKEN", metavar="TOKEN"
     )
-    verbs.add("disable", "settings.disable", "stop creating issues; errors are still counted")
-    verbs.add("pause", "settings.disable", "the same as `disable`")
+    verb = verbs.add(
+        "disable", "disable.disable", "stop creating issues, or turn off only what an option names"
+    )
+    verb.flag("--ci", "stop watching GitHub Actions, in the whole fleet")
+    verb.flag("--sentry", "close the port that Sentry and OpenTelemetry SDKs share")
+    verb.flag("--otlp", "the same as --sentry")
+    verbs.add("pause", "settings.pause", "stop creating issues; errors are still counted")
     verbs.add("resume", "settings.resume", "create issues again after `pause`")
     verb = verbs.add("bundle", "operate.bundle", "create the waiting issues now, or show them")
     verb.flag("--now", "do not wait for the next scheduled run")
@@ -404,25 +330,38 @@ def add_operation(verbs: Verbs) -> None:
     )
 
 
-def readable(text: str) -> str:
-    """`text` with a replacement for each byte that is not UTF-8, as in an old log. JSON cannot hold such bytes."""
-    return text.encode(errors="surrogateescape").decode(errors="replace")
-
-
 def main() -> NoReturn:
     escape_output()
     parser = make_parser()
-    if not sys.argv[1:]:
-        parser.print_help()
-        sys.exit(USAGE)
     if retired := explain_retired(sys.argv[1:]):
         parser.exit(USAGE, f"aggregator: {retired}\n")
     options = vars(parser.parse_args(current_arguments(sys.argv[1:])))
+    if "run" not in options:
+        parser.print_help()
+        sys.exit(USAGE)
     verb = find(options.pop("run"))
+    if verb is show_help:
+        show_help(parser, options["words"], options["every"])
+    from node.cli.command import Cli, execute
+
     as_json = options.pop("as_json", False)
     cli = Cli(options.pop("config"), options.pop("socket"), for_people=not as_json)
     watch = options.pop("watch", False)
     sys.exit(execute(verb, cli, options, as_json, watch))
+
+
+def show_help(parser: Verb, words: list[str], every: bool) -> NoReturn:
+    if words[:1] in (["exec"], ["follow"]):  # they read their options themselves
+        from aggregator.__main__ import execute
+        from aggregator.client import follow
+
+        sys.exit((execute if words[0] == "exec" else follow.main)(["--help"]))
+    if words == ["all"] or (every and not words):
+        parser.short_help, words = "", []
+    for name in words:
+        parser = parser.find_command(name) if parser.commands else parser
+    parser.print_help()
+    parser.exit()
 
 
 def find(verb: str) -> Any:

@@ -41,6 +41,9 @@ class Answer:
     text: str | Callable[[Any], str]  # a function gets the value, and does not run with `--json`
     code: int = DONE
 
+    def as_text(self) -> str:
+        return self.text if isinstance(self.text, str) else self.text(self.value)
+
 
 @dataclass(frozen=True)
 class Cli:
@@ -120,11 +123,7 @@ def print_answer(answer: Answer | Iterator[Answer] | int, as_json: bool) -> int:
     answers, indent = ([answer], 2) if isinstance(answer, Answer) else (answer, -1)
     code = DONE
     for each in answers:
-        if as_json:
-            text = format_json(each.value, indent)
-        else:
-            text = each.text if isinstance(each.text, str) else each.text(each.value)
-        print(text, flush=True)
+        print(format_json(each.value, indent) if as_json else each.as_text(), flush=True)
         code = max(code, each.code)
     return code
 

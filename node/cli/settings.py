@@ -1,4 +1,4 @@
-"""Verbs that show and change the configuration: config show, get, set, unset and check; enable, disable and resume.
+"""Verbs that show and change the configuration: config show, get, set, unset and check; enable, pause and resume.
 
 A running node may read another file than this command finds, because it was started with `--config` or as another user.
 So a change first asks the node which file it reads. If that is another one, and no file was named, nothing is written.
@@ -212,8 +212,7 @@ def enable_ci(cli: Cli, issues: Answer | None) -> Answer:
     except (Unreachable, Refused):
         warning = "only this machine has the setting. For the fleet, run this again while the node runs"
         answer = change(cli, {"ci.enabled": True}, [warning] if is_in_fleet(cli) else [])
-    parts = filter(None, (issues, answer))
-    lines = [each.text if isinstance(each.text, str) else each.text(each.value) for each in parts]
+    lines = [each.as_text() for each in (issues, answer) if each]
     with suppress(Unreachable, Refused):
         troubles = cli.node.ci().troubles.items()
         warnings = [f"warning: cannot watch {name}: {safe(trouble)}" for name, trouble in troubles]
@@ -274,7 +273,7 @@ def let_systemd_keep_port(address: str) -> bool:
     return all(subprocess.call([systemctl, "--quiet", *step]) == 0 for step in steps)  # noqa: S603  # fixed words
 
 
-def disable(cli: Cli) -> Answer:
+def pause(cli: Cli) -> Answer:
     return change(cli.for_writing(), {"filing.paused": True})
 
 
@@ -361,7 +360,7 @@ def reload_node(cli: Cli) -> str:
 
 def changed_text(changed: Changed) -> str:
     lines = [
-        f"{key} is not set in the file now" if value is None else f"{key} = {literal(value)}"
+        f"{key} is not set in the file now" if value is None else f"{key} = " + (literal(value) or '""')
         for key, value in changed.values.items()
     ]
     verb = "is" if changed.node == NOT_RUNNING else "was"

@@ -128,3 +128,14 @@ async def test_machine_that_gave_the_fleet_its_repository_follows_a_change(found
         assert "this overrides" in await run(
             alice, "config", "set", "github.repository", some.hub.repository
         )
+
+
+@pytest.mark.long
+async def test_disable_ends_the_ci_watch_that_file_and_fleet_turned_on(founded, hub, tmp_path):
+    async with fleet(founded, hub, tmp_path, "alice") as (alice,):
+        await run(alice, "config", "set", "ci.enabled", "true")
+        await run(alice, "enable", "--ci")
+        assert await run(alice, "disable", "--ci") == "ci.enabled = false Saved for the whole fleet."
+        assert (shared(alice)["ci.enabled"], alice.control.ci().enabled) == (False, False)
+        await run(alice, "enable", "--ci")
+        assert alice.control.ci().enabled

@@ -1,0 +1,64 @@
+"""`aggregator disable`: each option undoes the same option of `enable`."""
+
+import shutil
+import subprocess
+
+from node.api.client import Refused, Unreachable
+from node.cli import settings
+from node.cli.command import Answer, Cli
+from node.cli.fleet_settings import change_fleet, is_in_fleet
+from node.cli.settings import change
+
+SHARED_PORT = "Sentry and OpenTelemetry SDKs share one port, so this turns off both."
+FLEET_UNCHANGED = "the fleet's setting is unchanged. Run this again while the node runs"
+
+
+def disable(cli: Cli, ci: bool = False, sentry: bool = False, otlp: bool = False) -> Answer:
+    cli = cli.for_writing()
+    answers = [stop_watching(cli)] if ci else []
+    if sentry or otlp:
+        answers.append(close_port(cli))
+    if not answers:
+        return settings.pause(cli)
+    text = "\n".join(each.as_text() for each in answers)
+    return Answer(answers[-1].value, text, max(each.code for each in answers))
+
+
+def stop_watching(cli: Cli) -> Answer:
+    """`enable --ci` may have written the file, which overrides the fleet. So this changes both."""
+    own = change(cli, {"ci.enabled": False}) if cli.loaded.config.ci.enabled else None
+    try:
+        shared = change_fleet(cli, "ci.enabled", "false")
+    except (Unreachable, Refused):
+        return change(cli, {"ci.enabled": False}, [FLEET_UNCHANGED] if is_in_fleet(cli) else [])
+    return own if own and own.code else shared
+
+
+def close_port(cli: Cli) -> Answer:
+    address = cli.loaded.config.sentry.listen
+    answer = change(cli, {"sentry.listen": ""})
+    if answer.value.path == str(settings.SYSTEM_FILE) and not release_port():
+        answer.value.warnings.append(
+            "systemd still holds the port, so SDKs wait in vain. "
+            f"Run `systemctl disable --now {settings.SENTRY_UNIT.name}`, and restart the node"
+        )
+    lines = [answer.as_text(), SHARED_PORT]
+    if address:
+        is_usual = address == settings.SENTRY_ADDRESS
+        undo = "enable --sentry --otlp" if is_usual else f"config set sentry.listen {address}"
+        lines.append(f"To undo this: aggregator {undo}")
+    return Answer(answer.value, "\n".join(lines), answer.code)
+
+
+def release_port() -> bool:
+    """Disable the socket unit, and restart the service, which holds the socket too. Returns whether it worked."""
+    if not settings.SENTRY_UNIT.exists():
+        return True
+    systemctl = shutil.which("systemctl")
+    if not systemctl:
+        return False
+    steps = (
+        ("disable", "--now", settings.SENTRY_UNIT.name),
+        ("try-restart", "error-aggregator.service"),
+    )
+    return all(subprocess.call([systemctl, "--quiet", *step]) == 0 for step in steps)  # noqa: S603  # fixed words

@@ -1,0 +1,140 @@
+"""argparse with short ways to declare verbs, a list of them for the help, and suggestions after a typo."""
+
+import argparse
+import textwrap
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any, NoReturn
+
+from node.cli.help import SYNONYMS, find_similar
+
+USAGE = 2  # the exit code
+COLUMNS = 80
+ERROR = "a name from `aggregator errors`, its first characters, or its issue, such as '#6' or 6"
+
+
+class Verb(argparse.ArgumentParser):
+    def __init__(self, *arguments: Any, **options: Any) -> None:
+        super().__init__(*arguments, **options)
+        self.commands: dict[str, Verb] = {}
+        self.short_help = ""  # `--help` prints it instead of the full help
+
+    def format_help(self) -> str:
+        return self.short_help or super().format_help()
+
+    def error(self, message: str) -> NoReturn:
+        self.refuse(message)
+
+    def refuse(self, problem: str, meant: str = "") -> NoReturn:
+        """Say briefly what is wrong. The list of all commands or options would hide it."""
+        gap = f" Did you mean `{meant}`?\n" if meant else " "
+        self.exit(USAGE, f"{self.prog}: {problem}.{gap}For help: {self.prog} --help\n")
+
+    def parse_known_args(self, args: Any = None, namespace: Any = None) -> tuple[Any, list[str]]:  # pyright: ignore[reportIncompatibleMethodOverride]
+        """Each verb refuses unknown words itself, because only it knows its options."""
+        options, unknown = super().parse_known_args(args, namespace)
+        if unknown:
+            typed = next((each.partition("=")[0] for each in unknown if each.startswith("-")), "")
+            meant = find_similar(typed, self._option_string_actions)
+            self.refuse(f"unrecognized arguments: {' '.join(unknown)}", "" if meant == typed else meant)
+        return options, unknown
+
+    def _check_value(self, action: argparse.Action, value: Any) -> None:
+        if action.choices is self.commands:
+            self.find_command(value)
+        super()._check_value(action, value)
+
+    def find_command(self, name: str) -> "Verb":
+        if name not in self.commands:
+            self.refuse(f"unknown command {name!r}", self._suggest_command(name))
+        return self.commands[name]
+
+    def _suggest_command(self, typed: str) -> str:
+        if self.short_help and typed.lower() in SYNONYMS:
+            return SYNONYMS[typed.lower()]
+        inner = (f"{name} {typed}" for name, verb in self.commands.items() if typed in verb.commands)
+        return next(inner, "") or find_similar(typed, self.commands)
+
+    def text(self, name: str, text: str, **options: Any) -> None:
+        """An option or argument that is a text; empty by default."""
+        options.setdefault("default", "")
+        options.setdefault("type", readable)
+        self.add_argument(name, help=text, **options)
+
+    def flag(self, name: str, text: str) -> None:
+        self.add_argument(name, action="store_true", help=text)
+
+    def number(self, name: str, text: str, most: int = 2**31, default: int = 0) -> None:
+        def parse(given: str) -> int:
+            if not given.isdecimal() or not 1 <= int(given) <= most:
+                raise argparse.ArgumentTypeError(f"{given}: expected a number from 1 to {most}")
+            return int(given)
+
+        self.add_argument(name, metavar="N", type=parse, default=default, help=text)
+
+    def choice(self, name: str, text: str, choices: Sequence[str]) -> None:
+        metavar = name.removeprefix("--").upper()
+        self.text(
+            name, f"{text}: {', '.join(choices)}", choices=choices, metavar=metavar, type=str.lower
+        )
+
+    def further_errors(self) -> None:
+        self.text("further", "more errors", metavar="ERROR", nargs="*", default=[])
+
+    def places(self, default: str | None = argparse.SUPPRESS) -> None:
+        """These options may stand before or after the verb."""
+        self.add_argument(
+            "--config", type=Path, metavar="FILE", default=default, help="the configuration file"
+        )
+        self.add_argument(
+            "--socket", type=Path, metavar="PATH", default=default, help="the control socket of the node"
+        )
+
+
+class Verbs:
+    """The verbs of a parser, and their list for its help."""
+
+    def __init__(self, parser: Verb, *, required: bool = True) -> None:
+        self._parser = parser
+        self._verbs = parser.add_subparsers(
+            metavar="COMMAND", required=required, help=argparse.SUPPRESS, parser_class=Verb
+        )
+        parser.commands = self._verbs.choices
+        parser.usage = "%(prog)s COMMAND ..." if required else "%(prog)s [COMMAND] ..."
+        parser.formatter_class = argparse.RawDescriptionHelpFormatter
+        parser.epilog = ""
+
+    def title(self, text: str) -> None:
+        """Begin a section of the list."""
+        self._parser.epilog = f"{self._parser.epilog}\n{text}:\n"
+
+    def add(self, name: str, run: str, text: str, **options: Any) -> Verb:
+        verb = self.add_bare(name, run, text, **options)
+        verb.places()
+        verb.add_argument("--json", dest="as_json", action="store_true", help="print JSON")
+        return verb
+
+    def add_query(self, name: str, run: str, text: str, **options: Any) -> Verb:
+        """A verb that only reads, so it may be repeated."""
+        verb = self.add(name, run, text, **options)
+        verb.flag("--watch", "refresh every 2 s")
+        return verb
+
+    def add_decision(self, name: str, text: str) -> Verb:
+        verb = self.add(name, "operate.decide", text)
+        verb.set_defaults(action=name)
+        verb.text("name", ERROR, metavar="ERROR")
+        return verb
+
+    def add_bare(self, name: str, run: str, text: str, **options: Any) -> Verb:
+        """A verb without common options."""
+        entry = textwrap.fill(f"  {name:<10} {text}", COLUMNS, subsequent_indent=" " * 13)
+        self._parser.epilog = f"{self._parser.epilog}{entry}\n"
+        verb = self._verbs.add_parser(name, description=text, allow_abbrev=False, **options)
+        verb.set_defaults(run=run)
+        return verb
+
+
+def readable(text: str) -> str:
+    """`text` with a replacement for each byte that is not UTF-8, as in an old log. JSON cannot hold such bytes."""
+    return text.encode(errors="surrogateescape").decode(errors="replace")

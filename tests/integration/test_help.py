@@ -1,0 +1,73 @@
+"""Help and suggestions, in a Python that has only its standard library."""
+
+import re
+import subprocess
+import sys
+
+import pytest
+
+from node.cli.app import make_parser
+from node.cli.help import SYNONYMS
+from tests.integration.run_cli import ROOT, Ran
+
+
+def run(line):
+    command = [sys.executable, "-S", "-m", "aggregator", *line.split()]
+    done = subprocess.run(command, cwd=ROOT, env={"COLUMNS": "80"}, capture_output=True, text=True)
+    return Ran(done.returncode, done.stdout, done.stderr)
+
+
+def listed(text):
+    return ", ".join(re.findall(r"(?m)^  (\w[\w-]*(?:, \w+)?) ", text)).split(", ")
+
+
+def test_help_fits_one_screen_and_begins_with_the_first_steps():
+    code, text, _ = run("--help")
+    assert code == 0
+    assert len(text.splitlines()) < 24
+    assert max(map(len, text.splitlines())) < 80
+    assert listed(text)[:2] == ["init", "node"]
+    assert set(listed(text)) < set(make_parser().commands)
+    assert all(each in text for each in ("Sentry", "OpenTelemetry", "help --all"))
+    assert run("help") == (0, text, "")
+    assert run("") == (2, text, "")
+
+
+def test_full_help_lists_every_command():
+    code, text, _ = run("help --all")
+    assert code == 0
+    assert {*listed(text), "peers"} == set(make_parser().commands)
+    assert max(map(len, text.splitlines())) <= 80
+
+
+@pytest.mark.parametrize("command", ["mute", "config", "config set", "join", "exec", "follow"])
+def test_both_ways_to_ask_about_a_command_agree(command):
+    ran = run(f"help {command}")
+    assert ran.out.startswith(f"usage: aggregator {command} ")
+    assert ran == run(f"{command} --help") == (0, ran.out, "")
+
+
+@pytest.mark.parametrize(
+    ("typed", "meant"),
+    [
+        ("stauts", "status"),
+        ("INIT", "init"),
+        ("--config x erors", "errors"),
+        ("help mtue", "mute"),
+        ("pulls lsit", "list"),
+        ("classify", "pulls classify"),
+        ("sentry", "enable --sentry"),
+        ("errors --sicne=2h", "--since"),
+        ("enable --repo acme/shop", "--github-repo"),
+        ("--verison", "--version"),
+        ("xyzzy", ""),
+    ],
+)
+def test_typo_gets_a_suggestion_and_runs_nothing(typed, meant):
+    ran = run(typed)
+    assert (ran.code, ran.out) == (2, "")
+    assert "".join(re.findall(r"Did you mean `(.*)`\?", ran.err)) == meant
+
+
+def test_synonyms_suggest_existing_commands():
+    assert {each.split()[0] for each in SYNONYMS.values()} < {*make_parser().commands, "--version"}

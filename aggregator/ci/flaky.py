@@ -12,7 +12,7 @@ from collections.abc import Collection, Sequence
 from msgspec.structs import replace
 
 from aggregator.ci.failures import Attempt, is_copy
-from aggregator.ci.runs import COMMIT_CHARS, JOB_CHARS, STEM_CHARS, Run
+from aggregator.ci.runs import COMMIT_CHARS, EDITING_EVENTS, JOB_CHARS, STEM_CHARS, Run
 from aggregator.counts.tally import clip
 from aggregator.redact import redact_public
 from aggregator.state.ci import CiError, Occurrence, Phase, Position
@@ -21,6 +21,7 @@ WEEK = 7 * 86_400  # seconds
 TOO_OFTEN = 3  # times in a week
 # These keep an error within the size of one decision.
 RED_JOBS, OCCURRENCES, JOBS_OF_OCCURRENCE, NUMBERS, NAMED_JOBS, NAME_BYTES = 32, 16, 3, 100, 5, 70
+EVENT_BYTES = 20
 WHOLE_RUN = "*" * JOB_CHARS  # the key for jobs without room: they are green when a whole run is
 
 
@@ -38,6 +39,8 @@ def add_failure(
         last=max(error.last, run.ended),
         occurrences=(*error.occurrences, occurrence)[-OCCURRENCES:],
         numbers=tuple(sorted({*error.numbers, run.number})[-NUMBERS:]),
+        event=clip(run.event, EVENT_BYTES),
+        quiet=0 if run.event in EDITING_EVENTS else error.quiet + 1,
         site=run.site,
         branch=_public(run.branch),
         on_default=run.on_default,
@@ -63,7 +66,14 @@ def is_waiting_for(error: CiError, run: Run) -> bool:
     """Whether green jobs of this run could change the error."""
     if error.workflow != run.workflow or error.is_flaky:
         return False
-    return error.is_open or any(run.commit.startswith(each.commit) for each in error.occurrences)
+    if run.is_ignored:
+        return error.is_open and not outweighs(error, run)
+    return error.is_open or error.has_occurred_on(run.commit)
+
+
+def outweighs(error: CiError, ignored: Run) -> bool:
+    """Whether a run that counts has failed on the same commit. Its own issue may have started the ignored run."""
+    return bool(error.event) and error.has_occurred_on(ignored.commit)
 
 
 def add_green_jobs(error: CiError, attempt: Attempt) -> CiError:

@@ -15,7 +15,18 @@ FLAKY = "flaky"  # label
 
 
 def is_current(issue: Issue, error: CiError) -> bool:
-    return text.read_shown(issue.body) == (error.workflow, error.turn, error.count)
+    shows_all = text.read_shown(issue.body) == (error.workflow, error.turn, error.count)
+    return shows_all or is_quiet_repeat(issue, error)
+
+
+def is_quiet_repeat(issue: Issue, error: CiError) -> bool:
+    """Whether the issue lacks only failures that an edit could cause again (see `EDITING_EVENTS`)."""
+    shown = text.read_shown(issue.body)
+    return (
+        shown.turn == error.turn
+        and 0 < error.count - shown.failures <= error.quiet
+        and should_be_open(issue, error) == issue.open
+    )
 
 
 def unchanged(issue: Issue, error: CiError) -> Reason:
@@ -39,7 +50,7 @@ def follow_state(work: Work, issue: Issue, error: CiError) -> Steps[Reason]:
     task, retry, settings, listed = work
     is_open = should_be_open(issue, error)
     body = text.with_status(issue.body, text.status_line(error, settings, task.now, error.turn))
-    if body == issue.body and is_open == issue.open:
+    if (body == issue.body and is_open == issue.open) or is_quiet_repeat(issue, error):
         return unchanged(issue, error)
     if error.is_flaky and FLAKY not in issue.labels:
         yield from try_ask(AddLabels(issue.repository, issue.number, (FLAKY,)))

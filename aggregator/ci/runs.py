@@ -12,6 +12,18 @@ from aggregator.state.ci import Position
 
 RED = frozenset({"failure", "timed_out", "startup_failure"})  # conclusions
 OWN_BRANCHES = "error-aggregator/"
+# Our own writes can start runs with such events. An issue about their failure would start them again, without end.
+IGNORED_EVENTS = (
+    "issues",
+    "issue_comment",
+    "label",
+    "discussion",
+    "discussion_comment",
+    "pull_request_review",
+    "pull_request_review_comment",
+)
+# Only these edit an issue when a failure repeats. Others, such as `workflow_run`, may follow from that edit.
+EDITING_EVENTS = ("push", "schedule")
 COMMIT_CHARS = 12
 JOB_CHARS, STEM_CHARS = 9, 3  # of a job's key, after the part that names the branch
 
@@ -59,6 +71,18 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
         return self.on_default and self.event.startswith("pull_request")
 
     @property
+    def why_ignored(self) -> str:
+        """Why its failure is no error; empty: it is one. An ignored run that is green may still end an error."""
+        # The actor does not tell: a merged update that breaks the default branch is an error.
+        if self.path.startswith("dynamic/dependabot/") or self.branch.startswith("dependabot/"):
+            return "it belongs to Dependabot"
+        return f"the event `{self.event}` started it" if self.event in IGNORED_EVENTS else ""
+
+    @property
+    def is_ignored(self) -> bool:
+        return bool(self.why_ignored)
+
+    @property
     def branch_key(self) -> str:
         return "" if self.on_default else short_hash(self.branch, 5)
 
@@ -74,6 +98,7 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
             for each in runs
             if (each.path, each.branch, each.from_fork) == (self.path, self.branch, False)
             and not each.tests_other_branch
+            and (self.is_ignored or not each.is_ignored)
             and each.id != self.id
             and (each.is_green or each.is_red)
         )
@@ -104,7 +129,7 @@ class Scope(NamedTuple):
     excluded: Sequence[str] = ()
 
     def why_not(self, run: Run) -> str:
-        """Why a run never becomes an error; empty: it is watched."""
+        """Why a run neither begins nor ends an error; empty: it is watched."""
         if run.from_fork:
             return "it comes from a fork"
         if run.tests_other_branch:

@@ -47,8 +47,12 @@ def find_error(shared: SharedState, groups: Iterable[str]) -> CiError | None:
         return None
     errors = msgspec.convert(values, list[CiError])
     main = max(errors, key=lambda each: (each.is_open, each.last))
+    latest = max(errors, key=lambda each: each.last)
     return replace(
-        main, turn=sum(each.turn for each in errors), count=sum(each.count for each in errors)
+        main,
+        turn=sum(each.turn for each in errors),
+        count=sum(each.count for each in errors),
+        quiet=sum(each.quiet for each in errors) if latest.quiet else 0,
     )
 
 

@@ -4,6 +4,8 @@ import json
 import re
 from collections.abc import Iterable
 
+from aggregator.ci.runs import IGNORED_EVENTS
+
 COMMAND = "aggregator ci report"
 PACKAGE_VARIABLE = "ERROR_AGGREGATOR_PACKAGE"
 
@@ -26,15 +28,20 @@ on:
 
 permissions:
   actions: read
+  checks: read # tells a time-out from a cancelled job
   issues: write
   contents: write # for the git ref that prevents duplicate issues
 
 jobs:
   report:
+    # A run that an issue or a comment started gets no issue. If it is green, it may close one.
     if: >-
       github.event_name == 'workflow_dispatch' ||
       (github.event.workflow_run.head_repository.full_name == github.repository &&
-      github.event.workflow_run.head_branch == github.event.repository.default_branch)
+      github.event.workflow_run.head_branch == github.event.repository.default_branch &&
+      (github.event.workflow_run.conclusion == 'success' ||
+      !contains(fromJSON('%(ignored)s'),
+      github.event.workflow_run.event)))
     runs-on: ubuntu-latest
     timeout-minutes: 40
     steps:
@@ -63,6 +70,7 @@ def make_template(names: Iterable[str], package: str = "") -> str:
         "workflows": "\n".join(f"      - {quote(as_pattern(name))}" for name in sorted(set(names))),
         "package": quote(package) if package else f"${{{{ vars.{PACKAGE_VARIABLE} }}}}",
         "variable": PACKAGE_VARIABLE,
+        "ignored": json.dumps(IGNORED_EVENTS),
         "command": COMMAND,
     }
 

@@ -42,7 +42,9 @@ class Tracker:
         self.errors, self.summaries, self.new_analyzer = errors, summaries, new_analyzer
 
     def examine(self, run: Run, others: Iterable[Run]) -> Steps[Examined | None]:
-        """Changes nothing. `others`: runs that were taken in. None: the attempt is neither green nor red."""
+        """Changes nothing. `others`: runs that were taken in. None: the attempt counts as neither green nor red."""
+        if run.is_ignored and not run.is_green:
+            return None
         if run.is_green and not any(flaky.is_waiting_for(each, run) for each in self.errors.values()):
             return Examined(Attempt(run))
         attempt = yield from read_attempt(run)
@@ -82,8 +84,17 @@ class Tracker:
                 self.errors[group] = flaky.with_rate(error, [each.number for each in runs])
 
     def add_to_summary(self, run: Run) -> None:
-        if run.on_default and (run.is_green or run.is_red):
+        counts = self._ends_red_state(run) if run.is_ignored else run.is_green or run.is_red
+        if run.on_default and counts:
             self.summaries[run.workflow] = health.add_run(self.summaries.get(run.workflow), run)
+
+    def _ends_red_state(self, ignored: Run) -> bool:
+        """A workflow that has only ignored runs must not look red for ever."""
+        summary = self.summaries.get(ignored.workflow)
+        if not (ignored.is_green and summary and summary.red_since):
+            return False
+        errors = (each for each in self.errors.values() if each.workflow == ignored.workflow)
+        return not any(each.phase == "broken" or flaky.outweighs(each, ignored) for each in errors)
 
     def _find_commits(self, run: Run, siblings: Sequence[Run], is_first: bool) -> tuple[str, str]:
         """The last green commit, and the first red one."""

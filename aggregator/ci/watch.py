@@ -97,18 +97,14 @@ class Watch:
     def _begin(self, runs: list[Run], scope: Scope, now: int) -> Steps[None]:
         """Learn the health from earlier runs, but take in only the latest run of each workflow and branch."""
         watched = [run for run in runs if run.path in self._names and not scope.why_not(run)]
-        for run in [each for each in watched if each.attempt > 1 and each.is_green][-RERUNS:]:
+        counted = [run for run in watched if not run.is_ignored]
+        for run in [each for each in counted if each.attempt > 1 and each.is_green][-RERUNS:]:
             if first := (yield from ask(ReadRun(self.repository, run.id, 1))):
                 self.tracker.add_to_summary(first)
-        latest = dict[tuple[str, str], list[Run]]()
-        for run in watched:
+        for run in counted:
             self.tracker.add_to_summary(run)
-            if run.on_default or now - run.ended < flaky.WEEK:
-                if run.is_green or run.is_red:
-                    latest[run.path, run.branch] = [run]
-                elif run.conclusion == "cancelled":
-                    latest.setdefault((run.path, run.branch), []).append(run)
-        for first, *cancelled in latest.values():
+        recent = (run for run in watched if run.on_default or now - run.ended < flaky.WEEK)
+        for first, *cancelled in _find_latest(recent):
             for run in reversed([first, *cancelled[-CANCELLED:]]):
                 # A partial re-run has copies of the jobs that are still red, and nobody has counted those.
                 whole = replace(run, started=run.created) if run.is_red and run.attempt > 1 else run
@@ -130,7 +126,7 @@ class Watch:
             if is_watched and (attempts := (yield from self._find_unread(run))):
                 if room <= 0:
                     return False
-                room -= not run.is_green
+                room -= not (run.is_green or run.is_ignored)
                 others = [each for each in self._runs.values() if each.id <= cursor.newest]
                 for attempt in attempts:
                     yield from self._take(replace(attempt, name=run.name), others)
@@ -214,6 +210,21 @@ class Watch:
                 yield WORKFLOW, f"{repository} {key}", _plain(tracker.summaries.get(key))
         if self.cursor != read_cursor(shared, repository):
             yield CURSOR, repository, _plain(self.cursor)
+
+
+def _find_latest(runs: Iterable[Run]) -> Iterable[list[Run]]:
+    """For each workflow and branch: its last green or red run, and the cancelled ones after that."""
+    latest = dict[tuple[str, str], list[Run]]()
+    for run in runs:
+        key = run.path, run.branch
+        if run.is_ignored:
+            if run.is_green and all(each.commit != run.commit for each in latest.get(key, ())):
+                latest[key] = [run]
+        elif run.is_green or run.is_red:
+            latest[key] = [run]
+        elif run.conclusion == "cancelled":
+            latest.setdefault(key, []).append(run)
+    return latest.values()
 
 
 def _finished_attempts(run: Run) -> int:

@@ -73,6 +73,8 @@ class CiError(msgspec.Struct, frozen=True):
     flakes: tuple[int, ...] = ()  # when it last failed, since it is known to be flaky
     numbers: tuple[int, ...] = ()  # of the latest runs that had it
     rate: tuple[int, int] = (0, 0)  # runs that had it, of how many
+    event: str = ""  # that started the latest red run; empty: an earlier release took it in
+    quiet: int = 0  # how many of the latest failed attempts are no reason to edit the issue
     # For the text of its issue:
     site: str = ""  # address of the repository's pages
     branch: str = ""
@@ -91,6 +93,9 @@ class CiError(msgspec.Struct, frozen=True):
     @property
     def is_flaky(self) -> bool:
         return self.phase in ("flaky", "frequent")
+
+    def has_occurred_on(self, commit: str) -> bool:
+        return any(commit.startswith(each.commit) for each in self.occurrences)
 
     def has_occurred_in(self, attempt: Position) -> bool:
         return any(each.position[:2] == attempt[:2] for each in self.occurrences)

@@ -63,7 +63,7 @@ def report(cli: Cli, run_id: int, repository: str = "") -> Answer:
     patterns = load_patterns(find_patterns_file(cli.loaded))
 
     async def work(github: GitHub, run: Run) -> Answer:
-        if why := scope_of(config).why_not(run):
+        if why := scope_of(config).why_not(run) or ("" if run.is_green else run.why_ignored):
             return Answer(Reported(run.id, run.conclusion, why, []), f"Run {run.id} is ignored: {why}.")
         if not run.conclusion and run.attempt == 1:
             raise Problem(f"run {run.id} has not finished yet; report it afterwards")

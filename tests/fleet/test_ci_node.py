@@ -1,5 +1,7 @@
 """A real node watches the workflows of the stand-in. No regular tick runs, so each issue is filed without waiting."""
 
+import re
+
 import pytest
 
 from tests.fleet.filing_node import BY_HAND
@@ -57,6 +59,24 @@ def test_issue_follows_a_failure_from_broken_to_fixed_to_flaky(start, shop, tmp_
         lambda: events.exists() and fallen in events.read_text(), "a notification", shown=node.story
     )
     assert [each["count"] for each in node.errors()] == [6]
+
+
+@pytest.mark.long
+def test_failure_that_an_edit_could_start_again_edits_no_issue(start, shop):
+    ci = Workflows(shop)
+    ci.red(event="workflow_run")
+    node = start({**QUICK, "ci.enabled": True})
+    wait_issues(node, "open")
+    ci.red(event="issues", path="triage.yml")
+    ci.red(event="workflow_run", times=2)
+    wait_polls(shop)
+    node.cli("bundle", "--now")
+    ci.red()
+    ci.red(event="workflow_run")  # must not hide the push before it
+    eventually(
+        lambda: re.search("failed [45] times", shop.issue(1)["body"]), "the edit", shown=node.story
+    )
+    assert len(shop.requests("PATCH", "issues/1$")) == len(shop.issues()) == 1
 
 
 def test_restarted_node_counts_each_job_once_and_misses_none(start, shop):

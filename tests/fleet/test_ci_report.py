@@ -19,7 +19,12 @@ class Runner(Workflows):
     def __init__(self, shop):
         super().__init__(shop)
         token = self.token(
-            "installation", "github-actions[bot]", actions="read", issues="write", contents="write"
+            "installation",
+            "github-actions[bot]",
+            actions="read",
+            checks="read",
+            issues="write",
+            contents="write",
         )
         self.variables = {
             "GITHUB_TOKEN": token,
@@ -68,6 +73,27 @@ def test_reports_file_update_close_and_reopen_one_issue(ci, shop):
     assert (issue["state"], "flaky" in labels(issue)) == ("closed", True)
     assert "3 of 5 runs" in comments(issue)
     assert ci.report(ci.red()) == ["REOPENED"]
+
+
+def test_run_that_an_issue_started_files_nothing_but_closes_an_issue(ci, shop):
+    red = ci.red(event="issues")
+    answer = report(Cli(Path(os.devnull), environment=ci.variables), red["id"])
+    assert answer.text == f"Run {red['id']} is ignored: the event `issues` started it."
+    assert ci.report(ci.rerun(red, "success")) == shop.issues() == []
+    assert ci.report(ci.red()) == ["CREATED"]
+    assert ci.report(ci.run("success", event="issues")) == []
+    assert ci.report(ci.green(event="issues")) == ["CI_GREEN"]
+
+
+def test_repeated_failure_edits_its_issue_only_for_push_and_schedule(ci, shop):
+    assert ci.report(ci.red(event="workflow_run")) == ["CREATED"]
+    for event in ("workflow_run", "workflow_dispatch"):
+        assert ci.report(ci.red(event=event)) == ["UP_TO_DATE"]
+    assert not shop.requests("PATCH", "issues/1$")
+    assert ci.report(ci.red(event="schedule")) == ["UPDATED"]
+    shop.act("close", 1)
+    assert ci.report(ci.red(event="workflow_run")) == ["REOPENED"]
+    assert ci.report(ci.green(event="workflow_run")) == ["CI_GREEN"]
 
 
 def test_reports_at_once_create_one_issue(ci, shop):

@@ -111,6 +111,54 @@ def test_only_watched_red_runs_become_errors(ci, shop):
     assert [job.branch for job in jobs_of(filer.poll())] == ["release/2"]
 
 
+DEPENDABOT = {"event": "dynamic", "path": "dynamic/dependabot/dependabot-updates"}
+
+
+def red_workflows(filer):
+    return [each.path for each in filer.watch.tracker.summaries.values() if each.red_since]
+
+
+def test_dependabot_and_runs_that_issues_start_are_ignored(ci, shop):
+    filer = Filer(shop, branches=["*"])
+    ci.rerun(ci.run("failure", event="issues"), "success")
+    for event in ("issues", "issue_comment", "label", "discussion", "discussion_comment"):
+        ci.run("failure", event=event)
+    ci.run("failure", **DEPENDABOT)
+    ci.run("failure", branch="dependabot/pip/flask-3.1")
+    assert filer.poll() == Filer(shop).first == []
+    assert filer.watch.tracker.summaries == {}
+    ci.red(login="dependabot[bot]")  # a merged update
+    assert len(filer.poll()) == 1
+
+
+@pytest.mark.parametrize("kind", [{"event": "issues"}, DEPENDABOT])
+def test_error_that_an_earlier_release_took_from_an_ignored_run_ends(ci, shop, kind, monkeypatch):
+    ci.red(**kind)
+    with monkeypatch.context() as earlier:
+        earlier.setattr("aggregator.ci.runs.Run.why_ignored", "")
+        shared = Filer(shop).shared
+    (stored,) = shared.decisions("ci-error")
+    del stored.value["event"], stored.value["quiet"]
+    filer = Filer(shop, shared)
+    assert (filer.phases(), len(red_workflows(filer))) == (["broken"], 1)
+    ci.run("success", **kind)
+    filer.poll()
+    assert (filer.phases(), red_workflows(filer)) == (["flaky"], [])
+
+
+def test_green_ignored_run_ends_the_error_of_a_push_only_on_another_commit(ci, shop):
+    filer = Filer(shop)
+    ci.red(jobs=[])  # an invalid file fails at the push, whatever its events are
+    ci.run("success", event="issues")
+    filer.poll()
+    for each in (filer, Filer(shop)):
+        assert (each.phases(), len(red_workflows(each))) == (["broken"], 1)
+    ci.green(event="issues")
+    filer.poll()
+    for each, phases in ((filer, ["fixed"]), (Filer(shop), [])):
+        assert (each.phases(), red_workflows(each)) == (phases, [])
+
+
 @pytest.mark.parametrize("takeover", [False, True])
 def test_slow_run_and_rerun_beyond_the_first_page_are_found(ci, shop, takeover):
     old, slow, deleted = ci.run("success"), ci.run(None), ci.run(None)

@@ -36,7 +36,13 @@ def test_template_is_a_valid_workflow_that_gives_the_shell_no_names(folder):
         "3.10",
         'C\\+\\+: "$(id)" 🚀',
     ]
-    assert workflow["permissions"] == {"actions": "read", "issues": "write", "contents": "write"}
+    assert workflow["permissions"] == {
+        "actions": "read",
+        "checks": "read",
+        "issues": "write",
+        "contents": "write",
+    }
+    assert """'success' || !contains(fromJSON('["issues", """ in workflow["jobs"]["report"]["if"]
     scripts = "".join(step.get("run", "") for step in workflow["jobs"]["report"]["steps"])
     assert "${{" not in scripts
     assert "$(id)" not in scripts

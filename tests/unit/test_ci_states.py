@@ -108,7 +108,7 @@ def test_flaky_failure_opens_after_three_times_in_a_week_and_closes_after_a_quie
 
 
 def test_largest_values_fit_into_a_decision():
-    long = {"site": "h" * 200, "name": "ü" * 300, "id": 2**40, "on_default": False}
+    long = {"site": "h" * 200, "event": "e" * 99, "name": "ü" * 300, "id": 2**40, "on_default": False}
     jobs = [f"{'é ' * 40} ({number})" for number in range(40)]
     attempts = [attempt(100_000 + n, jobs, branch=f"{n} {'b ' * 50}", **long) for n in range(130)]
     summary = reduce(

@@ -35,16 +35,34 @@ logged errors as log lines.
 - **A logged error without an exception** is named after its format string. So write
   `logger.error("order %s failed", id)` rather than `logger.error(f"order {id} failed")`.
 - **A failed request** is sent with its method, its route such as `/orders/<id>`, and its status.
-  The values in its URL are not sent.
+  The values in its URL are not sent, but its own log lines may show the path.
   If the framework has loaded the user already, a short hash of the user's id is sent, too. Anybody who sees the hash
   can test whether it matches a given id.
-- **Requests that succeed cost nothing.** An error costs the program a few microseconds, and a background thread
-  sends it. If no node runs, errors wait on disk, in a directory called the spool.
+- **Requests that succeed cost almost nothing.** A log line or an error costs the program microseconds, and a background
+  thread sends the error. If no node runs, errors wait on disk, in a directory called the spool.
   If that disk is nearly full, further errors may be dropped.
 
 The functions below never raise an exception, and only `flush` waits.
 
 Programs in other languages use [`aggregator exec`](jobs.md#commands-and-scripts) or a [Sentry SDK](sentry.md).
+
+## Log lines
+
+An error carries the last 100 lines that went through `logging`. Lines of loguru and structlog count only if you pass
+them on to `logging`.
+
+| an error in | carries the lines of |
+|---|---|
+| a request, or a job of Celery or RQ | that one, with its coroutines, stream and work in a `ThreadPoolExecutor` |
+| a thread that a request or job has made | that thread |
+| anything else, such as a script | the whole process since its start or fork, without the lines above |
+
+- A task keeps the log of the request that started it. So start tasks that serve many requests when the program starts.
+- If you hand work to a greenlet, or to a thread through your own queue, its lines do not count as the request's.
+  Neither do the lines of child tasks in frameworks that this page does not name.
+- With uvloop, a failed task that nobody awaits lacks the lines of its request.
+- A streamed WSGI response shares its request's log under gunicorn, waitress and the development servers. Under other
+  servers, a stream of Flask has its own log, and a stream of Django writes to that of the process.
 """
 
 

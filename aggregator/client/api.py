@@ -109,7 +109,7 @@ def capture(
 
     `context` is added to what is known about the process. `fingerprint` replaces the grouping, and `{{ default }}` in
     it stands for the usual one. `user` is the id of the affected person; only a hash of it is sent. `logs` replaces the
-    last log lines.
+    last log lines; `logs=[]` sends none.
 
     An exception counts once, even if it is also logged or ends the program. It counts again only if the program reports
     it again at the same place, as in a loop. Any other repeated call returns the same id.

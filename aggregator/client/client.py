@@ -12,7 +12,6 @@ import os
 import sys
 import threading
 import time
-from collections import deque
 
 from aggregator import limits
 from aggregator.client.capture import (
@@ -27,6 +26,7 @@ from aggregator.client.capture import (
     read_message,
 )
 from aggregator.client.hooks import Hooks
+from aggregator.client.logs import Logs
 from aggregator.client.origin import find_origin
 from aggregator.client.worker import Worker
 
@@ -34,7 +34,6 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
-    from aggregator.client.capture import LogLine
     from aggregator.client.settings import Settings
 
 WAIT_SECONDS = 0.2  # for the node, when the program ends
@@ -48,7 +47,7 @@ class Client:
 
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
-        self.log: deque[LogLine] = deque(maxlen=settings.log_lines)
+        self.log = Logs(settings.log_lines)
         self.worker = Worker(lambda: self.settings)
         self._hooks = Hooks(self)
         self._removed = False
@@ -66,7 +65,7 @@ class Client:
     def configure(self, settings: Settings) -> None:
         """Use `settings` from now on."""
         self.settings = settings
-        self.log = deque(self.log, maxlen=settings.log_lines)
+        self.log.length = settings.log_lines
         self._hooks.set(settings.hooks)
 
     def capture(self, exception: BaseException | None, explicit: bool = False, **options: Any) -> str:
@@ -87,7 +86,9 @@ class Client:
             key = (hash_places(chain), _grouping(options), messages)
             record_id = self.worker.repeat(key, 1)
             if not record_id:
-                capture = self._new_capture(messages[0], type(exception).__qualname__, options)
+                capture = self._new_capture(
+                    messages[0], type(exception).__qualname__, options, exception
+                )
                 origin, user = find_origin(exception, options["handled"], extra)
                 capture.context = {**origin, **capture.context}
                 capture.user = user if capture.user is None else capture.user
@@ -122,14 +123,16 @@ class Client:
             self.worker.counters.drop("capture failed")
             return ""
 
-    def _new_capture(self, message: str, type: str, options: dict[str, Any]) -> Capture:
+    def _new_capture(
+        self, message: str, type: str, options: dict[str, Any], exception: BaseException | None = None
+    ) -> Capture:
         id = f"{self._id_prefix}-{next(self._ids)}"
         capture = Capture(id, time.time(), threading.current_thread().name, message, type)
         for name, value in options.items():
             if value is not None:
                 setattr(capture, name, value)
         capture.context = {name: _cut(value) for name, value in capture.context.items()}
-        capture.logs = tuple(capture.logs or self.log)
+        capture.logs = self.log.read(exception) if options.get("logs") is None else tuple(capture.logs)
         return capture
 
     def capture_end(self, exception: BaseException) -> Answer | None:

@@ -1,4 +1,4 @@
-"""Hooks in packages whose failures `logging` does not see, or not with their exception.
+"""Hooks in packages whose failures `logging` does not see, or not with their exception, and the hooks of `logs`.
 
 Most frameworks log the exception of a failed request or task, and need nothing here. A hook is set when the program
 imports the package, be that before or after `install()`. `make compatibility` shows which hooks are needed.
@@ -10,6 +10,8 @@ import contextlib
 import functools
 import logging
 import sys
+
+from aggregator.client.logs import separate_threads, share_with_pools, share_with_tasks
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -41,6 +43,10 @@ class Frameworks:
             "structlog._output": self._hook_structlog,
             "multiprocessing.util": self._hook_end_of_children,
             "multiprocessing.spawn": self._hook_start_of_children,
+            "starlette.applications": lambda module: share_with_tasks(module.Starlette),
+            "django.core.handlers.asgi": lambda module: share_with_tasks(module.ASGIHandler),
+            "concurrent.futures.thread": share_with_pools,
+            "threading": separate_threads,
         }
 
     def set(self) -> None:

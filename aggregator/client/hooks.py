@@ -150,21 +150,32 @@ class Hooks:
 
     def _make_method(self) -> Callable[[logging.Logger, logging.LogRecord], None]:
         """A function, because a bound method would not get the logger."""
-        return lambda logger, record: self._on_record(logger, record)
+
+        def call_handlers(logger: logging.Logger, record: logging.LogRecord) -> None:
+            if record.name == "asyncio" and record.levelno >= logging.ERROR:
+                self._on_stray_record(logger, record)
+            else:
+                self._on_record(logger, record)
+
+        return call_handlers
+
+    def _on_stray_record(self, logger: logging.Logger, record: logging.LogRecord) -> None:
+        """An event loop logs a failed task, perhaps within another request. `logs.ROLES` names this function."""
+        if "logging" not in self._wanted and record.exc_info:
+            self.capture("asyncio", record.exc_info[1])
+        self._on_record(logger, record)
 
     def _on_record(self, logger: logging.Logger, record: logging.LogRecord) -> None:
         handle = self._previous["logging"]
         if "logging" not in self._wanted:
-            if record.name == "asyncio" and record.levelno >= logging.ERROR and record.exc_info:
-                self.capture("asyncio", record.exc_info[1])
             handle(logger, record)
             return
         error: LogLine | None = None
         with contextlib.suppress(Exception):  # the program must be able to log
             line = LogLine(record)
-            self.client.log.append(line)
             if record.levelno >= logging.ERROR and not _is_repeated(record):
                 error = line
+            self.client.log.append(line, _find_exception(record.exc_info, line.text))
         if error is None:
             handle(logger, record)
             return

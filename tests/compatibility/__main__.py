@@ -20,7 +20,7 @@ from functools import partial
 from pathlib import Path
 
 from tests.compatibility.sentry_server import SentryServer
-from tests.compatibility.situations import SECTIONS, Situation
+from tests.compatibility.situations import SECTIONS, TASKS, WEB, Situation
 from tests.integration.fake_node import FakeNode
 
 ROOT = Path(__file__).parents[2]
@@ -100,7 +100,18 @@ def count_with_library(situation: Situation, folder: Path) -> int:
             situation, folder, lambda: sum(each.get("count", 1) for each in node.records), **variables
         )
         assert SECRET not in node.bytes, f"{situation.title}: the value of a query was sent"
+        if situation in WEB + TASKS:
+            check_log_lines(situation, node)
         return found
+
+
+def check_log_lines(situation: Situation, node: FakeNode) -> None:
+    """Each error has the lines of its own request or job, and no others. `programs/reporter.py` logs them."""
+    for record in node.records:
+        lines = "\n".join(record.get("logs", []))
+        own = 1 if record["type"] == "LookupError" else 0
+        found = (lines.count("looking for the order"), lines.count("Heron Lane"))
+        assert found == (own, 0), f"{situation.title}: wrong log lines:\n{lines}"
 
 
 def count_with_sentry(situation: Situation, folder: Path, version: str) -> int:

@@ -13,11 +13,13 @@ app.conf.broker_transport_options = {
 
 @app.task
 def pay(order):
+    reporter.log_order()
     raise LookupError("no such order")
 
 
 @app.task(bind=True, max_retries=1, throws=(KeyError,))
 def expected(self):
+    reporter.log_customer()
     raise KeyError("this is normal")
 
 

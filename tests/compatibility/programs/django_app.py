@@ -17,10 +17,12 @@ django.setup()
 
 
 def home(request):
+    reporter.log_customer()
     return HttpResponse("fine")
 
 
 def order(request, number):
+    reporter.log_order()
     raise LookupError("no such order")
 
 

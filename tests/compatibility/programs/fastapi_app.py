@@ -6,16 +6,19 @@ app = FastAPI()
 
 @app.get("/")
 async def home():
+    reporter.log_customer()
     return "fine"
 
 
 @app.get("/orders/{number}")
 async def order(number: int):
+    reporter.log_order()
     raise LookupError("no such order")
 
 
 @app.get("/sync/{number}")
 def sync(number: int):
+    reporter.log_order()
     raise LookupError("no such order")
 
 

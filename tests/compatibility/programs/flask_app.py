@@ -6,11 +6,13 @@ app = Flask(__name__)
 
 @app.get("/")
 def home():
+    reporter.log_customer()
     return "fine"
 
 
 @app.get("/orders/<int:number>")
 def order(number):
+    reporter.log_order()
     raise LookupError("no such order")
 
 

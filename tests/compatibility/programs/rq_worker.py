@@ -7,6 +7,8 @@ from rq import Queue, SimpleWorker, Worker
 
 connection = FakeStrictRedis()
 queue = Queue(connection=connection)
+for _ in range(2):
+    queue.enqueue("rq_jobs.greet", "Heron Lane")
 queue.enqueue("rq_jobs.pay", 7)
 kind = {"fork": Worker, "simple": SimpleWorker}[sys.argv[1]]
 kind([queue], connection=connection).work(burst=True)

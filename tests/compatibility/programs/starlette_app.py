@@ -6,10 +6,12 @@ from starlette.routing import Route
 
 
 async def home(request):
+    reporter.log_customer()
     return PlainTextResponse("fine")
 
 
 async def order(request):
+    reporter.log_order()
     raise LookupError("no such order")
 
 

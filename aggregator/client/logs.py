@@ -1,0 +1,244 @@
+"""Recent log lines. Each request and each job has its own, so that an error never shows the data of another one.
+
+A log for each thread would not do: servers reuse threads, and coroutines share one. Hooks at the start and end of a
+request would not do either: servers stream and log after the framework has returned, and RQ imports this library in
+the middle of a job.
+
+But a request or job is always one call of some function. So we look for that call on the stack, and keep the log among
+its local variables. The log is made when it is first needed, and is freed with the call. A traceback still leads to it.
+
+Only work that runs on another stack needs a hook: tasks of an ASGI application, thread pools and new threads.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import gc
+import sys
+import threading
+from collections import deque
+from contextvars import Context, ContextVar
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+    from types import CodeType, FrameType
+    from typing import Any
+
+    from aggregator.client.capture import LogLine
+
+KEY = "__aggregator_log__"  # among local variables, in an ASGI scope, on a thread, or on work for a pool
+FUNCTIONS_KNOWN = 8_192  # remembered; then all are forgotten
+
+# The roles of functions:
+WHOLE = "whole"  # one call is one request or job; the innermost counts
+PART = "part"  # an application or middleware; without a known server, the outermost counts
+POOL = "pool"  # it runs work that another thread has submitted
+STRAY = "stray"  # the garbage collector calls it within any request, about an object of any other
+# name of the function: its role, and how the name of its module begins
+ROLES: dict[str, tuple[str, str | tuple[str, ...]]] = {
+    "handle_request": (WHOLE, "gunicorn.workers."),
+    "handle_http2_request": (WHOLE, "gunicorn.workers."),
+    "service": (WHOLE, "waitress.channel"),
+    "handle_one_request": (WHOLE, ("http.server", "django.core.servers.")),  # also `flask run`
+    "handle": (WHOLE, "wsgiref.simple_server"),
+    "run_asgi": (WHOLE, "uvicorn.protocols."),
+    "_handle": (WHOLE, ("hypercorn.asyncio.task_group", "hypercorn.trio.task_group")),
+    "trace_task": (WHOLE, "celery.app.trace"),
+    "perform_job": (WHOLE, "rq."),
+    # Before and after a job, these log its arguments or its failure.
+    "task_message_handler": (WHOLE, "celery.worker.strategy"),
+    "on_failure": (WHOLE, "celery.worker.request"),
+    "on_timeout": (WHOLE, "celery.worker.request"),
+    "dequeue_job_and_maintain_ttl": (WHOLE, "rq."),
+    "monitor_work_horse": (WHOLE, "rq."),
+    "get_response": (PART, "django.core.handlers."),
+    "_iter_encoded": (PART, "werkzeug."),  # a streamed response
+    "run": (POOL, "concurrent.futures.thread"),
+    "call_exception_handler": (STRAY, "asyncio."),
+    "_on_stray_record": (STRAY, "aggregator.client.hooks"),
+    "_on_unraisable": (STRAY, "aggregator.client.hooks"),
+}
+# Their lines are about a request even if the server writes them afterwards.
+ACCESS_LOGGERS = ("gunicorn.access", "hypercorn.access", "uvicorn.access", "django.channels.server")
+
+
+class Log:
+    """The lines of one request, job, thread or process. When it is full, the oldest line goes."""
+
+    __slots__ = ("era", "lines")
+
+    def __init__(self) -> None:
+        self.era: object = None  # see `Logs.clear`
+        self.lines: deque[LogLine] = deque()
+
+
+_of_task: ContextVar[Log | None] = ContextVar(KEY, default=None)
+_roles: dict[int, tuple[str, CodeType]] = {}
+
+
+class Logs:
+    """All logs of one client. Each keeps `length` lines."""
+
+    def __init__(self, length: int) -> None:
+        self.length = length
+        self._of_process = Log()
+        self._era = object()
+
+    def clear(self) -> None:
+        """Forget all lines. Nobody has a list of the logs, so each is emptied when it is next used."""
+        self._era = object()
+
+    def append(self, line: LogLine, exception: BaseException | None = None) -> None:
+        """Keep a line that the caller logs, perhaps about `exception`."""
+        if self.length and ((log := find_log(exception)) or line.logger not in ACCESS_LOGGERS):
+            self._open(log).append(line)
+
+    def read(self, exception: BaseException | None = None) -> tuple[LogLine, ...]:
+        """The lines for an error that the caller reports."""
+        return tuple(self._open(find_log(exception)))
+
+    def _open(self, log: Log | None) -> deque[LogLine]:
+        log = log or self._of_process
+        if log.era is not self._era:
+            log.lines, log.era = deque(maxlen=self.length), self._era
+        elif log.lines.maxlen != self.length:
+            log.lines = deque(log.lines, maxlen=self.length)
+        return log.lines
+
+
+def find_log(exception: BaseException | None = None) -> Log | None:
+    """The log of the request or job that runs now, or else of the one that `exception` has ended."""
+    try:
+        return (
+            _search(_walk_stack(), _of_task.get())
+            or (_search(_walk_traceback(exception)) if exception is not None else None)
+            or _find_log_of_thread()
+        )
+    except Exception:  # the error matters more than its lines
+        return Log()
+
+
+def _search(frames: Iterator[FrameType], inherited: Log | None = None) -> Log | None:
+    """`frames`: innermost first. A server's frame beats `inherited`, which may come from an earlier request."""
+    outermost: FrameType | None = None
+    for frame in frames:
+        role = (_roles.get(id(frame.f_code)) or _learn_role(frame))[0]
+        if not role:
+            continue
+        if role is WHOLE:
+            return frame.f_locals.setdefault(KEY, Log())
+        if role is PART:
+            outermost = frame
+        elif role is STRAY:
+            callers = list(frames)
+            interrupted = _search(iter(callers), inherited)
+            return _find_log_of_task([frame, *callers]) or (Log() if interrupted else None)
+        elif log := getattr(frame.f_locals.get("self"), KEY, None):
+            return log
+    if inherited or outermost is None:
+        return inherited
+    variables = outermost.f_locals
+    scope = variables.get("scope", {})
+    if scope.get("type") == "lifespan":  # the start and end of the program
+        return None
+    return scope.get(KEY) or variables.setdefault(KEY, Log())
+
+
+def _learn_role(frame: FrameType) -> tuple[str, CodeType]:
+    code = frame.f_code
+    role, modules = ROLES.get(code.co_name, ("", ()))
+    if not str(frame.f_globals.get("__name__")).startswith(modules):
+        last = code.co_varnames[: code.co_argcount][-3:]
+        role = PART if last == ("scope", "receive", "send") or last[-1:] == ("start_response",) else ""
+    if len(_roles) >= FUNCTIONS_KNOWN:
+        _roles.clear()
+    known = _roles[id(code)] = (role, code)  # while we hold the code object, no other one has its id
+    return known
+
+
+def _walk_stack() -> Iterator[FrameType]:
+    frame: FrameType | None = sys._getframe(2)  # pyright: ignore[reportPrivateUsage] - `inspect` takes 10 ms to import
+    while frame is not None:
+        yield frame
+        frame = frame.f_back
+
+
+def _walk_traceback(exception: BaseException) -> Iterator[FrameType]:
+    frames: list[FrameType] = []
+    node = exception.__traceback__
+    while node is not None:
+        frames.append(node.tb_frame)
+        node = node.tb_next
+    return reversed(frames)
+
+
+def _find_log_of_thread() -> Log | None:
+    # in a foreign thread or a greenlet, `current_thread()` would make a `Thread`, whose hook comes here again
+    return getattr(vars(threading)["_active"].get(threading.get_ident()), KEY, None)
+
+
+def _find_log_of_task(frames: list[FrameType]) -> Log | None:
+    """The log of the task or callback whose failure asyncio handles in one of `frames`."""
+    handlers = [frame for frame in frames if frame.f_code.co_name == "call_exception_handler"]
+    if not handlers:
+        return None
+    about = handlers[0].f_locals["context"]
+    # Python 3.11 has no `get_context()`
+    parts = gc.get_referents(about.get("future"), about.get("task"), about.get("handle"))
+    return next((part.get(_of_task) for part in parts if isinstance(part, Context)), None)
+
+
+def share_with_tasks(application: Any) -> None:
+    """Let the tasks and sync endpoints of a class of ASGI applications write to the log of their request."""
+    call = application.__call__
+
+    async def serve(self: Any, scope: Any, *args: Any, **kwargs: Any) -> Any:
+        log = outer = _of_task.get()
+        with contextlib.suppress(Exception):
+            if scope["type"] != "lifespan":
+                # a mounted application finds the key
+                log = scope[KEY] = _search(_walk_stack(), scope.get(KEY)) or Log()
+        _of_task.set(log)
+        try:
+            return await call(self, scope, *args, **kwargs)
+        except BaseException as exception:
+            # without this frame, a printed traceback has the same signature as without the library
+            BaseException.with_traceback(exception, getattr(exception.__traceback__, "tb_next", None))
+            raise
+        finally:
+            if _of_task.get() is log:  # the garbage collector may close a coroutine in any task
+                _of_task.set(outer)
+
+    _replace(application, "__call__", serve)
+
+
+def share_with_pools(module: Any) -> None:
+    """Let work for a `ThreadPoolExecutor` write to the log of the request that submits it."""
+    _give_log(module._WorkItem, lambda log: log)
+
+
+def separate_threads(module: Any) -> None:
+    """Give a thread that a request makes a log of its own, because it may go on to work for other requests."""
+    _give_log(module.Thread, lambda _: Log())
+
+
+def _give_log(kind: Any, choose: Callable[[Log], Log]) -> None:
+    initialize = kind.__init__
+
+    def initialize_with_log(self: Any, *args: Any, **kwargs: Any) -> None:
+        initialize(self, *args, **kwargs)
+        if log := find_log():
+            with contextlib.suppress(Exception):
+                setattr(self, KEY, choose(log))
+
+    _replace(kind, "__init__", initialize_with_log)
+
+
+def _replace(kind: Any, name: str, wrapper: Callable[..., Any]) -> None:
+    """Replace a method, unless an earlier client has done so."""
+    method = getattr(kind, name)
+    if not hasattr(method, KEY):
+        setattr(wrapper, KEY, True)
+        setattr(kind, name, functools.wraps(method)(wrapper))

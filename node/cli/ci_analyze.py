@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from aggregator.ci.analyze import CHUNK, Analysis, Analyzer
 from aggregator.redact import redact_lines, redact_text
 from aggregator.text import escape_controls
+from node.cli.ci_address import read_address
 from node.cli.command import Answer, Cli, Problem, Usage
 from node.config.patterns import find_patterns_file, load_patterns
 
@@ -19,19 +20,20 @@ ARCHIVES = (b"PK\x03\x04", b"\x1f\x8b")
 
 
 def analyze(
-    cli: Cli, file: str = "", run_id: int = 0, repository: str = "", patterns: Path | None = None
+    cli: Cli, file: str = "", run_id: int | str = 0, repository: str = "", patterns: Path | None = None
 ) -> Answer:
     if bool(file) == bool(run_id):
         raise Usage("name either a log file (- for standard input), or a run with --run ID")
     own = load_patterns(patterns or find_patterns_file(cli.loaded))
-    if file:
+    if file and not file.startswith(("https://", "http://")):
         found = redact(read_log(file, Analyzer(own)))
         return Answer(found.summary(), describe(found))
+    address = read_address(run_id or file, repository)
     from node.cli.ci_run import analyze_run  # takes a moment
 
-    failed = analyze_run(cli, repository, run_id, partial(Analyzer, own))
+    failed = analyze_run(cli, address, partial(Analyzer, own))
     if not failed:
-        raise Problem(f"run {run_id} has no failed job")
+        raise Problem(f"run {address.id} has no failed job")
     jobs = [(redact_text(name), redact(each)) for name, each in failed]
     jobs.sort(key=lambda job: -job[1].confidence)
     value = jobs[0][1].summary() | {"jobs": [{"job": name, **each.summary()} for name, each in jobs]}

@@ -22,6 +22,7 @@ from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.records.sample import redact_in_steps
 from aggregator.steps import finish
+from node.cli.ci_address import RunAddress, host_of, read_address
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage
 from node.cli.fleet_settings import in_force, read_fleet
 from node.clock import SystemClock
@@ -58,7 +59,8 @@ class Reported(msgspec.Struct, frozen=True):
     issues: list[ReportedIssue]
 
 
-def report(cli: Cli, run_id: int, repository: str = "") -> Answer:
+def report(cli: Cli, run_id: int | str, repository: str = "") -> Answer:
+    address = read_address(run_id, repository)._replace(attempt=0)  # a later attempt may be green
     config = cli.loaded.config
     patterns = load_patterns(find_patterns_file(cli.loaded))
 
@@ -93,7 +95,7 @@ def report(cli: Cli, run_id: int, repository: str = "") -> Answer:
         text = "\n".join(lines) or f"Run {run.id} changes no issue."
         return Answer(Reported(run.id, run.conclusion, "", issues), text, code)
 
-    return with_run(cli, repository, run_id, work)
+    return with_run(cli, address, work)
 
 
 async def file_patiently(github: GitHub, job: Report, patience: float) -> list[Outcome]:
@@ -133,9 +135,7 @@ async def perform(github: GitHub, samples: Mapping[str, ErrorRecord], call: Call
             return await github.perform(call)
 
 
-def analyze_run(
-    cli: Cli, repository: str, run_id: int, new_analyzer: NewAnalyzer
-) -> list[tuple[str, Analysis]]:
+def analyze_run(cli: Cli, address: RunAddress, new_analyzer: NewAnalyzer) -> list[tuple[str, Analysis]]:
     """Name and analysis of each failed job, not redacted. Without a log, the advice says why."""
 
     async def work(github: GitHub, run: Run) -> list[tuple[str, Analysis]]:
@@ -155,18 +155,21 @@ def analyze_run(
             found.append(("", Analysis(advice=f"{failure.message}. See {failure.job.url}")))
         return found
 
-    return with_run(cli, repository, run_id, work)
+    return with_run(cli, address, work)
 
 
-def with_run(cli: Cli, repository: str, run_id: int, work: Callable[[GitHub, Run], Awaitable[T]]) -> T:
+def with_run(cli: Cli, address: RunAddress, work: Callable[[GitHub, Run], Awaitable[T]]) -> T:
     """Raises `Usage` and `Problem`."""
     name = (
-        repository.strip()
+        address.repository
         or cli.environment.get("GITHUB_REPOSITORY")
         or in_force(cli, read_fleet(cli)).config.github.repository
     )
     if not name:
         raise Usage("no repository is configured: add --repo OWNER/REPO")
+    site, elsewhere = cli.loaded.config.github.site, ""
+    if address.host not in ("", host_of(site)):  # the token goes only to the configured server
+        elsewhere = f"This command asked {site}. For {address.host}, set github.api_url"
     structlog.configure(logger_factory=structlog.ReturnLoggerFactory())  # the answer names every problem
 
     async def connect() -> T:
@@ -177,16 +180,15 @@ def with_run(cli: Cli, repository: str, run_id: int, work: Callable[[GitHub, Run
                 access.token_trouble
                 or "no GitHub token was found: set GITHUB_TOKEN, or run `gh auth login`"
             )
-        run = await access.github.perform(ReadRun(name, run_id))
+        run = await access.github.perform(ReadRun(name, address.id, address.attempt))
         if run is None:
-            raise Problem(
-                f"{name} has no run {run_id}. Its ID is the number after /actions/runs/ in its address"
-            )
+            attempt = f" with an attempt {address.attempt}" if address.attempt else ""
+            remedy = elsewhere or "Its ID is the number after /actions/runs/ in its address"
+            raise Problem(f"{name} has no run {address.id}{attempt}. {remedy}")
         return await work(access.github, run)
 
     try:
         return trio.run(connect)
     except Failure as failure:
-        raise Problem(
-            f"{failure}. {PERMISSIONS}" if failure.reason is Reason.FORBIDDEN else str(failure)
-        ) from None
+        remedy = PERMISSIONS if failure.reason is Reason.FORBIDDEN else elsewhere
+        raise Problem(f"{failure}. {remedy}" if remedy else str(failure)) from None

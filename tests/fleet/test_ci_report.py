@@ -56,6 +56,17 @@ def test_run_is_analyzed_without_a_node(ci):
         analyze(cli, run_id=ci.green()["id"])
 
 
+def test_address_of_a_run_names_its_repository_and_attempt(ci, shop):
+    cli = Cli(Path(os.devnull), environment=ci.variables | {"GITHUB_REPOSITORY": "acme/other"})
+    red = ci.red()
+    assert analyze(cli, run_id=red["jobs"][0]["html_url"]).value["category"] == "test_failure"
+    assert report(cli, red["html_url"]).text.endswith(f"{shop.name}/issues/1: created")
+    ci.rerun(red, "success")
+    assert analyze(cli, f"{red['html_url']}/attempts/1").value["category"] == "test_failure"
+    with pytest.raises(Problem, match=r"For 127\.1:\d+, set github\.api_url"):
+        analyze(cli, run_id=f"{shop.hub.url}/acme/other/actions/runs/1".replace("127.0.0.1", "127.1"))
+
+
 def test_reports_file_update_close_and_reopen_one_issue(ci, shop):
     assert ci.report(ci.green()) == []
     red = ci.red()

@@ -22,7 +22,7 @@ Run CMD, report an error if it fails, and exit with its status.
   --config FILE     report to the socket and the spool that this file names
 """
 IGNORED = ("--socket",)  # every command takes the control socket, but `exec` has no use for it
-INSTALL = "run `make venv` in a clone of error-aggregator (docs/install.md)"
+EXTRAS = {"ci analyze": "ci", "ci report": "ci", "ci template": "ci", "mcp": "mcp"}  # all others: node
 WRONG_USAGE, NOT_RUNNABLE, NOT_FOUND = 2, 126, 127
 
 
@@ -47,10 +47,21 @@ def main() -> None:
 
         node_main()
     except ImportError as error:  # a command imports what it needs
-        sys.exit(
-            f"aggregator: only `aggregator exec` and `follow` work without the node ({error}). "
-            f"To install the node: {INSTALL}"
-        )
+        sys.exit(name_missing_extra(sys.argv[1:], error))
+
+
+def name_missing_extra(arguments: Sequence[str], error: ImportError) -> str:
+    words = [
+        word
+        for before, word in zip(("", *arguments), arguments, strict=False)
+        if not word.startswith("-") and before not in ("--config", "--socket")
+    ]
+    extra = EXTRAS.get(" ".join(words[:2]), "node")
+    how = "the node: run `make venv`" if extra == "node" else f"it: run `pip install '.[{extra}]'`"
+    return (
+        f"aggregator: this command needs the extra [{extra}] ({error}). "
+        f"To install {how} in a clone of error-aggregator (docs/install.md)"
+    )
 
 
 def prefer_installed_modules() -> None:

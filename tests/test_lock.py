@@ -7,6 +7,8 @@ from pathlib import Path
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
+from tools.requirements import UNUSED
+
 ROOT = Path(__file__).parent.parent
 LOCK = (ROOT / "requirements.lock").read_text()
 REMEDY = "make upgrade"
@@ -35,3 +37,7 @@ def test_locked_packages_have_a_hash_and_no_address_or_path() -> None:
         for package in packages
         if not re.match(r".+==.+ \\\n    --hash=sha256:[0-9a-f]{64}", package)
     ] == []
+
+
+def test_uv_leaves_out_only_what_make_leaves_out() -> None:
+    assert set((ROOT / "tools/uv-excludes.txt").read_text().splitlines()[1:]) <= UNUSED["libp2p"]

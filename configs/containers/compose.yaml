@@ -3,6 +3,7 @@
 services:
   shop:
     image: shop:1.4.2
+    restart: unless-stopped
     user: "10001:10001"                   # not root, because root can also control the node
     group_add:
       - "${AGGREGATOR_GROUP}"             # without this group, errors arrive a few seconds later

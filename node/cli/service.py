@@ -3,6 +3,7 @@
 import os
 import re
 import sys
+from importlib.util import find_spec
 from pathlib import Path
 
 from node.cli.command import Answer, Cli, Problem
@@ -17,6 +18,8 @@ CONF = "error-aggregator.conf"
 
 
 def install(cli: Cli, user: bool = False) -> Answer:
+    if find_spec("libp2p") is None:  # the service could never start; `__main__` names the extra
+        raise ModuleNotFoundError("No module named 'libp2p'")
     if not user:
         _require_root()
         for path in (Path(sys.executable), Path(sys.executable).resolve(), UNITS.resolve()):

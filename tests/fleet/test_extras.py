@@ -1,0 +1,192 @@
+"""Pip installs the wheel with one extra into an empty environment, and the commands of that extra run there."""
+
+import json
+import os
+import re
+import subprocess
+import sys
+import tomllib
+import venv
+from contextlib import ExitStack
+
+import httpx
+import pytest
+from mcp import Client, StdioServerParameters
+from ruamel.yaml import YAML
+
+from aggregator.ci.template import make_template
+from tests.fleet.filing_node import BY_HAND, FilingNode
+from tests.fleet.founding import reserve
+from tests.fleet.harness import PATIENCE, ROOT, environment_in
+from tests.fleet.shop import eventually
+from tests.fleet.wheels import build_project, link_dependencies
+from tests.fleet.workflows import Workflows, failing
+
+pytestmark = pytest.mark.long
+
+CRASH = "python -c \"import aggregator; aggregator.install(); raise LookupError('no bread today')\""
+IMPORT_ALL = """
+import importlib, pkgutil, aggregator, node.cluster.slim_libp2p
+for package in (aggregator, node):
+    for each in pkgutil.walk_packages(package.__path__, package.__name__ + '.'):
+        if not each.name.endswith('__main__'):
+            importlib.import_module(each.name)
+"""
+
+
+class Installation:
+    """An empty virtual environment. Its `pip` sees only the folder of our wheel."""
+
+    def __init__(self, folder, wheel):
+        self.folder, self.wheel, self.programs = folder, wheel, folder / "venv/bin"
+        venv.create(folder / "venv", symlinks=True)
+        pip = self.programs / "pip"
+        pip.write_text(
+            f'#!/bin/sh\nexec "{sys.executable}" -m pip --python "{self.programs}/python" "$@"\n'
+        )
+        pip.chmod(0o755)
+        self.environment = environment_in(folder) | {
+            "PATH": f"{self.programs}:{os.defpath}",
+            "PIP_CONFIG_FILE": os.devnull,
+            "PIP_NO_INDEX": "1",
+            "PIP_FIND_LINKS": str(wheel.parent),
+            "PIP_COMPILE": "0",
+        }
+        del self.environment["PYTHONPATH"]
+
+    def install(self, extra=""):
+        self.run(f"pip install '{self.wheel}{extra}'")
+
+    def run(self, script, status=0, **variables):
+        done = subprocess.run(
+            ["bash", "-ec", script],
+            cwd=self.folder,
+            env=self.environment | variables,
+            input="",
+            capture_output=True,
+            text=True,
+            timeout=4 * PATIENCE,
+        )
+        assert status in (None, done.returncode), done.stdout + done.stderr
+        return done.stdout + done.stderr
+
+    def missing_extra(self, command):
+        (line,) = self.run(f"aggregator {command}", status=1).splitlines()
+        return re.search(r"needs the extra \[(\w+)\]", line)[1]
+
+
+@pytest.fixture(scope="module")
+def wheel(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("wheels")
+    link_dependencies(folder)
+    return build_project(folder)
+
+
+@pytest.fixture
+def user(tmp_path, wheel):
+    return Installation(tmp_path, wheel)
+
+
+def test_every_extra_for_users_has_a_test_here():
+    extras = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["optional-dependencies"]
+    assert extras.keys() - {"dev", "fuzz"} == {"ci", "mcp", "node"}
+
+
+def test_without_an_extra_errors_are_reported_and_other_commands_name_their_extra(user, tmp_path):
+    user.install()
+    for command in ("--help", "help --all", "ci report --help", "exec --help", "follow --help"):
+        assert "aggregator" in user.run(f"aggregator {command}")
+    user.environment |= {
+        "AGGREGATOR_SOCKET": f"{tmp_path}/none.sock",
+        "AGGREGATOR_SPOOL": f"{tmp_path}/spool",
+    }
+    user.run(CRASH, status=1)
+    user.run("aggregator exec -- sh -c 'echo no flour >&2; exit 3'", status=3)
+    spooled = b"".join(each.read_bytes() for each in (tmp_path / "spool").iterdir())
+    assert (b"no bread today" in spooled, b"no flour" in spooled) == (True, True)
+    wanted = {
+        "init": "node",
+        "ci": "node",
+        "errors mcp": "node",
+        "ci analyze -": "ci",
+        "--config mcp ci --json report --run 1": "ci",
+        "--socket=x mcp": "mcp",
+    }
+    assert {command: user.missing_extra(command) for command in wanted} == wanted
+
+
+def test_steps_of_the_template_turn_a_failed_run_into_an_issue(user, wheel, shop, tmp_path):
+    ci, text = Workflows(shop), make_template(["CI"])
+    red, workflow = ci.red(), YAML(typ="safe").load(text)
+    context = {
+        "vars.ERROR_AGGREGATOR_PACKAGE": wheel.as_uri(),
+        "github.event.workflow_run.id || inputs.run_id": str(red["id"]),
+        "github.token": ci.token("installation", "github-actions[bot]", **workflow["permissions"]),
+        "github.api_url": shop.hub.url,
+        "github.repository": shop.name,
+    }
+    user.environment |= {"GITHUB_REPOSITORY": shop.name, "AGGREGATOR_GITHUB_WRITE_INTERVAL": "1ms"}
+    for step in workflow["jobs"]["report"]["steps"][1:]:  # the first one provides Python
+        variables = {name: context[value.strip("${ }")] for name, value in step["env"].items()}
+        output = user.run(step["run"], **variables)
+    (issue,) = shop.issues()
+    assert output.endswith("/issues/1: created\n")
+    assert "assert 41 == 42" in issue["body"]
+
+    (tmp_path / "job.log").write_text(failing("test_tax"))
+    assert "test_tax" in user.run("aggregator ci analyze job.log")
+    assert "test_total" in user.run(f"aggregator ci analyze --run {red['id']}", **variables)
+    user.run("mkdir -p .github/workflows; echo '{name: CI, on: push}' > .github/workflows/ci.yml")
+    assert text in user.run("aggregator ci template")
+    assert user.missing_extra("web") == user.missing_extra("units install --user") == "node"
+
+
+def test_extra_node_counts_an_error_files_it_and_serves_the_page(user, shop, tmp_path):
+    user.install("[node]")
+    user.run(f'python -c "{IMPORT_ALL}"')
+    node = FilingNode(tmp_path, shop, BY_HAND)
+    command = str(user.programs / "aggregator")
+    node.program = ("-c", "import os, sys; os.execv(sys.argv[1], sys.argv[1:])", command, "node")
+    del node.environment["PYTHONPATH"]
+    user.environment = node.environment | user.environment | {"AGGREGATOR_CONFIG": str(node.config)}
+    with node, ExitStack() as stack:
+        user.run("aggregator report --count 3 'no bread today'")
+        eventually(lambda: list(node.counts().values()) == [3], "the count")
+        assert "no bread today" in user.run(
+            "aggregator bundle --now; aggregator status; aggregator errors"
+        )
+        assert len(eventually(shop.issues, "the issue")) == 1
+        assert json.loads(user.run("aggregator doctor --json", status=None))
+        web = [command, "web", "--listen", str(reserve(stack))]
+        server = subprocess.Popen(
+            web, stdout=subprocess.PIPE, text=True, env=user.environment, cwd=tmp_path
+        )
+        stack.enter_context(server)
+        stack.callback(server.kill)
+        address = next(found[0] for line in server.stdout if (found := re.search(r"http\S+", line)))
+        page = httpx.get(address, follow_redirects=True, trust_env=False, timeout=PATIENCE)
+        assert "no bread today" in page.text
+    user.run("aggregator init", AGGREGATOR_NODE_DIRECTORY=str(tmp_path / "new"))
+    assert "mcp]" in user.run("aggregator mcp", status=1)
+
+
+async def test_extra_mcp_reads_the_errors_of_a_node_that_is_installed_elsewhere(user, start):
+    user.install("[mcp]")
+    node = start(BY_HAND)
+    node.cli("report", "no bread today")
+    eventually(node.errors, "the error")
+    server = StdioServerParameters(
+        command=str(user.programs / "aggregator"),
+        args=["--config", str(node.config), "mcp"],
+        env=node.environment | {"PYTHONPATH": ""},
+        cwd=user.folder,
+    )
+    async with Client(server) as agent:
+
+        async def read(tool, **given):
+            return (await agent.call_tool(tool, given)).content[0].text
+
+        name = re.search(r"s1-\w+", await read("search_errors", text="bread"))[0]
+        assert "no bread today" in await read("show_error", name=name)
+        assert "threshold" in await read("explain_error", name=name)
+        assert "enabled" in await read("ci_health")

@@ -289,6 +289,7 @@ class ListIssues(Call[Listed], frozen=True):
     """
 
     repository: str
+    label: str = ""  # instead of ours
 
 
 class HighestNumber(Call[int], frozen=True):

@@ -285,6 +285,9 @@ def add_operation(verbs: Verbs) -> None:
     verb = verbs.add("doctor", "doctor.doctor", "find problems on this machine, and say how to fix them")
     verb.flag("--offline", "do not contact GitHub")
     verb.flag("--verbose", "show all findings, not only the problems")
+    text = "test GitHub instead, by writing to this scratch repository; needs no node"
+    verb.text("--live", text, metavar="OWNER/SCRATCH", default=None)
+    verb.flag("--yes", "with --live: do not ask before writing")
     verb = verbs.add(
         "enable", "settings.enable", "turn on GitHub issues, the CI watch, Sentry or OpenTelemetry"
     )

@@ -10,6 +10,7 @@ from aggregator.text import plural
 from node.api.client import OTHER_VERSION, SEE_LOG, Forbidden, Refused, Silent, Unreachable
 from node.api.schemas import Finding
 from node.cli.command import DONE, PROBLEM, Answer, Cli
+from node.cli.doctor_live import doctor_live
 from node.cli.tables import paint, safe
 from node.clock import SystemClock
 from node.config import ConfigError
@@ -25,7 +26,11 @@ SYSTEM_CONTROL = "/run/error-aggregator/control.sock"
 STYLES = {case.OK: "32", case.PROBLEM: "1;31", case.UNKNOWN: "33"}
 
 
-def doctor(cli: Cli, offline: bool = False, verbose: bool = False) -> Answer:
+def doctor(
+    cli: Cli, offline: bool = False, verbose: bool = False, live: str | None = None, yes: bool = False
+) -> Answer:
+    if live is not None or yes:
+        return doctor_live(cli, live, yes=yes, offline=offline)
     found = find_problems(cli, offline)
     has_problem = any(each.state == case.PROBLEM for each in found)
     return Answer(found, findings_text(found, verbose), PROBLEM if has_problem else DONE)

@@ -17,7 +17,7 @@ from urllib.parse import quote, urlsplit
 import msgspec
 import structlog
 import trio
-from github import Github
+from github import Github, GithubException
 
 from aggregator.github import (
     AddComment,
@@ -66,7 +66,7 @@ from node.config import Config, ConfigError
 from node.config.live import LiveSettings
 from node.github import actions, checks, claims, comments, issues, pulls, source, timeline
 from node.github.client import GitHubClient, GitHubStatistics, get, send
-from node.github.errors import Elsewhere
+from node.github.errors import Elsewhere, says
 from node.github.files import read_history
 from node.github.repository import FACTS_AGE, RepositoryFacts, Session, read_rights
 from node.github.token import App, GitHubToken, TokenError, find_token
@@ -181,6 +181,21 @@ class GitHub(Session):
             if refused.reason in (Reason.CLAIM_REFUSED, Reason.FORBIDDEN):
                 return refused.reason
         return None
+
+    async def delete_ref(self, name: str, ref: str) -> bool:
+        """Returns whether `ref`, a full name, existed. Also raises Unsure, and is safe to repeat."""
+        url = f"{(await self.readable(name)).url}/git/{quote(ref)}"
+
+        def delete(g: Github) -> bool:
+            try:
+                send(g, "DELETE", url)
+            except GithubException as error:
+                if says(error, 422, "does not exist"):
+                    return False
+                raise
+            return True
+
+        return await self.client.write("delete ref", delete)
 
     async def clock_ahead(self) -> float:
         """Seconds by which this machine's clock is ahead of GitHub's, to about a second."""

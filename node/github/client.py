@@ -32,6 +32,7 @@ from aggregator.reason import Reason
 from node.clock import Clock
 from node.github.errors import LONGEST_WAIT, Moved, failure_of
 from node.github.token import GitHubToken
+from node.github.transcript import Transcript
 
 API_VERSION = "2022-11-28"
 TIMEOUT = 15  # seconds to connect, and again for each silence; GitHub cuts requests at about 10
@@ -98,16 +99,17 @@ class GitHubClient:
     ) -> None:
         self.token = token
         self.statistics = statistics or GitHubStatistics()
+        self._retry = ReadsOnly(
+            total=3,
+            backoff_factor=min(BACKOFF, write_interval),
+            allowed_methods=READS,
+            status_forcelist=sorted(AWAY),
+            respect_retry_after_header=False,  # its wait has no bound
+        )
         self._github = Github(
             base_url=base_url,
             auth=_auth(token),
-            retry=ReadsOnly(
-                total=3,
-                backoff_factor=min(BACKOFF, write_interval),
-                allowed_methods=READS,
-                status_forcelist=sorted(AWAY),
-                respect_retry_after_header=False,  # its wait has no bound
-            ),
+            retry=self._retry,
             timeout=TIMEOUT,
             per_page=PER_PAGE,
             seconds_between_requests=min(REQUEST_INTERVAL, write_interval),
@@ -144,6 +146,11 @@ class GitHubClient:
         except Failure as failure:
             self.statistics.writes[action, failure.reason.name] += 1
             raise
+
+    def start_transcript(self) -> Transcript:
+        """Record the requests from now on."""
+        self._retry.raise_on_status = False  # else urllib3 drops the answer to a read's last try
+        return Transcript(self._github.requester, self.token)
 
     def close(self) -> None:
         """Close the connection. A call that is under way is not disturbed."""

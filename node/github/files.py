@@ -72,7 +72,7 @@ async def restore_archive(session: Session, name: str, commit: str, archive: Pat
     if not any(each.path.endswith(".gitattributes") for each in entries):
         return
     files = {each.path: each for each in entries if each.mode in MODES}
-    right, converted = await trio.to_thread.run_sync(_compare, archive, files)
+    right, converted = await trio.to_thread.run_sync(compare_archive, archive, files)
     wrong = sorted(
         files.keys() - right - converted,
         key=lambda path: (is_for_development(path), not is_about_packages(path), path.count("/"), path),
@@ -96,7 +96,7 @@ def _read_content(url: str, query: dict[str, str], g: Github) -> bytes:
     return base64.b64decode(get(g, url, query)["content"])
 
 
-def _compare(archive: Path, files: Mapping[str, TreeEntry]) -> tuple[set[str], set[str]]:
+def compare_archive(archive: Path, files: Mapping[str, TreeEntry]) -> tuple[set[str], set[str]]:
     """The paths that need no repair, and those that differ only in their line ends."""
     right, converted = set[str](), set[str]()
     try:

@@ -186,7 +186,6 @@ def _login(user: WireUser | None) -> str:
 NEWEST = "10"
 MOST_PAGES = 20  # of our issues: the newest 2,000
 NEWEST_FIRST = {"state": "all", "sort": "created", "direction": "desc"}
-OURS = {**NEWEST_FIRST, "labels": OWN_LABEL}
 
 DUPLICATE_QUERY = """query($owner: String!, $name: String!, $number: Int!) { repository(owner: $owner, name: $name) {
   issue(number: $number) { duplicateOf { number repository { nameWithOwner } } } } }"""
@@ -196,7 +195,8 @@ async def list_issues(session: Session, call: ListIssues) -> Listed:
     """One request for each 100 of our issues."""
     repository = await session.readable(call.repository)
     convert = partial(read_issues, call.repository, pulls=False)
-    part = await read_list(session.client, f"{repository.url}/issues", OURS, convert, MOST_PAGES)
+    query = {**NEWEST_FIRST, "labels": call.label or OWN_LABEL}
+    part = await read_list(session.client, f"{repository.url}/issues", query, convert, MOST_PAGES)
     return Listed(tuple(part.items), part.at)
 
 

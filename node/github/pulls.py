@@ -241,7 +241,8 @@ def _move_branch(g: Github, repository: Repository, call: PushCommit, sha: str) 
             repository.create_git_ref(f"refs/heads/{call.branch}", sha)
     except GithubException as error:
         if any(says(error, 422, words) for words in RULES):
-            text = f"a branch rule forbids the push; allow branches in {BRANCHES} ({text_of(error)})"
+            folder = call.branch.rpartition("/")[0]
+            text = f"a branch rule forbids the push; allow branches in {folder}/ ({text_of(error)})"
             raise Rejected(Reason.REJECTED, text) from None
         if not says(error, 422, "already exists") and not says(error, 422, "not a fast forward"):
             raise

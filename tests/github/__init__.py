@@ -36,7 +36,8 @@ it a collaborator at the same time.
     POST   /apps          {slug, public_key, permissions, repositories}   a GitHub App -> app_id, installation_id
     POST   /collaborators {login, permission}                          `none` removes
     GET    /repositories  POST {full_name, private, empty, files}      further repositories
-    PATCH  /repositories/{owner}/{name}  {private, archived, has_issues, copilot, empty, default_branch, new_name}
+    PATCH  /repositories/{owner}/{name}  {private, archived, has_issues, drafts, copilot, empty, default_branch,
+                          new_name}
     POST   /commits       {branch, from, message, files: {path: text or null}}   a person pushes
     POST   /clock         {advance: seconds}                           time jumps ahead
     POST   /limits        {strict: [core, search, graphql, content] or true, limits: {core: 100}, search_lag}

@@ -57,6 +57,8 @@ async def create(call: Call) -> Answer:
         fields.needed(body, "base"),
     )
     draft = fields.flag(body, "draft", False)
+    if draft and not call.repository.drafts:
+        raise Problem(422, "Draft pull requests are not supported in this repository.")
     issue = await pulls.open_pull(
         call.world, call.repository, call.user, call.now, title, text, head, base, draft
     )

@@ -14,7 +14,16 @@ from tests.github.git.trees import FILE, Entry
 from tests.github.view import repository as view
 from tests.github.wire.problem import Problem
 
-SETTINGS = ("private", "archived", "has_issues", "has_pull_requests", "branch_rule", "copilot", "empty")
+SETTINGS = (
+    "private",
+    "archived",
+    "has_issues",
+    "has_pull_requests",
+    "drafts",
+    "branch_rule",
+    "copilot",
+    "empty",
+)
 
 
 async def listed(ask: Ask) -> Any:

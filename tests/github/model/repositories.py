@@ -41,6 +41,7 @@ class Repository:
     empty: bool = False  # without any commit yet
     has_issues: bool = True
     has_pull_requests: bool = True
+    drafts: bool = True  # some plans have none
     branch_rule: bool = False  # forbids new branches
     copilot: bool = True
     description: str | None = None

@@ -1,0 +1,72 @@
+"""The last steps of a check: remove its refs and close its issue. GitHub closes a draft when its branch goes.
+
+These writes are safe to repeat. An earlier write whose answer was lost may take effect late, so they wait for it.
+"""
+
+from collections.abc import Awaitable, Callable
+from functools import partial
+from typing import TypeVar
+
+import trio
+
+from aggregator.github import EditIssue, Failure, ListNewer
+from aggregator.reason import Reason
+from node.ops.live.scratch import ISSUE, Mismatch, Scratch, Step
+from node.ops.live.steps import CONTENTS, ISSUES
+
+T = TypeVar("T")
+
+LONGEST_LIMIT = 60.0  # seconds of a rate limit that are waited out
+
+
+def plan_cleanup(scratch: Scratch) -> list[Step]:
+    claim, branch = scratch.claim_ref, scratch.branch_ref
+    steps = {
+        claim: Step("remove the claim", partial(remove_ref, claim), CONTENTS),
+        branch: Step("remove the branch", partial(remove_ref, branch), CONTENTS),
+        ISSUE: Step("leave the issue closed", leave_closed, ISSUES),
+    }
+    return [step for thing, step in steps.items() if thing in scratch.written]
+
+
+async def remove_ref(ref: str, scratch: Scratch) -> str:
+    existed = False
+    for pause in scratch.pauses:
+        await trio.sleep(pause)
+        existed = await retry(scratch, partial(scratch.github.delete_ref, scratch.name, ref))
+        if existed or ref not in scratch.unsure:
+            break
+    scratch.written.remove(ref)
+    return "" if existed else "it was not there"
+
+
+async def leave_closed(scratch: Scratch) -> str:
+    if ISSUE in scratch.unsure:
+        scratch.issue = await find_lost_issue(scratch)
+    if scratch.issue:
+        close = EditIssue(scratch.name, scratch.issue, open=False)
+        await retry(scratch, partial(scratch.github.perform, close))
+    scratch.written.remove(ISSUE)
+    return "" if scratch.issue else "it was not created"
+
+
+async def find_lost_issue(scratch: Scratch) -> int:
+    list_newer = partial(scratch.github.perform, ListNewer(scratch.name, scratch.floor))
+    for pause in scratch.pauses:
+        await trio.sleep(pause)
+        for issue in await retry(scratch, list_newer):
+            if (issue.body, issue.author) == (scratch.marker, scratch.login):
+                return issue.number
+    raise Mismatch("GitHub does not list it, so it was probably not created", remedy="")
+
+
+async def retry(scratch: Scratch, request: Callable[[], Awaitable[T]]) -> T:
+    for pause in scratch.pauses[1:]:
+        try:
+            return await request()
+        except Failure as failure:
+            may_pass = failure.reason in (Reason.GITHUB_AWAY, Reason.RATE_LIMITED)
+            if not may_pass or failure.retry_after > LONGEST_LIMIT:
+                raise
+            await trio.sleep(pause + failure.retry_after)
+    return await request()

@@ -9,12 +9,17 @@ does, even in e-mails. Invisible characters in the text itself are removed first
 - `word` is for a part of a line of Markdown, and `inline` for a whole line.
 - `prose` is for a line of Markdown with `code` in it.
 - `fenced` is for everything longer.
+
+Those changes break a path such as `node_modules/@acme/core`. Text that people or agents copy must be exact:
+
+- `exact_span` and `exact_block` are for Markdown that does not go to GitHub. `restore` undoes the changes in a title.
+- `own_span` and `own_block` are for commands and names on GitHub that come from us, the settings or the repository.
 """
 
 import json
 import re
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from datetime import UTC, datetime
 
 import msgspec
@@ -146,15 +151,17 @@ def word(text: str) -> str:
 def code_span(text: str) -> str:
     """`text` as `code` in a line of Markdown."""
     # A backtick follows, so the end needs no break. The semicolon stands in for it.
-    return f"`{plain(text + ';')[:-1]}`"
+    code = plain(text + ";")[:-1]
+    # `systemctl edit sandbox@.service` mentions nobody, and must work when it is copied.
+    return f"`{code}`".replace(f"@{BREAK}.", "@.")
 
 
-def prose(text: str) -> str:
+def prose(text: str, span: Callable[[str], str] = code_span) -> str:
     """`text` as a line of Markdown in which nothing but `code` keeps its meaning."""
     made = ""
     for part in _CODE.split(" ".join(text.split())):
         if _CODE.fullmatch(part):
-            made += code_span(part[1:-1])
+            made += span(part[1:-1])
         else:
             start, end = (" " * each.isspace() for each in (part[:1], part[-1:]))
             made += start + (word(part) if made else inline(part)) + end
@@ -184,15 +191,25 @@ def _make_full_width(match: re.Match[str]) -> str:
 
 def fenced(text: str) -> str:
     """`text` as a block of code that it cannot end. Invisible characters are shown."""
-    text = _NEWLINE.sub("\n", _ANSI.sub("", text)).replace("\t", " " * 4)
-    text = _CONTROL.sub(_show_control, _SURROGATE.sub("\ufffd", text))
-    text = _UNSEEN.sub(_show_number, text)
+    text = _show_unseen(text).replace("\t", " " * 4)
     text = _LONG_TICKS.sub(rf"\1{BREAK}", text)
     text = _CLOSES.sub(rf"\1{BREAK}", text + ";")[:-1]  # see `code_span`
-    text = _LIVE_IN_CODE.sub(BREAK, text).rstrip()
-    longest = max(map(len, _TICKS.findall(text)), default=0)
-    ticks = "`" * max(3, longest + 1)
-    return f"{ticks}text\n{text}\n{ticks}"
+    return _fence(_LIVE_IN_CODE.sub(BREAK, text))
+
+
+def _fence(text: str) -> str:
+    ticks = _ticks_around(text).ljust(3, "`")
+    return f"{ticks}text\n{text.rstrip()}\n{ticks}"
+
+
+def _ticks_around(text: str) -> str:
+    return "`" + max(_TICKS.findall(text), default="")
+
+
+def _show_unseen(text: str) -> str:
+    text = _NEWLINE.sub("\n", _ANSI.sub("", text))
+    text = _CONTROL.sub(_show_control, _SURROGATE.sub("\ufffd", text))
+    return _UNSEEN.sub(_show_number, text)
 
 
 def _show_control(control: re.Match[str]) -> str:
@@ -211,3 +228,42 @@ def truncate(text: str, limit: int) -> str:
         return text
     room = limit - len(CUT.encode())
     return data[:room].decode(errors="ignore") + CUT if room >= 0 else ""
+
+
+# Exact text
+
+_NARROW = {ord(each) + 0xFEE0: each for each in "@#&:.->]<"}
+# Even in code, these could pass for one of our markers, close an issue, or end the code.
+_NEVER_OWN = re.compile(f"<!--|{_CLOSES.pattern}|{_LONG_TICKS.pattern}", re.IGNORECASE)
+
+
+def exact_span(text: str) -> str:
+    """`text` as `code` on one line. Invisible characters are shown, and nothing is added."""
+    text = _show_unseen(text).replace("\n", " ").strip()
+    ticks, gap = _ticks_around(text), " " * (not text or "`" in text)
+    return f"{ticks}{gap}{text}{gap}{ticks}"
+
+
+def exact_block(text: str) -> str:
+    """`text` as a block of code that it cannot end. Invisible characters are shown, and nothing is added."""
+    return _fence(_show_unseen(text))
+
+
+def own_span(text: str) -> str:
+    return code_span(text) if _is_suspect(text) else exact_span(text)
+
+
+def own_block(text: str) -> str:
+    return fenced(text) if _is_suspect(text) else exact_block(text)
+
+
+def _is_suspect(text: str) -> bool:
+    return bool(_NEVER_OWN.search(_show_unseen(text) + ";"))  # see `code_span`
+
+
+def restore(text: str) -> str:
+    """Undo `one_line` and `plain`. A full-width character stays where they put none, as in Chinese text."""
+    text = text.replace(BREAK, "")
+    changed = {found.start(): found[0] for found in _LIVE_IN_TITLE.finditer(text.translate(_NARROW))}
+    text = "".join(changed.get(place, each) for place, each in enumerate(text))
+    return text.replace(_BACKTICK, "`").replace(_DOLLAR, "$")

@@ -9,7 +9,7 @@ ROOT = Path(__file__).parent.parent
 
 # A package imports only from its own layer and from those above it in this list.
 LAYERS = (
-    {"limits", "reason", "text", "steps", "upgrade"},
+    {"limits", "reason", "text", "times", "steps", "upgrade"},
     {"redact", "output"},
     {"records", "counts", "state"},
     {"signature", "cluster", "github"},

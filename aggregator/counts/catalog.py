@@ -22,7 +22,7 @@ T = TypeVar("T")
 STEP = 2_000  # entries that one step looks at
 STALE = 200_000  # changed errors that wait for a search; with more, the catalog starts anew
 # Titles have full-width forms of characters such as @, so that GitHub does not act on them. People type the usual ones.
-NARROW = {code + 0xFEE0: code for code in range(ord("!"), ord("~") + 1)}
+NARROW = {code + 0xFEE0: code for code in range(ord("!"), ord("~") + 1)} | {0x2CB: ord("`")}
 FRESH = 900  # seconds for which the rise of an unchanged error holds
 
 

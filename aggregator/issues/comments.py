@@ -8,7 +8,7 @@ Comments of apps, and of people who lack the right, get no answer. Editing a com
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from aggregator.github import (
     AddComment,
@@ -36,19 +36,16 @@ from aggregator.issues.orders import (
     mute_groups,
     mute_until,
     read_issue_name,
+    with_reason,
 )
 from aggregator.issues.task import FilingSettings
 from aggregator.reason import Reason
 from aggregator.state import SharedState, canonical, issue_subject
 from aggregator.state.outages import is_outage
-
-UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}  # in seconds
-LONGEST_MUTE = 365 * UNITS["d"]
+from aggregator.times import BadTimeError, split_time
 
 _COMMAND = re.compile(r"\A[\s\ufeff]*/([A-Za-z]+)(?!\S)([^\r\n]*)")
-_TIME = re.compile(
-    r"([0-9]{1,9}(?:\.[0-9]{1,3})?) {0,3}((?:second|sec|minute|min|hour|hr|day|week)s?|[smhdw])"
-)
+_FOREVER = re.compile(r"(?i)\A(?:forever\b[.,:;!]?|\Z)")
 
 
 class NewComment(NamedTuple):
@@ -99,12 +96,23 @@ class Order(NamedTuple):
 
 
 def mute(order: Order) -> Steps[str]:
-    seconds = read_seconds(order.argument)
-    if order.argument.lower() not in ("", "forever") and not 0 < seconds <= LONGEST_MUTE:
-        return "Nothing was muted. Write `/mute` alone, or with a time of at most a year, such as `/mute 2h`."
-    value = mute_until(order.now + seconds) if seconds else FOREVER
+    try:
+        value = read_mute(order.argument, order.now)
+    except BadTimeError as error:
+        return (
+            f"Nothing was muted: {error}.\n\nWrite `/mute` alone, or with a time: `/mute 2h`, `/mute until monday` "
+            "or `/mute forever`. A reason may follow the time."
+        )
     yield from order.save("mute", mute_groups(order.shared, order.groups, value))
     return f"{describe_mute(value)}. The error is still counted. To undo this, comment `/unmute`."
+
+
+def read_mute(argument: str, now: float) -> dict[str, Any]:
+    """The decision for `2h known vendor problem`. Raises `BadTimeError`."""
+    if found := _FOREVER.match(argument):
+        return with_reason(FOREVER, argument[found.end() :])
+    seconds, reason = split_time(argument, now)
+    return with_reason(mute_until(now + seconds), reason)
 
 
 def unmute(order: Order) -> Steps[str]:
@@ -194,11 +202,3 @@ def obey_once(command: Command, order: Order, comment_id: int, settings: FilingS
 
 def find_groups(shared: SharedState, repository: str, number: int) -> list[str]:
     return list(groups_of_issue(shared, repository, number).values())
-
-
-def read_seconds(text: str) -> float:
-    """5400 for `1h30m` or `for 90 minutes`; 0 for a text that is no time."""
-    text = text.lower().removeprefix("--").removeprefix("for").strip()
-    if _TIME.sub("", text).strip():
-        return 0.0
-    return sum(float(number) * UNITS[unit[0]] for number, unit in _TIME.findall(text))

@@ -8,17 +8,22 @@ from datetime import UTC, datetime
 from hashlib import blake2b
 from typing import Any
 
-from aggregator.issues.orders import end_of
+from aggregator.issues.orders import REASON_BYTES, end_of, reason_of
 from aggregator.issues.render import BODY_CHARS
 from aggregator.redact import redact_public
-from aggregator.text import plural, word
+from aggregator.text import plural, truncate, word
 
 _HIDDEN = re.compile(r"<!-- error-aggregator-mute ([0-9a-f]{8}) -->")
 _NOTE = re.compile(rf"(\*\*Muted[^\n]{{0,300}}?\*\* )?{_HIDDEN.pattern} ?")
 
 
 def describe_mute(mute: Any) -> str:
-    """`Muted until 12 Dec 2026 06:04 UTC`, as Markdown."""
+    """`Muted until 12 Dec 2026 06:04 UTC: known vendor problem`, as Markdown that is short enough for `_NOTE`."""
+    reason = truncate(word(reason_of(mute).rstrip(".!")), REASON_BYTES)
+    return f"{_describe_end(mute)}: {reason}" if reason else _describe_end(mute)
+
+
+def _describe_end(mute: Any) -> str:
     if ends := end_of(mute):
         then = datetime.fromtimestamp(ends, UTC)
         return f"Muted until {then.day} {then:%b %Y %H:%M} UTC"

@@ -8,11 +8,15 @@ from typing import Any
 from msgspec.structs import replace
 
 from aggregator.counts.tally import MAX_TIME
+from aggregator.redact import redact_public
 from aggregator.state import Decision, SharedState, canonical, joined, merge_subject
+from aggregator.text import truncate
 
 Change = tuple[str, str, Any]  # kind, subject and value of a decision
 
 FOREVER = {"until": "forever"}
+REASON_BYTES = 240
+_DASH = re.compile(r"\A[-:\u2013\u2014]{1,3} ")  # between the time and the reason
 # `#6`, `acme/shop#6`, or the address of the issue
 _ISSUE = re.compile(
     r"\A(?:https?://[^/\s]+/)?(?:([\w.-]+/[\w.-]+)(?:#|/issues/)|#)?([0-9]{1,12})/?(?:#issue[\w-]+)?"
@@ -31,6 +35,24 @@ def end_of(mute: Any) -> int:
             return ends
         case _:
             return 0
+
+
+def with_reason(mute: dict[str, Any], reason: str) -> dict[str, Any]:
+    """Older nodes ignore the reason."""
+    reason = _DASH.sub("", reason.strip())
+    return {**mute, "reason": truncate(redact_public(reason), REASON_BYTES)} if reason else mute
+
+
+def reason_of(mute: Any) -> str:
+    match mute:
+        case {"reason": str(reason)}:
+            return reason
+        case _:
+            return ""
+
+
+def _is_endless(mute: Any) -> bool:
+    return mute["until"] == "forever" and not end_of(mute)
 
 
 def expired_mutes(shared: SharedState, now: float) -> list[Decision]:
@@ -56,7 +78,7 @@ def merge_groups(shared: SharedState, groups: Sequence[str]) -> list[Change]:
     mutes = [mute for each in groups if (mute := shared.value("mute", canonical(shared, each)))]
     if changes and mutes:
         changes += mute_groups(
-            shared, whole, max(mutes, key=lambda each: (each == FOREVER, end_of(each)))
+            shared, whole, max(mutes, key=lambda each: (_is_endless(each), end_of(each)))
         )
     return changes
 

@@ -38,6 +38,7 @@ from aggregator.pulls.calls import (
     branch_of,
 )
 from aggregator.pulls.fix import Checked, Command, Fix, show
+from aggregator.pulls.fixers.engine import ENGINE
 from aggregator.pulls.requests import name_for_people
 from aggregator.pulls.restraint import find_conflict, records, why_ask
 from aggregator.reason import Reason
@@ -50,6 +51,8 @@ from aggregator.text import (
     fenced,
     join_with_and,
     one_line,
+    own_block,
+    own_span,
     plain,
     plural,
     prose,
@@ -133,7 +136,7 @@ def explain(
             event += f"-{task.request}"
         if diff and held.state == "waiting" and not held.after:
             event += f"-{digest([diff], 8)}"
-            text += f" The approval holds only for this diff:\n\n{fenced(diff)}"
+            text += f" The approval holds only for this diff:\n\n{_show_diff(diff, held.fixer)}"
         yield from comment_once(settings, issue, event, text, set())
     return (yield from save(task.group, task.repository, held))
 
@@ -348,34 +351,37 @@ def _keep_checks(text: str) -> str:
 def body(proposal: Proposal) -> str:
     """The description of a pull request: the change, its reason, its checks, and how to reject it."""
     fix, checked = proposal.fix, proposal.checked
-    files = [code_span(change.path) for change in checked.changes]
+    span = code_span if fix.fixer == ENGINE else own_span  # error text can steer an engine
+    files = [span(change.path) for change in checked.changes]
     where = join_with_and(files) if len(files) <= FILES else plural(len(files), "file")
     explanation = truncate(redact_strictly(checked.explanation), EXPLANATION_BYTES)
     extra = [command for command in proposal.extra if command not in fix.check]
     parts = [
         f"{'Fixes' if fix.closes else 'Related to'} #{proposal.task.number}",
-        f"{prose(redact_public(fix.reason))} This changes {where}, and nothing else.",
+        f"{prose(redact_public(fix.reason), span)} This changes {where}, and nothing else.",
         *(prose(redact_public(note)) for note in checked.notes),
         explanation and f"The tool that wrote this change explains it:\n\n> {prose(explanation)}",
         *(_describe_check(fix, checked) if fix.check else ()),
         proposal.diff
         and "The changed workflow passes the schema of workflows. **Only its own run proves this fix.** "
         "If this pull request does not start that workflow, start it on this branch before you merge.",
-        *(
-            f"{code_span(redact_public(show(command)))} also passes with the change."
-            for command in extra
-        ),
+        *(f"{own_span(redact_public(show(command)))} also passes with the change." for command in extra),
         "---\nerror-aggregator proposes this change. It stays a draft until all checks are green, and only a person "
         "merges it. To reject the fix for good, close this pull request. To edit the fix, push to this branch.",
     ]
     return "\n\n".join(filter(None, parts))
 
 
+def _show_diff(diff: str, fixer: str) -> str:
+    """`actions/checkout@v4` stays exact. But a workflow may also contain the mention that starts it."""
+    return fenced(diff) if fixer == ENGINE or re.search(r"(?<!\w)@\w", diff) else own_block(diff)
+
+
 def _describe_check(fix: Fix, checked: Checked) -> list[str]:
     without = "With this branch's tests and the old code" if fix.tests else "Without the change"
     return [
         "This check ran in a fresh copy of the repository:",
-        fenced(truncate(redact_public("\n".join(map(show, fix.check))), OUTPUT_BYTES)),
+        own_block(truncate(redact_public("\n".join(map(show, fix.check))), OUTPUT_BYTES)),
         _with_output(f"{without}, it **fails**", checked.output_before),
         _with_output("With the change, it **passes**", checked.output),
     ]

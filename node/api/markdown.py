@@ -1,11 +1,12 @@
-"""One error as Markdown, for a chat or a coding agent. Text from programs stands only in code spans and blocks."""
+"""One error as Markdown, for a chat or a coding agent. Text from programs is exact, and stands only in code."""
 
 import msgspec
 
 from aggregator import limits
+from aggregator.issues.orders import reason_of
 from aggregator.records.record import ErrorRecord
 from aggregator.records.traceback_text import request_and_task, trace
-from aggregator.text import code_span, fenced, plural, truncate
+from aggregator.text import exact_block, exact_span, plural, restore, truncate
 from node.api.schemas import Detail, ErrorRow
 from node.api.words import change_text, literal, reason_text, share_texts
 
@@ -30,24 +31,25 @@ def heading_row(rows: list[ErrorRow]) -> ErrorRow:
 
 def error_markdown(detail: Detail) -> str:
     if not detail.errors:
-        return f"The node has no counts of {code_span(detail.group)}."
+        return f"The node has no counts of {exact_span(detail.group)}."
     row = heading_row(detail.errors)
     others = [each for each in detail.errors if each.signature != row.signature]
     others.sort(key=lambda each: -each.total)
     facts = [
-        ("Error", code_span(row.signature)),
-        ("Together with", ", ".join(code_span(each.title) for each in others[:ERRORS])),
+        ("Error", exact_span(row.signature)),
+        ("Together with", ", ".join(exact_span(restore(each.title)) for each in others[:ERRORS])),
         ("Severity", row.severity),
         ("Seen", f"{plural(detail.shares.total, 'time')}, first {row.first_seen}, last {row.last_seen}"),
-        ("First release", row.first_release and code_span(row.first_release)),
+        ("First release", row.first_release and exact_span(row.first_release)),
         ("Trend", change_text(row)),
         ("By hour, until now", " ".join(map(str, detail.hours.counts))),
-        *((name, code_span(text)) for name, text in share_texts(detail.shares)),
+        *((name, exact_span(text)) for name, text in share_texts(detail.shares)),
         ("State", reason_text(row)),
+        ("Muted because", (reason := reason_of(detail.mute)) and exact_span(reason)),
         ("Issue", ", ".join(issue.url for issue in row.issues)),
     ]
     parts = [
-        f"## {code_span(row.title)}",
+        f"## {exact_span(restore(row.title))}",
         "\n".join(f"- **{name}:** {text}" for name, text in facts if text),
     ]
     if detail.records:
@@ -61,7 +63,7 @@ def error_markdown(detail: Detail) -> str:
                 BLOCK_BYTES,
             ),
         }
-        parts += [f"### {name}\n\n{fenced(text)}" for name, text in blocks.items() if text]
+        parts += [f"### {name}\n\n{exact_block(text)}" for name, text in blocks.items() if text]
     return "\n\n".join(parts)
 
 

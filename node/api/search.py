@@ -15,12 +15,12 @@ from aggregator.counts.trend import HOUR, Bins, Scope
 from aggregator.state import joined, machine_name
 from aggregator.state.outages import all_outages, is_outage
 from aggregator.steps import Slowly
-from aggregator.text import rfc3339
+from aggregator.text import BREAK, rfc3339
+from aggregator.times import BadTimeError, seconds_since
 from node.api.error_index import ErrorIndex
 from node.api.schemas import ErrorFilter, ErrorPage
 from node.api.services import Services
 from node.clock import run_in_slices
-from node.config.values import Duration
 from node.store.sample_index import SampleIndex
 
 RELEASES = 3  # that a page names for its new errors
@@ -54,9 +54,8 @@ class Search:
 
         `folded`: merged errors share one entry, and so do those of an outage.
         """
-        words = [
-            quoted or _LINE.sub(r"\1", bare) for quoted, bare in _WORD.findall(wanted.text.casefold())
-        ]
+        text = wanted.text.replace(BREAK, "").casefold()  # people copy it from an issue
+        words = [quoted or _LINE.sub(r"\1", bare) for quoted, bare in _WORD.findall(text)]
         if len(words) > WORDS:
             raise BadFilterError(
                 f"the search has {len(words)} words: use at most {WORDS}, or put them in quotes"
@@ -98,13 +97,11 @@ class Search:
         """The start of the window, or in the history of the day, that was so long ago. None: the lookback."""
         if not since.strip():
             return None
+        now = self._context.clock.now()
         try:
-            seconds = Duration(since.strip())
-        except ValueError:
-            raise BadFilterError(
-                "since: expected a duration such as 1h, 24h or 7d, at most a year"
-            ) from None
-        start = self._context.clock.now() - seconds
+            start = now - seconds_since(since, now)
+        except BadTimeError as error:
+            raise BadFilterError(f"since: {error}") from None
         step = DAY if start < self._known.ledger.horizon else self._context.settings.config.bundle.window
         return start // step * step
 

@@ -57,7 +57,9 @@ def add_queries(verbs: Verbs) -> None:
         default=[],
     )
     verb.text(
-        "--since", "how far to look back, such as 7d (default: 24h; with a WORD: 30d)", metavar="TIME"
+        "--since",
+        "how far to look back, such as 7d, yesterday or 2026-12-26 (default: 24h; with a WORD: 30d)",
+        metavar="TIME",
     )
     verb.text("--release", "only errors in this release")
     verb.text("--machine", "only errors on this machine")
@@ -101,7 +103,8 @@ def add_decisions(verbs: Verbs) -> None:
     verbs.title("Triage an error")
     verb = verbs.add_decision("mute", "do not create an issue for an error")
     verb.further_errors()
-    verb.text("--for", "for this time, such as 2h or 7d", dest="duration", metavar="TIME", default=None)
+    text = "for a time such as 2h, or until a date such as monday or 2026-12-26 (UTC)"
+    verb.add_argument("--for", "--until", dest="duration", metavar="TIME", help=text)
     verb.number("--until-rate", "until it occurs more than N times in 15 minutes")
     verb.text("--until-release", "until it occurs in this release", metavar="RELEASE")
     verb.text(
@@ -149,11 +152,9 @@ def add_pulls(verbs: Verbs) -> None:
         verb = verbs.add(name, "operate.decide", text)
         verb.set_defaults(action=name)
         verb.text("name", about, metavar="NAME")
-    verbs.add(
-        "classify",
-        "pulls.classify_lines",
-        "read errors as JSON lines from standard input, and classify their causes",
-    )
+    verb = verbs.add("classify", "pulls.classify_lines", "name the cause of an error, and what to do")
+    text = "an error message (default: each line of standard input, as plain text or JSON)"
+    verb.text("words", text, metavar="TEXT", nargs="*", default=[])
     verbs.add("analyze", "causes.analyze", "show errors by cause and month, and each fixer's results")
     verb = verbs.add("train", "causes.train_model", "teach the classifier your own errors")
     verb.text("--custom", 'JSON lines, each with "text" and "category"', metavar="FILE")
@@ -249,7 +250,7 @@ def add_fleet(verbs: Verbs) -> None:
     verb = verbs.add("invite", "invite.invite", "print an invitation for another machine")
     verb.text(
         "--expires",
-        "how long the invitation is valid, such as 30m (default: 24h)",
+        "how long the invitation is valid, such as 30m or a date (default: 24h)",
         default="24h",
         metavar="TIME",
     )

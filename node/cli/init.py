@@ -7,6 +7,7 @@ from pathlib import Path
 
 import msgspec
 
+from aggregator.times import DAY, read_duration
 from node import identity
 from node.api.client import Unreachable, connect
 from node.cli.command import Answer, Cli, Problem, Usage, become_owner
@@ -16,7 +17,6 @@ from node.cluster import fleet_file
 from node.cluster.join import make_fleet
 from node.config.edit import replace, sample
 from node.config.load import SYSTEM_FILE
-from node.config.values import SECONDS, parse_units
 from node.identity import MARKER_KEY
 
 FOR_ROOT = """\
@@ -68,8 +68,8 @@ def init(cli: Cli, name: str = "", window: str = "") -> Answer:
 
 
 def parse_window(text: str) -> int:
-    seconds = parse_units(text, SECONDS)
-    if not 1 <= seconds <= SECONDS["d"]:
+    seconds = read_duration(text) or 0
+    if not 1 <= seconds <= DAY:
         raise Usage('--window: expected a duration from "1s" to "24h", such as "15m"')
     return int(seconds)
 

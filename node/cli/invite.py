@@ -10,12 +10,13 @@ import msgspec
 
 from aggregator.cluster.invitation import ADDRESSES
 from aggregator.text import plural, rfc3339
+from aggregator.times import BadTimeError, seconds_until
 from node.api.client import Refused, Unreachable
 from node.cli.command import Answer, Cli, Problem, Usage, become_owner
 from node.cluster.fleet_file import NODE_KEY
 from node.cluster.join import make_invitation, own_fleet
 from node.config.schema import Network
-from node.config.values import Duration, checked, multiaddr_of, split_peer
+from node.config.values import checked, multiaddr_of, split_peer
 from node.identity import load_or_make
 from node.upgrade.fleet import keep_port
 
@@ -41,9 +42,10 @@ def invite(
 ) -> Answer:
     directory = cli.places.directory
     become_owner(directory)
+    now = time.time()
     try:
-        end = time.time() + Duration(expires)
-    except ValueError as error:
+        end = now + seconds_until(expires, now)
+    except BadTimeError as error:
         raise Usage(f"--expires {expires}: {error}") from None
     if not directory.is_dir():
         raise Problem(f"{directory}: does not exist: `aggregator init` creates it")

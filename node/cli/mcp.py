@@ -9,7 +9,10 @@ from collections.abc import Callable
 from importlib.util import find_spec
 from typing import Literal
 
+from msgspec.structs import replace
+
 from aggregator import __version__
+from aggregator.text import restore
 from node.api.client import Refused, Unreachable
 from node.api.markdown import error_markdown
 from node.api.schemas import ErrorFilter
@@ -62,7 +65,8 @@ class Tools:
     ) -> str:
         """List errors, 20 on a page, by default rising and new ones first.
 
-        `text`: words in titles, messages, functions or files. `since`: such as 1h or 7d; by default 24h, with text 30d.
+        `text`: words in titles, messages, functions or files.
+        `since`: such as 1h, 7d, yesterday or 2026-12-26 (UTC); by default 24h, with text 30d.
         """
         wanted = ErrorFilter(
             text=text,
@@ -93,14 +97,15 @@ class Tools:
         answer = name and explain(self._cli, name)  # without a name, it would read standard input
         if not isinstance(answer, Answer):
             raise Refused("give a name from search_errors")
-        return explained_text(answer.value)
+        steps = [(step, restore(text) if step == "title" else text) for step, text in answer.value.steps]
+        return explained_text(replace(answer.value, steps=steps))
 
     def _search(self, wanted: ErrorFilter) -> str:
         found = self._cli.node.search(wanted)
         rows = [
             {
                 "name": row.outage if row.outage and row.members > 1 else row.signature,
-                "title": row.title,
+                "title": restore(row.title),
                 "times" if row.exact else "times_at_most": row.matched,
                 "trend": change_text(row),
                 "services": list(row.services),

@@ -2,9 +2,11 @@
 
 import contextlib
 import re
+import time
 from collections.abc import Sequence
 
 from aggregator.text import plural
+from aggregator.times import BadTimeError, seconds_until
 from node.api.schemas import (
     Ban,
     Banned,
@@ -20,7 +22,6 @@ from node.api.words import mute_text
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage, become_owner
 from node.cli.tables import NAME, fields, safe, why
 from node.config import ConfigError
-from node.config.values import Duration
 
 HIDDEN = re.compile(r" ?<!--.*?-->")
 TO_NOTIFY = "set notify.command or notify.webhook, or notify.chat for a chat"
@@ -151,9 +152,9 @@ def decide(
     if given and duration:
         raise Usage(f"give only one of --for, --until-{given[0]}")
     try:
-        seconds = 0.0 if duration is None else float(Duration(duration))
-    except ValueError as error:
-        raise Usage(f"--for: {error}") from None
+        seconds = 0.0 if duration is None else seconds_until(duration, time.time())
+    except BadTimeError as error:
+        raise Usage(f"--for, --until: {error}") from None
     request = DecisionRequest(
         action=action,
         subject=name,

@@ -1,10 +1,13 @@
 """`aggregator pulls`: what a program can do about an error."""
 
+import codecs
+import re
 import shutil
 import sys
 import textwrap
 from collections import Counter, defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from itertools import zip_longest
 
 import msgspec
@@ -38,8 +41,8 @@ class Classified(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     error: str = ""  # why a line is neither a record nor a text
 
 
-def classify_lines(cli: Cli) -> Iterator[Answer]:
-    """The cause of each error in standard input. A line is a record or a text, as JSON."""
+def classify_lines(cli: Cli, words: Sequence[str] = ()) -> Iterator[Answer]:
+    """The cause of the error in `words`, or else of each line in standard input."""
     from node.store.classifier import load_model  # slow to import, and the other commands do without
 
     try:
@@ -47,6 +50,9 @@ def classify_lines(cli: Cli) -> Iterator[Answer]:
     except ConfigError:
         print("Cannot read the settings, so a trained model is not used.", file=sys.stderr)
         model = load_model()
+    if words and list(words) != ["-"]:
+        yield classify_line(" ".join(words).encode(), model)
+        return
     for line, _ in read_lines():
         yield classify_line(line, model)
 
@@ -65,13 +71,13 @@ def classify_line(line: bytes, model: Model) -> Answer:
 
 
 def read_text(line: bytes) -> str:
-    """Raises `BadRecord`."""
-    if line.startswith(b'"'):
-        try:
-            return msgspec.json.decode(line, type=str)
-        except (msgspec.DecodeError, UnicodeDecodeError) as error:
-            raise BadRecord(f"not a JSON string: {error}") from None
-    return text_of(decode(line, json=True))
+    """The text of a record, a JSON string or a plain line. Raises `BadRecord` for a broken record."""
+    line = line.removeprefix(codecs.BOM_UTF8).strip()
+    if re.match(rb'\{\s*(?:["}]|\Z)', line):
+        return text_of(decode(line, json=True))
+    with suppress(msgspec.DecodeError, UnicodeDecodeError):
+        return msgspec.json.decode(line, type=str)
+    return line.decode(errors="replace")
 
 
 def pulls(cli: Cli) -> Answer:

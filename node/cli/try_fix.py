@@ -27,7 +27,7 @@ from aggregator.pulls.propose import NO_SAMPLE, why_wrong
 from aggregator.pulls.suggest import suggest_check
 from aggregator.records.record import BadRecord, ErrorRecord, decode, parse_traceback
 from aggregator.redact import redact_text
-from aggregator.text import BREAK, escape_controls
+from aggregator.text import escape_controls, restore
 from node import sandbox
 from node.cli.command import Answer, Cli, Problem, Usage
 from node.cli.preview import LINE_BYTES
@@ -167,7 +167,7 @@ async def attempt(fixing: Fixing, record: ErrorRecord, files: Files, no_check: b
         if second := fixing.plan_second_fix(Evidence(record), files, fix, checked):
             fix, checked = second, await fixing.check(second)
         if why := why_wrong(checked):
-            return Tried(None, why.replace(BREAK, ""))
+            return Tried(None, restore(why))
         passed = "The check fails without the change, and passes with it." if fix.check else ""
         changes, notes = checked.changes, (checked.explanation, passed, *checked.notes)
     diff = "".join(write_diff(changes, files.checkout, fixing.archive))

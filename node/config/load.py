@@ -18,9 +18,10 @@ import msgspec
 from aggregator.client.settings import read_variable, trim
 from aggregator.redact import REDACTED, redact_command, redact_text
 from aggregator.text import brief
+from aggregator.times import is_bare_number
 from node.config.schema import SECTIONS, SETTINGS, Config, Setting
 from node.config.typed import clean_value, decode_file, explain_line
-from node.config.values import Duration, Secret, decode, is_bare_number, to_toml
+from node.config.values import Duration, Secret, decode, to_toml
 from node.upgrade import settings as old
 
 SYSTEM_FILE = Path("/etc/error-aggregator/config.toml")

@@ -11,6 +11,8 @@ from collections.abc import Callable, Mapping
 from typing import Any, NoReturn, Self, cast
 from urllib.parse import urlsplit
 
+from aggregator.times import LONGEST, SECONDS, SHORTEST, read_amount, read_duration
+
 
 class Secret:
     """A text that only `reveal` shows."""
@@ -98,34 +100,26 @@ def is_ip(host: str, version: int) -> bool:
         return False
 
 
-SECONDS = {"ms": 0.001, "s": 1.0, "m": 60.0, "h": 3600.0, "d": 86_400.0, "w": 604_800.0}
 BYTES = {"B": 1, "KiB": 1024, "MiB": 1024**2, "GiB": 1024**3, "TiB": 1024**4}
 SPELLINGS = {
-    "ms": "ms msec millisecond milliseconds",
-    "s": "s sec secs second seconds",
-    "m": "m min mins minute minutes",
-    "h": "h hr hrs hour hours",
-    "d": "d day days",
-    "w": "w wk week weeks",
     "B": "b byte bytes",
     "KiB": "k ki kb kib kilobyte kilobytes",  # all are powers of 1,024, as in Docker
     "MiB": "m mi mb mib megabyte megabytes",
     "GiB": "g gi gb gib gigabyte gigabytes",
     "TiB": "t ti tb tib terabyte terabytes",
 }
-NUMBER = r"\d{1,18}(?:\.\d{1,9}|,\d{1,2})?"  # not 1,500, which has two meanings
-YEAR = 366 * SECONDS["d"]
+SIZES = {name: BYTES[unit] for unit, names in SPELLINGS.items() for name in names.split()}
 
 
 class Duration(float):
     """Seconds, more than 0 and at most a year. Written "15m", "1h30m" or 900."""
 
-    shortest, longest = 0.001, YEAR
+    shortest, longest = SHORTEST, LONGEST
     expected = 'a duration such as "15m", "2s" or "24h", at most a year'
 
     def __new__(cls, given: object) -> Self:
-        seconds = given if isinstance(given, int | float) else parse_units(str(given), SECONDS)
-        if not cls.shortest <= seconds <= cls.longest:
+        seconds = given if isinstance(given, int | float) else read_duration(str(given))
+        if seconds is None or not cls.shortest <= seconds <= cls.longest:
             raise ValueError(f"expected {cls.expected}")
         return super().__new__(cls, seconds)
 
@@ -170,7 +164,7 @@ class Size(int):
     """Bytes, at least 16 MiB. Written "512MiB", "1GiB" or a number."""
 
     def __new__(cls, given: object) -> Self:
-        size = given if isinstance(given, int) else int(parse_units(str(given), BYTES))
+        size = given if isinstance(given, int) else int(read_amount(str(given), SIZES) or 0)
         if not BYTES["MiB"] * 16 <= size < 2**63:
             raise ValueError('expected a size such as "512MiB" or "1GiB", at least 16MiB')
         return super().__new__(cls, size)
@@ -273,22 +267,3 @@ def is_private(address: str) -> bool:
         and (parts.scheme == "https" or local)
         and bool(re.fullmatch(r"[!-~]{1,2048}", address))
     )
-
-
-def is_bare_number(given: object) -> bool:
-    return bool(re.fullmatch(NUMBER, str(given).strip()))
-
-
-def parse_units(text: str, units: Mapping[str, float]) -> float:
-    """5400 for "1h30m" or "1 hour, 30 min", and the number itself if it has no unit. -1 for any other text."""
-    text = " ".join(text.lower().split())
-    if is_bare_number(text):
-        return float(text.replace(",", "."))
-    part = rf"({NUMBER}) ?([a-z]+)"
-    if not re.fullmatch(rf"{part}(?:,?(?: and)? ?{part}){{0,5}}", text):
-        return -1.0
-    factors = {name: factor for unit, factor in units.items() for name in SPELLINGS[unit].split()}
-    parts = re.findall(part, text)
-    if not all(unit in factors for _, unit in parts):
-        return -1.0
-    return sum(float(number.replace(",", ".")) * factors[unit] for number, unit in parts)

@@ -484,6 +484,14 @@ async def test_pulls_classify_reads_records_and_texts_and_needs_no_node(tmp_path
     assert ran.code == 1
 
 
+async def test_pulls_classify_takes_plain_lines_and_an_argument(tmp_path: Path):
+    home, line = Home(tmp_path), b"helm: command not found\r\n"
+    starts = (b"\xef\xbb\xbf", b"", b'"deploy": ', b"{job} ", b"[1] ", b"caf\xe9: ")
+    ran = await home.run("pulls", "classify", given=b"".join(start + line for start in starts))
+    assert (ran.code, ran.out.count("command_missing")) == (0, len(starts))
+    assert (await home.run("pulls", "classify", line.decode())).out.startswith("command_missing")
+
+
 async def test_explain_shows_the_decision_about_a_known_error(tmp_path: Path):
     async with node(tmp_path) as (home, _):
         ran = await home.run("explain", name(2))

@@ -10,6 +10,7 @@ from aggregator.counts.history import DAY
 from aggregator.counts.trend import HOUR
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, encode
 from aggregator.state import merge_subject
+from aggregator.text import one_line, rfc3339
 from node.api.markdown import error_markdown
 from node.api.queries import Queries
 from node.api.schemas import ErrorFilter
@@ -182,8 +183,27 @@ async def test_states_select_rows(tmp_path):
         assert [row.signature for row in page.rows] == list(map(name, numbers))
 
 
+async def test_search_begins_at_a_date(world):
+    for number, days in enumerate((0, 1, 2, 20), 1):
+        world.occur(number, 1, days * DAY)
+    world.age()
+    for since, count in {
+        "today": 1,
+        "yesterday": 2,
+        rfc3339(WINDOW - 2 * DAY)[:10]: 3,
+        "1 month": 4,
+    }.items():
+        assert len(await world.found(since=since)) == count, since
+
+
+async def test_search_finds_exact_words_and_those_copied_from_an_issue(world):
+    world.occur(1, 1, title=one_line("Error: `main` lacks @acme/core"))
+    for text in ("`main` @acme/core", "@\u200bacme/core"):
+        assert await world.found(text=text) == [(1, 1)]
+
+
 async def test_bad_filters_are_refused_with_a_reason(world):
-    for since in ("yesterday", "-1d", "nan", "9999d"):
+    for since in ("soon", "tomorrow", "-1d", "nan", "9999d"):
         with pytest.raises(BadFilterError, match="such as 1h"):
             await world.page(since=since)
     with pytest.raises(BadFilterError, match="at most 12"):

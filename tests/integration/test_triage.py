@@ -5,7 +5,6 @@ import pytest
 from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.page import Page, PageKey, write_body
-from aggregator.issues.comments import read_seconds
 from aggregator.issues.due import Knowledge, judge
 from aggregator.issues.source import find_path
 from aggregator.reason import Reason
@@ -102,6 +101,34 @@ async def test_mute_for_a_time_ends(filer):
     assert "Muted" not in (await filer.issue())["body"]
 
 
+async def test_mute_keeps_its_reason_until_it_ends(filer):
+    await filer.say("/mute 2h known vendor problem")
+    assert filer.mute["reason"] == "known vendor problem"
+    assert "UTC: known vendor problem. " in (await filer.answers())[0]
+    assert "UTC: known vendor problem.**" in (await filer.issue())["body"].partition("\n")[0]
+    await filer.say("/mute 3h ask @bob, password=hunter2secret " + "*" * 400)
+    body = (await filer.issue())["body"]
+    assert body.count("Muted") == 1
+    assert "@bob" not in body
+    assert "hunter2" not in f"{body}{filer.mute}"
+    await filer.say("/unmute")
+    assert (await filer.issue())["body"].startswith("**5 times")
+
+
+async def test_endless_mute_with_a_reason_wins_a_merge(filer):
+    await filer.file(2)
+    await filer.say("/mute 2h")
+    await filer.say("/mute forever: by design", 2)
+    await filer.say("/merge #2")
+    assert filer.mute == {"until": "forever", "reason": "by design"}
+
+
+async def test_ambiguous_time_mutes_nothing_and_the_answer_says_why(filer):
+    await filer.say("/mute 1M")
+    assert filer.mute is None
+    assert "ambiguous: it can mean minutes or months" in (await filer.answers())[0]
+
+
 async def test_other_people_apps_and_quotes_have_no_effect(filer):
     await filer.say("/mute", login="reader", permission="pull")
     await filer.say("/mute", login="helper[bot]", permission="push")
@@ -194,8 +221,3 @@ def test_file_on_a_machine_is_found_in_the_repository_unless_it_is_in_doubt():
         "/": "",
     }
     assert {file: find_path(file, paths) for file in cases} == cases
-
-
-def test_times_are_read_as_people_type_them():
-    cases = {"2H": 7200, "1h 30m": 5400, "for 2 days": 172_800, "1w": 604_800, "2": 0, "1 month": 0}
-    assert {text: read_seconds(text) for text in cases} == cases

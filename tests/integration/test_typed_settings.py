@@ -84,7 +84,7 @@ def test_entries_of_tables_are_cleaned_and_free_text_is_not(path):
         (b"[Log]\n", r"section \[log\]"),
         (b'bundle.threshold = "1.000"', "without a point"),
         (b'bundle.interval = "1,500s"', "expected a duration"),
-        (b'filing.closing_grace = "1 month"', "expected a duration"),
+        (b'filing.closing_grace = "tomorrow"', "expected a duration"),
         (b'github.repository = "https://git.example/mill/oven"', "owner/repository"),
     ],
 )

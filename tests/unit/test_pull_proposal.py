@@ -7,7 +7,8 @@ import pytest
 from msgspec.structs import replace
 
 from aggregator.github import Failure
-from aggregator.pulls.fix import Change, Checkout
+from aggregator.pulls.fix import Change, Checkout, show
+from aggregator.pulls.fixers.engine import ENGINE
 from aggregator.pulls.fixers.environment_example import add_to_environment_example
 from aggregator.pulls.propose import MANUAL, body, commit_of, title
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
@@ -144,6 +145,41 @@ def test_command_that_ends_in_fix_can_be_copied() -> None:
     proposal = PullDesk(PullGitHub()).proposal(fix=fix)
     assert "\u200b" not in body(replace(proposal, extra=(("make", "fix"),)))
     assert "#2" not in body(replace(proposal, fix=replace(fix, reason="`fixes` #2, `fixes #2`")))
+
+
+def test_commands_and_names_of_a_fixer_are_exact_but_their_output_is_not() -> None:
+    line, extra = "npx pnpm@9 ls @acme/core >$TMPDIR/x", "ls `pwd`/@acme <$IN"
+    fix = replace(FIX, reason="`$id.js` loads `@acme/core`.", check=(("sh", "-ec", line),))
+    checked = replace(CHECKED, output="@claude", changes=(Change("@app/package.json", b""),))
+    proposal = replace(PullDesk(PullGitHub()).proposal(checked, fix), extra=(("sh", "-ec", extra),))
+    for exact in (f"\n{line}\n", f"`` {extra} ``", fix.reason, "`@app/package.json`"):
+        assert exact in body(proposal)
+    assert "@claude" not in body(proposal)
+    assert "@app" not in body(replace(proposal, fix=replace(fix, fixer=ENGINE)))
+
+
+@pytest.mark.parametrize(
+    ("fixer", "diff", "is_exact"),
+    [
+        ("timeout", "@@ -1 +1 @@\n+uses: actions/cache@v4", True),
+        ("timeout", " if: contains(github.event.comment.body, '@claude')", False),
+        (ENGINE, "+name: x@claude", False),
+    ],
+)
+def test_diff_of_a_workflow_is_exact_unless_it_could_start_an_agent(fixer, diff, is_exact) -> None:
+    desk = PullDesk(PullGitHub())
+    desk.github.report_by_hand("CI", "", "aggregator[bot]")
+    desk.propose(proposal=replace(desk.proposal(fix=replace(FIX, fixer=fixer)), diff=diff))
+    assert (diff in desk.github.issues[1].comments[0].body) == is_exact
+
+
+@pytest.mark.parametrize("variable", ["API_KEY", "DB_PASSWORD", "SLACK_TOKEN", "SECRET"])
+def test_redaction_leaves_the_check_of_a_secret_variable_whole(variable) -> None:
+    raised = ExceptionInfo("KeyError", frames=[Frame("<module>", "__main__", "/srv/shop/main.py", 1)])
+    error = ErrorRecord(type="KeyError", message=f"'{variable}'", exceptions=[raised])
+    files = {"main.py": f"os.environ['{variable}']\n", ".env.example": "PORT=\n"}
+    fix = add_to_environment_example(error, Checkout(files))
+    assert show(fix.check[0]) in body(PullDesk(PullGitHub()).proposal(fix=fix))
 
 
 def test_entry_in_an_example_file_does_not_close_the_issue() -> None:

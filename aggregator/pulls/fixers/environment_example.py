@@ -74,7 +74,8 @@ def add_to_environment_example(record: ErrorRecord, checkout: Checkout) -> Fix |
         reason=f"`{reading}` needs the environment {noun} {join_with_and([f'`{name}`' for name in names])}, but "
         f"`{example}` does not list {them}. You still have to set the {noun} where the program runs.",
         changes=(checkout.change(example, content),),
-        check=tuple(("grep", "-Eq", f"^(export )?{name}=", example) for name in names),
+        # Redaction would take what follows `API_KEY=` for a secret, so the name stands in parentheses.
+        check=tuple(("grep", "-Eq", f"^(export )?({name})=", example) for name in names),
         closes=False,
     )
 

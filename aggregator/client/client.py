@@ -28,6 +28,7 @@ from aggregator.client.capture import (
 from aggregator.client.hooks import Hooks
 from aggregator.client.logs import Logs
 from aggregator.client.origin import find_origin
+from aggregator.client.reported import FinalAnswer, mark_reported
 from aggregator.client.worker import Worker
 
 TYPE_CHECKING = False
@@ -39,7 +40,6 @@ if TYPE_CHECKING:
 WAIT_SECONDS = 0.2  # for the node, when the program ends
 NAME_CHARS = 11  # of a signature; enough for `aggregator show`
 MARK = "__aggregator_id__"  # on an exception that was reported, so that no hook reports it again
-REPORTED = "AGGREGATOR_REPORTED"  # names a file that tells `aggregator exec` that the error is reported
 
 
 class Client:
@@ -61,6 +61,7 @@ class Client:
         self._id_prefix = os.urandom(6).hex()
         # it did not answer in time, so the end of the program does not wait again
         self._is_node_silent = False
+        self._final: FinalAnswer | None = None
 
     def configure(self, settings: Settings) -> None:
         """Use `settings` from now on."""
@@ -137,11 +138,19 @@ class Client:
 
     def capture_end(self, exception: BaseException) -> Answer | None:
         """Report what ends the program. Returns the answer to wait for, unless it was reported before."""
-        answer = None if find_report(exception) else Answer()
-        if answer and not self.capture(exception, handled=False, ended=True, answer=answer):
+        answer = FinalAnswer(1)  # Python always ends with 1 after an exception
+        is_new = not find_report(exception)
+        if is_new and not self.capture(exception, handled=False, ended=True, answer=answer):
             return None
-        mark_reported(1)  # Python always ends with 1 after an exception
-        return answer
+        if is_new or self._final is None:
+            self.mark_at_exit(answer)
+        return answer if is_new else None
+
+    def mark_at_exit(self, answer: FinalAnswer) -> None:
+        """When the process ends, mark its failure as reported if the error has arrived."""
+        self._final = answer
+        if self.worker.has_ended():
+            self._at_exit()
 
     def print_notice(self, answer: Answer | None) -> None:
         """If the node accepts the report in time, tell the user of the program about it."""
@@ -170,6 +179,9 @@ class Client:
     def _at_exit(self) -> None:
         with contextlib.suppress(Exception):
             self.worker.flush(0.0 if self._is_node_silent else WAIT_SECONDS, closing=True)
+            final, self._final = self._final, None
+            if final and (final.accepted or (self.worker.has_handed_over and not final.is_lost)):
+                mark_reported(final.status)
 
     def _exit_at_once(self, status: int) -> None:
         """Children of `multiprocessing` and RQ end with `os._exit`, which calls no function of `atexit`."""
@@ -182,20 +194,6 @@ class Client:
             self.log.clear()
             self._begin()
             self.worker.after_fork()
-
-
-def mark_reported(status: int) -> None:
-    """If `aggregator exec` or systemd started this program, say that its failure with this status is reported."""
-    if (invocation := os.environ.get("INVOCATION_ID", "")).isalnum():
-        with contextlib.suppress(OSError, ImportError):
-            from aggregator.client.journal import note_reported
-
-            note_reported(invocation, status)
-    if path := os.environ.get(REPORTED):
-        with contextlib.suppress(OSError):
-            file = os.open(path, os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o600)
-            os.write(file, str(status).encode())
-            os.close(file)
 
 
 def _grouping(options: dict[str, Any]) -> tuple[object, ...]:

@@ -1,6 +1,7 @@
 """Run a command as it would run alone, and report how it ended if it failed.
 
 The command inherits standard input and all open descriptors. Its outputs go through this process (see `relay`).
+As the main process of a systemd unit, this process has further duties (see `main_process`).
 """
 
 from __future__ import annotations
@@ -12,16 +13,20 @@ import signal
 import subprocess
 import time
 
-from aggregator.client.client import REPORTED, mark_reported
+from aggregator.client import api
+from aggregator.client.cgroup import count_memory_kills
 from aggregator.client.relay import ERRORS, OUTPUT, Relay, write_all
+from aggregator.client.reported import BY_SIGNAL, REPORTED, as_exit_status, mark_reported, take_status
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
     from types import FrameType
 
-NOT_FOUND, NOT_RUNNABLE, BY_SIGNAL = 127, 126, 128  # exit statuses, as in shells
-CGROUP, CGROUPS = "/proc/self/cgroup", "/sys/fs/cgroup"
+    from aggregator.client.main_process import MainProcess
+
+NOT_FOUND, NOT_RUNNABLE = 127, 126  # exit statuses, as in shells
+UNIT_VARIABLES = ("INVOCATION_ID", "SYSTEMD_EXEC_PID", "LISTEN_PID", "WATCHDOG_PID")
 
 # Somebody stopped the command, or nobody read its output.
 STOPS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGPIPE)
@@ -34,16 +39,19 @@ def run(arguments: Sequence[str], *, service: str | None = None, severity: str |
 
     A failure is reported with the last lines of standard error. The node finds stack traces in them. An exception means
     that the command was not started, but can still be run in another way.
+
+    The main process of a systemd unit does not return after a signal: it ends by the same one.
     """
     name = arguments[0]
     relay = Relay()
+    unit = _find_unit()
     problem = ""  # a reason that the command cannot give itself
     started = time.monotonic()
     kills = count_memory_kills()
     # A program that reports its own failure creates this file. Nobody can guess the name.
     reported = f"{os.environ.get('TMPDIR') or '/tmp'}/aggregator-{os.urandom(16).hex()}"  # noqa: S108
     try:
-        status = _run(arguments, relay, {**os.environ, REPORTED: reported})
+        status = _run(arguments, relay, {REPORTED: reported}, unit)
     except OSError as error:
         if error.filename is None:  # no descriptor, process or memory left
             raise
@@ -54,12 +62,15 @@ def run(arguments: Sequence[str], *, service: str | None = None, severity: str |
         problem = f"cannot write standard output: {relay.write_error}"
         _print(problem)
         status = 1 if status in (0, -signal.SIGPIPE) else status
-    exit_status = status if status >= 0 else BY_SIGNAL - status
-    is_reported = _take_status(reported) == exit_status
-    was_interrupted = status == BY_SIGNAL + signal.SIGINT  # the command handled Ctrl-C
-    if status and not was_interrupted and -status not in STOPS:
+    exit_status = as_exit_status(status)
+    # systemd would take SIGPIPE for a clean stop, and not restart the service.
+    own_status = status if unit and status != -signal.SIGPIPE else exit_status
+    is_reported = take_status(reported) == exit_status
+    if status and not _was_stopped(status, unit):
         try:
-            if not is_reported:
+            if is_reported:
+                mark_reported(own_status)  # another `aggregator exec` may have started this one
+            else:
                 from aggregator.client.job import Job, read_outputs, report_job
 
                 failure = read_outputs(
@@ -68,11 +79,29 @@ def run(arguments: Sequence[str], *, service: str | None = None, severity: str |
                 if problem:
                     failure = failure._replace(reason=problem, trace=None, logs=[*failure.logs, problem])
                 job = Job(arguments, status, time.monotonic() - started, count_memory_kills() > kills)
-                report_job(job, failure, service, severity)
-            mark_reported(exit_status)  # another `aggregator exec` may have started this one
+                report_job(job, failure, service, severity, own_status)
         except Exception as error:  # the exit status matters more
             _print(f"could not report how {name} ended: {type(error).__name__}: {error}")
+    if own_status < 0:
+        from aggregator.client.main_process import end_by_signal
+
+        api.uninstall()  # hands the report over, because a signal skips `atexit`
+        end_by_signal(-own_status)
     return exit_status
+
+
+def _find_unit() -> MainProcess | None:
+    if not any(name in os.environ for name in UNIT_VARIABLES):
+        return None
+    from aggregator.client.main_process import MainProcess, is_main_process
+
+    return MainProcess() if is_main_process() else None
+
+
+def _was_stopped(status: int, unit: MainProcess | None) -> bool:
+    """A command that handles a signal may exit with 128 + its number. Only systemd knows why it sent one."""
+    number = as_exit_status(status) - BY_SIGNAL
+    return -status in STOPS or number == signal.SIGINT or (unit is not None and number in unit.received)
 
 
 def _explain_start(name: str, error: OSError) -> str:
@@ -84,58 +113,36 @@ def _explain_start(name: str, error: OSError) -> str:
     )
 
 
-def count_memory_kills() -> int:
-    """How many processes of our control group the kernel has killed because no memory was left."""
-    kills = 0
-    with contextlib.suppress(OSError, ValueError), open(CGROUP) as groups:
-        for group in groups:
-            _, controllers, path = group.rstrip("\n").split(":", 2)
-            # version 2 has one group, version 1 one for each controller
-            if controllers not in ("", "memory"):
-                continue
-            file = f"/memory{path}/memory.oom_control" if controllers else f"{path}/memory.events"
-            with contextlib.suppress(OSError), open(CGROUPS + file) as counters:
-                kills += sum(int(line[9:]) for line in counters if line.startswith("oom_kill "))
-    return kills
-
-
-def _take_status(path: str) -> int:
-    """Remove the file of a program that has reported its failure. Returns the exit status that it expected, or 0."""
-    try:
-        with open(path, "rb") as file:
-            status = file.read(9)
-        os.unlink(path)
-    except OSError:
-        return 0
-    # The file is empty if the disk was full.
-    return int(status) if status.isdigit() else 1
-
-
-def _run(arguments: Sequence[str], relay: Relay, environment: dict[str, str]) -> int:
+def _run(
+    arguments: Sequence[str], relay: Relay, variables: dict[str, str], unit: MainProcess | None
+) -> int:
     running: list[subprocess.Popen[bytes]] = []
     early: list[int] = []
 
     def pass_on(number: int, _: FrameType | None) -> None:
-        if number in PASSED_ON:
+        if unit:
+            unit.received.add(number)
+        if unit or number in PASSED_ON:
             running[0].send_signal(number) if running else early.append(number)
 
     # Before the command starts, because a supervisor may stop both at once.
     for number in (*LEFT_TO_COMMAND, *PASSED_ON):
         if signal.getsignal(number) is not signal.SIG_IGN:  # an ignored signal stays ignored for both
             signal.signal(number, pass_on)
-    process = _start(arguments, relay, environment)
+    process = _start(arguments, relay, variables, unit)
     running.append(process)
     for number in early:
         process.send_signal(number)
-    try:
-        relay.run(process)
-    except Exception as error:  # the command runs on
-        _print(f"lost the output of {arguments[0]}: {type(error).__name__}: {error}")
-    return process.wait()
+    with unit.represent(process) if unit else contextlib.nullcontext():
+        try:
+            relay.run(process)
+        except Exception as error:  # the command runs on
+            _print(f"lost the output of {arguments[0]}: {type(error).__name__}: {error}")
+        return process.wait()
 
 
 def _start(
-    arguments: Sequence[str], relay: Relay, environment: dict[str, str]
+    arguments: Sequence[str], relay: Relay, variables: dict[str, str], unit: MainProcess | None
 ) -> subprocess.Popen[bytes]:
     try:
         # This is the command that the user gave, and no shell reads it.
@@ -145,7 +152,8 @@ def _start(
             stderr=relay.stderr,
             bufsize=0,
             close_fds=False,
-            env=environment,
+            env=None if unit else {**os.environ, **variables},
+            preexec_fn=(lambda: unit.prepare_command(variables)) if unit else None,
         )
     except OSError as error:
         if error.errno != errno.ENOEXEC:
@@ -154,7 +162,7 @@ def _start(
 
     # Like shells, run a script without `#!` as a shell script.
     script, *rest = arguments
-    return _start(["/bin/sh", shutil.which(script) or script, *rest], relay, environment)
+    return _start(["/bin/sh", shutil.which(script) or script, *rest], relay, variables, unit)
 
 
 def _print(message: str) -> None:

@@ -6,10 +6,11 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from aggregator.client import api
+from aggregator.client.access import DENIED
 from aggregator.client.build import describe_command
-from aggregator.client.capture import Answer
 from aggregator.client.ending import BY_SIGNAL, choose_stack_trace, describe, name_job, name_program
 from aggregator.client.python_names import complete_names
+from aggregator.client.reported import FinalAnswer
 from aggregator.client.settings import read_variable
 from aggregator.output.failure import Failure, read_failure, read_mixed
 from aggregator.output.traces import shorten
@@ -28,6 +29,8 @@ class Job(NamedTuple):
 
 
 def read_outputs(errors: Sequence[str], output: Sequence[str] = (), is_mixed: bool = False) -> Failure:
+    # Our own line does not say why the program failed.
+    errors, output = ([line for line in lines if DENIED not in line] for lines in (errors, output))
     # Only some lines are sent, and alone they may not look like a secret.
     output = hide_multiline(output)
     return read_mixed(output) if is_mixed else read_failure(hide_multiline(errors), output)
@@ -38,7 +41,10 @@ def prepare_trace(lines: Sequence[str]) -> list[str]:
     return shorten(complete_names(lines))
 
 
-def report_job(job: Job, failure: Failure, service: str | None, severity: str | None) -> None:
+def report_job(
+    job: Job, failure: Failure, service: str | None, severity: str | None, own_status: int
+) -> None:
+    """`own_status`: how this process will end."""
     arguments = job.arguments
     service = service or read_variable("AGGREGATOR_SERVICE")
     name = name_program(arguments) or service or name_job(arguments) or os.path.basename(arguments[0])
@@ -51,7 +57,7 @@ def report_job(job: Job, failure: Failure, service: str | None, severity: str | 
     speaker = f"{name} ({service})" if is_other else name
     kind, message = describe(speaker, job.status, failure.logs, job.ran_out_of_memory, failure.reason)
     has_trace = client.settings.stack_trace and not job.was_killed
-    answer = Answer()
+    answer = FinalAnswer(own_status)
     id = client.report(
         message,
         kind,
@@ -67,4 +73,5 @@ def report_job(job: Job, failure: Failure, service: str | None, severity: str | 
         ended=True,
     )
     if id:
+        client.mark_at_exit(answer)
         client.print_notice(answer)

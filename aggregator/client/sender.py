@@ -8,6 +8,7 @@ from __future__ import annotations
 import time
 
 from aggregator import limits
+from aggregator.client.access import is_spool_read
 from aggregator.client.build import Builder
 from aggregator.client.transport import Transport
 
@@ -109,7 +110,8 @@ class Sender:
                 return False
             self._transport.retry_now()
             self._transport.spill(now)
-            flush.safe = flush.target is not None and not self._outbox.count_in_memory()
+            is_on_disk = flush.target is not None and not self._outbox.count_in_memory()
+            flush.safe = is_on_disk and is_spool_read(self._settings())
             if not flush.safe and flush.closing and self._may_wait_longer():
                 self._has_waited_longer = True
                 flush.deadline = now + LAST_SECONDS

@@ -9,6 +9,7 @@ Most programs never fail, so the modules that only the sender needs are loaded w
 from __future__ import annotations
 
 import contextlib
+import sys
 import threading
 import time
 from _thread import start_new_thread  # if gevent replaces threads later, it must fit the queue
@@ -38,7 +39,7 @@ class Flush:
         self.deadline = deadline
         self.closing = closing  # the program ends
         self.done = threading.Event()
-        self.safe = False  # the node or the disk has everything
+        self.safe = False  # the node, or a spool that it reads, has everything
         self.target: int | None = None  # how many records must be settled; None: some have no number yet
 
 
@@ -47,10 +48,13 @@ class Worker:
 
     def __init__(self, settings: Callable[[], Settings]) -> None:
         self._settings = settings
+        self._denial = ""  # the line that was printed
         self._begin()
 
     def _begin(self) -> None:
         self.counters = Counters()
+        self.has_handed_over = True  # False: numbered records will never reach a node
+        self._has_checked_access = False
         self._lock = threading.RLock()
         self._waiting = RecordQueue(self._lock, self.counters)
         self._requests: SimpleQueue[Flush | None] = SimpleQueue()  # None: a new error waits
@@ -78,6 +82,8 @@ class Worker:
         """Let `capture` wait for the thread. Returns the id of its record, or "" if it was dropped and counted."""
         id = self._waiting.put(key, capture)
         if id:
+            if not self._has_checked_access:
+                self._check_access()
             self._requests.put(None)
             self._ensure_running()
             if self._end is not None:  # no flush comes any more
@@ -100,7 +106,25 @@ class Worker:
             self._requests.put(flush)
         if not self._ensure_running():
             self._run(flush)
-        return flush.done.wait(seconds + (END_SECONDS if closing else GRACE_SECONDS)) and flush.safe
+        is_safe = flush.done.wait(seconds + (END_SECONDS if closing else GRACE_SECONDS)) and flush.safe
+        if closing and not is_safe:
+            self.has_handed_over = False
+            self._check_access()  # the program may have changed its user
+        return is_safe
+
+    def has_ended(self) -> bool:
+        return self._end is not None
+
+    def _check_access(self) -> None:
+        """Print the fix once. The sender thread cannot do it: its line could land in the middle of a traceback."""
+        self._has_checked_access = True
+        with contextlib.suppress(Exception):  # stderr may be closed, or any object
+            from aggregator.client.access import explain_denial
+
+            if not self._denial and (denial := explain_denial(self._settings())):
+                self._denial = denial
+                sys.stderr.write(denial + "\n")
+                sys.stderr.flush()
 
     def _is_idle(self) -> bool:
         if self._waiting or not self._requests.empty():
@@ -162,6 +186,7 @@ class Worker:
                 self._sender.spill()
         with self._lock:
             lost = self._sender.close() if self._sender else 0
+            self.has_handed_over &= not lost
             self.counters.drop("sender failed", max(1, lost))
             self._sender = None
             self._running = False

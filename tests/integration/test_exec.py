@@ -110,8 +110,8 @@ def test_exec_says_that_the_kernel_killed_the_program_because_no_memory_was_left
     (tmp_path / file).write_text("oom 1\noom_kill 1\n")
     program = """
         import sys
-        from aggregator.client import exec
-        exec.CGROUP, exec.CGROUPS = {groups!r}
+        from aggregator.client import cgroup, exec
+        cgroup.CGROUP, cgroup.CGROUPS = {groups!r}
         sys.exit(exec.run(["sh", "-c", "{kill} kill -KILL $$"], service="resize"))
     """
     groups = (str(tmp_path / "cgroup"), str(tmp_path))

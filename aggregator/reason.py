@@ -18,6 +18,7 @@ class Reason(Enum):
     FILING_OFF = "issues are off; to create them: aggregator enable"
     # which node files, and when
     NOT_ELECTED = "another machine creates the issues for this repository"
+    NO_FILER = "the machine that creates the issues is not available; to see why: aggregator status"
     NOT_SYNCED = "the node is catching up with the other machines"
     CAP_REACHED = "the limit on new issues was reached; the most severe errors go first"
     RATE_LIMITED = "GitHub's rate limit was reached"

@@ -23,6 +23,7 @@ from node.api.services import Services
 from node.api.settings import offer_repository
 from node.clock import Clock, LoopDelay, SystemClock
 from node.cluster.fleet_file import load_fleet
+from node.cluster.last_filer import keep_publishing, publish_filer
 from node.cluster.unattended import Joiner, find_sources
 from node.config import Config, ConfigError, Loaded, Places, places
 from node.config.live import LiveSettings
@@ -42,6 +43,7 @@ from node.jobs.comments import CommentService
 from node.jobs.issues import IssueService, OtherNodes
 from node.jobs.pulls import PullService, Workshop
 from node.notify import Notifier
+from node.ops.doctor.filing import TOKEN_TOPIC, answer_token_check
 from node.ops.doctor.running import examine_node
 from node.ops.systemd import Manager
 from node.ports import open_port as open_port
@@ -214,6 +216,7 @@ async def connect(parts: Parts) -> None:
         cluster.set_notifier(lambda: bool(notifier.targets))
         cluster.direct.serve(filers.TOPIC, bytes, services.filers.answer)
         cluster.direct.serve(remote_runs.TOPIC, str, parts.requested_runs.answer)
+        cluster.direct.serve(TOKEN_TOPIC, type(None), partial(answer_token_check, services, parts.paths))
         await offer_repository(services)
 
 
@@ -233,11 +236,13 @@ async def keep_running(parts: Parts) -> AsyncGenerator[trio.Nursery]:
             if cluster and cluster.is_running:
                 await inner.start(cluster.attendance.run)
                 await inner.start(cluster.handover.run)
+                inner.start_soon(keep_publishing, services.context, cluster.election, services.state)
             yield inner
             deadline = trio.current_time() + LEAVING
             await services.ingest.spool.drain(LEAVING / 2)
             inner.cancel_scope.cancel()
         if cluster and cluster.is_running:
+            await publish_filer(services.context, cluster.election, services.state)
             await cluster.leave(deadline)
         outer.cancel_scope.cancel()
 

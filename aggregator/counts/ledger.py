@@ -148,6 +148,12 @@ class Ledger:
     def count_signatures(self) -> int:
         return sum(map(len, self._ranked.values()))
 
+    def count_groups(self) -> int:
+        several = (group for group in self._larger if len(self._groups[group]) > 1)
+        return self.count_signatures() - sum(
+            max(len(self.signatures_of(each)) - 1, 0) for each in several
+        )
+
     def signatures(self) -> list[str]:
         return [name for names in self._ranked.values() for name in names]
 

@@ -40,6 +40,11 @@ class SettingValue(TypedDict):
     at: Annotated[int, msgspec.Meta(ge=0, lt=2**37)]  # Unix seconds
 
 
+class LastFiler(TypedDict):
+    peer: str
+    paused: bool
+
+
 def has_type(expected: Any) -> Callable[[Any], bool]:
     """A check for values of this type. A map may have further fields."""
 
@@ -96,6 +101,8 @@ KINDS = {
     "machine": Kind(1, is_host_name),
     # peer id: Unix seconds of its clean stop; its own node writes it, and withdraws it when it runs again
     "goodbye": Kind(1, has_type(Whole)),
+    # repository: the node that filed there last; that node withdraws it when its issues are turned off
+    "filer": Kind(1, has_type(LastFiler)),
     # group, repository: its pull request, written by the filer
     "pull": Kind(2, has_type(PullRecord)),
     # group, repository: the `why` of the waiting fix that an operator has approved

@@ -1,16 +1,20 @@
 """The health of the watched workflows. The filer knows it at once, and the other machines within a minute."""
 
+from collections.abc import Iterator
+
 import msgspec
 
 from aggregator.ci.health import health_of
 from aggregator.ci.shared import read_errors, read_summaries, service_of
 from aggregator.reason import Reason
+from aggregator.state import machine_name
 from aggregator.state.ci import Summary
 from aggregator.text import rfc3339
 from node.api.ci_schemas import CiHealth, WorkflowRow
 from node.api.reader import Reader
 from node.api.services import Services
-from node.config.live import run_address, scope_of, watched_by
+from node.config import Config
+from node.config.live import repositories_of, run_address, scope_of, watched_by
 
 RECENT = 30  # runs
 
@@ -21,7 +25,7 @@ class CiQueries(Reader):
 
 
 def read_health(services: Services) -> CiHealth:
-    config, shared = services.context.settings.config, services.known.shared
+    config, shared = _find_config(services), services.known.shared
     rows, troubles = list[WorkflowRow](), dict[str, str]()
     for repository in watched_by(config):
         watch = services.ci.watches.get(repository) if services.ci else None
@@ -37,22 +41,59 @@ def read_health(services: Services) -> CiHealth:
                 )
         if trouble := _find_trouble(services, repository):
             troubles[repository] = trouble
-    for repository in config.ci.repositories if config.ci.enabled else ():
-        if repository.lower() not in services.context.settings.repositories:
-            troubles[repository] = "it gets no issues; add it to github.routes"
-    if config.ci.enabled and not config.github.repositories:
-        troubles["any repository"] = "none is configured; run aggregator enable --github-repo OWNER/REPO"
+    troubles |= {name: f"{cause}; {remedy}" for name, cause, remedy in _find_unwatched(config)}
     rows.sort(key=lambda row: (not row.red_since, row.repository, row.name.lower()))
     return CiHealth(config.ci.enabled, rows, troubles)
 
 
+def find_ci_problems(services: Services) -> list[tuple[str, str]]:
+    """Problem and remedy, for `status` and `doctor`. A filer that cannot file has its own finding."""
+    config, filers, cluster = _find_config(services), services.filers, services.cluster
+    found, obstacles = list(_find_unwatched(config)), filers.find_obstacles()
+    for repository in watched_by(config):
+        place = filers.policy.repository_of(service_of(repository)).lower()
+        if trouble := filers.ci_trouble(repository, place):
+            peer = cluster.election.find_filers().get(place) if cluster else None
+            name = machine_name(services.known.shared, peer or services.context.peer)
+            found.append(
+                (
+                    repository,
+                    trouble,
+                    f"run `aggregator doctor` on {name}, which checks its token and network",
+                )
+            )
+        elif not (config.filing.issues or filers.is_remote(place) or obstacles) and (
+            cluster is None or cluster.attendance.has_listened()
+        ):
+            remedy = "run `aggregator enable` on a machine with a token, or `aggregator disable --ci`"
+            found.append((repository, "issues are off", remedy))
+    return [(f"cannot watch the CI of {name}: {cause}", remedy) for name, cause, remedy in found]
+
+
+def _find_config(services: Services) -> Config:
+    """CI may be turned on only at the filer, or a moment earlier here."""
+    own = services.context.settings.config
+    return own if own.ci.enabled and not services.filers.config.ci.enabled else services.filers.config
+
+
+def _find_unwatched(config: Config) -> Iterator[tuple[str, str, str]]:
+    """Repository, cause and remedy, for settings that have no effect."""
+    for repository in config.ci.repositories if config.ci.enabled else ():
+        if repository.lower() not in repositories_of(config):
+            yield repository, "it gets no issues", "add it to github.routes"
+    if config.ci.enabled and not config.github.repositories:
+        yield "any repository", "none is configured", "run aggregator enable --github-repo OWNER/REPO"
+
+
 def _find_trouble(services: Services, repository: str) -> str:
-    place = services.context.settings.policy.repository_of(service_of(repository))
+    filers = services.filers
+    place = filers.policy.repository_of(service_of(repository))
     reason = services.issues.why_not(place) if place else Reason.NO_ROUTE
-    if reason is None:
-        return services.ci.troubles.get(repository, "") if services.ci else ""
-    has_filer = services.cluster and services.cluster.election.rank_candidates(place).order
-    return "" if has_filer and reason is not Reason.STOPPED else reason.value
+    if reason is Reason.STOPPED:
+        return reason.value
+    if reason is None or filers.is_remote(place):
+        return filers.ci_trouble(repository, place)
+    return (filers.why_vacant(place) or reason).value
 
 
 def _row(repository: str, summary: Summary, url: str, errors: list[str]) -> WorkflowRow:

@@ -12,7 +12,7 @@ from aggregator.issues import schedule
 from aggregator.issues.due import Policy, Verdict, filed_number, find_issue, judge
 from aggregator.issues.orders import groups_of_issue, read_issue_name
 from aggregator.reason import Reason
-from aggregator.state import FactKey, canonical, generation_of, is_stopped, issue_subject
+from aggregator.state import FactKey, canonical, generation_of, is_stopped, issue_subject, joined
 from aggregator.state.outages import all_outages, cover_of, outage_of
 from aggregator.steps import Slowly
 from node.api.schemas import IssueRef
@@ -89,6 +89,19 @@ class ErrorIndex:
             return ""
         return "" if filed_number(group, repository, shared) else outage
 
+    def find_shared_rows(self) -> Slowly[dict[str, str]]:
+        """The name of its row, for each group that shares one."""
+        merges = [each.subject for each in self.known.shared.decisions("merge") if each.value]
+        rows = {group: self.canonical(group) for each in merges for group in each.split(" ")}
+        repositories = {self.policy.repository, *self.policy.routes.values()}
+        for outage, members in all_outages(self.known.shared).items():
+            for group in members:
+                yield
+                name = self.canonical(group)
+                if all(self.outage_of(name, each) == outage for each in repositories):
+                    rows |= dict.fromkeys(joined(self.known.shared, group), outage)
+        return rows
+
     def issues_of(self, group: str, repositories: Iterable[str]) -> list[IssueRef]:
         """The issues of a canonical group in these repositories."""
         found: list[IssueRef] = []
@@ -153,6 +166,8 @@ class ErrorIndex:
         """The verdict, with the reason why the issue was not created or updated, or cannot be."""
         if verdict.state == "covered":
             return self._as_part_of_outage(group, verdict.repository)
+        if verdict.state == "due" and (reason := self._filers.why_vacant(verdict.repository)):
+            return verdict._replace(state="waiting", reason=reason)
         is_on = self._context.settings.config.filing.is_on or self._filers.is_remote(verdict.repository)
         if verdict.state == "due" and not is_on:
             return verdict._replace(reason=Reason.FILING_OFF)

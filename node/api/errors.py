@@ -32,6 +32,7 @@ from aggregator.state import joined
 from aggregator.state.outages import is_outage
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
+from node.api.census import count_listed
 from node.api.reader import Reader
 from node.api.schemas import (
     DecisionRow,
@@ -160,6 +161,10 @@ class ErrorQueries(Reader):
         """The known ones of these signatures. All belong to the same canonical group."""
         issues = self._errors.issues_of(group, [each.repository for each in verdicts if each.repository])
         outage = group if is_outage(group) else self._errors.outage_of(group, verdicts[0].repository)
+        is_held = verdicts[0].reason is Reason.BELOW_THRESHOLD and len(joined(self._state, group)) > 1
+        merged = (
+            (yield from self._known.ledger.total(signatures_of(group, self._known))) if is_held else None
+        )
         rows: list[ErrorRow] = []
         for signature in signatures:
             count = self._known.ledger.count(signature)
@@ -184,13 +189,14 @@ class ErrorQueries(Reader):
                 first_seen=rfc3339(min(each.first for each in totals)),
                 last_seen=rfc3339(max(each.last for each in totals)),
                 severity=limits.SEVERITIES[known.severity],
-                threshold=threshold_for(known, self._errors.policy),
+                threshold=threshold_for(merged or known, self._errors.policy),
                 state=verdicts[0].state,
                 reason=verdicts[0].reason.name,
                 issue=issues[0] if issues else None,
                 further_issues=issues[1:],
                 outage=outage,
                 counted=month.count if month else 0,
+                merged_count=merged.count if merged else 0,
                 closed=verdicts[0].reason in CLOSED
                 or any(is_closed(self._state, outage or group, each.repository) for each in issues[:1]),
             )
@@ -258,6 +264,7 @@ class ErrorQueries(Reader):
             by_service=await run_in_slices(self._count_services()),
             top=[msgspec.json.decode(row, type=ErrorRow) for row in top],
             actions=await self._store.read(count_actions),
+            listed=await run_in_slices(count_listed(self._errors)),
         )
         return stats if brief else await run_in_slices(self._complete(stats))
 

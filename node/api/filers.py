@@ -18,6 +18,9 @@ from aggregator.issues.task import Outcome
 from aggregator.reason import Reason
 from aggregator.state import machine_name
 from aggregator.state.settings import FleetValue
+from aggregator.text import brief
+from node.api.obstacles import find_obstacles, name_absent
+from node.api.schemas import Obstacle
 from node.config import Config, value_of
 from node.config.fleet import SHARED, check_values, with_values
 from node.config.live import policy_of
@@ -26,6 +29,7 @@ from node.context import Context
 
 if TYPE_CHECKING:
     from node.cluster.service import Cluster
+    from node.jobs.ci import CiService
     from node.jobs.issues import IssueService
 
 TOPIC = "view"
@@ -49,19 +53,27 @@ class View(msgspec.Struct, frozen=True):
     digest: bytes
     settings: dict[str, Any] = {}
     outcomes: list[SameOutcome] = []
+    ci: dict[str, str] = {}  # by repository: why it cannot read the runs
+    checks_token: bool = False  # whether it does so on request
 
 
 class CheckedView(NamedTuple):
     digest: bytes
     settings: dict[str, Any]
     outcomes: dict[tuple[str, str], Outcome]  # by repository in lower case, and group
+    ci: dict[str, str]
+    checks_token: bool
 
 
 class Filers:
     """Settings and outcomes as of the last `consult`. They are this node's own wherever no other filer answered."""
 
-    def __init__(self, context: Context, issues: "IssueService", cluster: "Cluster | None") -> None:
+    def __init__(
+        self, context: Context, issues: "IssueService", cluster: "Cluster | None", ci: "CiService | None"
+    ) -> None:
         self._context, self._issues, self._cluster = context, issues, cluster
+        self._ci = ci
+        self._vacant: dict[str, Reason] = {}  # by repository in lower case
         self._views: dict[str, CheckedView] = {}  # by peer id
         self._filers: dict[str, str] = {}  # peer ids by repository in lower case
         self._failed: dict[str, float] = {}  # when, by peer id
@@ -78,6 +90,29 @@ class Filers:
     def is_remote(self, repository: str) -> bool:
         """Whether another machine creates the issues there."""
         return self._filers.get(repository.lower(), self._context.peer) != self._context.peer
+
+    def find_obstacles(self) -> list[Obstacle]:
+        """As of now."""
+        if self._cluster is None:
+            return []
+        return find_obstacles(
+            self._cluster, self._context.settings.repositories, self._context.clock.elapsed()
+        )
+
+    def why_vacant(self, repository: str) -> Reason | None:
+        """Why the other machine that should create the issues there is no candidate."""
+        return self._vacant.get(repository.lower())
+
+    def ci_trouble(self, repository: str, place: str) -> str:
+        """Why the filer of `place` cannot read the runs of `repository`."""
+        if not self.is_remote(place):
+            return self._ci.troubles.get(repository, "") if self._ci else ""
+        view = self._views.get(self._filers[place.lower()])
+        return view.ci.get(repository, "") if view else ""
+
+    def find_token_checkers(self) -> list[str]:
+        """The other filers that check their token on request."""
+        return sorted(peer for peer, view in self._views.items() if view.checks_token)
 
     def outcome(self, repository: str, group: str) -> Outcome | None:
         """The result of the last run, unless its obstacle is gone."""
@@ -108,6 +143,12 @@ class Filers:
             for peer in others:
                 nursery.start_soon(self._fetch, cluster, peer, views)
         self._filers, self._views, self._combined = filers, views, None
+        obstacles = self.find_obstacles()
+        self._vacant = {
+            each.repository: Reason.__members__.get(each.cause, Reason.NO_FILER)
+            for each in reversed(obstacles)
+            if each.repository not in {*filers, *cluster.election.trouble()} and each.cause != "paused"
+        }
         if views:
             config = self._combine()
             self._combined = config, policy_of(config)
@@ -115,7 +156,7 @@ class Filers:
             (machine_name(cluster.replica.state, peer), why_unanswered(cluster, peer))
             for peer in others - views.keys()
         ]
-        causes += [(name, "is offline") for name in name_absent_filers(cluster)]
+        causes += [(name, "is offline") for name in name_absent(obstacles)]
         named = sorted(f"{name}, which creates the issues, {cause}" for name, cause in causes)
         return f"This is this machine's own answer: {'; '.join(named)}." if named else ""
 
@@ -148,17 +189,13 @@ class Filers:
             for each in _gather(telling[-OUTCOMES:])
             if not self._is_removed(Outcome("", each.repository, each.state, Reason[each.reason]))
         ]
-        digest = hashlib.sha256(msgspec.msgpack.encode((settings, outcomes))).digest()
-        return View(digest) if digest == known_digest else View(digest, settings, outcomes)
-
-
-def name_absent_filers(cluster: "Cluster | None") -> list[str]:
-    """The machines that created the issues of a repository which has no filer now."""
-    if cluster is None:
-        return []
-    filers, last = cluster.election.find_filers(), cluster.election.find_last_filers()
-    absent = {last[each] for each in last.keys() - filers.keys()}
-    return sorted(machine_name(cluster.replica.state, peer) for peer in absent)
+        ci = {name: brief(text) for name, text in self._ci.troubles.items()} if self._ci else {}
+        digest = hashlib.sha256(msgspec.msgpack.encode((settings, outcomes, ci))).digest()
+        return (
+            View(digest)
+            if digest == known_digest
+            else View(digest, settings, outcomes, ci, checks_token=True)
+        )
 
 
 def why_unanswered(cluster: "Cluster", peer: str) -> str:
@@ -197,4 +234,4 @@ def _check(view: View) -> CheckedView:
         for group, number in numbers.items()
     }
     values = (FleetValue(key, "", value, "", 0) for key, value in view.settings.items())
-    return CheckedView(view.digest, check_values(values), outcomes)
+    return CheckedView(view.digest, check_values(values), outcomes, view.ci, view.checks_token)

@@ -5,7 +5,7 @@ candidates, each may name another leader for a while. That is harmless, because 
 election are in `aggregator/issues/election.py`.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
@@ -13,10 +13,12 @@ from msgspec.structs import replace
 from aggregator import __version__
 from aggregator.cluster.absence import Absence
 from aggregator.cluster.features import FEATURES, find_missing
+from aggregator.cluster.messages import Presence
 from aggregator.reason import Reason
 from aggregator.state import machine_name
 from aggregator.text import rfc3339
-from node.api.schemas import Leading, PeerRow, Runner
+from node.api.obstacles import ABSENT
+from node.api.schemas import Leading, Obstacle, PeerRow, Runner
 from node.clock import Clock
 
 if TYPE_CHECKING:
@@ -29,6 +31,7 @@ class MemberList:
         self._replica, self._network = cluster.replica, cluster.network
         self._sync, self._election = cluster.sync, cluster.election
         self._attendance, self._clock = cluster.attendance, clock
+        self._make_presence = cluster.make_presence
 
     def peers(self) -> list[PeerRow]:
         """This node, then those that are here, then the others."""
@@ -45,15 +48,15 @@ class MemberList:
         rows.sort(key=lambda row: (row.state != "here", not row.link, row.peer))
         return [self._own_row(), *rows]
 
-    def leading(self) -> list[Leading]:
+    def leading(self, obstacles: Sequence[Obstacle] = ()) -> list[Leading]:
         """The candidates for each repository that any node knows, by name."""
-        names: list[str] = []
+        names = [each.repository for each in obstacles]
         for seen in self._replica.peers.seen.values():
             names += [*seen.presence.candidate, *seen.presence.refused]
         names += self._election.trouble()
         names += self._election.candidates()
         by_lower = {name.lower(): name for name in names}
-        return [self._leader_of(by_lower[each]) for each in sorted(by_lower)]
+        return [self._leader_of(by_lower[each], obstacles) for each in sorted(by_lower)]
 
     def _own_row(self) -> PeerRow:
         """This node does not receive its own presence, so these fields have other sources."""
@@ -106,17 +109,21 @@ class MemberList:
             outdated=bool(presence and find_missing(presence.features)),
         )
 
-    def _leader_of(self, repository: str) -> Leading:
+    def _leader_of(self, repository: str, obstacles: Sequence[Obstacle]) -> Leading:
         ranking = self._election.rank_candidates(repository)
         peer = self._replica.peer
         former = {each for each, absence in self._attendance.absences().items() if absence.former}
-        others = sorted({peer, *self._replica.peers.seen} - set(ranking.order) - former)
+        causes = {each.peer: each.cause for each in obstacles if each.repository == repository.lower()}
+        others = sorted(({peer, *self._replica.peers.seen} - former).union(causes) - set(ranking.order))
         runners = [
             Runner(
                 peer=each,
                 machine=machine_name(self._replica.state, each),
                 rank=None if each in others else rank,
-                reason=self._why_not(each, repository, ranking.reason) if each in others else "",
+                reason=self._why_not(each, repository, ranking.reason, causes.get(each, ""))
+                if each in others
+                else "",
+                trouble="" if each in others else _find(self._presence_of(each).refused, repository),
             )
             for rank, each in enumerate(ranking.order + others)
         ]
@@ -127,18 +134,26 @@ class MemberList:
             runners=runners,
         )
 
-    def _why_not(self, peer: str, repository: str, own_reason: Reason | None) -> str:
+    def _presence_of(self, peer: str) -> Presence:
+        is_own = peer == self._replica.peer
+        return self._make_presence() if is_own else self._replica.peers.seen[peer].presence
+
+    def _why_not(self, peer: str, repository: str, own_reason: Reason | None, obstacle: str = "") -> str:
         """The first thing that keeps a node from being a candidate."""
         if peer == self._replica.peer:
-            trouble = _find(self._election.trouble(), repository)
-            return trouble or (own_reason.name if own_reason else "")
+            trouble = self._election.trouble()
+            if not trouble and not self._election.candidates():
+                return Reason.FILING_OFF.name
+            return _find(trouble, repository) or (own_reason.name if own_reason else "")
         reason = self._replica.why_not(peer)
         if reason:
             return reason.name
         state = self._replica.peers.state(peer, self._clock.elapsed())
         if state != "here":
-            return state
-        presence = self._replica.peers.seen[peer].presence
+            return obstacle if obstacle in ABSENT else state
+        presence = self._presence_of(peer)
+        if not presence.candidate and not presence.refused:
+            return Reason.FILING_OFF.name
         reason = Reason.NO_ROUTE if presence.synced else Reason.NOT_SYNCED
         return _find(presence.refused, repository) or reason.name
 

@@ -6,15 +6,16 @@ from typing import TYPE_CHECKING
 from aggregator.cluster.features import FEATURES, find_missing
 from aggregator.reason import Reason
 from aggregator.state import machine_name
-from aggregator.text import count_machines, plural
+from node.api.obstacles import describe_obstacles
 from node.api.schemas import NOT_JOINED, Finding
+from node.api.services import Services
+from node.api.words import name_machines
 from node.clock import Clock
 
 if TYPE_CHECKING:
     from node.cluster.service import Cluster
     from node.cluster.unattended import Joiner
 
-NAMED = 3  # machines in one finding; further ones are counted
 OFFLINE = "went offline without stopping cleanly"
 NOBODY_ANSWERS = "no other machine answers"
 JOIN_AGAIN = (
@@ -40,6 +41,14 @@ def find_fleet_problems(cluster: "Cluster", clock: Clock) -> list[Finding]:
 def find_join_problems(joiner: "Joiner | None") -> list[Finding]:
     troubles = joiner.troubles() if joiner else []
     return [_problem(f"{NOT_JOINED}: {cause}", remedy) for cause, remedy in troubles]
+
+
+def examine_filers(services: Services) -> list[Finding]:
+    """A machine that is cut off cannot tell whether the others create issues."""
+    cluster = services.cluster
+    if not cluster or not cluster.is_running or _why_cut_off(cluster, services.context.clock.now()):
+        return []
+    return describe_obstacles(services.filers.find_obstacles())
 
 
 def _why_cut_off(cluster: "Cluster", now: float) -> tuple[str, str] | None:
@@ -125,11 +134,7 @@ def _find_outdated_filers(cluster: "Cluster", elapsed: float) -> list[Finding]:
 
 
 def _name(cluster: "Cluster", peers: Iterable[str]) -> str:
-    names = sorted(machine_name(cluster.replica.state, peer) for peer in peers)
-    first = list(dict.fromkeys(names))[:NAMED]
-    shown = [name for name in names if name in first]
-    text = ", ".join(count_machines(shown))
-    return text if shown == names else f"{text} and {plural(len(names) - len(shown), 'other machine')}"
+    return name_machines(machine_name(cluster.replica.state, peer) for peer in peers)
 
 
 def _problem(found: str, remedy: str) -> Finding:

@@ -3,6 +3,8 @@
 import contextlib
 from collections import Counter
 
+from msgspec.structs import replace
+
 from aggregator import limits
 from aggregator.counts.tally import Total
 from aggregator.issues.compose import compose
@@ -22,6 +24,7 @@ from aggregator.state.lookups import first_name
 from aggregator.state.outages import with_covered
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
+from node.api.census import count_listed, find_held
 from node.api.error_index import UnknownNameError
 from node.api.reader import Reader
 from node.api.schemas import (
@@ -128,13 +131,20 @@ class IssueQueries(Reader):
                 planned.append(plan)
                 by_repository[key.repository] += 1
         reached = {key.group for key, *_ in (*self._state.facts(), *due)}
-        return Summary(
+        summary = Summary(
             at=rfc3339(now),
             dry_run=True,
             unique=len(groups),
             meeting_threshold=len(with_covered(self._state, reached).intersection(groups)),
             planned=planned,
         )
+        return await self.with_held(summary)
+
+    async def with_held(self, summary: Summary) -> Summary:
+        """`summary` with the errors that a threshold holds back."""
+        count, held = await run_in_slices(find_held(self._errors))
+        listed = await run_in_slices(count_listed(self._errors))
+        return replace(summary, listed=listed, below_threshold=count, held=held)
 
     async def preview(self, name: str) -> Planned:
         """The issue about one error as it would be created now. Raises `UnknownNameError`."""

@@ -15,7 +15,8 @@ from msgspec.structs import replace
 
 from aggregator.reason import Reason
 from aggregator.state import machine_name
-from node.api.filers import name_absent_filers, why_unanswered
+from node.api.filers import why_unanswered
+from node.api.obstacles import describe_obstacles
 from node.api.schemas import Summary
 from node.api.services import Services
 from node.api.status import summary_of
@@ -72,16 +73,21 @@ class RemoteRuns:
 async def run_everywhere(services: Services) -> Summary:
     """Raises `StoreError`."""
     cluster, me = services.cluster, services.context.peer
-    filers = set(cluster.election.find_filers().values()) if cluster else {me}
+    places = cluster.election.find_filers() if cluster else {}
+    filers = set(places.values())
+    vacant = (
+        each
+        for each in services.filers.find_obstacles()
+        if each.repository not in places and each.cause != "paused"
+    )
+    problems = [f"{each.found}. To fix it: {each.mend}" for each in describe_obstacles(vacant)]
     if cluster is None or filers <= {me}:
         own = summary_of(await services.issues.bundle())
-        absent = name_absent_filers(cluster) if own.reason == Reason.FILING_OFF.name else []
-        offline = [f"{name} creates the issues, but is offline. Start its node" for name in absent]
-        return replace(own, reason="", problems=offline) if offline else own
+        is_misleading = problems and own.reason == Reason.FILING_OFF.name
+        return replace(own, reason="" if is_misleading else own.reason, problems=problems)
     summaries = [await _run_here(services)]
     await trio.sleep(GOSSIP)
     asked: list[str] = []
-    problems: list[str] = []
     for peer in sorted(filers - {me}):
         name = machine_name(services.known.shared, peer)
         result = await _ask(cluster, peer)

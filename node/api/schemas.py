@@ -103,6 +103,7 @@ class ErrorRow(OldRow, msgspec.Struct, frozen=True, kw_only=True):
         ""  # the name of the outage that covers it; state and issue are then those of the outage
     )
     counted: int = 0  # if it ended its program: the occurrences that count towards its threshold
+    merged_count: int = 0  # if it is merged and below its threshold: the occurrences of all its errors
     closed: bool = False  # its issue
     matched: int = 0  # occurrences that match the filter
     exact: bool = True  # False: the filter only selected this row, so `matched` may be too high
@@ -259,6 +260,24 @@ class Planned(OldGroup, msgspec.Struct, frozen=True):
     reason: str = ""
 
 
+class Listed(msgspec.Struct, frozen=True):
+    """The errors of the lookback as an `ErrorPage` lists them: merged errors count as one, and so does an outage."""
+
+    errors: int
+    muted: int  # of these
+
+
+class Held(msgspec.Struct, frozen=True):
+    """An error that is below its threshold."""
+
+    group: str
+    repository: str
+    title: str
+    count: int
+    threshold: int
+    setting: str  # that has this threshold
+
+
 class Summary(msgspec.Struct, frozen=True, kw_only=True):
     """The result of one run of filing, or what it would do."""
 
@@ -276,6 +295,10 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
     planned: list[Planned] = []
     asked: list[str] = []  # other machines whose runs are included
     problems: list[str] = []  # why other machines did not run
+    # Only a run of the whole fleet and a dry run have these.
+    listed: Listed | None = None
+    below_threshold: int = 0  # errors
+    held: list[Held] = []  # the most frequent of them
 
 
 class Stats(msgspec.Struct, frozen=True, kw_only=True):
@@ -287,6 +310,7 @@ class Stats(msgspec.Struct, frozen=True, kw_only=True):
     by_service: dict[str, int]  # occurrences
     top: list[ErrorRow]
     actions: dict[str, int]  # decisions of operators, by action
+    listed: Listed | None = None
     # These take a look at every error, so `?brief=1` leaves them empty.
     roots: int = 0  # groups; merged errors count once
     total: int = 0  # occurrences of these errors, including the days before
@@ -294,6 +318,15 @@ class Stats(msgspec.Struct, frozen=True, kw_only=True):
 
 
 # The node
+
+
+class Obstacle(msgspec.Struct, frozen=True):
+    """Why another machine creates no issues in a repository, while none takes its place."""
+
+    repository: str
+    peer: str
+    machine: str
+    cause: str  # a reason, its state in `PeerRow`, or paused
 
 
 class Filing(msgspec.Struct, frozen=True, kw_only=True):
@@ -306,6 +339,7 @@ class Filing(msgspec.Struct, frozen=True, kw_only=True):
     candidates: list[str] = []  # repositories for which this node may file
     trouble: dict[str, str] = {}  # by repository: the reason why it may not
     absent: list[str] = []  # machines that created the issues, are offline, and have no successor
+    obstacles: list[Obstacle] = []
 
 
 class TokenStatus(msgspec.Struct, frozen=True):
@@ -356,6 +390,8 @@ class Status(msgspec.Struct, frozen=True, kw_only=True):
     config_files: list[str] = []  # the node reads the first one that exists
     online: int = 1  # machines, including this one
     offline: int = 0  # machines that fell silent within a day, without a goodbye
+    stopped: int = 0  # machines that said goodbye within a day
+    listed: Listed | None = None  # the number of errors that people see
 
 
 class Delivery(msgspec.Struct, frozen=True):
@@ -430,6 +466,7 @@ class Runner(OldRunner, msgspec.Struct, frozen=True, kw_only=True):
     machine: str = ""
     rank: int | None  # 0 files, the next one takes over; None: it is not a candidate
     reason: str  # why it is not a candidate, or its state in `PeerRow`
+    trouble: str = ""  # of a candidate: the reason why its last attempt failed
 
 
 class Leading(msgspec.Struct, frozen=True, kw_only=True):

@@ -48,6 +48,7 @@ ABOUT_ERRORS = (
     "issues",
     "stats",
     "decisions",
+    "ci",
 )  # get the filer's answer
 
 Handler = Callable[[Request], Awaitable[object]]
@@ -79,7 +80,11 @@ def control_application(queries: Queries, commands: Commands, metrics: Metrics) 
     async def bundle(request: Request) -> object:
         if request.query_params.get("dry_run"):
             return await as_filer(lambda _: queries.dry_run())(request)
-        return await commands.bundle(bool(request.query_params.get("fleet")))
+        if not request.query_params.get("fleet"):
+            return await commands.bundle()
+        summary = await commands.bundle(fleet=True)
+        await queries.consult_filers()
+        return await queries.with_held(summary)
 
     def as_filer(run: Handler) -> Handler:
         async def handler(request: Request) -> object:

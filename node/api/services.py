@@ -38,4 +38,4 @@ class Services:
 
     @cached_property
     def filers(self) -> Filers:
-        return Filers(self.context, self.issues, self.cluster)
+        return Filers(self.context, self.issues, self.cluster, self.ci)

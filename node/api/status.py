@@ -16,9 +16,11 @@ from aggregator.reason import Reason
 from aggregator.redact import redact_command
 from aggregator.state import is_stopped
 from aggregator.text import plural, rfc3339
-from node.api.filers import name_absent_filers
+from node.api.census import count_listed
+from node.api.ci import find_ci_problems
 from node.api.fleet import MemberList
-from node.api.fleet_health import find_fleet_problems, find_join_problems
+from node.api.fleet_health import examine_filers, find_fleet_problems, find_join_problems
+from node.api.obstacles import name_absent
 from node.api.reader import Reader
 from node.api.schemas import (
     Delivery,
@@ -91,10 +93,14 @@ class StatusQueries(Reader):
         neighbours = cluster.neighbours() if cluster else []
         leaders = {each.repository: each.leader for each in await self.leader() if each.leader}
         due = await run_in_slices(self._errors.due())
+        listed = await run_in_slices(count_listed(self._errors))
         remedy, sentry = remedy_for_copy(self._store.path.parent), self._services.sentry
         problems = find_fleet_problems(cluster, self._clock) if cluster else []
         problems += find_join_problems(self._services.joiner)
         problems += find_setting_problems(self._services)
+        problems += [each for each in examine_filers(self._services) if each.state == "problem"]
+        obstacles = self._services.filers.find_obstacles()
+        absences = cluster.attendance.absences().values() if cluster else ()
         return Status(
             node=node,
             machines={peer: self._machine(peer) for peer in (node, *neighbours, *leaders.values())},
@@ -121,6 +127,7 @@ class StatusQueries(Reader):
                 *([sentry.trouble] if sentry and sentry.trouble else []),
                 *([cluster.network.trouble] if cluster and cluster.network.trouble else []),
                 *(f"{each.found}. To fix it: {each.mend}" for each in problems),
+                *(f"{found}. To fix it: {mend}" for found, mend in find_ci_problems(self._services)),
                 *self._warn_of_overflow(),
                 *self._warn_of_limits(verdict for _, verdict in due),
                 *self._warn_of_fixers(),
@@ -133,7 +140,8 @@ class StatusQueries(Reader):
                 waiting=dict(Counter(verdict.reason.name for _, verdict in due)),
                 candidates=self._github.candidates(),
                 trouble=self._github.trouble(),
-                absent=name_absent_filers(cluster),
+                absent=name_absent(obstacles),
+                obstacles=obstacles,
             ),
             bundle=summary_of(self._issues.last) if self._issues.last else None,
             enabled=config.filing.is_on,
@@ -146,6 +154,8 @@ class StatusQueries(Reader):
             config_files=[str(each) for each in self._settings.loaded.places],
             online=len(cluster.replica.peers.here(self._clock.elapsed())) + 1 if cluster else 1,
             offline=len(cluster.attendance.offline()) if cluster else 0,
+            stopped=sum(each.state == "left" and not each.former for each in absences),
+            listed=listed,
         )
 
     async def consult_filers(self) -> str:
@@ -198,8 +208,10 @@ class StatusQueries(Reader):
         filing = "creating issues" if self._github.candidates() else "not creating issues"
         if problems := find_join_problems(self._services.joiner):
             filing = problems[0].found
-        errors = self._known.ledger.count_signatures()
-        return f"{plural(machines, 'machine')}; {plural(errors, 'error')}; {filing}"
+        errors = plural(self._known.ledger.count_groups(), "error")
+        if any(each.value for kind in ("merge", "outage") for each in self._state.decisions(kind)):
+            errors += " before merging"  # the watchdog cannot wait for `count_listed`
+        return f"{plural(machines, 'machine')}; {errors}; {filing}"
 
     async def peers(self) -> list[PeerRow]:
         """All nodes of the fleet, this one first. Raises `NoFleetError`."""
@@ -212,7 +224,7 @@ class StatusQueries(Reader):
     async def leader(self) -> list[Leading]:
         """The node that files, for each repository."""
         if self._cluster:
-            return MemberList(self._cluster, self._clock).leading()
+            return MemberList(self._cluster, self._clock).leading(self._services.filers.find_obstacles())
         leading: list[Leading] = []
         me = self._services.context.peer
         reasons = dict.fromkeys(self._github.candidates(), "") | self._github.trouble()

@@ -2,13 +2,13 @@
 
 import time
 import unicodedata
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import Any, cast
 
 from aggregator.reason import Reason
-from aggregator.text import clock_time, count_machines
-from node.api.schemas import DecisionRow, ErrorRow, Runner, Shares, Status
+from aggregator.text import clock_time, count_machines, plural
+from node.api.schemas import DecisionRow, ErrorRow, Listed, Runner, Shares, Status
 
 NAME = 11  # characters of the name of an error that people see
 UNITS = (("d", 86_400), ("h", 3_600), ("min", 60))
@@ -16,6 +16,7 @@ SHORT_REASONS = {
     Reason.DUE.name: "due",
     Reason.FILING_OFF.name: "issues off",
     Reason.NO_ROUTE.name: "no repository",
+    Reason.NO_FILER.name: "no machine",
     Reason.NO_TOKEN.name: "no token",
     Reason.BAD_CREDENTIALS.name: "bad token",
     Reason.CAP_REACHED.name: "limit reached",
@@ -30,6 +31,20 @@ MACHINE_STATES = {
     "left": "stopped",
     "unknown": "not seen yet",
 }
+OBSTACLES = {
+    "left": "the node on {} was stopped",
+    "away": "the node on {} is offline",
+    "paused": "they are paused on {}",
+    "unknown": "this node has just started, and is looking for {}",
+    Reason.NOT_SYNCED.name: "the node on {} has just started, and is catching up",
+}
+NO_TURN = {
+    **MACHINE_STATES,
+    Reason.FILING_OFF.name: "only counts errors",
+    Reason.NO_ROUTE.name: "has other repositories",
+}
+COUNTING = "Merged errors count as one, and so does an outage."
+NAMED = 3  # machines in one text; further ones are counted
 SHARES = 6  # names in one line
 INEXACT = "The filter only selects rows marked with ≤: their stored counts cannot be split by it."
 TURN_ON = "aggregator enable --github-repo OWNER/REPOSITORY"
@@ -122,20 +137,47 @@ def problems_in(status: Status) -> list[str]:
     return list(dict.fromkeys(found))
 
 
+def name_machines(machines: Iterable[str]) -> str:
+    names = sorted(machines)
+    first = list(dict.fromkeys(names))[:NAMED]
+    shown = [name for name in names if name in first]
+    text = ", ".join(count_machines(shown))
+    return text if shown == names else f"{text} and {plural(len(names) - len(shown), 'other machine')}"
+
+
+def obstacle_text(cause: str, machines: str) -> str:
+    return OBSTACLES[cause].format(machines) if cause in OBSTACLES else f"on {machines}, {why(cause)}"
+
+
+def muted_text(listed: Listed) -> str:
+    """Follows the number of errors."""
+    return f", {listed.muted:,} muted" if listed.muted else ""
+
+
 def issues_text(status: Status) -> str:
+    """Whether the fleet creates issues, and on which machine."""
     if Reason.STOPPED.value in status.warnings:
         return "stopped"  # the warning says how to continue
-    places: dict[str, list[str]] = {}
+    filing, places = status.filing, dict[str, list[str]]()
+    blocked = {each.repository for each in filing.obstacles}
+    blocked |= {each for each in filing.trouble if status.leader.get(each, status.node) == status.node}
     for repository, peer in status.leader.items():
-        places.setdefault(status.machines.get(peer, peer), []).append(repository)
+        if repository.lower() not in blocked:
+            places.setdefault(status.machines.get(peer, peer), []).append(repository)
     names = [f"{machine} for {' and '.join(repositories)}" for machine, repositories in places.items()]
     if names:
-        off = "paused on this machine" if status.filing.paused else "off on this machine"
-        return f"{'on' if status.filing.enabled else off}; created by {', '.join(names)}"
-    if status.filing.paused:
+        rest = f"; none for {' and '.join(sorted(blocked))}" if blocked else ""
+        return (
+            f"{'paused on this machine' if filing.paused else 'on'}; created by {', '.join(names)}{rest}"
+        )
+    if filing.paused:
         return "paused; to continue: aggregator resume"
-    if status.filing.absent and not status.filing.candidates:
-        return f"waiting for {', '.join(status.filing.absent)} to come back online"
+    if filing.absent and not filing.candidates:
+        return f"waiting for {name_machines(filing.absent)} to come back online"
+    if filing.obstacles:
+        return f"waiting: {obstacle_text(filing.obstacles[0].cause, filing.obstacles[0].machine)}"
+    if not filing.enabled and not status.settled:
+        return "off on this machine; still looking for the other machines"
     if not status.filing.enabled:
         return f"off; to create them: {TURN_ON}"
     if status.filing.candidates and not status.settled:
@@ -148,7 +190,7 @@ def state_text(row: ErrorRow) -> str:
     if row.state == "filed" and row.issues:
         return f"{'closed' if row.closed else 'issue'} {', '.join(f'#{issue.number}' for issue in row.issues)}"
     if row.reason == Reason.BELOW_THRESHOLD.name:
-        return f"{row.counted or row.count} of {row.threshold}"
+        return f"{row.counted or row.merged_count or row.count} of {row.threshold}"
     return SHORT_REASONS.get(row.reason, row.state)
 
 
@@ -176,7 +218,9 @@ def mute_text(mute: dict[str, Any] | None) -> str:
 def turn_text(runner: Runner) -> str:
     """When a machine creates issues, or why it does not."""
     if runner.rank is None:
-        return f"no: {MACHINE_STATES.get(runner.reason) or why(runner.reason) or 'is catching up'}"
+        return f"no: {NO_TURN.get(runner.reason) or why(runner.reason) or 'is catching up'}"
+    if runner.trouble:
+        return f"will try again: {why(runner.trouble)}"
     return "if those above are down" if runner.rank else "now"
 
 

@@ -23,6 +23,7 @@ from node.ops.doctor.sockets import check_client, check_client_spool
 
 START = "systemctl start error-aggregator, or aggregator node. If the node uses another socket: --socket PATH"
 SYSTEM_CONTROL = "/run/error-aggregator/control.sock"
+NOT_RUNNING = "is not running here"
 STYLES = {case.OK: "32", case.PROBLEM: "1;31", case.UNKNOWN: "33"}
 
 
@@ -81,7 +82,7 @@ def explain(cli: Cli, error: Unreachable | Refused) -> Finding:
         return problem("node", error.found, error.remedy)
     if os.path.exists(socket):
         return problem("node", "no longer responds: it crashed or was killed", START, socket)
-    return unknown("node", "is not running here", START, socket)
+    return unknown("node", NOT_RUNNING, START, socket)
 
 
 def belongs_to_other_user(cli: Cli, error: Unreachable | Refused) -> bool:
@@ -113,6 +114,7 @@ def findings_text(found: list[Finding], verbose: bool) -> str:
             if each.mend:
                 lines.append(f"         To fix it: {safe(each.mend)}")
     count = sum(each.state == case.PROBLEM for each in found)
-    return "\n".join(
-        [*lines, "", f"{plural(count, 'problem')} found." if count else "No problems found."]
-    )
+    end = f"{plural(count, 'problem')} found." if count else "No problems found."
+    if not count and any(each.found == NOT_RUNNING for each in found):
+        end = "No problems found in the set-up, but the node is not running."
+    return "\n".join([*lines, "", end])

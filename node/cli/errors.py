@@ -11,14 +11,16 @@ from typing import Any
 
 from aggregator.counts.affected import users
 from aggregator.text import plural
-from node.api.schemas import Detail, ErrorFilter, ErrorPage, ErrorRow, Series, Stats
+from node.api.schemas import Detail, ErrorFilter, ErrorPage, ErrorRow, Listed, Series, Stats
 from node.api.words import (
+    COUNTING,
     INEXACT,
     NAME,
     ago,
     change_text,
     literal,
     mute_text,
+    muted_text,
     reason_text,
     safe,
     share_texts,
@@ -86,6 +88,10 @@ def page_text(page: ErrorPage, wanted: ErrorFilter) -> str:
     if pages > 1:
         more = f" For the next one, add --page {wanted.page + 1}" if wanted.page < pages else ""
         lines.append(f"Page {wanted.page:,} of {pages:,}, {plural(page.total, 'error')}.{more}")
+    elif page.rows and sys.stdout.isatty():
+        listed = Listed(page.total, sum(row.state == "muted" for row in page.rows))
+        note = f" {COUNTING}" if any(row.members > 1 for row in page.rows) else ""
+        lines.append(f"{plural(page.total, 'error')}{muted_text(listed)}.{note}")
     return "\n".join(lines)
 
 
@@ -215,9 +221,11 @@ def stats(cli: Cli) -> Answer:
 
 
 def stats_text(found: Stats) -> str:
+    errors = found.listed.errors if found.listed else found.signatures
     counts = fields(
         [
-            ("Errors", f"{found.signatures:,}, which occurred {found.occurrences:,} times"),
+            ("Errors", f"{errors:,}, which occurred {found.occurrences:,} times"),
+            *([("", COUNTING)] if errors != found.signatures else []),
             ("By severity", found.by_severity),
             ("By service", found.by_service),
             ("Decisions", found.actions),

@@ -11,6 +11,7 @@ from node.api.schemas import (
     Ban,
     Banned,
     DecisionRequest,
+    Listed,
     Notified,
     Planned,
     Reloaded,
@@ -18,9 +19,10 @@ from node.api.schemas import (
     Rotated,
     Summary,
 )
-from node.api.words import mute_text
+from node.api.words import mute_text, muted_text
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage, become_owner
-from node.cli.tables import NAME, fields, safe, why
+from node.cli.status import problem_text
+from node.cli.tables import NAME, fields, safe, table, why
 from node.config import ConfigError
 
 HIDDEN = re.compile(r" ?<!--.*?-->")
@@ -43,7 +45,9 @@ def bundle(cli: Cli, now: bool = False, dry_run: bool = False) -> Answer:
 
 
 def summary_text(summary: Summary) -> str:
-    lines = [f"{plural(summary.unique, 'error')}, {summary.meeting_threshold:,} due or with an issue"]
+    listed = summary.listed or Listed(summary.unique, 0)
+    below = f", {summary.below_threshold:,} below the threshold" if summary.below_threshold else ""
+    lines = [f"{plural(listed.errors, 'error')}{below}{muted_text(listed)}"]
     if summary.dry_run:
         lines.append(f"{plural(len(summary.planned), 'issue')} would be created")
     else:
@@ -55,8 +59,22 @@ def summary_text(summary: Summary) -> str:
         lines.append(f"no issue was created: {why(summary.reason)}")
     if summary.asked:
         lines.append(f"The issues are created by {safe(summary.asked)}.")
-    lines += map(safe, summary.problems)
+    lines += map(problem_text, summary.problems)
+    if summary.held:
+        lines += ["", held_text(summary)]
     return "\n\n".join(["\n".join(lines), *map(planned_text, summary.planned)])
+
+
+def held_text(summary: Summary) -> str:
+    """The errors below their threshold, each with the setting that holds it back."""
+    rows = [
+        (each.group[:NAME], f"{each.count:,} of {each.threshold:,}", each.setting, each.title)
+        for each in summary.held
+    ]
+    lines = [table(("ERROR", "TIMES", "HELD BACK BY", "TITLE"), rows, "")]
+    if more := summary.below_threshold - len({each.group for each in summary.held}):
+        lines.append(f"and {more:,} more: aggregator errors --state new")
+    return "\n".join([*lines, "For an issue without waiting: aggregator refile ERROR"])
 
 
 def planned_text(plan: Planned) -> str:

@@ -5,13 +5,16 @@ import sys
 import textwrap
 from collections.abc import Sequence
 
+from aggregator.reason import Reason
 from aggregator.text import plural
-from node.api.schemas import NOT_JOINED, Leading, Status
+from node.api.schemas import NOT_JOINED, Leading, Listed, Status
 from node.api.words import (
     MACHINE_STATES,
     TURN_ON,
     ago,
     issues_text,
+    muted_text,
+    name_machines,
     problems_in,
     safe,
     turn_text,
@@ -22,6 +25,7 @@ from node.cli.tables import BOLD, GAP, fields, paint, table
 
 REMEDY = "To fix it: "
 SEE_DOCTOR = "For details: aggregator doctor"
+TAKE_OVER = "To take over, a machine needs a token and `aggregator enable` (or `resume`)."
 NARROWEST = 40  # columns of text
 
 
@@ -40,8 +44,9 @@ def status_text(status: Status, lookback: str) -> str:
     else:
         head = paint("Working.", "1;32")
     due = f", {status.filing.pending:,} without an issue yet" if status.filing.pending else ""
+    listed = status.listed or Listed(status.errors, 0)
     issues = issues_text(status)
-    if len(status.leader) == 1:  # the settings name the repository
+    if len(status.leader) == 1 and "; none for " not in issues:  # the settings name the repository
         issues = issues.removesuffix(f" for {status.repository.lower()}")
     parts = [
         "\n".join(
@@ -49,18 +54,14 @@ def status_text(status: Status, lookback: str) -> str:
         ),
         wrap_fields(
             [
-                ("Errors", f"{status.errors:,} in the last {lookback}{due}"),
+                ("Errors", f"{listed.errors:,} in the last {lookback}{due}{muted_text(listed)}"),
                 ("Issues", issues),
                 ("Machines", machines_text(status)),
             ]
         ),
         wrap_fields(
             [
-                ("Enabled", status.enabled),
-                ("Configured", status.configured),
-                ("Repository", status.repository),
-                ("GitHub Token", status.github_token.source or "not found"),
-                ("Auto-create issues", status.auto_create_issues),
+                *setup_fields(status),
                 ("Max log lines", status.max_log_lines),
                 ("Issue labels", status.issue_labels),
                 ("Configuration", " or ".join(status.config_files)),
@@ -70,9 +71,30 @@ def status_text(status: Status, lookback: str) -> str:
     return "\n\n".join(parts)
 
 
+def setup_fields(status: Status) -> list[tuple[str, object]]:
+    """A machine that leaves the issues to others needs no set-up of its own, so it names them."""
+    others = {peer: status.machines.get(peer, peer) for peer in status.leader.values()}
+    others |= {
+        each.peer: each.machine for each in status.filing.obstacles if each.cause != Reason.NO_TOKEN.name
+    }
+    where = "" if status.auto_create_issues else name_machines(others.values())
+    there = where and f"yes, on {where}"
+    is_paused = not status.leader and all(each.cause == "paused" for each in status.filing.obstacles)
+    token = f"on {where}; not needed here" if where else "not found"
+    return [
+        ("Enabled", f"paused on {where}" if where and is_paused else there or status.enabled),
+        ("Configured", there or status.configured),
+        ("Repository", status.repository or sorted(status.leader)),
+        ("GitHub Token", status.github_token.source or token),
+        ("Auto-create issues", there or status.auto_create_issues),
+    ]
+
+
 def machines_text(status: Status) -> str:
     own, others = status.machines.get(status.node, "this one"), max(status.online - 1, len(status.peers))
     if not others and not status.offline:
+        if status.stopped:
+            return f"{own} online, {status.stopped:,} stopped"
         # `init` would start another fleet, and then the node would never join
         if any(each.startswith(NOT_JOINED) for each in status.warnings):
             return f"{own} (waits to join a fleet)"
@@ -131,12 +153,15 @@ def machines(cli: Cli, all: bool = False) -> Answer:
 def leader(cli: Cli) -> Answer:
     found = cli.node.leader()
     none = f"Issues are off or paused, or no repository is configured.\nTo create issues: {TURN_ON}"
-    return Answer(found, lambda _: "\n\n".join(map(leading_text, found)) or none)
+    parts = list(map(leading_text, found))
+    if any(runner.reason == Reason.FILING_OFF.name for each in found for runner in each.runners):
+        parts.append(TAKE_OVER)
+    return Answer(found, "\n\n".join(parts) or none)
 
 
 def leading_text(each: Leading) -> str:
-    names = {runner.peer: runner.machine for runner in each.runners}
-    creator = names.get(each.leader) or each.leader or "no machine"
+    able = (runner for runner in each.runners if runner.rank is not None and not runner.trouble)
+    creator = next((runner.machine or runner.peer for runner in able), "no machine")
     rows = [(runner.machine, turn_text(runner)) for runner in each.runners]
     head = paint(safe(f"{each.repository}: {creator} creates the issues"), BOLD)
     return f"{head}\n{table(('MACHINE', 'CREATES ISSUES'), rows, 'No known machines.')}"

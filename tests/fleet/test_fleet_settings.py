@@ -111,7 +111,7 @@ async def test_machine_without_a_token_gives_the_answers_of_the_filer(founded, h
         assert "this machine's own answer" in await run(bob, "errors")
         await eventually(lambda: bob.control.status().filing.absent)
         assert "to come back online" in await run(bob, "status")
-        assert "creates the issues, but is offline" in await run(bob, "bundle", "--now", code=1)
+        assert "is offline. To fix it: start the node" in await run(bob, "bundle", "--now", code=1)
         assert "the node has no GitHub token" in await run(bob, "enable")
 
 

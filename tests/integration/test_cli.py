@@ -43,7 +43,7 @@ ERROR_KEYS = {
     ),
     *("last_seen", "severity", "threshold", "state", "reason", "issue", "further_issues"),
     *("closed", "matched", "exact", "trend", "new", "rise", "first_release", "members"),
-    *("outage", "counted"),
+    *("outage", "counted", "merged_count"),
 }
 STATUS_KEYS = {
     *(
@@ -74,6 +74,8 @@ STATUS_KEYS = {
     "config_files",
     "online",
     "offline",
+    "stopped",
+    "listed",
 }
 COMMON = {"help", "config", "socket", "as_json", "watch"}  # options that no function receives
 READING = ("status", "errors", "bundles", "issues", "stats")
@@ -411,10 +413,10 @@ async def test_leader_does_not_deny_the_repository_while_issues_are_paused(tmp_p
 async def test_status_says_that_another_machine_still_creates_issues(tmp_path: Path):
     async with node(tmp_path) as (home, _):
         status = msgspec.convert((await home.run("status", "--json")).json, Status)
-    for paused, word in ((True, "paused"), (False, "off")):
+    for paused, word in ((True, "paused on this machine"), (False, "on")):
         filing = msgspec.structs.replace(status.filing, enabled=False, paused=paused)
         fleet = msgspec.structs.replace(status, leader={REPOSITORY: "bob"}, filing=filing)
-        assert issues_text(fleet) == f"{word} on this machine; created by bob for {REPOSITORY}"
+        assert issues_text(fleet) == f"{word}; created by bob for {REPOSITORY}"
 
 
 def test_bundle_gives_a_reason_only_if_an_issue_is_missing():

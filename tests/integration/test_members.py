@@ -197,7 +197,7 @@ def test_list_contains_the_reason_why_a_node_is_no_candidate() -> None:
         PEERS["bob"]: "NOT_SYNCED",
         PEERS["carol"]: "FORBIDDEN",
         PEERS["dave"]: "away",
-        PEERS["erin"]: "NO_ROUTE",
+        PEERS["erin"]: "FILING_OFF",
         PEERS["frank"]: "left",
     }
 

@@ -46,7 +46,7 @@ async def check_token(case: Case) -> Finding:
         )
         if case.config.filing.is_on or (case.config.github.repositories and not is_shared):
             return problem("token", "no GitHub token was found", LOG_IN)
-        return ok("token", "not found; not needed before `aggregator enable`")
+        return ok("token", "not found; only a machine that creates issues needs one")
     if case.github is None:
         return unknown("token", f"{case.token}; not checked with GitHub")
     try:

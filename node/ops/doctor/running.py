@@ -9,6 +9,7 @@ from node.api.services import Services
 from node.api.settings import find_setting_problems
 from node.config import Places
 from node.ops import doctor
+from node.ops.doctor.filing import check_filing
 
 
 async def examine_node(
@@ -39,4 +40,5 @@ async def examine_node(
             clocks=cluster.clocks(),
         )
     found = await doctor.examine(doctor.make_case(services.issues.github, paths, offline, facts))
+    found += await check_filing(services, offline)
     return found + find_join_problems(services.joiner) + find_setting_problems(services)

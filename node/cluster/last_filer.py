@@ -1,0 +1,51 @@
+"""The filer of each repository writes its name into the shared state.
+
+Presences are lost with a restart. This decision stays, so every machine can tell a fleet whose filer is down from one
+that wants no issues. The election does not read it.
+"""
+
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from aggregator.state import SharedState
+from aggregator.state.kinds import LastFiler
+from node.clock import wait_beat
+from node.context import Context
+from node.store import StoreError
+from node.store.state import StateStore
+
+if TYPE_CHECKING:
+    from node.cluster.service import Election
+
+LOOK = 2.0  # seconds between two looks at settings and election
+
+
+async def keep_publishing(context: Context, election: "Election", state: StateStore) -> None:
+    while True:
+        await publish_filer(context, election, state)
+        await wait_beat(LOOK)
+
+
+async def publish_filer(context: Context, election: "Election", state: StateStore) -> None:
+    """Call this at a stop, too: the fleet must not miss a node whose issues were just turned off."""
+    with suppress(StoreError):  # `status` shows it, and the next look tries again
+        for repository, value in dict(_find_values(context, election, state.shared)).items():
+            if value != state.shared.value("filer", repository):
+                await state.decide("filer", repository, value)
+
+
+def _find_values(
+    context: Context, election: "Election", shared: SharedState
+) -> Iterator[tuple[str, LastFiler | None]]:
+    if not election.is_synced():  # this node may have a successor
+        return
+    filing = context.settings.config.filing
+    own = LastFiler(peer=context.peer, paused=filing.paused)
+    for each in shared.decisions("filer"):
+        if each.value and each.value["peer"] == context.peer:
+            is_wanted = filing.issues and each.subject in context.settings.repositories
+            yield each.subject, own if is_wanted else None
+    for repository in election.candidates():
+        if election.why_not(repository) is None:
+            yield repository, own

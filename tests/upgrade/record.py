@@ -19,12 +19,28 @@ import msgspec
 
 from aggregator.records.record import ErrorRecord
 from aggregator.signature import sign
+from aggregator.state import Decision
 from tests.fleet.founding import reserve
 from tests.fleet.shop import Shop
+from tests.fleet.workflows import Workflows
 from tests.integration.standin import started
+from tests.sender import error
 from tests.upgrade.machine import ERRORS, FIXTURES, Machine
+from tests.upgrade.stored import FIRST_RELEASES
 
-NAMES = {role: sign(msgspec.convert(each, ErrorRecord)).group for role, each in ERRORS.items()}
+
+def sign_group(record):
+    return sign(msgspec.convert(record, ErrorRecord)).group
+
+
+NAMES = {role: sign_group(each) for role, each in ERRORS.items()}
+REFUSED = {"type": "ConnectionError", "message": "connect ECONNREFUSED db:5432"}
+LATER_ERRORS = {
+    "crash": error(20, ended=True, environment="production", user="7"),
+    "fixed": error(21, count=3, release="1.0"),
+    "paused": error(22, count=3),
+    **{f"caller {number}": error(30 + number) | REFUSED for number in range(5)},
+}
 SESSION = bytes(range(16))
 SPOOL = """
 import os, sys
@@ -80,7 +96,50 @@ def use(first, second, shop):
     file_until(lambda: row("declined")["state"] == row("refiled")["state"] == "refused", "refusals")
     decide("refile", "refiled")
     file_until(lambda: len(shop.issues()) == 7, "the refiled issue")
-    first.report(ERRORS["waiting"] | {"count": 3})
+
+
+def use_features_of_0_2(first, second, shop):
+    """Makes the release write the decisions, and the fields of tallies, that 0.2.0 has added."""
+
+    def file_until(*kinds):
+        def are_stored():
+            first.ask("bundle", dry_run=False)
+            return {kind for kind, *_ in read_decisions(first)} >= set(kinds)
+
+        first.wait(are_stored, f"decisions {kinds}")
+
+    def issue_of(role):
+        return first.ask(f"errors/{sign_group(LATER_ERRORS[role])}")["errors"][0]["issue"]
+
+    first.cli("config", "set", "--fleet", "filing.flap_limit", "7")
+    first.report(*LATER_ERRORS.values())
+    second.report(LATER_ERRORS["crash"] | {"environment": "staging", "user": "8"})
+    file_until("outage")
+    first.wait(lambda: issue_of("fixed") and issue_of("paused"), "further issues")
+    shop.act("close", issue_of("fixed")["number"], state_reason="completed")
+    shop.act("comment", issue_of("paused")["number"], body="/mute 3d")
+    file_until("closing", "obeyed")
+
+    workflows = Workflows(shop)
+    workflows.push({"backup.sh": "#!/bin/sh\n"})
+    workflows.green()
+    workflows.red()
+    first.cli("enable", "--ci")
+    file_until("ci-cursor", "ci-workflow", "ci-error")
+
+    wish = {"title": "No backups", "body": "```\nError: spawn /app/backup.sh EACCES\n```"}
+    author = {"repository": shop.name, "login": "writer", "permission": "push"}
+    shop.hub.steer("/issues", author | wish | {"labels": ["auto-heal"]})
+    first.cli("config", "set", "pulls.repositories", shop.name)
+    file_until("request", "pull")
+    first.wait(lambda: shop.github.get("pulls").json(), "the pull request")
+
+
+def read_decisions(machine):
+    with closing(sqlite3.connect(machine.state / "state.db")) as db:
+        rows = db.execute("SELECT value FROM shared_state WHERE kind = 'decision'").fetchall()
+    decisions = [msgspec.msgpack.decode(value, type=Decision) for (value,) in rows]
+    return [(each.kind, each.subject, each.value) for each in decisions]
 
 
 def describe(machine, shop):
@@ -94,7 +153,7 @@ def describe(machine, shop):
         "details": details,
         "audit": audit,
         "issues": [
-            {name: each[name] for name in ("title", "body", "state")}
+            {name: each[name] for name in ("title", "body", "state", "state_reason")}
             | {"labels": [label["name"] for label in each["labels"]]}
             for each in issues
         ],
@@ -126,9 +185,16 @@ def record(checkout, stack):
         with second:
             first.ask("bans", subject=banned)
             use(first, second, shop)
+            if release not in FIRST_RELEASES:
+                use_features_of_0_2(first, second, shop)
+            first.report(ERRORS["waiting"] | {"count": 3})
             first.wait(lambda: first.counts() == second.counts(), "equal counts")
             second.wait((second.state / "addresses.json").exists, "the address book")
             shown = describe(first, shop) | {"banned": banned}
+            if release not in FIRST_RELEASES:
+                shown["errors"] = first.ask("errors")
+    if release not in FIRST_RELEASES:
+        shown["decisions"] = msgspec.to_builtins(read_decisions(first))
     first.python("-c", SPOOL)
     text = json.dumps(shown, indent=1).replace(hub.url, "https://github.example")
     (FIXTURES / f"{release}.json").write_text(text + "\n")

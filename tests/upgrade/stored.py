@@ -6,6 +6,7 @@ import tarfile
 from tests.upgrade.machine import FIXTURES
 
 RELEASES = sorted(path.stem for path in FIXTURES.glob("*.json"))
+FIRST_RELEASES = ("f80939c", "1705ea1")  # both call themselves 0.1.0
 
 
 def unpack(release, directory):

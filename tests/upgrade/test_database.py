@@ -1,6 +1,7 @@
 """Migrations of the database: the copy, kills, failures, newer versions and old SQLite."""
 
 import itertools
+import re
 import signal
 import sqlite3
 import subprocess
@@ -9,14 +10,16 @@ from contextlib import closing
 from types import SimpleNamespace
 
 import pytest
+from msgspec import json
 from msgspec.msgpack import decode
 
+from aggregator.counts.page import read_body
 from aggregator.state import Decision, is_valid_decision
 from node.cli.doctor import findings_text
 from node.ops.doctor.machine import check_database
 from node.store import StoreError, database
 from node.store.database import open_writer
-from node.store.store import read_entries
+from node.store.store import read_entries, read_pages
 from tests.fleet.harness import ROOT
 from tests.upgrade.stored import RELEASES, unpack
 
@@ -76,6 +79,30 @@ def layout(path):
 @pytest.mark.parametrize("release", RELEASES)
 def test_an_upgraded_database_has_the_layout_of_a_new_one(release, tmp_path):
     assert layout(stored(release, tmp_path)) == layout(tmp_path / "new.db")
+
+
+def test_decisions_of_0_2_stay_valid_and_keep_their_values(tmp_path):
+    before = unpack("125679b", tmp_path)["decisions"]
+    with closing(open_writer(tmp_path / "first/state/state.db")) as db:
+        decisions = [decode(each, type=Decision) for each in read_entries(db, "decision")]
+    assert all(map(is_valid_decision, decisions))
+    text = json.encode([(each.kind, each.subject, each.value) for each in decisions])
+    after = json.decode(re.sub(rb"http://127\.0\.0\.1:\d+", b"https://github.example", text))
+    assert {(kind, subject): value for kind, subject, value in after} == {
+        (kind, subject): value for kind, subject, value in before
+    }
+    assert {"setting", "outage", "closing", "ci-error", "pull", "goodbye"} < {
+        each.kind for each in decisions
+    }
+
+
+def test_tallies_of_0_2_keep_their_cause_and_whether_the_program_ended(tmp_path):
+    with closing(open_writer(stored("125679b", tmp_path))) as db:
+        tallies = [tally for page in read_pages(db) for tally in read_body(page.body)]
+    causes = [each.cause for each in tallies if "ECONNREFUSED" in each.title]
+    assert causes[0]
+    assert causes == [causes[0]] * 5
+    assert [each.ended for each in tallies if each.title.startswith("Error20:")] == [True, True]
 
 
 def test_rulings_become_valid_decisions(old):

@@ -63,7 +63,7 @@ def test_a_new_machine_joins_an_upgraded_fleet(release, tmp_path):
         assert [roster.add(each) or roster.why_not(each.peer) for each in members] == [None] * 3
 
 
-@pytest.mark.parametrize(("release", "port"), [("f80939c", 4001), ("1705ea1", 4718)])
+@pytest.mark.parametrize(("release", "port"), [("f80939c", 4001), ("1705ea1", 4718), ("125679b", 4718)])
 def test_a_machine_keeps_its_default_port_unless_the_settings_name_one(release, port, tmp_path):
     unpack(release, tmp_path)
     state, path = tmp_path / "first/state", tmp_path / "config.toml"

@@ -34,7 +34,9 @@ def restore_github(hub, before):
     for issue in before["issues"]:
         number = hub.issue(title=issue["title"], body=issue["body"], labels=issue["labels"])["number"]
         if issue["state"] == "closed":
-            Shop(hub, hub.repository).act("close", number, state_reason="not_planned")
+            Shop(hub, hub.repository).act(
+                "close", number, state_reason=issue.get("state_reason", "not_planned")
+            )
     for group, claim in before["claims"].items():
         sha = hub.commit(None, json.dumps(claim))
         assert hub.post("git/refs", {"ref": ref(group), "sha": sha}).is_success
@@ -61,6 +63,16 @@ def check_errors(machine, before):
         assert [each for each in old["records"] if each not in new["records"]] == [], role
 
 
+def check_list(machine, rows):
+    """The list of 0.2.0 also has an outage, a failed CI run, environments and affected users."""
+    found = {row["signature"]: row for row in machine.ask("errors")}
+    names = (*SAME, "environments", "affected", "outage", "members", "first_release")
+    for was in rows:
+        row = found[was["signature"]]
+        assert {name: row[name] for name in names} == {name: was[name] for name in names}
+        assert (row["issue"] or {}).get("number") == (was["issue"] or {}).get("number")
+
+
 @pytest.mark.parametrize("release", RELEASES)
 def test_an_upgraded_fleet_keeps_everything_and_files_nothing_twice(release, tmp_path):
     before = unpack(release, tmp_path)
@@ -79,6 +91,9 @@ def test_an_upgraded_fleet_keeps_everything_and_files_nothing_twice(release, tmp
         first.report(ERRORS["rare"], session=SESSION)  # the old release has counted this record
         waiting = before["details"].pop("waiting")["errors"][0]  # it may get its issue at any moment
         check_errors(first, before)
+        check_list(
+            first, [row for row in before.get("errors", []) if row["signature"] != waiting["signature"]]
+        )
         actions = [[each["action"], each["subject"], each["detail"]] for each in first.ask("actions")]
         assert actions[: len(before["audit"])] == before["audit"]
         spooled = first.wait(

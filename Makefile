@@ -21,7 +21,7 @@ LOG ?=
 MINUTES ?= 60
 SITUATION ?=
 
-.PHONY: help bench demo web-demo screenshot unit test test-all trace faults slow soak compatibility compatibility-chat fuzz check surface format types setup upgrade clean simulate package venv install uninstall show-install
+.PHONY: help bench demo web-demo screenshot unit test test-all trace faults slow soak compatibility compatibility-chat fuzz check surface format style types pytest setup upgrade clean simulate package venv install uninstall show-install
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 14
@@ -38,9 +38,13 @@ web-demo: $(STAMP) ## show the web page with a small fleet and four weeks of err
 screenshot: $(STAMP) ## renew the README's picture of the web page (needs Chromium, and the font Inter)
 	@$(BIN)/python -m tests.web --screenshot docs/web.png
 
-test: check ## check style and types, and run the quick tests
+test: style ## check style and types, and run the quick tests
+	@$(MAKE) --no-print-directory --jobs 2 --keep-going types pytest TESTS='$(TESTS)' TEST_WORKERS=$(TEST_WORKERS)
+
+# Some tests run make themselves, and must not inherit the options above.
+pytest: $(STAMP)
 	@sh tools/check_namespaces.sh
-	@$(BIN)/python -m pytest -n $(TEST_WORKERS) --dist loadfile --no-loadscope-reorder -m '$(TESTS)' $(TEST_ARGS)
+	@MAKEFLAGS= $(BIN)/python -m pytest -n $(TEST_WORKERS) --dist loadfile --no-loadscope-reorder -m '$(TESTS)' $(TEST_ARGS)
 
 test-all: TESTS = not slow
 test-all: test ## the same with the demo and the long scenarios, as CI runs it (up to 20 minutes)
@@ -92,9 +96,13 @@ fuzz: $(STAMP) ## fuzz everything that reads untrusted data: make fuzz MINUTES=6
 trace: $(STAMP) ## follow one error through a node, and print the files and functions that it enters, in order
 	@$(BIN)/python -m tests.trace
 
-check: $(STAMP) ## check only style and types
+check: style types ## check only style and types
+
+style: $(STAMP)
 	@$(BIN)/ruff check .
 	@$(BIN)/ruff format --check .
+
+types: $(STAMP)
 	@$(BIN)/pyright --warnings --pythonpath $(BIN)/python
 
 surface: $(STAMP) ## add new commands, settings, fields and metrics to their record

@@ -12,6 +12,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 import node.cluster.slim_libp2p  # noqa: F401  # some tests import libp2p before the node does
+from tests import forked
 
 settings.register_profile(
     "any machine",
@@ -20,6 +21,12 @@ settings.register_profile(
     derandomize=bool(os.environ.get("AGGREGATOR_TEST_NO_SKIP")),
 )
 settings.load_profile("any machine")
+
+
+@pytest.fixture(scope="session", autouse=True)
+def fork_server():
+    with forked.serving():
+        yield
 
 
 @pytest.hookimpl(wrapper=True)

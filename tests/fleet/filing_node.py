@@ -12,6 +12,7 @@ from typing import Any
 
 import httpx
 
+from tests import forked
 from tests.fleet.harness import NO_TICKS, PATIENCE, ROOT, DaemonProcess
 from tests.fleet.shop import Shop, eventually
 from tests.sender import Map, Sender, new_session, numbered
@@ -164,9 +165,7 @@ class FilingNode(DaemonProcess):
             str(self.config),
             *arguments,
         ]
-        return subprocess.run(
-            command, env=self.environment, capture_output=True, text=True, check=False, cwd=ROOT
-        )
+        return forked.run(command, env=self.environment, cwd=ROOT)
 
     def story(self) -> str:
         """Output that explains a failed test."""

@@ -7,7 +7,6 @@ keys and fleet files. Each test has its own counts, sockets and address books.
 import json
 import shutil
 import socket
-import subprocess
 import sys
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -17,6 +16,7 @@ from pathlib import Path
 
 from node.cluster import fleet_file
 from node.identity import MARKER_KEY
+from tests import forked
 from tests.fleet.harness import DaemonProcess, environment_in
 
 NAMES = ("alice", "bob", "carol", "dave", "erin", "frank", "grace", "heidi")
@@ -83,9 +83,7 @@ def cli(directory: Path, *arguments: str, within: Sequence[str] = (), given: str
         str(directory / "config.toml"),
         *arguments,
     ]
-    done = subprocess.run(
-        command, env=environment_in(directory), input=given, capture_output=True, text=True, timeout=LONG
-    )
+    done = forked.run(command, env=environment_in(directory), given=given, timeout=LONG)
     assert done.returncode == 0, done.stderr
     return done.stdout
 

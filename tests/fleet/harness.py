@@ -19,6 +19,7 @@ from typing import Self
 
 from aggregator.counts.page import read_body
 from node.store.store import read_pages
+from tests import forked
 
 ROOT = Path(__file__).parents[2]
 PATIENCE = 300.0  # seconds for a start or a stop, on a busy machine
@@ -56,7 +57,7 @@ class DaemonProcess:
         self.program: Sequence[str] = ("-m", "node")
         self.within: Sequence[str] = ()  # prefix of the command, such as `ip netns exec NAME`
         self.environment = {**environment_in(directory), **(environment or {})}
-        self._process: subprocess.Popen[bytes] | None = None
+        self._process: subprocess.Popen[bytes] | forked.Fork | None = None
         self.spool.mkdir(parents=True, exist_ok=True)
         self.config.write_text(config.format(directory=directory) + settings)
 
@@ -87,7 +88,7 @@ class DaemonProcess:
     def start(self) -> None:
         """Start the node and wait until it listens."""
         with self.output.open("ab") as output:
-            self._process = subprocess.Popen(
+            self._process = forked.start(
                 [*self.within, sys.executable, *self.program, "--config", str(self.config)],
                 env=self.environment,
                 stdout=output,

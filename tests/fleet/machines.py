@@ -6,6 +6,7 @@ import subprocess
 import sys
 import time
 
+from tests import forked
 from tests.fleet.fleet import PATIENCE, FleetNode
 from tests.fleet.founding import listening, reserve
 
@@ -29,15 +30,7 @@ class Machine(FleetNode):
 
     def run(self, *arguments, given="", check=True):
         command = [sys.executable, "-m", "node.cli", "--config", str(self.config), *arguments]
-        done = subprocess.run(
-            command,
-            env=self.environment,
-            cwd=self.directory,
-            input=given,
-            capture_output=True,
-            text=True,
-            timeout=PATIENCE,
-        )
+        done = forked.run(command, env=self.environment, cwd=self.directory, given=given)
         assert not check or done.returncode == 0, done.stderr
         return done.stdout
 

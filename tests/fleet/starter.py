@@ -1,20 +1,16 @@
 """Starts many nodes that are expected to exit, one after the other, each as its own process.
 
-This program imports the daemon once and forks for each configuration, so that a start takes milliseconds.
+This program forks them, so they all inherit the limits under which a test runs it.
 """
 
-import importlib
 import json
-import os
-import signal
 import subprocess
 import sys
-import threading
-import traceback
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
+from tests import forked
 from tests.fleet.harness import DaemonProcess
 
 ENOUGH = 60  # seconds after which a start is killed
@@ -49,32 +45,19 @@ def _ended(code: int, node: DaemonProcess) -> Ended:
 
 
 def _run(config: str, environment: Mapping[str, str], output: Path) -> int:
-    child = os.fork()
-    if not child:
-        _become_node(config, environment, output)
-    return os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
-
-
-def _become_node(config: str, environment: Mapping[str, str], output: Path) -> None:
-    from node.__main__ import main
-
-    threading.Timer(ENOUGH, os.kill, (os.getpid(), signal.SIGKILL)).start()
-    os.environ.clear()
-    os.environ.update(environment)
-    handle = os.open(output, os.O_WRONLY | os.O_CREAT | os.O_APPEND)
-    os.dup2(handle, 1)
-    os.dup2(handle, 2)
-    code = 1
+    with output.open("ab") as log:
+        command = [sys.executable, "-m", "node", "--config", config]
+        node = forked.start(command, env=environment, stdout=log, stderr=log)
     try:
-        code = main(["--config", config])
-    except BaseException:
-        traceback.print_exc()
-    finally:
-        sys.stderr.flush()
-        os._exit(code)
+        return node.wait(ENOUGH)
+    except subprocess.TimeoutExpired:
+        node.kill()
+        return node.wait(ENOUGH)
 
 
 if __name__ == "__main__":
-    importlib.import_module("node.__main__")  # once for all nodes
     jobs: list[tuple[str, dict[str, str], str]] = json.loads(sys.argv[1])
-    print(json.dumps([_run(config, environment, Path(output)) for config, environment, output in jobs]))
+    with forked.serving():
+        print(
+            json.dumps([_run(config, environment, Path(output)) for config, environment, output in jobs])
+        )

@@ -10,6 +10,8 @@ from typing import Any, NamedTuple, cast
 import msgspec
 import trio
 
+from tests import forked
+
 ROOT = Path(__file__).parents[2]
 Wrap = Callable[[list[str]], list[str]]
 
@@ -50,9 +52,8 @@ class Home:
         self.variables = variables
 
     def environment(self) -> dict[str, str]:
-        kept = {name: os.environ[name] for name in ("PATH", "LANG") if name in os.environ}
-        return kept | {
-            "PYTHONPATH": str(ROOT),
+        return forked.ENVIRONMENT | {
+            "PATH": os.environ.get("PATH", ""),
             "HOME": str(self.path),
             "AGGREGATOR_NODE_DIRECTORY": str(self.state),
             "AGGREGATOR_SOCKET": str(self.ingest),
@@ -66,12 +67,7 @@ class Home:
     async def bare(self, *arguments: str, given: bytes = b"", wrap: Wrap = list) -> Ran:
         """Run it without naming a configuration file."""
         command = wrap([sys.executable, "-m", "node.cli", *arguments])
-        done = await trio.run_process(
-            command,
-            stdin=given,
-            capture_stdout=True,
-            capture_stderr=True,
-            check=False,
-            env=self.environment(),
+        done = await trio.to_thread.run_sync(
+            lambda: forked.run(command, env=self.environment(), given=given)
         )
-        return Ran(done.returncode, done.stdout.decode(), done.stderr.decode())
+        return Ran(done.returncode, done.stdout, done.stderr)

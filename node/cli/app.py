@@ -179,15 +179,10 @@ def add_ci(verbs: Verbs) -> None:
 
 
 def add_run(verb: Verb, *, required: bool) -> None:
-    def parse(given: str) -> int:
-        number = given.strip().rpartition("/actions/runs/")[2].partition("/")[0].partition("?")[0]
-        if not number.isdecimal() or not 0 < int(number[:20]) < 2**63:
-            raise argparse.ArgumentTypeError("expected the ID of a run, or its address")
-        return int(number)
-
-    text = "the number after /actions/runs/ in the run's address"
-    verb.text("--run", text, dest="run_id", metavar="ID", type=parse, default=0, required=required)
-    text = "the run's repository (default: $GITHUB_REPOSITORY, or github.repository)"
+    verb.text(
+        "--run", "the address of a run, or its ID", dest="run_id", metavar="RUN", required=required
+    )
+    text = "the repository of an ID (default: $GITHUB_REPOSITORY, or github.repository)"
     verb.text("--repo", text, dest="repository", metavar="OWNER/REPO")
 
 

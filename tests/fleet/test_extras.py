@@ -135,7 +135,8 @@ def test_steps_of_the_template_turn_a_failed_run_into_an_issue(user, wheel, shop
 
     (tmp_path / "job.log").write_text(failing("test_tax"))
     assert "test_tax" in user.run("aggregator ci analyze job.log")
-    assert "test_total" in user.run(f"aggregator ci analyze --run {red['id']}", **variables)
+    variables["GITHUB_REPOSITORY"] = "acme/other"
+    assert "test_total" in user.run(f"aggregator ci analyze --run {red['html_url']}", **variables)
     user.run("mkdir -p .github/workflows; echo '{name: CI, on: push}' > .github/workflows/ci.yml")
     assert text in user.run("aggregator ci template")
     assert user.missing_extra("web") == user.missing_extra("units install --user") == "node"

@@ -24,6 +24,7 @@ async def test_a_new_member_admits_others_after_a_restart_although_the_first_nod
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("aggregator.cluster.presence.FirstSync.ALONE", 1.0)
+    monkeypatch.setattr("node.cluster.network.overlay.CUT_SECONDS", 2.0)  # until carol asks again
     founders = Founders(uses=3)
     with trio.fail_after(180):
         async with AsyncExitStack() as first:

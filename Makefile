@@ -6,8 +6,9 @@ STAMP := $(VENV)/.installed
 FRAMEWORKS := $(VENV)/compatibility/.installed
 REQUIREMENTS := tests/compatibility/requirements
 QUIET := --quiet --disable-pip-version-check
-# Two workers each run one file at a time, starting with the long fleet tests.
-TEST_WORKERS ?= 2
+# Each worker runs one file at a time. Quick tests mostly wait, so two share a core; long ones need a core each.
+WORKERS = 4
+TEST_WORKERS ?= $(WORKERS)
 TESTS = not slow and not long
 PREFIX ?= /usr/local
 DESTDIR ?=
@@ -44,8 +45,9 @@ test: style ## check style and types, and run the quick tests
 # Some tests run make themselves, and must not inherit the options above.
 pytest: $(STAMP)
 	@sh tools/check_namespaces.sh
-	@MAKEFLAGS= $(BIN)/python -m pytest -n $(TEST_WORKERS) --dist loadfile --no-loadscope-reorder -m '$(TESTS)' $(TEST_ARGS)
+	@MAKEFLAGS= PYTHONDONTWRITEBYTECODE= $(BIN)/python -m pytest -n $(TEST_WORKERS) --dist loadfile --no-loadscope-reorder -m '$(TESTS)' $(TEST_ARGS)
 
+unit test-all: WORKERS = 2
 test-all: TESTS = not slow
 test-all: test ## the same with the demo and the long scenarios, as CI runs it (up to 20 minutes)
 

@@ -5,6 +5,7 @@ Hypothesis has no deadline, because the duration of an example depends on the ma
 new examples.
 """
 
+import gc
 import os
 from collections.abc import Generator
 
@@ -21,6 +22,17 @@ settings.register_profile(
     derandomize=bool(os.environ.get("AGGREGATOR_TEST_NO_SKIP")),
 )
 settings.load_profile("any machine")
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection():
+    """Modules and tests live until the end, so the garbage collector need not look at them again and again."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 @pytest.fixture(scope="session", autouse=True)

@@ -22,6 +22,7 @@ needs_systemd = pytest.mark.skipif(not shutil.which("systemd-socket-activate"), 
 
 @needs_systemd
 @pytest.mark.parametrize("restarts", [1, pytest.param(10, marks=pytest.mark.slow)])
+@pytest.mark.long
 def test_restart_refuses_no_record_and_counts_all(tmp_path: Path, restarts: int) -> None:
     with ActivatedNode(tmp_path) as node:
         inodes = node.socket.stat().st_ino, node.control.stat().st_ino

@@ -2,6 +2,8 @@
 
 from pathlib import Path
 
+import pytest
+
 from tests.fleet.harness import DaemonProcess
 from tests.fleet.shop import eventually
 from tests.integration import programs
@@ -63,6 +65,7 @@ def loop(case: str) -> str:
     return LOOP.format(raised=RAISED.get(case, "raise ValueError('the same')"), call=CASES[case])
 
 
+@pytest.mark.long
 def test_node_counts_every_error_of_a_burst(tmp_path: Path) -> None:
     with DaemonProcess(tmp_path) as node:
         for number, case in enumerate(CASES):

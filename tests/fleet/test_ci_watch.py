@@ -67,6 +67,7 @@ def ci(shop, monkeypatch):
     return Workflows(shop)
 
 
+@pytest.mark.long
 def test_idle_polls_cost_nothing_and_write_nothing(ci, shop):
     ci.run("success")
     ci.run(None)

@@ -217,6 +217,7 @@ def test_errors_that_become_due_on_a_full_disk_are_filed_once_later(shop: Shop, 
         assert len(shop.issues()) == 1
 
 
+@pytest.mark.long
 async def test_node_with_a_full_disk_accepts_pages_of_a_new_peer_later(
     tmp_path: Path, founded: Founded, hub: Hub
 ) -> None:

@@ -30,6 +30,7 @@ def nodejs() -> list[str]:
     return run
 
 
+@pytest.mark.long
 def test_another_language_produces_the_examples_of_the_protocol_page(nodejs: list[str]) -> None:
     assert examples(nodejs, written()) == written()
 
@@ -71,6 +72,7 @@ async def equal(peer: JavascriptPeer, some: MeshNode, expected: dict[str, int]) 
     await peer.wait_for(lambda: peer.state["sum_of_state"] == root, PATIENCE)
 
 
+@pytest.mark.long
 async def test_pages_and_shared_state_go_both_ways_by_gossip_and_by_sync(
     nodejs: list[str], tmp_path: Path
 ) -> None:

@@ -7,6 +7,7 @@ from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager
 from pathlib import Path
 
+import pytest
 import trio
 
 from tests.fleet.fleet import until
@@ -88,6 +89,7 @@ async def test_three_reports_become_one_issue_and_a_restart_adds_none(tmp_path: 
         assert len(writes(hub)) == 1
 
 
+@pytest.mark.long
 async def test_the_only_machine_of_a_fleet_creates_issues_right_after_its_start(tmp_path: Path):
     with started() as hub:
         home = Home(tmp_path, AGGREGATOR_NETWORK_LISTEN="/ip4/127.0.0.1/tcp/0", GITHUB_TOKEN=hub.token)

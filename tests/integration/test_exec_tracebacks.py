@@ -142,6 +142,7 @@ def write_program(folder: Path, name: str, code: str) -> None:
 
 
 @pytest.mark.parametrize("name", PROGRAMS)
+@pytest.mark.long
 def test_exception_has_the_same_signature_without_the_library(
     tmp_path: Path, node: FakeNode, name: str
 ) -> None:

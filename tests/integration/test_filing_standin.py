@@ -42,6 +42,7 @@ async def issues_about(world: World, number: int) -> list[int]:
 
 
 @pytest.mark.parametrize("place", PLACES, ids=lambda place: " ".join(place))
+@pytest.mark.long
 async def test_bug_gets_one_issue_after_any_single_fault(world: World, place: tuple[str, str]) -> None:
     for number, fault in enumerate(FAULTS, 1):
         alice, bob = (started(world, node, Caps(1_000, 1_000)) for node in ("alice", "bob"))

@@ -91,6 +91,7 @@ async def propose_once(
 
 
 @pytest.mark.parametrize("place", PLACES, ids=lambda place: " ".join(place))
+@pytest.mark.long
 async def test_fix_gets_one_pull_request_after_any_single_fault(
     world: World, place: tuple[str, str]
 ) -> None:

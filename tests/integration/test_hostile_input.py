@@ -296,6 +296,7 @@ async def all_answered_beside_a_flood(node: Running, errors: int, at_once: int) 
 
 
 @pytest.mark.parametrize("users", [[1, 1, 2, 2, 3], [3, 3, 2, 2, 1]])
+@pytest.mark.long
 async def test_busy_users_take_turns(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, users: list[int]
 ) -> None:
@@ -331,6 +332,7 @@ async def test_busy_user_gets_its_turn_beside_one_that_never_stops(
         await all_answered_beside_a_flood(node, 200, at_once=1)
 
 
+@pytest.mark.long
 async def test_a_large_sample_is_redacted_in_slices(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

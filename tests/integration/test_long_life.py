@@ -103,6 +103,7 @@ def pulled_by(asking: Digest, other: Digest, now: float) -> Pulled:
             return end.value
 
 
+@pytest.mark.long
 async def test_a_node_that_was_away_for_a_week_gets_the_counts_of_the_lookback(tmp_path: Path) -> None:
     clock = FakeClock()
     async with counting_in(tmp_path / "carol", clock, "carol") as (carol, _):

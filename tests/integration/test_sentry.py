@@ -544,6 +544,7 @@ async def processor(
 
 
 @pytest.mark.parametrize("steps", [[0.02], [0.0001, 0.002], [0.0001, 0.002, 0.07]])
+@pytest.mark.long
 async def test_busy_users_get_equal_time_whatever_their_steps_and_connections(
     processor: Processor, steps: list[float]
 ) -> None:

@@ -256,6 +256,7 @@ def a_backlog() -> None:
     checks.all_are_filed(node, node.github, set(range(1, 9)))
 
 
+@pytest.mark.long
 def test_without_the_latch_a_capped_error_is_forgotten_after_the_lookback(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

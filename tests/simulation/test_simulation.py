@@ -206,6 +206,7 @@ def test_plan_that_breaks_a_promise_can_be_reduced(monkeypatch: pytest.MonkeyPat
 
 
 @pytest.mark.parametrize("errors", [60, pytest.param(500, marks=pytest.mark.slow)])
+@pytest.mark.long
 def test_many_errors_that_become_due_at_once_are_filed_within_the_caps(errors: int) -> None:
     world = World(1)
     github = VirtualGitHub(world, Faults())

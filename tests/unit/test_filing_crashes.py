@@ -277,6 +277,7 @@ class Race:
 
 @pytest.mark.parametrize("nodes", [2, 3])
 @pytest.mark.parametrize("seed", range(200))
+@pytest.mark.long
 def test_interleaved_processes_create_one_issue(seed: int, nodes: int) -> None:
     race = Race(seed, nodes)
     for _ in range(120 * nodes):

@@ -103,6 +103,7 @@ class Story:
 
 
 @pytest.mark.parametrize("seed", range(150))
+@pytest.mark.long
 def test_every_bug_ends_with_at_most_one_open_issue_whatever_people_do(seed: int) -> None:
     story = Story(seed)
     story.run()

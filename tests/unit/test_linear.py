@@ -122,6 +122,7 @@ def patterns_of(module: str) -> dict[str, re.Pattern[str]]:
 
 
 @pytest.mark.parametrize("module", MODULES + FIXERS)
+@pytest.mark.long
 def test_every_expression_takes_linear_time(module: str):
     for name, pattern in patterns_of(module).items():
         for text in hostile_texts(pattern, SIZE):
@@ -201,6 +202,7 @@ def largest_record(field: str, piece: str) -> ErrorRecord:
         *((field, piece) for field in FIELDS for piece in ("ey" + "J", "/")),
     ],
 )
+@pytest.mark.long
 def test_a_hostile_record_takes_little_time(field: str, piece: str):
     record = largest_record(field, piece)
 

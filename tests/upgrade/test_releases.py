@@ -13,7 +13,7 @@ from tests.fleet.shop import Shop
 from tests.integration.standin import started
 from tests.upgrade.machine import ERRORS, Machine
 from tests.upgrade.record import SESSION
-from tests.upgrade.stored import RELEASES, unpack
+from tests.upgrade.stored import FIRST_RELEASES, RELEASES, unpack
 
 SAME = (
     "signature",
@@ -73,7 +73,10 @@ def check_list(machine, rows):
         assert (row["issue"] or {}).get("number") == (was["issue"] or {}).get("number")
 
 
-@pytest.mark.parametrize("release", RELEASES)
+@pytest.mark.parametrize(
+    "release",
+    [pytest.param(each, marks=[pytest.mark.long] * (each in FIRST_RELEASES)) for each in RELEASES],
+)
 def test_an_upgraded_fleet_keeps_everything_and_files_nothing_twice(release, tmp_path):
     before = unpack(release, tmp_path)
     with ExitStack() as stack:

@@ -10,7 +10,7 @@ from aggregator.client.access import DENIED
 from aggregator.client.build import describe_command
 from aggregator.client.ending import BY_SIGNAL, choose_stack_trace, describe, name_job, name_program
 from aggregator.client.python_names import complete_names
-from aggregator.client.reported import FinalAnswer
+from aggregator.client.reported import FinalAnswer, as_exit_status
 from aggregator.client.settings import read_variable
 from aggregator.output.failure import Failure, read_failure, read_mixed
 from aggregator.output.traces import shorten
@@ -42,9 +42,9 @@ def prepare_trace(lines: Sequence[str]) -> list[str]:
 
 
 def report_job(
-    job: Job, failure: Failure, service: str | None, severity: str | None, own_status: int
+    job: Job, failure: Failure, service: str | None, severity: str | None, own_status: int | None = None
 ) -> None:
-    """`own_status`: how this process will end."""
+    """`own_status`: how this process will end; by default as a shell would."""
     arguments = job.arguments
     service = service or read_variable("AGGREGATOR_SERVICE")
     name = name_program(arguments) or service or name_job(arguments) or os.path.basename(arguments[0])
@@ -57,7 +57,7 @@ def report_job(
     speaker = f"{name} ({service})" if is_other else name
     kind, message = describe(speaker, job.status, failure.logs, job.ran_out_of_memory, failure.reason)
     has_trace = client.settings.stack_trace and not job.was_killed
-    answer = FinalAnswer(own_status)
+    answer = FinalAnswer(own_status or as_exit_status(job.status))
     id = client.report(
         message,
         kind,

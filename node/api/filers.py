@@ -69,7 +69,11 @@ class Filers:
     """Settings and outcomes as of the last `consult`. They are this node's own wherever no other filer answered."""
 
     def __init__(
-        self, context: Context, issues: "IssueService", cluster: "Cluster | None", ci: "CiService | None"
+        self,
+        context: Context,
+        issues: "IssueService",
+        cluster: "Cluster | None",
+        ci: "CiService | None" = None,
     ) -> None:
         self._context, self._issues, self._cluster = context, issues, cluster
         self._ci = ci

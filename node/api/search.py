@@ -12,7 +12,7 @@ from aggregator.counts.catalog import Catalog, Entry, chunks, fold, in_order, ke
 from aggregator.counts.history import DAY, KEPT_DAYS
 from aggregator.counts.tally import counted_name
 from aggregator.counts.trend import HOUR, Bins, Scope
-from aggregator.state import joined, machine_name
+from aggregator.state import machine_name
 from aggregator.state.outages import all_outages, is_outage
 from aggregator.steps import Slowly
 from aggregator.text import BREAK, rfc3339
@@ -81,7 +81,7 @@ class Search:
         if wanted.state:
             entries = yield from self._in_states(entries, wanted.state.split(","))
         if folded:
-            entries = yield from fold(entries, (yield from self._find_shared_rows()))
+            entries = yield from fold(entries, (yield from self._errors.find_shared_rows()))
         return Selection(entries, scope, self.bins_from(start))
 
     def _with_word(self, entries: list[Entry], word: str, sampled: set[str]) -> Slowly[list[Entry]]:
@@ -136,7 +136,7 @@ class Search:
             doubtful = {each.subject for each in self._known.shared.decisions("mute") if each.value}
         else:
             doubtful = self._errors.notable()
-        doubtful.update((yield from self._find_shared_rows()))
+        doubtful.update((yield from self._errors.find_shared_rows()))
         usual, exceptions = is_wanted("new"), set[str]()
         if doubtful:
             for group in {
@@ -148,19 +148,6 @@ class Search:
         if not exceptions:
             return entries if usual else []
         return (yield from keep(entries, lambda each: (each.group in exceptions) != usual))
-
-    def _find_shared_rows(self) -> Slowly[dict[str, str]]:
-        """The name of its row, for each group that shares one."""
-        merges = [each.subject for each in self._known.shared.decisions("merge") if each.value]
-        rows = {group: self._errors.canonical(group) for each in merges for group in each.split(" ")}
-        repositories = {self._errors.policy.repository, *self._errors.policy.routes.values()}
-        for outage, members in all_outages(self._known.shared).items():
-            for group in members:
-                yield
-                name = self._errors.canonical(group)
-                if all(self._errors.outage_of(name, each) == outage for each in repositories):
-                    rows |= dict.fromkeys(joined(self._known.shared, group), outage)
-        return rows
 
 
 def cut_page(entries: list[Entry], wanted: ErrorFilter, now: float) -> Slowly[tuple[list[Entry], int]]:

@@ -201,10 +201,15 @@ def reason_text(row: ErrorRow) -> str:
 
 
 def mute_text(mute: dict[str, Any] | None) -> str:
-    """Until when an error is muted; empty if it is not."""
+    """Until when an error is muted, and why; empty if it is not."""
+    if mute is None:
+        return ""
+    until, reason = _mute_end_text(mute), mute.get("reason")
+    return f"{until}: {reason}" if reason and isinstance(reason, str) else until
+
+
+def _mute_end_text(mute: dict[str, Any]) -> str:
     match mute:
-        case None:
-            return ""
         case {"ends": int(ends)} if 0 < ends < 2**37:
             return f"until {clock_time(ends, time.time())} UTC"
         case {"until": "rate", "count": count}:

@@ -31,7 +31,7 @@ def analyze(
     address = read_address(run_id or file, repository)
     from node.cli.ci_run import analyze_run  # takes a moment
 
-    failed = analyze_run(cli, address, partial(Analyzer, own))
+    failed = analyze_run(cli, repository, run_id or file, partial(Analyzer, own))
     if not failed:
         raise Problem(f"run {address.id} has no failed job")
     jobs = [(redact_text(name), redact(each)) for name, each in failed]

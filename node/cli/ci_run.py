@@ -22,7 +22,7 @@ from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.records.sample import redact_in_steps
 from aggregator.steps import finish
-from node.cli.ci_address import RunAddress, host_of, read_address
+from node.cli.ci_address import host_of, read_address
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage
 from node.cli.fleet_settings import in_force, read_fleet
 from node.clock import SystemClock
@@ -60,7 +60,6 @@ class Reported(msgspec.Struct, frozen=True):
 
 
 def report(cli: Cli, run_id: int | str, repository: str = "") -> Answer:
-    address = read_address(run_id, repository)._replace(attempt=0)  # a later attempt may be green
     config = cli.loaded.config
     patterns = load_patterns(find_patterns_file(cli.loaded))
 
@@ -95,7 +94,7 @@ def report(cli: Cli, run_id: int | str, repository: str = "") -> Answer:
         text = "\n".join(lines) or f"Run {run.id} changes no issue."
         return Answer(Reported(run.id, run.conclusion, "", issues), text, code)
 
-    return with_run(cli, address, work)
+    return with_run(cli, repository, run_id, work, latest=True)  # a later attempt may be green
 
 
 async def file_patiently(github: GitHub, job: Report, patience: float) -> list[Outcome]:
@@ -135,7 +134,9 @@ async def perform(github: GitHub, samples: Mapping[str, ErrorRecord], call: Call
             return await github.perform(call)
 
 
-def analyze_run(cli: Cli, address: RunAddress, new_analyzer: NewAnalyzer) -> list[tuple[str, Analysis]]:
+def analyze_run(
+    cli: Cli, repository: str, run_id: int | str, new_analyzer: NewAnalyzer
+) -> list[tuple[str, Analysis]]:
     """Name and analysis of each failed job, not redacted. Without a log, the advice says why."""
 
     async def work(github: GitHub, run: Run) -> list[tuple[str, Analysis]]:
@@ -155,11 +156,20 @@ def analyze_run(cli: Cli, address: RunAddress, new_analyzer: NewAnalyzer) -> lis
             found.append(("", Analysis(advice=f"{failure.message}. See {failure.job.url}")))
         return found
 
-    return with_run(cli, address, work)
+    return with_run(cli, repository, run_id, work)
 
 
-def with_run(cli: Cli, address: RunAddress, work: Callable[[GitHub, Run], Awaitable[T]]) -> T:
-    """Raises `Usage` and `Problem`."""
+def with_run(
+    cli: Cli,
+    repository: str,
+    run_id: int | str,
+    work: Callable[[GitHub, Run], Awaitable[T]],
+    latest: bool = False,
+) -> T:
+    """`latest`: ignore the attempt in an address. Raises `Usage` and `Problem`."""
+    address = read_address(run_id, repository)
+    if latest:
+        address = address._replace(attempt=0)
     name = (
         address.repository
         or cli.environment.get("GITHUB_REPOSITORY")

@@ -277,6 +277,9 @@ def pause(cli: Cli) -> Answer:
     return change(cli.for_writing(), {"filing.paused": True})
 
 
+disable = pause  # programs import it from here
+
+
 def resume(cli: Cli) -> Answer:
     return change(cli.for_writing(), {"filing.paused": False})
 

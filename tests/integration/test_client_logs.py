@@ -303,3 +303,24 @@ def test_jobs_of_celery_keep_their_lines(play: Play, pool: str) -> None:
         pay.apply(["Ann"])
         pay.apply(["eager"])
     """) == {"Bob": ["Bob", "pool"], "eager": ["eager", "pool"], "outside": ["start"]}
+
+
+def test_garbage_that_fails_within_another_request_does_not_get_its_route(tmp_path):
+    program = START + FLASK + textwrap.dedent("""
+        class Broken:
+            def __del__(self):
+                raise ValueError("object")
+
+        kept = [Broken()]
+
+        @app.get("/collect")
+        def collect():
+            kept.clear()
+            raise ValueError("request")
+
+        get("/collect")
+    """) + END  # fmt: skip
+    with FakeNode(tmp_path / "ingest.sock") as node:
+        assert run(tmp_path, program).returncode == 0
+        requests = {each["message"]: each["context"].get("request") for each in node.records}
+    assert (requests["request"]["route"], requests["object"]) == ("/collect", None)

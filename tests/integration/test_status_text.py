@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from aggregator.reason import Reason
 from aggregator.state import PullRecord
 from node.api.queries import Queries
+from node.api.words import mute_text
 from node.cli.status import status_text
 from tests.integration.view import some_view
 
@@ -55,3 +56,8 @@ async def test_status_forgets_the_trouble_of_a_repository_that_was_replaced(tmp_
     [current] = view.services.context.settings.repositories
     view.github.troubles.known |= dict.fromkeys(["acme/misspelled", current], Reason.REPOSITORY_MISSING)
     assert list((await Queries(view.services).status()).filing.trouble) == [current]
+
+
+def test_a_mute_shows_its_reason():
+    assert mute_text({"until": "forever", "reason": "vendor problem"}) == "forever: vendor problem"
+    assert mute_text({"until": "forever"}) == "forever"

@@ -58,8 +58,10 @@ them on to `logging`.
 | anything else, such as a script | the whole process since its start or fork, without the lines above |
 
 - A task keeps the log of the request that started it. So start tasks that serve many requests when the program starts.
-- If you hand work to a greenlet, or to a thread through your own queue, its lines do not count as the request's.
-  Neither do the lines of child tasks in frameworks that this page does not name.
+- The library knows the requests of WSGI, ASGI, aiohttp and Tornado. It follows their child tasks only in Starlette,
+  FastAPI and Django.
+- It cannot follow work to a greenlet, a `ThreadPool` of `multiprocessing`, another thread's uvloop, or through your
+  own queue. **Lines that it cannot follow count as those of the process**, and go with errors outside any request.
 - With uvloop, a failed task that nobody awaits lacks the lines of its request.
 - A streamed WSGI response shares its request's log under gunicorn, waitress and the development servers. Under other
   servers, a stream of Flask has its own log, and a stream of Django writes to that of the process.

@@ -172,9 +172,9 @@ def flush(timeout: float = 2.0) -> bool:
 
     Errors that the node has not accepted by then are written to the spool, which may take a second more.
 
-    True: every error captured before this call is counted by the node or is in a spool that a node reads, and none was
-    dropped or refused since the last flush. False: some errors were lost (`statistics()` says how many and why), or
-    they are only in the memory of this process, which goes on trying to send them.
+    True: every error captured before this call is counted by the node or is in the spool, and none was dropped or
+    refused since the last flush. False: some errors were lost (`statistics()` says how many and why), or they are only
+    in the memory of this process, which goes on trying to send them.
     """
     client = _client
     try:

@@ -11,7 +11,7 @@ import functools
 import logging
 import sys
 
-from aggregator.client.logs import separate_threads, share_with_pools, share_with_tasks
+from aggregator.client.logs import separate_threads, share_with_loops, share_with_pools, share_with_tasks
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -45,6 +45,7 @@ class Frameworks:
             "multiprocessing.spawn": self._hook_start_of_children,
             "starlette.applications": lambda module: share_with_tasks(module.Starlette),
             "django.core.handlers.asgi": lambda module: share_with_tasks(module.ASGIHandler),
+            "asyncio.base_events": share_with_loops,
             "concurrent.futures.thread": share_with_pools,
             "threading": separate_threads,
         }

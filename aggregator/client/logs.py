@@ -7,7 +7,7 @@ the middle of a job.
 But a request or job is always one call of some function. So we look for that call on the stack, and keep the log among
 its local variables. The log is made when it is first needed, and is freed with the call. A traceback still leads to it.
 
-Only work that runs on another stack needs a hook: tasks of an ASGI application, thread pools and new threads.
+Only work that runs on another stack needs a hook: tasks, another thread's event loop, thread pools and new threads.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ import gc
 import sys
 import threading
 from collections import deque
-from contextvars import Context, ContextVar
+from contextvars import Context, ContextVar, copy_context
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -45,6 +45,8 @@ ROLES: dict[str, tuple[str, str | tuple[str, ...]]] = {
     "handle": (WHOLE, "wsgiref.simple_server"),
     "run_asgi": (WHOLE, "uvicorn.protocols."),
     "_handle": (WHOLE, ("hypercorn.asyncio.task_group", "hypercorn.trio.task_group")),
+    "_handle_request": (WHOLE, "aiohttp.web_protocol"),
+    "_execute": (WHOLE, "tornado.web"),
     "trace_task": (WHOLE, "celery.app.trace"),
     "perform_job": (WHOLE, "rq."),
     # Before and after a job, these log its arguments or its failure.
@@ -61,7 +63,14 @@ ROLES: dict[str, tuple[str, str | tuple[str, ...]]] = {
     "_on_unraisable": (STRAY, "aggregator.client.hooks"),
 }
 # Their lines are about a request even if the server writes them afterwards.
-ACCESS_LOGGERS = ("gunicorn.access", "hypercorn.access", "uvicorn.access", "django.channels.server")
+ACCESS_LOGGERS = (
+    "aiohttp.access",
+    "tornado.access",
+    "gunicorn.access",
+    "hypercorn.access",
+    "uvicorn.access",
+    "django.channels.server",
+)
 
 
 class Log:
@@ -204,14 +213,35 @@ def share_with_tasks(application: Any) -> None:
         try:
             return await call(self, scope, *args, **kwargs)
         except BaseException as exception:
-            # without this frame, a printed traceback has the same signature as without the library
-            BaseException.with_traceback(exception, getattr(exception.__traceback__, "tb_next", None))
+            _hide_own_frame(exception)
             raise
         finally:
             if _of_task.get() is log:  # the garbage collector may close a coroutine in any task
                 _of_task.set(outer)
 
     _replace(application, "__call__", serve)
+
+
+def share_with_loops(module: Any) -> None:
+    """Let a coroutine or callback for another thread's event loop write to the log of the request that submits it."""
+    call = module.BaseEventLoop.call_soon_threadsafe
+
+    def call_with_log(*args: Any, **kwargs: Any) -> Any:
+        if kwargs.get("context") is None and (log := find_log()):
+            context = kwargs["context"] = copy_context()
+            context.run(_of_task.set, log)
+        try:
+            return call(*args, **kwargs)
+        except BaseException as exception:
+            _hide_own_frame(exception)
+            raise
+
+    _replace(module.BaseEventLoop, "call_soon_threadsafe", call_with_log)
+
+
+def _hide_own_frame(exception: BaseException) -> None:
+    """So a printed traceback has the same signature as without the library."""
+    BaseException.with_traceback(exception, getattr(exception.__traceback__, "tb_next", None))
 
 
 def share_with_pools(module: Any) -> None:

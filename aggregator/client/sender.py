@@ -104,15 +104,15 @@ class Sender:
     def _finish(self, flush: Flush, now: float) -> bool:
         """Returns whether `flush` is over: everything is safe, the time is up, or the node is away."""
         settled = self._outbox.added - self._outbox.held()
-        flush.safe = flush.target is not None and settled >= flush.target
+        flush.safe = flush.arrives = flush.target is not None and settled >= flush.target
         if not flush.safe:
             if now < flush.deadline and self._transport.is_connected():
                 return False
             self._transport.retry_now()
             self._transport.spill(now)
-            is_on_disk = flush.target is not None and not self._outbox.count_in_memory()
-            flush.safe = is_on_disk and is_spool_read(self._settings())
-            if not flush.safe and flush.closing and self._may_wait_longer():
+            flush.safe = flush.target is not None and not self._outbox.count_in_memory()
+            flush.arrives = flush.safe and is_spool_read(self._settings())
+            if not flush.arrives and flush.closing and self._may_wait_longer():
                 self._has_waited_longer = True
                 flush.deadline = now + LAST_SECONDS
                 return False

@@ -39,7 +39,8 @@ class Flush:
         self.deadline = deadline
         self.closing = closing  # the program ends
         self.done = threading.Event()
-        self.safe = False  # the node, or a spool that it reads, has everything
+        self.safe = False  # the node or the disk has everything
+        self.arrives = False  # the node, or a spool that it reads, has everything
         self.target: int | None = None  # how many records must be settled; None: some have no number yet
 
 
@@ -107,7 +108,7 @@ class Worker:
         if not self._ensure_running():
             self._run(flush)
         is_safe = flush.done.wait(seconds + (END_SECONDS if closing else GRACE_SECONDS)) and flush.safe
-        if closing and not is_safe:
+        if closing and not (is_safe and flush.arrives):
             self.has_handed_over = False
             self._check_access()  # the program may have changed its user
         return is_safe

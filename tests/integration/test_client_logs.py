@@ -324,3 +324,25 @@ def test_garbage_that_fails_within_another_request_does_not_get_its_route(tmp_pa
         assert run(tmp_path, program).returncode == 0
         requests = {each["message"]: each["context"].get("request") for each in node.records}
     assert (requests["request"]["route"], requests["object"]) == ("/collect", None)
+
+
+def test_coroutines_on_a_shared_event_loop_keep_the_lines_of_their_request(play):
+    assert play(FLASK, """
+        loop = asyncio.new_event_loop()
+        threading.Thread(target=loop.run_forever, daemon=True).start()
+
+        async def work(name):
+            await asyncio.sleep(0)
+            log(f"coroutine of {name}")
+            if name == "Bob":
+                aggregator.report("failed")
+
+        @app.get("/pay/<name>")
+        def pay(name):
+            log(name)
+            asyncio.run_coroutine_threadsafe(work(name), loop).result()
+            return "fine"
+
+        get("/pay/Ann")
+        get("/pay/Bob")
+    """) == {"failed": ["Bob", "coroutine of Bob"], "outside": ["start"]}  # fmt: skip

@@ -42,6 +42,9 @@ _CLOCK = re.compile(
     r"(?:\A|,? (?:at )?|(?<=\d)t)(?P<hour>\d{1,2})(?=:| ?[ap]m)(?P<rest>:\d\d(?::\d\d(?:\.\d{1,9})?)?)?"
     r" ?(?P<half>[ap]m)? ?(?:z|(?P<offset>[+-]\d\d(?::?\d\d)?))?\Z"
 )
+_ZONE = re.compile(
+    r"(?:[A-Z]{1,2}[SDE]T|[ECMP]T|GMT|MSK|(?i:[ecmp][sd]t|ces?t))\b|UTC[+-]|[A-Z][a-z]+/[A-Z]"
+)
 _DAY, _MONTH, _YEAR = r"(?P<day>\d{1,2})(?:st|nd|rd|th)?", r"(?P<month>[a-z]{3,9})", r"(?P<year>\d{4})"
 _DATES = (
     rf"{_YEAR}[-/](?P<month>\d{{1,2}})[-/]{_DAY}",
@@ -104,6 +107,12 @@ def split_time(sentence: str, now: float) -> tuple[float, str]:
             seconds = seconds_until(start, now)
         except NoTimeError:
             continue
+        if re.match(r"(?i)ago\b", rest):  # the last number belongs to the reason
+            if "," in start:
+                continue
+            raise BadTimeError("this time is in the past")
+        if _CLOCK.search(start.lower()) and _ZONE.match(rest):
+            raise BadTimeError("write the time zone as an offset, such as `9am -08:00`, or use UTC")
         if re.fullmatch(rf"(?i){_NUMBER}|and (?:\d|an? ).*", rest) or is_bare_number(
             _tidy(start, AHEAD)
         ):
@@ -123,12 +132,13 @@ def _may_be_months(text: str) -> bool:
 
 
 def _read_distance(text: str, now: float, direction: int) -> float:
+    is_date = text.lower().startswith("until")
     text, today = _tidy(text, direction), datetime.fromtimestamp(now, UTC).date()
     expected = (
         f"expected a duration such as 1h or 7d, or a date such as {today + timedelta(2 * direction)} "
         f"or {'yesterday' if direction == BACK else 'tomorrow'}"
     )
-    seconds = read_duration(text)
+    seconds = None if is_date and is_bare_number(text) else read_duration(text)
     if seconds is None:
         try:
             distances = [(each - now) * direction for each in _read_moments(text, today, direction)]

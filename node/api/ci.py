@@ -59,7 +59,7 @@ def find_ci_problems(services: Services) -> list[tuple[str, str]]:
                 (
                     repository,
                     trouble,
-                    f"run `aggregator doctor` on {name}, which checks its token and network",
+                    f"{name} keeps trying. If this lasts, check its network, and that its token has Actions: read",
                 )
             )
         elif not (config.filing.issues or filers.is_remote(place) or obstacles) and (

@@ -5,6 +5,7 @@ node repeats its request until the result is there.
 """
 
 import secrets
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
@@ -17,7 +18,7 @@ from aggregator.reason import Reason
 from aggregator.state import machine_name
 from node.api.filers import why_unanswered
 from node.api.obstacles import describe_obstacles
-from node.api.schemas import Summary
+from node.api.schemas import Obstacle, Summary
 from node.api.services import Services
 from node.api.status import summary_of
 
@@ -75,16 +76,13 @@ async def run_everywhere(services: Services) -> Summary:
     cluster, me = services.cluster, services.context.peer
     places = cluster.election.find_filers() if cluster else {}
     filers = set(places.values())
-    vacant = (
-        each
-        for each in services.filers.find_obstacles()
-        if each.repository not in places and each.cause != "paused"
-    )
-    problems = [f"{each.found}. To fix it: {each.mend}" for each in describe_obstacles(vacant)]
+    vacant = [each for each in services.filers.find_obstacles() if each.repository not in places]
+    problems = _explain(each for each in vacant if each.cause != "paused")
+    pauses = _explain(each for each in vacant if each.cause == "paused")
     if cluster is None or filers <= {me}:
         own = summary_of(await services.issues.bundle())
-        is_misleading = problems and own.reason == Reason.FILING_OFF.name
-        return replace(own, reason="" if is_misleading else own.reason, problems=problems)
+        is_misleading = vacant and own.reason == Reason.FILING_OFF.name
+        return replace(own, reason="" if is_misleading else own.reason, problems=problems, pauses=pauses)
     summaries = [await _run_here(services)]
     await trio.sleep(GOSSIP)
     asked: list[str] = []
@@ -106,7 +104,12 @@ async def run_everywhere(services: Services) -> Summary:
         reason=reasons.pop() if len(reasons) == 1 else "",
         asked=asked,
         problems=problems,
+        pauses=pauses,
     )
+
+
+def _explain(obstacles: Iterable[Obstacle]) -> list[str]:
+    return [f"{each.found}. To fix it: {each.mend}" for each in describe_obstacles(obstacles)]
 
 
 async def _run_here(services: Services) -> Summary:

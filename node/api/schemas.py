@@ -299,6 +299,7 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
     listed: Listed | None = None
     below_threshold: int = 0  # errors
     held: list[Held] = []  # the most frequent of them
+    pauses: list[str] = []  # of other machines that would create the issues
 
 
 class Stats(msgspec.Struct, frozen=True, kw_only=True):

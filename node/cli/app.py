@@ -103,8 +103,9 @@ def add_decisions(verbs: Verbs) -> None:
     verbs.title("Triage an error")
     verb = verbs.add_decision("mute", "do not create an issue for an error")
     verb.further_errors()
-    text = "for a time such as 2h, or until a date such as monday or 2026-12-26 (UTC)"
-    verb.add_argument("--for", "--until", dest="duration", metavar="TIME", help=text)
+    verb.add_argument("--for", dest="duration", metavar="TIME", help="for a time such as 2h")
+    text = "until a date such as monday or 2026-12-26 (UTC)"
+    verb.add_argument("--until", dest="duration", type="until {}".format, metavar="DATE", help=text)
     verb.number("--until-rate", "until it occurs more than N times in 15 minutes")
     verb.text("--until-release", "until it occurs in this release", metavar="RELEASE")
     verb.text(
@@ -115,9 +116,7 @@ def add_decisions(verbs: Verbs) -> None:
         "forget", "make an error reach its threshold again before it gets an issue"
     )
     verb.further_errors()
-    verbs.add_decision(
-        "refile", "create a new issue, if the old one was deleted or closed as not planned"
-    )
+    verbs.add_decision("refile", "create an issue below the threshold, or replace a declined one")
     verb = verbs.add_decision("merge", "treat several errors as one bug, with one issue")
     verb.text("other", "the other error", metavar="OTHER")
     verb.further_errors()

@@ -21,7 +21,10 @@ def disable(cli: Cli, ci: bool = False, sentry: bool = False, otlp: bool = False
     if not answers:
         return settings.pause(cli)
     text = "\n".join(each.as_text() for each in answers)
-    return Answer(answers[-1].value, text, max(each.code for each in answers))
+    value = answers[-1].value
+    if len(answers) > 1:
+        value.values["ci.enabled"] = False
+    return Answer(value, text, max(each.code for each in answers))
 
 
 def stop_watching(cli: Cli) -> Answer:

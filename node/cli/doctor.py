@@ -11,7 +11,7 @@ from node.api.client import OTHER_VERSION, SEE_LOG, Forbidden, Refused, Silent, 
 from node.api.schemas import Finding
 from node.cli.command import DONE, PROBLEM, Answer, Cli
 from node.cli.doctor_live import doctor_live
-from node.cli.tables import paint, safe
+from node.cli.tables import paint, safe, wrap
 from node.clock import SystemClock
 from node.config import ConfigError
 from node.config.live import LiveSettings
@@ -99,6 +99,11 @@ async def examine_offline(cli: Cli, offline: bool) -> list[Finding]:
     return await examine(make_case(access, cli.places, offline))
 
 
+def hang(label: str, text: str) -> str:
+    """Remedies are not wrapped, because people copy their commands."""
+    return label + f"\n{'':9}".join(wrap(text, 9))
+
+
 def findings_text(found: list[Finding], verbose: bool) -> str:
     """Problems first, with their remedies. Checks without a problem are only named, unless `verbose`."""
     lines: list[str] = []
@@ -106,11 +111,11 @@ def findings_text(found: list[Finding], verbose: bool) -> str:
         shown = [each for each in found if each.state == state]
         label = paint(f"{state:<9}", STYLES[state])
         if state == case.OK and shown and not verbose:
-            lines.append(label + ", ".join(dict.fromkeys(each.check for each in shown)))
+            lines.append(hang(label, ", ".join(dict.fromkeys(each.check for each in shown))))
             shown = [each for each in shown if each.found == WILL_BE_UPGRADED]
         for each in shown:
             about = f" {safe(each.about)}" if each.about else ""
-            lines.append(f"{label}{each.check}{about}: {safe(each.found)}")
+            lines.append(hang(label, f"{each.check}{about}: {safe(each.found)}"))
             if each.mend:
                 lines.append(f"         To fix it: {safe(each.mend)}")
     count = sum(each.state == case.PROBLEM for each in found)

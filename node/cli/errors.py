@@ -11,6 +11,7 @@ from typing import Any
 
 from aggregator.counts.affected import users
 from aggregator.text import plural
+from aggregator.times import is_bare_number, read_duration
 from node.api.schemas import Detail, ErrorFilter, ErrorPage, ErrorRow, Listed, Series, Stats
 from node.api.words import (
     COUNTING,
@@ -50,6 +51,12 @@ def errors(
     **more: Any,
 ) -> Answer:
     """`more`: further fields of `ErrorFilter`."""
+    since = more.get("since", "")
+    if words and is_bare_number(since) and read_duration(f"{since} {words[0]}"):
+        print(
+            f"{since} means seconds here. Did you mean --since '{since} {safe(words[0])}'?",
+            file=sys.stderr,
+        )
     wanted = ErrorFilter(
         state=state,
         service=service,
@@ -226,8 +233,8 @@ def stats_text(found: Stats) -> str:
         [
             ("Errors", f"{errors:,}, which occurred {found.occurrences:,} times"),
             *([("", COUNTING)] if errors != found.signatures else []),
-            ("By severity", found.by_severity),
-            ("By service", found.by_service),
+            ("Times by severity", found.by_severity),
+            ("Times by service", found.by_service),
             ("Decisions", found.actions),
         ]
     )

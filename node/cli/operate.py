@@ -22,7 +22,7 @@ from node.api.schemas import (
 from node.api.words import mute_text, muted_text
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage, become_owner
 from node.cli.status import problem_text
-from node.cli.tables import NAME, fields, safe, table, why
+from node.cli.tables import NAME, fields, safe, table, why, wrap
 from node.config import ConfigError
 
 HIDDEN = re.compile(r" ?<!--.*?-->")
@@ -60,6 +60,7 @@ def summary_text(summary: Summary) -> str:
     if summary.asked:
         lines.append(f"The issues are created by {safe(summary.asked)}.")
     lines += map(problem_text, summary.problems)
+    lines += [line for each in summary.pauses for line in wrap(safe(each), 0)]
     if summary.held:
         lines += ["", held_text(summary)]
     return "\n\n".join(["\n".join(lines), *map(planned_text, summary.planned)])

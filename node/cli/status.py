@@ -1,8 +1,6 @@
 """Verbs about the node and its fleet: status, machines and leader."""
 
-import shutil
 import sys
-import textwrap
 from collections.abc import Sequence
 
 from aggregator.reason import Reason
@@ -21,12 +19,11 @@ from node.api.words import (
     why,
 )
 from node.cli.command import Answer, Cli
-from node.cli.tables import BOLD, GAP, fields, paint, table
+from node.cli.tables import BOLD, GAP, fields, paint, table, wrap
 
 REMEDY = "To fix it: "
 SEE_DOCTOR = "For details: aggregator doctor"
 TAKE_OVER = "To take over, a machine needs a token and `aggregator enable` (or `resume`)."
-NARROWEST = 40  # columns of text
 
 
 def status(cli: Cli) -> Answer:
@@ -117,14 +114,6 @@ def wrap_fields(pairs: Sequence[tuple[str, object]]) -> str:
         for name, value in pairs
         for number, line in enumerate(wrap(safe(value), indent))
     )
-
-
-def wrap(text: str, indent: int) -> list[str]:
-    """Lines that fit the terminal. In a pipe, the text stays one line, for `grep`."""
-    if not sys.stdout.isatty():
-        return [text]
-    width = max(shutil.get_terminal_size().columns - indent, NARROWEST)
-    return textwrap.wrap(text, width, break_long_words=False, break_on_hyphens=False)
 
 
 def machines(cli: Cli, all: bool = False) -> Answer:

@@ -6,6 +6,7 @@ Titles and services may come from a hostile program. So no text can move the cur
 import os
 import shutil
 import sys
+import textwrap
 import unicodedata
 from bisect import bisect
 from collections.abc import Iterable, Sequence
@@ -70,6 +71,14 @@ def fields(pairs: Iterable[tuple[str, object]]) -> str:
     shown = [(safe(name) if name else "", safe(value)) for name, value in pairs]
     width = max((len(name) for name, _ in shown), default=0)
     return "\n".join(f"{paint(name.ljust(width), BOLD)}{GAP}{value}" for name, value in shown)
+
+
+def wrap(text: str, indent: int) -> list[str]:
+    """Lines that fit the terminal. In a pipe, the text stays one line, for `grep`."""
+    if not sys.stdout.isatty():
+        return [text]
+    width = max(shutil.get_terminal_size().columns - indent, NARROW)
+    return textwrap.wrap(text, width, break_long_words=False, break_on_hyphens=False)
 
 
 def paint(text: str, style: str) -> str:

@@ -217,6 +217,8 @@ def _describe(error: BaseException) -> str:
     if isinstance(error, requests.exceptions.InvalidURL | urllib3.exceptions.LocationParseError):
         # Its text may quote the beginning of a password.
         return "the address of GitHub or of the proxy is invalid; in a password, write / as %2F"
+    if isinstance(error, requests.exceptions.RetryError):
+        return _clean(str(list(_causes(error))[-1]))  # such as "too many 502 error responses"
     return _clean(f"{type(error).__name__}: {error}")
 
 

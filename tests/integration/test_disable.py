@@ -45,3 +45,8 @@ def test_disable_takes_the_port_from_systemd_or_warns(home, tmp_path, monkeypatc
     (tmp_path / "systemctl").chmod(0o700)
     assert "warning" not in home.do(disable, sentry=True).out
     assert (tmp_path / "calls").read_text().split() == ["disable", "try-restart"]
+
+
+def test_json_names_all_changes(home):
+    ran = home.do(disable, as_json=True, ci=True, sentry=True)
+    assert ran.json["values"] == {"ci.enabled": False, "sentry.listen": ""}

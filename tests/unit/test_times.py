@@ -81,6 +81,8 @@ def test_printed_times_can_be_typed(minutes):
         ("for 1 hour and 30 minutes, DNS is down", 5400, "DNS is down"),
         ("2h - 1M rows are slow", 2 * HOUR, "1M rows are slow"),
         ("2h 503 from the vendor", 2 * HOUR, "503 from the vendor"),
+        ("1 day, 2 weeks ago it was fine", 24 * HOUR, "2 weeks ago it was fine"),
+        ("2h TEST machine", 2 * HOUR, "TEST machine"),
         ("until tomorrow: a day off", 12 * HOUR, "a day off"),
     ],
 )
@@ -93,11 +95,15 @@ def test_reason_follows_the_time(text, seconds, reason):
     [
         ("ambiguous", ["1M", "for 3 M", "12M vendor", "1M 2d"]),
         ("needs a unit", ["2", "for 2 huors", "1h 30", "1 hour and 30 minuets", "an hour and a half"]),
-        ("in the past", ["yesterday", "2026-12-26 vendor"]),
+        ("in the past", ["yesterday", "2026-12-26 vendor", "2h ago"]),
+        (
+            "as an offset",
+            ["until Monday 9am PST", "14:00 CEST vendor", "9am Europe/Berlin", "9am UTC+2"],
+        ),
         ("does not exist", ["2027-02-30", "tomorrow 25:00"]),
         ("at most a year", ["13 months", "9999-12-31"]),
         ("too short", ["0s"]),
-        ("neither", ["soon", "-1d", "1/2/2027", "1,500s"]),
+        ("neither", ["until 31.12", "until 2027", "soon", "-1d", "1/2/2027", "1,500s"]),
     ],
 )
 def test_doubtful_time_is_refused_with_its_cause(problem, texts):

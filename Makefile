@@ -39,7 +39,7 @@ web-demo: $(STAMP) ## show the web page with a small fleet and four weeks of err
 screenshot: $(STAMP) ## renew the README's picture of the web page (needs Chromium, and the font Inter)
 	@$(BIN)/python -m tests.web --screenshot docs/web.png
 
-test: style ## check style and types, and run the quick tests
+test: style ## check style and types, and run the quick tests (4 to 5 minutes on two cores)
 	@$(MAKE) --no-print-directory --jobs 2 --keep-going types pytest TESTS='$(TESTS)' TEST_WORKERS=$(TEST_WORKERS)
 
 # Some tests run make themselves, and must not inherit the options above.

@@ -10,6 +10,7 @@ import pytest
 from aggregator.github import ref
 from tests.fleet.founding import reserve
 from tests.fleet.shop import Shop
+from tests.fleet.workflows import Workflows
 from tests.integration.standin import started
 from tests.upgrade.machine import ERRORS, Machine
 from tests.upgrade.record import SESSION
@@ -31,6 +32,9 @@ SAME = (
 
 
 def restore_github(hub, before):
+    workflows = Workflows(Shop(hub, hub.repository))
+    workflows.push()
+    workflows.run("cancelled")  # without its workflow, the node closes the issue of a failed run
     for issue in before["issues"]:
         number = hub.issue(title=issue["title"], body=issue["body"], labels=issue["labels"])["number"]
         if issue["state"] == "closed":

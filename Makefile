@@ -22,7 +22,7 @@ LOG ?=
 MINUTES ?= 60
 SITUATION ?=
 
-.PHONY: help bench demo web-demo screenshot unit test test-all trace faults slow soak compatibility compatibility-chat fuzz check surface format style types pytest setup upgrade clean simulate package venv install uninstall show-install
+.PHONY: help bench bench-fleet demo web-demo screenshot unit test test-all trace faults slow soak compatibility compatibility-chat fuzz check surface format style types pytest setup upgrade clean simulate package venv install uninstall show-install
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 14
@@ -64,6 +64,9 @@ simulate: $(STAMP) ## run the simulator with many seeds: make simulate SEEDS=200
 bench: $(STAMP) ## measure speed and memory beside their references (under 4 minutes; docs/performance.md)
 	@sh tools/unpack_rsyslog.sh "$(VENV)/rsyslog"
 	@$(BIN)/python -m tests.benchmarks $(BENCH_ARGS)
+
+bench-fleet: $(STAMP) ## measure a node of 200 machines that are replaced hourly; ten times as many: BENCH_ARGS=--machines=2000
+	@$(BIN)/python -m tests.benchmarks.fleet_size $(BENCH_ARGS)
 
 soak: $(STAMP) ## run valid, hostile and stalled clients against two nodes: make soak MINUTES=60
 	@$(BIN)/python -m tests.soak $(MINUTES)

@@ -283,7 +283,7 @@ class ReadClaim(Call[Claim | None], frozen=True):
 
 
 class ListIssues(Call[Listed], frozen=True):
-    """All issues with our label from the list, never from search. Their bodies contain only the hidden lines.
+    """All issues with our label from the list, never from search. Their bodies are cut by `shorten_body`.
 
     A very long list is cut: the newest are given. An older issue is found by its claim.
     """

@@ -31,3 +31,5 @@ SEQUENCE = 2**53  # numbers of records in a session are lower; SQLite would hold
 CONNECTIONS = 1_024  # of one user to the ingest socket
 
 SEVERITIES = ("low", "medium", "high", "critical")  # ascending
+
+LATEST_MACHINES = 1_000  # that said goodbye, and as many others, in a brief list of machines

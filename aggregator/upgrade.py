@@ -11,6 +11,11 @@ from typing import Annotated, Any
 import msgspec
 
 USER = 2**32 - 1  # f80939c did not record who reported an error. The kernel gives this id to no user
+# In an issue without a stack trace. The second one is from the releases shortly after f80939c.
+FORMER_NO_TRACE = (
+    "No full record could be had from the nodes that saw it; the counts are exact all the same.",
+    "No machine that saw it could send a stack trace.",
+)
 
 _Count = Annotated[int, msgspec.Meta(ge=1, le=2**53)]
 _Names = Annotated[dict[str, _Count], msgspec.Meta(max_length=5)]

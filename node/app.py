@@ -119,10 +119,12 @@ async def run_services(
     """Run until `stop` is set, or until the node has joined a fleet."""
     loaded, environment = settings.local, settings.environment
     paths = use_passed_sockets(places(loaded.config, environment), passed)
-    async with open_store(paths.directory) as store:
-        joiner = Joiner(paths.directory, find_sources(loaded, environment), clock)
-        await joiner.join_at_start()
-        parts = await build(settings, store, clock, paths, joiner)
+    async with contextlib.AsyncExitStack() as stack:
+        with manager.starting():
+            store = await stack.enter_async_context(open_store(paths.directory))
+            joiner = Joiner(paths.directory, find_sources(loaded, environment), clock)
+            await joiner.join_at_start()
+            parts = await build(settings, store, clock, paths, joiner)
         await connect(parts)
         async with keep_running(parts) as nursery:
             await start_jobs(nursery, parts)

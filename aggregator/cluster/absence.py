@@ -1,6 +1,6 @@
 """The members that are not online: since when, and whether they said goodbye."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Literal, NamedTuple
 
 from aggregator.cluster.replica import Replica
@@ -32,18 +32,30 @@ def find_last_heard(replica: Replica, now: float, elapsed: float) -> dict[str, L
 
 
 def find_absences(
-    replica: Replica, earlier: Mapping[str, LastHeard], now: float, elapsed: float, has_listened: bool
+    replica: Replica,
+    earlier: Mapping[str, LastHeard],
+    now: float,
+    elapsed: float,
+    has_listened: bool,
+    also: Iterable[str] = (),
+    *,
+    only: bool = False,
 ) -> dict[str, Absence]:
-    """By peer id. `earlier`: from before the start. `has_listened`: for long enough to hear every running node."""
+    """By peer id. `earlier`: from before the start. `has_listened`: for long enough to hear every running node.
+
+    It covers the latest members, those that were heard, the last filers, and those in `also`; or `only` those.
+    """
     heard = {**earlier, **find_last_heard(replica, now, elapsed)}
     online = {replica.peer, *replica.peers.here(elapsed)}
     found: dict[str, Absence] = {}
-    for member in replica.roster.members():
-        peer = member.peer
+    filers = [each.value["peer"] for each in replica.state.decisions("filer") if each.value]
+    goodbyes = {each.subject: each.value for each in replica.state.kept("goodbye")}
+    wanted = set(also) if only else {*heard, *filers, *also}
+    for peer, member in replica.roster.latest(wanted - online, only=only).items():
         if peer in online:
             continue
         last = heard.get(peer, LastHeard(0.0, left=False))
-        goodbye: int = replica.state.value("goodbye", peer) or 0
+        goodbye: int = goodbyes.get(peer) or member.goodbye
         if goodbye or last.left:
             state = "left"
         elif peer in replica.peers.seen or (last.at and has_listened):

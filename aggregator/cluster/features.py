@@ -15,6 +15,8 @@ FEATURES = {
     "direct": "requests from other machines",
     "events": "notification targets on other machines",
     "ci": "failed CI runs",
+    "copies": "stack traces that arrive after their issue",
+    "history": "the daily counts of other machines",
 }
 
 

@@ -16,6 +16,7 @@ from aggregator.cluster.membership import (
 )
 from aggregator.cluster.replica import Refusal, Replica
 from aggregator.reason import Reason
+from aggregator.state import Decision
 from aggregator.text import UNREADABLE
 
 PROTOCOL = "/error-aggregator/hello/1"
@@ -33,6 +34,8 @@ class Hello(msgspec.Struct, frozen=True):
     path: Annotated[list[bytes], msgspec.Meta(max_length=DEPTH)] = []  # memberships of its vouchers
     member: bytes = b""  # in an answer: the membership that the asking node got here
     incarnation: str = ""  # of a running node
+    sync: int = 1  # the highest version of sync that the sender answers
+    name: Decision | None = None  # the host name of the sender
 
 
 class Refused(msgspec.Struct, frozen=True):
@@ -88,7 +91,7 @@ def admit(
     member = roster.admitted(shown) or roster.member(peer)  # another invitation is as good
     if member is None or banned:
         return Refusal(reason or banned or Reason.NOT_A_MEMBER)
-    replica.on_hello(peer, hello.version)
+    replica.on_hello(peer, hello.version, hello.sync)
     return member
 
 
@@ -117,7 +120,7 @@ def _check_invitation(roster: Roster, voucher: str, request: Member, now: float)
         return Reason.BANNED
     if not now <= invitation.expires:
         return Reason.INVITATION_EXPIRED
-    if roster.uses(invitation.key) >= invitation.uses:
+    if roster.is_used_up(invitation):
         return Reason.USED_UP
     may_admit = roster.why_not(voucher) is None and len(roster.path(voucher)) < DEPTH
     return None if may_admit else Reason.NOT_LET_IN

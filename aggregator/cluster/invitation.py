@@ -4,6 +4,10 @@ An invitation is one line of text with which machines join the fleet:
 
     ea1_ + base64url(MessagePack of a `Token` + signature of the fleet key over it)
 
+Earlier releases refuse unlimited uses. Such an invitation begins with `ea2_`, so that they ask for an upgrade. Its
+`Token` is a map, which may grow: a reader ignores unknown fields, and asks for an upgrade if it cannot use the others.
+The first field must stay `name`, because redaction recognises the line by it.
+
 It holds everything that a new node must know, also secrets: treat it like a password until it expires or is used up.
 The signature covers every byte, so a damaged line is refused as a whole. White space is ignored, because terminals and
 mail programs break long lines.
@@ -17,9 +21,9 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Annotated
 
 import msgspec
-from msgspec.structs import astuple, replace
+from msgspec.structs import asdict, astuple, replace
 
-from aggregator.cluster.membership import Invitation, Sign, Verify, unsigned
+from aggregator.cluster.membership import UNLIMITED, Invitation, Sign, Verify, unsigned
 from aggregator.text import UNREADABLE
 
 NETWORK_KEY = b"error-aggregator network key 1\0"
@@ -102,9 +106,13 @@ def key_in_use(keys: Sequence[NetworkKey], now: float) -> NetworkKey:
 
 PREFIX = "ea1_"
 CONTEXT = b"error-aggregator invitation token 1\0"
+PREFIX_2 = "ea2_"
+CONTEXTS = {PREFIX: CONTEXT, PREFIX_2: b"error-aggregator invitation token 2\0"}
+PREFIXES = tuple(CONTEXTS)
 ADDRESSES = 8
-USES = 1_000
+USES = 1_000  # of a limited invitation, at most
 SIGNATURE_BYTES = 64
+NEWER = "a newer version created it: upgrade this machine"
 
 
 class BadToken(ValueError):
@@ -133,19 +141,20 @@ class Token(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=
 
 def write_token(token: Token, sign: Sign) -> str:
     """The line of text; `sign` signs with the fleet key."""
-    body = msgspec.msgpack.encode(token if token.successions else astuple(token)[:-1])
-    return PREFIX + base64.urlsafe_b64encode(body + sign(CONTEXT + body)).decode().rstrip("=")
+    if token.invitation.uses == UNLIMITED:
+        prefix, content = PREFIX_2, asdict(token)
+    else:
+        prefix, content = PREFIX, token if token.successions else astuple(token)[:-1]
+    body = msgspec.msgpack.encode(content)
+    return prefix + base64.urlsafe_b64encode(body + sign(CONTEXTS[prefix] + body)).decode().rstrip("=")
 
 
 def read_token(text: str, verify: Verify, is_address: Callable[[str], bool]) -> Token:
     """The token in `text`. `is_address`: whether a text is the address of a node. Raises `BadToken`."""
     text = "".join(text.split())
-    if not text.startswith(PREFIX):
-        hint = f"it must begin with {PREFIX}"
-        if text.startswith("ea"):
-            hint = "a newer version created it: upgrade this machine"
-        raise BadToken(f"this version cannot read the invitation ({hint})")
-    encoded = text.removeprefix(PREFIX)
+    prefix, encoded = text[: len(PREFIX)], text[len(PREFIX) :]
+    if prefix not in PREFIXES:
+        raise _unknown(NEWER if text.startswith("ea") else f"it must begin with {' or '.join(PREFIXES)}")
     try:
         data = base64.b64decode(encoded + "=" * (-len(encoded) % 4), altchars=b"-_", validate=True)
     except ValueError:
@@ -153,18 +162,38 @@ def read_token(text: str, verify: Verify, is_address: Callable[[str], bool]) -> 
     body = data[:-SIGNATURE_BYTES]
     signature = data[-SIGNATURE_BYTES:]
     try:
-        token = msgspec.msgpack.decode(body, type=Token)
+        token = msgspec.msgpack.decode(body, type=Token) if prefix == PREFIX else _decode_map(body)
     except UNREADABLE:
         raise _damaged("its content is invalid") from None
+    if token is None:
+        raise _unknown(NEWER)
     verify = trust_successors(token.fleet, token.successions, verify)
-    if not verify(token.fleet, CONTEXT + body, signature):
+    if not verify(token.fleet, CONTEXTS[prefix] + body, signature):
         raise _damaged("it is not correctly signed")
     genuine = all(each.is_genuine(token.fleet, verify) for each in token.network_keys)
-    if not genuine or not token.invitation.is_genuine(verify) or not 1 <= token.invitation.uses <= USES:
+    has_uses = 1 <= token.invitation.uses <= USES or token.invitation.uses == UNLIMITED
+    if not genuine or not token.invitation.is_genuine(verify) or not has_uses:
         raise _damaged("a part of it is not correctly signed")
     if not all(map(is_address, token.addresses)):
         raise _damaged("it contains an invalid address")
     return token
+
+
+def _decode_map(body: bytes) -> Token | None:
+    """None if its form is unknown. Raises one of `UNREADABLE` if it is not MessagePack."""
+    try:
+        given: dict[str, object] = {
+            "successions": [],
+            **msgspec.msgpack.decode(body, type=dict[str, object]),
+        }
+        fields = [given.get(name) for name in Token.__struct_fields__]
+        return msgspec.convert(fields, Token, builtin_types=[bytes])
+    except msgspec.ValidationError:
+        return None
+
+
+def _unknown(hint: str) -> BadToken:
+    return BadToken(f"this version cannot read the invitation ({hint})")
 
 
 def _damaged(why: str) -> BadToken:

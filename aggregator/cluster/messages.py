@@ -77,6 +77,10 @@ def decode(data: bytes) -> Message:
         raise BadMessage(brief(error)) from None
 
 
+def entry_name(entry: StateEntry) -> tuple[object, ...]:
+    return (entry.kind, entry.subject) if isinstance(entry, Decision) else entry[0]
+
+
 def pack_state(entries: Iterable[StateEntry], room: int) -> StateMessage:
     """The first of these entries, as many as fit into `room` bytes."""
     facts: list[tuple[FactKey, Fact]] = []

@@ -3,6 +3,7 @@
 The outbox first sends entries of the shared state, because they keep other nodes from working for nothing. Then it
 sends pages in the order in which they changed. A page that changes again before it is sent keeps its place and is sent
 once. So a storm costs as many messages as one error. If a message gets lost, sync brings its content.
+`budget.py` decides when a changed page gets here.
 
 Presence does not wait here, because a node that has much to tell must not seem to be away.
 """
@@ -18,6 +19,7 @@ from aggregator.cluster.messages import (
     Presence,
     StateEntry,
     encode,
+    entry_name,
     pack_state,
 )
 from aggregator.counts.page import Page, PageKey
@@ -63,17 +65,20 @@ class Outbox:
     def add_page(self, key: PageKey) -> None:
         self._pages.setdefault(key)
 
+    def put_first(self, keys: Iterable[PageKey]) -> None:
+        self._pages = dict.fromkeys(keys) | self._pages
+
     def add_state(self, facts: Iterable[tuple[FactKey, Fact]], decisions: Iterable[Decision]) -> None:
         for entry in (*facts, *decisions):
-            self._state[_name(entry)] = entry
+            self._state[entry_name(entry)] = entry
 
     def discard_state(
         self, facts: Iterable[tuple[FactKey, Fact]], decisions: Iterable[Decision]
     ) -> None:
         """This node or another one has sent these entries, so they need no further message."""
         for entry in (*facts, *decisions):
-            if self._state.get(_name(entry)) == entry:
-                del self._state[_name(entry)]
+            if self._state.get(entry_name(entry)) == entry:
+                del self._state[entry_name(entry)]
 
     def encode_presence(self, presence: Presence) -> bytes:
         """The message of a presence, to be sent at once.
@@ -93,6 +98,12 @@ class Outbox:
             message = self._take_pages()
         return encode(message) if message else None
 
+    def drain_pages(self) -> bytes | None:
+        """One message with the first pages. The others are left to sync."""
+        message = self._take_pages()
+        self._pages.clear()
+        return encode(message) if message else None
+
     def _take_pages(self) -> PageMessage | None:
         """As many pages as fit. Sync brings those that are larger than a message."""
         pages: list[Page] = []
@@ -107,7 +118,3 @@ class Outbox:
                 pages.append(page)
                 room -= size
         return PageMessage(pages) if pages else None
-
-
-def _name(entry: StateEntry) -> tuple[object, ...]:
-    return (entry.kind, entry.subject) if isinstance(entry, Decision) else entry[0]

@@ -7,6 +7,7 @@ candidates for a while do double work, and no harm.
 All times are seconds on this node's elapsed clock, except where a comment says otherwise.
 """
 
+from itertools import takewhile
 from typing import NamedTuple
 
 from aggregator.cluster.messages import Presence
@@ -16,6 +17,7 @@ PULSE = 5.0  # seconds between two presences of one node in a small fleet
 SHORTEST = 1.0  # seconds; a shorter pulse would take a busy machine for a dead one
 SHARE = 4.0  # presences a second, of all nodes together, at most
 MISSED = 3  # periods without a word until a node is away
+ABSENT = 1_000  # nodes that are away or have left, and whose last presence is kept
 
 
 class Seen(NamedTuple):
@@ -37,11 +39,11 @@ def period(nodes: int, pulse: float = PULSE) -> float:
 
 
 class Peers:
-    """The last presence of every other node. `pulse` is the same on all nodes."""
+    """The last presence of every other node that is there, or was lately. `pulse` is the same on all nodes."""
 
     def __init__(self, pulse: float = PULSE) -> None:
         self.pulse = pulse
-        self.seen: dict[str, Seen] = {}  # by peer id
+        self.seen: dict[str, Seen] = {}  # by peer id; the oldest first
         self.twins = Twins()
         self._recent: dict[str, Seen] = {}  # without those that left or fell silent; the oldest first
 
@@ -54,11 +56,14 @@ class Peers:
             has_restarted = presence.incarnation != known.presence.incarnation
             if not has_restarted or not self._is_silent(known, now):
                 return False
+        self.seen.pop(peer, None)
         self.seen[peer] = Seen(presence, now)
         self._recent.pop(peer, None)
         self._drop_silent(now)
         if not presence.leaving:
             self._recent[peer] = self.seen[peer]
+        while len(self.seen) > len(self._recent) + ABSENT:
+            del self.seen[next(each for each in self.seen if each not in self._recent)]
         return True
 
     def longest_silence(self) -> float:
@@ -80,9 +85,14 @@ class Peers:
         return "here" if peer in self._recent and not self._is_silent(seen, now) else "away"
 
     def here(self, now: float) -> dict[str, Presence]:
+        longest = self.longest_silence()
         return {
-            peer: seen.presence for peer, seen in self._recent.items() if not self._is_silent(seen, now)
+            peer: seen.presence for peer, seen in self._recent.items() if now - seen.received <= longest
         }
+
+    def count_here(self, now: float) -> int:
+        silent = takewhile(lambda seen: self._is_silent(seen, now), self._recent.values())
+        return len(self._recent) - len(list(silent))
 
     def candidates(self, repository: str, now: float) -> list[str]:
         """Peer ids of the nodes that are there, are synced, and may file for `repository`."""
@@ -107,17 +117,17 @@ class Peers:
 class FirstSync:
     """Whether this node knows enough of the fleet to file. Before, it would file what was muted or filed long ago.
 
-    It waits until it has everything that its neighbours have. One of them may have lost its disk, too. After a sleep (a
-    suspended machine, a stopped process) it waits again.
+    It waits until it has what all its neighbours held when sync began, because one of them may have lost its disk, too.
+    After a sleep (a suspended machine, a stopped process) it waits again.
     """
 
     ALONE = 60.0  # seconds to wait if there is no neighbour
-    LONGEST = 120.0  # seconds to wait, whatever happens
+    LONGEST = 120.0  # seconds to wait without progress
     SLEPT = 60.0  # seconds between two calls that show that this node slept
 
     def __init__(self, now: float, has_fleet_key: bool = False) -> None:
         self.has_fleet_key = has_fleet_key
-        self._began = self._called = now
+        self._began = self._called = self._progress = now
         self._has_neighbour = self._complete = False
         self._wait_alone = self.ALONE
 
@@ -127,6 +137,15 @@ class FirstSync:
 
     def on_neighbour(self) -> None:
         self._has_neighbour = True
+
+    def waits_for(self, compared: float, now: float) -> bool:
+        """Whether it waits for a neighbour whose last complete comparison began at `compared`."""
+        return not self.is_done(now) and compared < self._began
+
+    def on_progress(self, now: float) -> None:
+        """A part of what it waits for has arrived."""
+        if not self.is_done(now):
+            self._progress = now
 
     def on_complete(self, began: float, now: float) -> None:
         """Comparisons that began at `began` or later have fetched everything that the neighbours have."""
@@ -139,7 +158,7 @@ class FirstSync:
         waited = now - self._began
         return (
             self._complete
-            or waited >= self.LONGEST
+            or now - self._progress >= self.LONGEST
             or (not self._has_neighbour and waited >= self._wait_alone)
         )
 
@@ -153,5 +172,5 @@ class FirstSync:
 
     def _notice_sleep(self, now: float) -> None:
         if now - self._called > self.SLEPT:
-            self._began, self._complete = now, False
+            self._began, self._progress, self._complete = now, now, False
         self._called = now

@@ -14,15 +14,18 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
+from aggregator.cluster.changes import Changes
 from aggregator.cluster.membership import (
     BAN_KIND,
     LATEST,
     MEMBER_KIND,
+    NEVER,
     Roster,
     Sign,
     check_ban,
     decode_member,
     find_bans,
+    find_members,
     member_decision,
 )
 from aggregator.cluster.messages import BadMessage, PageMessage, StateMessage, decode
@@ -33,7 +36,15 @@ from aggregator.counts.ledger import Ledger
 from aggregator.counts.page import FUTURE, BadPage, Origin, Page, PageKey, check, message_to_sign, newer
 from aggregator.counts.tally import Tally
 from aggregator.reason import Reason
-from aggregator.state import Decision, Fact, FactKey, SharedState, is_well_formed, join
+from aggregator.state import (
+    Decision,
+    Fact,
+    FactKey,
+    SharedState,
+    is_valid_decision,
+    is_well_formed,
+    join,
+)
 from aggregator.state.legacy import LEGACY_VERSION
 
 DECISION_BYTES = 4 * 1024  # decisions are never purged; a large membership has an eighth of it
@@ -90,6 +101,16 @@ def check_decision(decision: Decision, roster: Roster, now: float) -> Reason | N
     return Reason.IN_THE_FUTURE if decision.version > (now + FUTURE) * 1000 else None
 
 
+def is_host_decision(decision: Decision, now: float) -> bool:
+    """Whether this is a host name that `check_decision` accepts."""
+    return (
+        decision.kind == "machine"
+        and is_valid_decision(decision)
+        and len(msgspec.msgpack.encode(decision)) <= DECISION_BYTES
+        and decision.version <= (now + FUTURE) * 1000
+    )
+
+
 class LocalNode(NamedTuple):
     origin: Origin
     length: int  # seconds of a window
@@ -109,11 +130,18 @@ class Replica:
         self.legacy: set[str] = set()  # members whose last hello said version 0.1.0
         self.outbox = Outbox(self.digest.page)
         self._roster, self.ledger = roster, ledger
+        self._purged: object = None  # the bans for which no stored page is left
         self._unsigned: dict[PageKey, None] = {}
-        for decision in [*state.decisions(MEMBER_KIND), *state.decisions(BAN_KIND)]:
-            # of the fleet that this node was in before
-            if check_decision(decision, roster, now=0.0) is not None:
+        self.changes = Changes()
+        self.followed: set[str] = set()  # neighbours whose last hello offered `sync/2`
+        roster.read_from(state.archive)
+        for decision in [*state.kept(MEMBER_KIND), *state.kept(BAN_KIND)]:
+            if not roster.belongs(decision):  # this node was in another fleet before
                 state.remove_decision(decision)
+        for member in find_members(state.kept(MEMBER_KIND)):
+            roster.add(member)
+        state.on_change(self.changes.add_entry)
+        state.archive.on_change(self.changes.add_machine)
 
     @property
     def roster(self) -> Roster:
@@ -128,7 +156,11 @@ class Replica:
     def is_member(self, peer: str) -> bool:
         return self.why_not(peer) is None
 
-    def on_hello(self, peer: str, version: str) -> None:
+    def on_hello(self, peer: str, version: str, sync: int = 1) -> None:
+        if sync >= 2:
+            self.followed.add(peer)
+        else:
+            self.followed.discard(peer)
         if version == LEGACY_VERSION:
             self.legacy.add(peer)
         else:
@@ -142,12 +174,11 @@ class Replica:
         Pages that others would refuse stay out: this node had another key or another fleet when it got them.
         """
         self.expire()
-        for page in self.ledger.pages():
-            peer = page.key.origin.peer
-            if peer == self.peer:
+        ends = self.roster.find_ends(self.ledger.origins())
+        self.digest.follow(self.ledger, lambda key: key.window < ends.get(key.origin.peer, NEVER))
+        for page in map(self.ledger.page, self.ledger.keys_of(self.peer)):
+            if page and page.key.window >= self.digest.horizon:
                 self.digest.put(self.sign(page))
-            elif page.signature and page.key.window < self.roster.counts_until(peer):
-                self.digest.put(page)
 
     def add_changed(self, keys: Iterable[PageKey]) -> None:
         """Own pages changed, and the change is committed. `sign_changed` signs each once, however often it changes."""
@@ -160,6 +191,7 @@ class Replica:
             if page:
                 self.digest.put(self.sign(page))
                 self.outbox.add_page(key)
+                self.changes.add_page(key)
         self._unsigned.clear()
 
     def sign(self, page: Page) -> Page:
@@ -177,12 +209,21 @@ class Replica:
 
         Remove them from the store, then call `forget_pages`. Otherwise the nodes would never agree again.
         """
-        roster = self.roster
+        roster, peers = self.roster, self.digest.take_origins()
         if not roster.bans:
             return []
-        peers = {key.origin.peer for key in self.digest}
-        ends = {peer: roster.counts_until(peer) for peer in peers if self.why_not(peer) is Reason.BANNED}
-        return [key for key in self.digest if key.window >= ends.get(key.origin.peer, float("inf"))]
+        if roster.bans is not self._purged:
+            peers = self.digest.origins()
+        ends = {
+            peer: end
+            for peer, end in sorted(roster.find_ends(peers).items())
+            if self.why_not(peer) is Reason.BANNED
+        }
+        keys = [
+            key for peer, end in ends.items() for key in self.digest.keys_of(peer) if key.window >= end
+        ]
+        self._purged = None if keys else roster.bans
+        return keys
 
     def forget_pages(self, keys: Iterable[PageKey]) -> None:
         for key in keys:
@@ -210,6 +251,14 @@ class Replica:
         has_strangers = any(each.reason is Reason.NOT_A_MEMBER for each in validated.refused)
         return validated._replace(complete=pulled.complete and not has_strangers)
 
+    def adds_something(self, validated: Validated) -> bool:
+        """Whether it has more than known entries and later versions of known pages."""
+        return (
+            bool(validated.facts)
+            or any(map(self.state.is_news, validated.decisions))
+            or any(self.digest.version(page.key) is None for page, _ in validated.pages)
+        )
+
     def on_commit(self, validated: Validated) -> None:
         """This is committed. From now on sync passes it on."""
         for page, _ in validated.pages:
@@ -219,6 +268,8 @@ class Replica:
         for key, fact in validated.facts:
             if fact.number:
                 self.state.mark_changed(key.group)
+        for page, _ in validated.pages:
+            self.changes.add_page(page.key)
         self.outbox.discard_state(validated.facts, validated.decisions)
 
     def _validate(self, pages: Iterable[Page], state: StateMessage, now: float) -> Validated:

@@ -1,4 +1,4 @@
-"""Two neighbours compare what they have, and each fetches what it lacks.
+"""`sync/1`, for neighbours that lack `sync2`: both compare what they have, and each fetches what it lacks.
 
     Compare: do the pages differ, and in which windows? Does the shared state differ?
     ListVersions: the versions of all pages in the windows that differ.
@@ -12,16 +12,21 @@ They compare sums. Every page version has a mark: a hash of its key and content,
 same code. `answer` is the other side. After a full list `pull` asks for the rest. It fetches a limited number of pages,
 and reports whether it was `complete`. If not, the next comparison finds what is left.
 
+Such a neighbour never retires a machine, and asks until the sums are equal. So this protocol covers the archive, too.
+
 `legacy` says that the neighbour has version 0.1.0. Both sides then compare only the decisions that it accepts.
 """
 
-import hashlib
-from collections.abc import Generator, Iterable, Iterator
-from itertools import islice
+from collections.abc import Callable, Generator, Iterable, Iterator
+from itertools import chain, islice
 from typing import NamedTuple, TypeVar
 
-import msgspec
+from msgspec.msgpack import encode
+from msgspec.structs import replace
 
+from aggregator.cluster.digest import Digest as Digest
+from aggregator.cluster.digest import mark as mark
+from aggregator.cluster.digest import version_of as version_of
 from aggregator.cluster.messages import (
     Answer,
     BadAnswer,
@@ -36,83 +41,20 @@ from aggregator.cluster.messages import (
     StateMessage,
     Version,
     VersionList,
+    entry_name,
     pack_state,
 )
 from aggregator.counts.page import FUTURE, Page, PageKey
-from aggregator.state import SharedState, Sums, bucket_of
+from aggregator.state import BUCKETS, Decision, SharedState, Sums, bucket_of
+from aggregator.state.archive import peer_of
 from aggregator.state.legacy import legacy_accepts
-
-MODULUS = 2**256
-
-
-def version_of(page: Page) -> Version:
-    return Version(page.key, *page.rank())
-
-
-def mark(version: Version) -> int:
-    """The number that stands for one version of one page."""
-    return int.from_bytes(hashlib.sha256(msgspec.msgpack.encode(version)).digest())
-
-
-class Digest:
-    """All signed pages that are kept, and sums over their versions by window.
-
-    It has this node's own pages as they were last signed. The ledger may have newer versions of them.
-    """
-
-    def __init__(self) -> None:
-        self.horizon = 0  # pages of earlier windows are neither asked for nor given
-        self._pages: dict[int, dict[PageKey, tuple[Page, Version]]] = {}  # by window
-        self._sums: dict[int, int] = {}  # by window
-
-    def put(self, page: Page) -> None:
-        self.remove(page.key)
-        window, version = page.key.window, version_of(page)
-        self._pages.setdefault(window, {})[page.key] = page, version
-        self._sums[window] = (self._sums.get(window, 0) + mark(version)) % MODULUS
-
-    def remove(self, key: PageKey) -> None:
-        found = self._pages.get(key.window, {}).pop(key, None)
-        if found:
-            self._sums[key.window] = (self._sums[key.window] - mark(found[1])) % MODULUS
-
-    def set_horizon(self, horizon: int) -> None:
-        self.horizon = horizon
-        for window in [each for each in self._pages if each < horizon]:
-            del self._pages[window], self._sums[window]
-
-    def __iter__(self) -> Iterator[PageKey]:
-        """The keys of all pages."""
-        for pages in self._pages.values():
-            yield from pages
-
-    def page(self, key: PageKey) -> Page | None:
-        found = self._pages.get(key.window, {}).get(key)
-        return found[0] if found else None
-
-    def total(self, lowest: int) -> bytes:
-        """The sum over the windows from `lowest` on, 32 bytes."""
-        found = sum(total for window, total in self._sums.items() if window >= lowest)
-        return (found % MODULUS).to_bytes(32)
-
-    def windows(self, lowest: int) -> dict[int, bytes]:
-        """The sum of each window from `lowest` on, the newest first."""
-        found = sorted((window for window in self._sums if window >= lowest), reverse=True)
-        return {window: self._sums[window].to_bytes(32) for window in found}
-
-    def versions(self, window: int, after: PageKey | None = None) -> Iterator[Version]:
-        """The versions of a window by key, or those behind `after`."""
-        pages = self._pages.get(window, {})
-        for key in sorted(pages):
-            if after is None or key > after:
-                yield pages[key][1]
-
 
 ANSWER_BYTES = 200 * 1024  # of pages or entries in one answer
 PAGE_BYTES = 200  # of a page beside its body
 LISTED = 4_096  # items of any list in an answer
 FETCHED = 64  # pages asked for at once: as many as one answer holds
 PULLED = 1_024  # pages fetched at most in one pull
+SCANNED = 16_384  # entries that are looked at for one answer
 
 A = TypeVar("A", bound=Answer)
 
@@ -129,16 +71,98 @@ def sums_for(state: SharedState, legacy: bool) -> Sums:
     return state.legacy_sums if legacy else state.sums
 
 
+class StateReader:
+    """Reads a neighbour's differing entries once from start to end, one answer in each round.
+
+    The neighbour lists them by bucket, begins at `start`, and wraps around. The sums stay the same, so the list does.
+    """
+
+    def __init__(self) -> None:
+        self.restart()
+
+    def restart(self) -> None:
+        self._sums: list[bytes] = []
+        self._start = self._bucket = 0
+        self._first: object = None  # name of the first entry
+
+    def read(self, sums: Sums) -> Generator[Question, Answer, StateMessage]:
+        self._sums = self._sums or sums.all()
+        found = _expect(StateMessage, (yield FetchState(self._sums, self._start)))
+        buckets = {entry_name(each): _bucket(each) for each in (*found.facts, *found.decisions)}
+        lowest = min(buckets.values(), default=self._bucket)
+        if not found.more or self._first in buckets or lowest < self._bucket:
+            self.restart()
+            return StateMessage(found.facts, found.decisions)
+        self._first = self._first or min(buckets, key=buckets.__getitem__, default=None)
+        self._start, self._bucket = self._start + len(buckets), lowest
+        return found
+
+
+class StateFeed:
+    """Sends a neighbour the differing entries once from start to end, the most important first.
+
+    It ignores `start`, because old nodes choose that at random and would never get all of a large state.
+    `find_live` returns the machines with pages or presence.
+    """
+
+    def __init__(self, state: SharedState, find_live: Callable[[], set[str]] = set) -> None:
+        self._state, self._find_live = state, find_live
+        self.restart()
+
+    def restart(self) -> None:
+        self._rest = self._list_entries()
+        self._held: list[StateEntry] = []  # the last answer had no room for it
+
+    def answer(self, sums: list[bytes], legacy: bool) -> StateMessage:
+        ours = sums_for(self._state, legacy).all()
+        differing = {bucket for bucket, total in enumerate(ours) if sums[bucket : bucket + 1] != [total]}
+        found: list[StateEntry] = []
+        room = ANSWER_BYTES
+        for scanned, entry in enumerate(chain(self._held, self._rest) if differing else ()):
+            is_refused = legacy and isinstance(entry, Decision) and not legacy_accepts(entry)
+            size = len(encode(entry)) if _bucket(entry) in differing and not is_refused else 0
+            if size > room or scanned == SCANNED:
+                self._held = [entry]
+                return replace(pack_state(found, ANSWER_BYTES), more=True)
+            if size:
+                found.append(entry)
+                room -= size
+        self.restart()
+        return pack_state(found, ANSWER_BYTES)
+
+    def _list_entries(self) -> Iterator[StateEntry]:
+        archive = self._state.archive
+        for _, entry in self._state.in_order(range(BUCKETS)):
+            yield entry
+        live = self._find_live()
+        for peer in sorted(live):
+            yield from archive.proof(peer)
+        for kind in archive.kinds:
+            yield from (each for each in archive.scan(kind) if peer_of(each) not in live)
+
+
+def _bucket(entry: StateEntry) -> int:
+    return bucket_of(
+        ("decision", entry.kind, entry.subject) if isinstance(entry, Decision) else ("fact", entry[0])
+    )
+
+
 def pull(
-    digest: Digest, state: SharedState, now: float, legacy: bool = False
+    digest: Digest,
+    state: SharedState,
+    now: float,
+    legacy: bool = False,
+    reader: StateReader | None = None,
 ) -> Generator[Question, Answer, Pulled]:
     """Ask a neighbour for everything that we lack. Raises `BadAnswer` if it does not keep to the protocol."""
     sums = sums_for(state, legacy)
     question = Compare(digest.horizon, digest.total(digest.horizon), sums.total())
     compared = _expect(Compared, (yield question))
-    entries = StateMessage()
+    entries, reader = StateMessage(), reader or StateReader()
     if compared.state:
-        entries = _expect(StateMessage, (yield FetchState(sums.all(), int(now * 1000))))
+        entries = yield from reader.read(sums)
+    else:
+        reader.restart()
     ours = digest.windows(digest.horizon)
     nothing = bytes(32)
     differing: list[int] = []
@@ -146,6 +170,9 @@ def pull(
         if digest.horizon <= window <= now + FUTURE and total != ours.get(window, nothing):
             differing.append(window)
     missing = yield from _find_missing(digest, differing)
+    if entries.more:  # the pages of unknown members would be refused, and fetched again
+        known = {each.peer for each in state.archive.summaries({key.origin.peer for key in missing})}
+        missing = [key for key in missing if key.origin.peer in known]
     pages = yield from fetch_pages(missing[:PULLED])
     complete = len(compared.windows) < LISTED and len(pages) == len(missing) and not entries.more
     return Pulled(pages, entries, complete)
@@ -158,8 +185,8 @@ def _find_missing(digest: Digest, windows: list[int]) -> Generator[Question, Ans
     while windows and len(missing) <= PULLED:
         versions = _expect(VersionList, (yield ListVersions(windows, after))).versions
         for theirs in versions:
-            ours = digest.page(theirs.key)
-            if ours is None or theirs > version_of(ours):
+            ours = digest.version(theirs.key)
+            if ours is None or theirs > ours:
                 missing.append(theirs.key)
         if len(versions) < LISTED:
             break
@@ -190,7 +217,13 @@ def _expect(kind: type[A], given: Answer) -> A:
     return given
 
 
-def answer(question: Question, digest: Digest, state: SharedState, legacy: bool = False) -> Answer:
+def answer(
+    question: Question,
+    digest: Digest,
+    state: SharedState,
+    legacy: bool = False,
+    feed: StateFeed | None = None,
+) -> Answer:
     """Answer a neighbour's question. The size of an answer is limited."""
     match question:
         case Compare():
@@ -198,13 +231,11 @@ def answer(question: Question, digest: Digest, state: SharedState, legacy: bool 
             windows = [] if has_same_pages(question, digest) else list(digest.windows(horizon).items())
             return Compared(windows[:LISTED], question.state != sums_for(state, legacy).total())
         case ListVersions():
-            return VersionList(list(islice(_list_versions(question, digest), LISTED)))
+            return VersionList(list(islice(list_versions(question, digest), LISTED)))
         case FetchPages():
-            return PageMessage(_find_pages(question.keys[:FETCHED], digest))
+            return PageMessage(pack_pages(map(digest.page, question.keys[:FETCHED])))
         case FetchState():
-            entries = _differing_entries(question.sums, state, legacy)
-            start = question.start % max(1, len(entries))
-            return pack_state(entries[start:] + entries[:start], ANSWER_BYTES)
+            return (feed or StateFeed(state)).answer(question.sums, legacy)
 
 
 def has_same_pages(question: Compare, digest: Digest) -> bool:
@@ -212,35 +243,23 @@ def has_same_pages(question: Compare, digest: Digest) -> bool:
     return question.horizon >= digest.horizon and question.pages == digest.total(question.horizon)
 
 
-def _list_versions(question: ListVersions, digest: Digest) -> Iterable[Version]:
+def list_versions(question: ListVersions, digest: Digest) -> Iterable[Version]:
     after = question.after
     for window in question.windows:
         yield from digest.versions(window, after)
         after = None
 
 
-def _find_pages(keys: list[PageKey], digest: Digest) -> list[Page]:
+def pack_pages(found: Iterable[Page | None]) -> list[Page]:
+    """The first pages, as many as fit into an answer."""
     pages: list[Page] = []
     room = ANSWER_BYTES
-    for page in filter(None, map(digest.page, keys)):
+    for page in filter(None, found):
         room -= len(page.body) + PAGE_BYTES
         if room < 0:
             break
         pages.append(page)
     return pages
-
-
-def _differing_entries(sums: list[bytes], state: SharedState, legacy: bool) -> list[StateEntry]:
-    """The entries of every bucket that differs from `sums`, bucket by bucket."""
-    ours = sums_for(state, legacy).all()
-    differing = {bucket for bucket, total in enumerate(ours) if sums[bucket : bucket + 1] != [total]}
-    found: list[tuple[int, StateEntry]] = []
-    for key, fact in state.facts():
-        found.append((bucket_of(("fact", key)), (key, fact)))
-    for decision in filter(legacy_accepts, state.decisions()) if legacy else state.decisions():
-        found.append((bucket_of(("decision", decision.kind, decision.subject)), decision))
-    found.sort(key=lambda each: each[0])
-    return [entry for bucket, entry in found if bucket in differing]
 
 
 # Turns: one comparison serves both neighbours.
@@ -250,6 +269,8 @@ def _differing_entries(sums: list[bytes], state: SharedState, legacy: bool) -> l
 # that was asked compares soon, because it may lack something. A shortest pause remains, because a difference may stay.
 
 EVERY = 2.0  # seconds between two comparisons of one pair
+CROWD = 80  # nodes; in a larger fleet the pause grows, because every round finds changes
+SLOWEST = 1.5  # of `EVERY`
 SOONEST = 0.8  # of `EVERY`
 LATEST = 1.2  # of `EVERY`
 # of `EVERY`: longer than the other's longest pause, so that turns do not change back and forth
@@ -260,8 +281,15 @@ class Turns:
     """When to compare with each neighbour next. `now` is in seconds, on a clock that never steps back."""
 
     def __init__(self) -> None:
+        self._every = EVERY
         self._last: dict[str, float] = {}  # when this node compared with a neighbour
         self._next: dict[str, float] = {}
+
+    def set_fleet(self, neighbours: list[str], nodes: int) -> None:
+        """Forget earlier neighbours. `nodes`: how many are there."""
+        self._every = EVERY * min(SLOWEST, max(1.0, nodes / CROWD))
+        self._last = {peer: at for peer, at in self._last.items() if peer in neighbours}
+        self._next = {peer: at for peer, at in self._next.items() if peer in neighbours}
 
     def is_due(self, peer: str, now: float) -> bool:
         """Whether this node should compare with that neighbour now. True for a new neighbour."""
@@ -270,12 +298,12 @@ class Turns:
     def on_compare(self, peer: str, now: float, jitter: float) -> None:
         """This node compares now. `jitter` is a random number from 0 to 1."""
         self._last[peer] = now
-        self._next[peer] = now + EVERY * (SOONEST + (LATEST - SOONEST) * jitter)
+        self._next[peer] = now + self._every * (SOONEST + (LATEST - SOONEST) * jitter)
 
     def on_question(self, peer: str, agrees: bool, now: float) -> None:
         """That neighbour has compared. `agrees`: it found no difference."""
-        soonest = self._last.get(peer, float("-inf")) + EVERY * SOONEST
-        self._next[peer] = now + EVERY * QUIET if agrees else max(now, soonest)
+        soonest = self._last.get(peer, float("-inf")) + self._every * SOONEST
+        self._next[peer] = now + self._every * QUIET if agrees else max(now, soonest)
 
     def postpone(self, peer: str, until: float) -> None:
         self._next[peer] = until

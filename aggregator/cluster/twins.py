@@ -12,13 +12,16 @@ class Twins:
     """All times are seconds on this node's elapsed clock."""
 
     def __init__(self) -> None:
-        # by peer and incarnation: when it was heard first and last
+        # by peer and incarnation: when it was heard first and last; the longest silent peer first
         self._heard: dict[str, dict[str, tuple[float, float]]] = {}
         self._suspects: set[str] = set()  # peers with several incarnations
 
     def on_message(self, peer: str, incarnation: str, now: float, leaving: bool = False) -> None:
         first, _ = self._heard.get(peer, {}).pop(incarnation, (now, now))
-        running = self._heard[peer] = self._running(peer, now)
+        running = self._running(peer, now)
+        self._heard.pop(peer, None)
+        self._forget_silent(now)
+        self._heard[peer] = running
         if not leaving:
             running[incarnation] = first, now
         if len(running) > 1:
@@ -28,6 +31,11 @@ class Twins:
         """The peer ids that several running nodes use."""
         self._suspects = {peer for peer in self._suspects if len(self._running(peer, now)) > 1}
         return sorted(peer for peer in self._suspects if self._overlaps(peer, now))
+
+    def _forget_silent(self, now: float) -> None:
+        while self._heard and not self._running(oldest := next(iter(self._heard)), now):
+            del self._heard[oldest]
+            self._suspects.discard(oldest)
 
     def _running(self, peer: str, now: float) -> dict[str, tuple[float, float]]:
         return {

@@ -1,7 +1,7 @@
 """One short entry for each stored error, to search and sort them.
 
-To add up the tallies of 100,000 errors takes seconds. So the first search does that once, and later ones repeat it only
-for errors that have changed. A filter needs the tallies again only where it selects a part of an error's occurrences.
+The first search makes them from the summaries, and later ones repeat that only for errors that have changed. A filter
+reads the sums only where a release, environment or machine selects a part of an error's occurrences.
 """
 
 import heapq
@@ -14,12 +14,14 @@ from msgspec.structs import replace
 
 from aggregator.counts.history import DAY, History
 from aggregator.counts.ledger import Ledger
-from aggregator.counts.trend import RISING_COUNT, Part, Scope, parts_of, rise_of
+from aggregator.counts.summary import ErrorSummary
+from aggregator.counts.trend import RISING_COUNT, Scope, rise_of
 from aggregator.steps import Slowly
 
 T = TypeVar("T")
 
 STEP = 2_000  # entries that one step looks at
+FEW = 200  # machines
 STALE = 200_000  # changed errors that wait for a search; with more, the catalog starts anew
 # Titles have full-width forms of characters such as @, so that GitHub does not act on them. People type the usual ones.
 NARROW = {code + 0xFEE0: code for code in range(ord("!"), ord("~") + 1)} | {0x2CB: ord("`")}
@@ -27,12 +29,12 @@ FRESH = 900  # seconds for which the rise of an unchanged error holds
 
 
 class Sources(NamedTuple):
-    """Where an error ever occurred. An empty name stands for occurrences without one."""
+    """Where an error ever occurred. An empty name stands for occurrences without one, and None for too many."""
 
     services: frozenset[str]
-    releases: frozenset[str]
-    environments: frozenset[str]
-    peers: frozenset[str]
+    releases: frozenset[str] | None
+    environments: frozenset[str] | None
+    machines: frozenset[int] | None
 
 
 class Entry(msgspec.Struct, frozen=True, gc=False):
@@ -62,15 +64,11 @@ class Catalog:
         self._stale: set[str] | None = None  # None: all are
         self._period = 0.0
         ledger.on_change(self._on_change)
-        history.on_change(self._on_change)
-
-    def parts(self, signature: str) -> list[Part]:
-        return parts_of(signature, self._ledger, self._history)
 
     def entries(self, now: float) -> Slowly[list[Entry]]:
         """All entries, up to date."""
         if self._stale is None:
-            self._stale = {*self._ledger.all_signatures(), *self._history.signatures()}
+            self._stale = set(self._ledger.summaries)
         stale, entries = self._stale, self._entries
         if now // FRESH != self._period:
             self._period = now // FRESH
@@ -83,14 +81,15 @@ class Catalog:
             yield
             if signature in stale:  # another search may run at the same time
                 stale.remove(signature)
-                if parts := self.parts(signature):
-                    entries[signature] = summarise(signature, parts, now)
+                if summary := self._history.summary(signature):
+                    entries[signature] = entry_of(signature, summary, now)
                 else:
                     entries.pop(signature, None)
         return list(entries.values())
 
     def within(self, entries: Sequence[Entry], scope: Scope) -> Slowly[list[Entry]]:
         """The entries with occurrences in `scope`, each with the count of those."""
+        entries = yield from self._on_machines(entries, scope)
         start, found = scope.start, list[Entry]()
         overlaps = dict[Sources, bool | None]()
         has_names = scope != Scope(start)
@@ -114,71 +113,85 @@ class Catalog:
                     )
                 elif matches is not False:
                     yield
-                    selected, is_exact = scope.select(self.parts(entry.signature))
-                    if selected:
-                        found.append(
-                            replace(entry, count=sum(n for _, n in selected), is_exact=is_exact)
-                        )
+                    count, is_exact = self._count(entry, scope)
+                    if count:
+                        found.append(replace(entry, count=count, is_exact=is_exact))
         return found
+
+    def _on_machines(self, entries: Sequence[Entry], scope: Scope) -> Slowly[Sequence[Entry]]:
+        """Leave out errors by the pages of a few machines. In a large fleet, these are far less than all sums."""
+        ledger = self._ledger
+        if scope.machines is None or all(entry.sources.machines is not None for entry in entries):
+            return entries
+        peers, seen = ledger.cache.peers(scope.machines), set[str]()
+        if len(peers) > FEW or (peers and scope.start is not None and scope.start < ledger.horizon):
+            return entries
+        for peer in peers.values():
+            for key in ledger.keys_of(peer):
+                yield
+                seen.update(tally.signature for tally in ledger.tallies_of(key))
+        return (yield from keep(entries, lambda entry: entry.signature in seen))
+
+    def _count(self, entry: Entry, scope: Scope) -> tuple[int, bool]:
+        """The occurrences in `scope`, and whether that number is exact."""
+        summary = self._ledger.summaries.get(entry.signature)
+        if summary and _matches(entry.sources, scope._replace(service="")):
+            return sum([count for _, count in scope.times_of(summary, self._ledger.since)]), True
+        selected, is_exact = scope.select(scope.read(entry.signature, self._ledger, self._history))
+        return sum(count for _, count in selected), is_exact
 
     def _on_change(self, signature: str) -> None:
         if self._stale is not None and signature not in self._stale:
             self._stale.add(signature)
-            if len(self._stale) > STALE + len(self._ledger.all_signatures()):
+            if len(self._stale) > STALE + len(self._ledger.summaries):
                 self._stale, self._entries = None, {}
 
 
-def summarise(signature: str, parts: Sequence[Part], now: float) -> Entry:
-    """The entry of a signature with these parts; at least one."""
-    services, releases, environments, peers, titles = (set[str]() for _ in range(5))
-    earliest, last = parts[0].counted, 0.0
-    count = total = 0
-    for part in parts:
-        counted = part.counted
-        total += counted.count
-        count += counted.count * part.is_recent
-        earliest = counted if counted.first < earliest.first else earliest
-        last = max(last, counted.last)
-        titles.add(counted.title)
-        services.add(part.service)
-        peers.update(part.peers)
-        for names, counts in ((releases, counted.releases), (environments, counted.environments)):
-            names.update(counts)
-            if sum(counts.values()) < counted.count:
-                names.add("")
-    text = "\n".join((*titles, *services)).casefold()
-    times = [part.at for part in parts]
-    # Copies lie side by side in memory, while the tallies' own values are scattered. That makes a search much faster.
+def entry_of(signature: str, summary: ErrorSummary, now: float) -> Entry:
+    kinds, counts = (
+        [*summary.windows, *summary.days],
+        [*summary.windows.values(), *summary.days.values()],
+    )
+    services = frozenset([kind.service for kind in kinds])
+    text = "\n".join((*summary.titles, *services)).casefold()
+    total = sum([sum(times.values()) for times in counts])
+    # Copies lie side by side in memory, while the summaries' own values are scattered. That makes a search much faster.
     signature = signature.encode().decode()
     return Entry(
         signature=signature,
-        group=signature if parts[0].group == signature else parts[0].group,
+        group=signature if summary.group == signature else summary.group,
         text=text if text.isascii() else f"{text}\n{text.translate(NARROW)}",
-        count=count,
-        severity=max(part.counted.severity for part in parts if part.is_recent or not count),
+        count=sum(summary.recent.values()),
+        severity=max(kind.severity for kind in summary.recent or kinds),
         total=total,
-        first=earliest.first + 0.0,
-        last=last + 0.0,
-        oldest=float(min(times)),
-        newest=float(max(times)),
-        rise=rise_of(parts, now) if total >= RISING_COUNT else 0.0,
-        first_release=_shared_name(next(iter(earliest.releases), "")),
-        sources=_shared_sources(*map(frozenset, (services, releases, environments, peers))),
+        first=summary.first + 0.0,
+        last=summary.last + 0.0,
+        oldest=float(min(map(min, counts))),
+        newest=float(max(map(max, counts))),
+        rise=rise_of(counts, now) if total >= RISING_COUNT else 0.0,
+        first_release=_shared_name(summary.first_release),
+        sources=_shared_sources(services, summary.releases, summary.environments, summary.machines),
     )
 
 
 _shared_name = lru_cache(maxsize=1_024)(str)
-_shared_sources = lru_cache(maxsize=1_024)(Sources)  # most errors have the same few
+
+
+@lru_cache(maxsize=1_024)  # most errors have the same few
+def _shared_sources(services: frozenset[str], *names: tuple[Any, ...] | None) -> Sources:
+    return Sources(services, *(None if each is None else frozenset(each) for each in names))
 
 
 def _matches(sources: Sources, scope: Scope) -> bool | None:
-    """True if all occurrences match the names of `scope`, False if none does, None if only the tallies can tell."""
+    """True if all occurrences match the names of `scope`, False if none does, None if only the sums can tell."""
     names = (scope.service, scope.release, scope.environment)
-    wanted = [*(frozenset({name}) if name else None for name in names), scope.peers]
-    pairs = [(has, wants) for has, wants in zip(sources, wanted, strict=True) if wants is not None]
-    if any(has.isdisjoint(wants) for has, wants in pairs):
+    wanted = [*(frozenset({name}) if name else None for name in names), scope.machines]
+    pairs: list[tuple[frozenset[Any] | None, frozenset[Any]]] = [
+        (has, wants) for has, wants in zip(sources, wanted, strict=True) if wants is not None
+    ]
+    if any(has is not None and has.isdisjoint(wants) for has, wants in pairs):
         return False
-    return all(has <= wants for has, wants in pairs) or None
+    return all(has is not None and has <= wants for has, wants in pairs) or None
 
 
 def chunks(items: Sequence[T]) -> Iterator[Sequence[T]]:

@@ -1,352 +1,265 @@
 """All pages that this node keeps, and what they add up to.
 
+A large fleet has millions of tallies, so counts exist on three levels:
+
+| level | one for each | where |
+|---|---|---|
+| page | machine and window | in the archive |
+| sum | error and window | in the archive |
+| summary | error | in memory, with a copy in the archive |
+
+Pages are the truth. To write their sums with each of them would cost many times as much. So changed sums wait in memory
+until the owner saves them. After a crash it calls `recount` for the windows that got pages since then.
+
 Tallies count from `since` on, the start of the lookback. It follows the clock, ahead and back. Pages are kept longer,
 down to the `horizon`, which never goes back. So if a clock was wrong for up to two hours, all counts return when it is
-right again. Tallies between the two are *aged*: they are part of the history.
-
-There may be 100,000 errors. So each one has a rank, which every change of its tallies keeps up to date.
+right again.
 """
 
-from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
-from typing import TypeVar
+from collections.abc import Callable, Collection, Iterable, Iterator
 
-from aggregator import limits
-from aggregator.counts.page import Content, Page, PageKey, newer
-from aggregator.counts.tally import ServiceFilter, Tally, Total, group_of, total_in_steps
+from aggregator.counts.archive import CountArchive
+from aggregator.counts.page import Page, PageKey, newer
+from aggregator.counts.page_cache import PageCache
+from aggregator.counts.summaries import RELATED as RELATED
+from aggregator.counts.summaries import Summaries
+from aggregator.counts.sums import Shares, Sum, WindowSums, add_sums, as_sum, continues, machine_id
+from aggregator.counts.tally import ServiceFilter, Tally, Total
 from aggregator.steps import Slowly
 
-RELATED = 100  # one user can report thousands of errors with the same type and place
-ERROR_BYTES = 1_500  # of memory for one signature and its indexes, without its tallies
-T = TypeVar("T")
-K = TypeVar("K")
-
-# severity, occurrences and newest window of an error within the lookback: the highest rank matters most
-Rank = tuple[int, int, int]
-Owner = tuple[str, int]  # peer id and user
+PageListener = Callable[[PageKey, Page | None, Page | None], None]  # the old version and the new one
 
 
-class _Error:
-    """One signature. Its group and related key are the same in all its tallies."""
+class Ledger(Summaries):
+    """To change a page: `prepare`, commit it to the archive, then `put` or `drop`."""
 
-    __slots__ = ("counts", "group", "last", "owner", "rank", "related_key", "tallies")
+    def __init__(self, horizon: int = 0, archive: CountArchive | None = None) -> None:
+        super().__init__(horizon)
+        self.horizon = horizon
+        self.archive = archive or CountArchive()
+        self.cache = PageCache(self.archive)
+        self.unsaved_sums: dict[tuple[int, str], WindowSums] = {}  # by window and signature
+        self.closed: set[int] = set()  # windows whose pages the next save deletes
+        self._page_listeners: list[PageListener] = []
 
-    def __init__(self, tally: Tally, owner: Owner) -> None:
-        self.owner = owner  # its memory counts for this one
-        self.group = group_of(tally)
-        self.related_key = tally.related_key
-        self.last = 0  # the newest window with a tally
-        self.counts = [0] * len(limits.SEVERITIES)  # within the lookback, by severity
-        self.rank: Rank | None = None  # None: it did not occur within the lookback
-        self.tallies: dict[tuple[PageKey, str, int], Tally] = {}  # by page, service and user
+    def on_page(self, listener: PageListener) -> None:
+        """Call `listener` for each `put` and `drop`."""
+        self._page_listeners.append(listener)
 
-    def find_rank(self) -> Rank | None:
-        count = sum(self.counts)
-        if not count:
-            return None
-        severity = len(self.counts) - 1
-        while not self.counts[severity]:
-            severity -= 1
-        return severity, count, self.last
-
-
-class Ledger:
-    """Pages by key, and tallies by signature. Commit a page before you put it here."""
-
-    def __init__(self, horizon: int = 0) -> None:
-        self.horizon = self.since = horizon
-        self.memory = Counter[Owner]()  # estimated bytes
-        self._pages: dict[PageKey, Content] = {}
-        self._errors: dict[str, _Error] = {}
-        self._ranked: dict[Rank, set[str]] = {}  # signatures by rank
-        self._groups: dict[str, set[str]] = {}  # signatures by group
-        self._larger: set[str] = (
-            set()
-        )  # groups that may have several signatures, or whose history counts
-        self._related: dict[str, set[str]] = {}  # signatures by related key
-        self._causes: dict[str, dict[str, int]] = {}  # number of tallies, by cause and signature
-        self._spreading: set[str] = set()  # causes
-        self._changed: set[str] = set()
-        self._listeners: list[Callable[[str], None]] = []
-
-    def on_change(self, listener: Callable[[str], None]) -> None:
-        """Call `listener` with each signature whose counts change."""
-        self._listeners.append(listener)
-
-    def _announce(self, signature: str) -> None:
-        for listener in self._listeners:
-            listener(signature)
-
-    def put(self, page: Page, tallies: list[Tally]) -> bool:
-        """Merge a page that was checked. Returns whether anything changed."""
-        key = page.key
-        if key.window < self.horizon or not newer(page, self.page(key)):
-            return False
-        gone = {tally.key: tally for tally in self.tallies_of(key)}
-        self._pages[key] = page, tallies
-        for tally in tallies:
-            before = gone.pop(tally.key, None)
-            if before != tally:
-                self._put(key, tally, before)
-        for tally in gone.values():
-            self._remove(key, tally)
-        return True
+    def on_saved(self) -> None:
+        """The archive has all changes."""
+        self.unsaved, self.unsaved_sums, self.closed = set(), {}, set()
+        self.cache.clear()
 
     def set_lookback(self, horizon: int, since: int) -> None:
         """Count from the window `since` on, and refuse pages below `horizon`."""
         self.horizon = max(horizon, self.horizon)
-        before, self.since = self.since, max(since, self.horizon)
-        if self.since < before:
-            self._changed.update(self._errors)
-        if self.since == before:
-            return
-        for key, (_, tallies) in self._pages.items():
-            if (key.window >= self.since) != (key.window >= before):
-                for tally in tallies:
-                    self._count(tally, 1 if key.window >= self.since else -1)
-                    self._announce(tally.signature)
+        self._set_since(max(since, self.horizon))
 
-    def expired(self) -> list[PageKey]:
-        """The pages below the horizon."""
-        return [key for key in self._pages if key.window < self.horizon]
+    # Changes of pages
+
+    def prepare(self, key: PageKey, tallies: Iterable[Tally] = ()) -> None:
+        """Read the version that a commit is about to replace, and the sums of the new tallies."""
+        self.cache.hold(key)
+        for tally in tallies:
+            self._open(key.window, tally.signature)
+
+    def put(self, page: Page, tallies: list[Tally]) -> bool:
+        """Merge a page that was checked. Returns whether anything changed."""
+        key = page.key
+        (peer, _), window, _ = key
+        old, old_tallies = self.cache.content(key) or (None, ())
+        if window < self.horizon or (old and page.sequence <= old.sequence and not newer(page, old)):
+            return False
+        self.cache.put(key, (page, tallies))
+        for listener in self._page_listeners:
+            listener(key, old, page)
+        machine, gone = machine_id(peer), {tally.key: tally for tally in old_tallies}
+        rewritten: set[str] = set()
+        for tally in tallies:
+            before = gone.pop(tally.key, None)
+            if before == tally:
+                continue
+            if before and not continues(tally, before):
+                rewritten.add(tally.signature)
+            self._open(window, tally.signature).add(tally, machine, before)
+            self._add_tally(tally, window, peer, (machine,))
+            if before:
+                self._count(before, window, -before.count)
+            if tally.cause and (before is None or before.cause != tally.cause):
+                self._spread(tally.cause)
+        self._rewrite(window, rewritten.union(signature for signature, _, _ in gone))
+        return True
 
     def drop(self, keys: Iterable[PageKey]) -> None:
         """Remove these pages, with their counts."""
+        windows: dict[int, set[str]] = {}
         for key in keys:
-            for tally in self.tallies_of(key):
-                self._remove(key, tally)
-            self._pages.pop(key, None)
+            if content := self.cache.content(key):
+                windows.setdefault(key.window, set()).update(tally.signature for tally in content[1])
+                self.cache.put(key, None)
+                for listener in self._page_listeners:
+                    listener(key, content[0], None)
+        for window, signatures in windows.items():
+            self._rewrite(window, signatures)
 
-    def take_changed(self) -> set[str]:
-        """The signatures that changed since the last call."""
-        changed, self._changed = self._changed, set()
-        return changed
+    def _rewrite(self, window: int, signatures: Collection[str]) -> None:
+        """Times and affected users cannot be subtracted."""
+        if signatures:
+            self.recount(window, signatures)
+        for signature in signatures:
+            self.mark_stale(signature)
 
-    def take_spreading(self) -> set[str]:
-        """The causes of several errors that got a further tally since the last call."""
-        spreading, self._spreading = self._spreading, set()
-        return spreading
+    def recount(self, window: int, signatures: Collection[str] | None = None) -> None:
+        """Add up the pages of a window anew, for these errors or for all."""
+        known = self.signatures_in(window) if signatures is None else signatures
+        fresh = {signature: WindowSums(window) for signature in known}
+        owners: dict[str, str] = {}
+        for page, tallies in self.cache.contents(window):
+            machine = machine_id(page.key.origin.peer)
+            for tally in tallies:
+                if signatures is None and tally.signature not in fresh:
+                    fresh[tally.signature] = WindowSums(window)
+                    owners[tally.signature] = page.key.origin.peer
+                if tally.signature in fresh:
+                    fresh[tally.signature].add(tally, machine)
+        for signature, sums in fresh.items():
+            old, new = self.sums(signature, [window]), sums.parts()
+            self.unsaved_sums[window, signature] = sums
+            for each, shares in new:
+                self._add_tally(each, window, owners.get(signature, ""), shares)
+                self._spread(each.cause)
+            for each in old:
+                self._count(each, window, -each.count)
+            if not _covers([each for each, _ in new], old):
+                self.mark_stale(signature)
 
-    def pages(self) -> Iterator[Page]:
-        return (page for page, _ in self._pages.values())
+    def summarise(self, signature: str, windows: Collection[int]) -> None:
+        """Count the stored history and sums of an error that has no summary."""
+        self.unsaved.add(signature)
+        for day in self.archive.days(signature, machines=True):
+            self.count_day(day, 1)
+        for each, shares in self.archive.sums(signature, windows, shares=True):
+            self._add_tally(each, each.window, "", shares)
 
-    def page(self, key: PageKey) -> Page | None:
-        content = self._pages.get(key)
-        return content[0] if content else None
+    def remove_sums(self, window: int, signature: str, sums: Iterable[Sum]) -> None:
+        """The history has taken over all these sums of an error."""
+        self.unsaved_sums[window, signature] = WindowSums(window)
+        for each in sums:
+            self._count(each, window, -each.count)
 
-    def tallies_of(self, key: PageKey) -> list[Tally]:
-        """The tallies of one page."""
-        content = self._pages.get(key)
-        return content[1] if content else []
+    def close(self, window: int) -> None:
+        """Give up the pages of a window that has no sums left."""
+        self.closed.add(window)
+        self.cache.forget(window)
 
-    # Errors within the lookback
+    def _open(self, window: int, signature: str) -> WindowSums:
+        sums = self.unsaved_sums.get((window, signature))
+        if sums is None:
+            sums = WindowSums(window, self.shares(signature, [window]))
+            self.unsaved_sums[window, signature] = sums
+        return sums
 
-    def __contains__(self, signature: str) -> bool:
+    # Sums
+
+    def signatures_in(self, window: int) -> list[str]:
+        return [name for name, error in self._errors.items() if error.has_window(window)]
+
+    def windows_of(self, signature: str, aged: bool = False) -> list[int]:
+        """The windows of an error within the lookback, or the aged ones."""
         error = self._errors.get(signature)
-        return error is not None and error.rank is not None
+        return sorted(at for at in error.all_windows() if (at < self.since) == aged) if error else []
 
-    def count_signatures(self) -> int:
-        return sum(map(len, self._ranked.values()))
+    def sums(self, signature: str, windows: Collection[int] | None = None) -> list[Sum]:
+        """The sums of an error in these windows, or in all."""
+        return [each for each, _ in self._read(signature, windows, shares=False)]
 
-    def count_groups(self) -> int:
-        several = (group for group in self._larger if len(self._groups[group]) > 1)
-        return self.count_signatures() - sum(
-            max(len(self.signatures_of(each)) - 1, 0) for each in several
-        )
+    def shares(self, signature: str, windows: Collection[int] | None = None) -> list[tuple[Sum, Shares]]:
+        """Like `sums`, each with its machines."""
+        return self._read(signature, windows, shares=True)
 
-    def signatures(self) -> list[str]:
-        return [name for names in self._ranked.values() for name in names]
+    def _read(
+        self, signature: str, windows: Collection[int] | None, *, shares: bool
+    ) -> list[tuple[Sum, Shares]]:
+        error = self._errors.get(signature)
+        if error is None:
+            return []
+        if windows is None:
+            windows = sorted(error.all_windows())
+        elif len(windows) == 1 and not error.has_window(*windows):
+            return []
+        stored: list[int] = []
+        found: list[tuple[Sum, Shares]] = []
+        for window in windows:
+            if sums := self.unsaved_sums.get((window, signature)):
+                found += [
+                    (each, dict(by_machine) if shares else {}) for each, by_machine in sums.parts()
+                ]
+            else:
+                stored.append(window)
+        return self.archive.sums(signature, stored, shares=shares) + found if stored else found
 
-    def by_importance(self) -> Iterator[str]:
-        """The signatures of now: the most severe first, then the most frequent, then the latest."""
-        ranked = [(rank, list(names)) for rank, names in self._ranked.items()]
-        for _, names in sorted(ranked, reverse=True):
-            yield from sorted(names)
-
-    def severities(self) -> list[int]:
-        """The occurrences of all errors, by severity of the error."""
-        counts = [0] * len(limits.SEVERITIES)
-        for (severity, count, _), names in self._ranked.items():
-            counts[severity] += count * len(names)
-        return counts
-
-    def severity_of(self, signature: str) -> int:
-        """The severity of a signature that is here."""
-        rank = self._errors[signature].rank
-        return rank[0] if rank else 0
-
-    def groups(self) -> set[str]:
-        return {error.group for error in self._errors.values() if error.rank}
-
-    def frequent_groups(self, thresholds: Sequence[int]) -> set[str]:
-        """The groups that may have so many occurrences, by severity. Others have fewer."""
-        groups = set(self._larger)
-        for (severity, count, _), names in self._ranked.items():
-            if count >= thresholds[severity]:
-                groups.update(self._errors[name].group for name in names)
-        return groups
-
-    def group_of(self, signature: str) -> str:
-        """The group of a signature that is here."""
-        return self._errors[signature].group
-
-    def groups_with(self, signatures: Iterable[str]) -> set[str]:
-        """The groups of these signatures."""
-        return {self.group_of(name) for name in signatures if name in self}
-
-    def groups_related(self, related_key: str) -> set[str]:
-        """The groups of errors with the same type and place; none if there are more than `RELATED` errors."""
-        names = self._related.get(related_key, ())
-        return self.groups_with(names) if len(names) <= RELATED else set()
-
-    def common_causes(self, least: int) -> set[str]:
-        """The causes that so many errors may have. Others have fewer."""
-        return {cause for cause, names in self._causes.items() if len(names) >= least}
-
-    def groups_caused_by(self, cause: str) -> set[str]:
-        return self.groups_with(self._causes.get(cause, ()))
-
-    def signatures_of(self, group: str) -> set[str]:
-        return {name for name in self._groups.get(group, ()) if name in self}
-
-    def count(self, signature: str) -> int:
-        return sum(self._errors[signature].counts) if signature in self._errors else 0
-
-    # Errors within the lookback, or the aged ones
-
-    def all_signatures(self) -> Collection[str]:
-        return self._errors.keys()
-
-    def all_tallies(self, signature: str) -> Iterable[tuple[tuple[PageKey, str, int], Tally]]:
-        """The tallies of one signature, aged or not, each with its page, service and user."""
-        return self._errors[signature].tallies.items() if signature in self._errors else ()
-
-    def tallies(self, signature: str, aged: bool = False) -> Iterator[tuple[PageKey, Tally]]:
-        """The tallies of one signature, each with its page."""
-        if signature not in self._errors:
-            return
-        for (key, _, _), tally in self._errors[signature].tallies.items():
-            if (key.window < self.since) == aged:
-                yield key, tally
+    def sums_around(self, signature: str, moments: Collection[float]) -> list[Sum]:
+        """All sums of an error. Where one lasts over one of these seconds, its window has single tallies instead."""
+        sums = self.sums(signature)
+        split = {
+            each.window
+            for each in sums
+            if not each.is_single and any(each.first < at + 1 and at <= each.last for at in moments)
+        }
+        single = [as_sum(tally, key.window) for key, tally in self._tallies(signature, sorted(split))]
+        return [each for each in sums if each.window not in split] + single
 
     def total(
         self, signatures: Iterable[str], counts: ServiceFilter | None = None, aged: bool = False
     ) -> Slowly[Total | None]:
         """The sum over these signatures, or over the services that `counts` accepts. None if nothing is left."""
-        found: list[tuple[str, Tally]] = []
-        for signature in signatures:
-            for key, tally in self.tallies(signature, aged):
-                if counts is None or counts(tally.service):
-                    found.append((key.origin.peer, tally))
-        return total_in_steps(found)
+        sums = (each for name in signatures for each in self.sums(name, self.windows_of(name, aged)))
+        return add_sums([each for each in sums if counts is None or counts(each.service)])
 
-    def services(self, signatures: Iterable[str], aged: bool = False) -> set[str]:
-        """The services that reported any of these signatures."""
-        services: set[str] = set()
-        for signature in signatures:
-            services.update(tally.service for _, tally in self.tallies(signature, aged))
-        return services
+    # Pages
 
-    def environments(self, signature: str) -> set[str]:
-        """The environments in which an error occurred within the lookback."""
-        return {name for _, tally in self.tallies(signature) for name in tally.environments}
+    def page(self, key: PageKey) -> Page | None:
+        return self.cache.page(key)
 
-    def aged_groups(self) -> set[str]:
-        return {
-            error.group for name, error in self._errors.items() if any(self.tallies(name, aged=True))
-        }
+    def tallies_of(self, key: PageKey) -> list[Tally]:
+        """The tallies of one page."""
+        content = self.cache.content(key)
+        return content[1] if content else []
 
-    def aged_signatures_of(self, group: str) -> set[str]:
-        return {name for name in self._groups.get(group, ()) if any(self.tallies(name, aged=True))}
+    def origins(self) -> set[str]:
+        """The peer ids of the machines that wrote pages from the horizon on."""
+        return self.cache.origins(self.horizon)
 
-    def _put(self, key: PageKey, tally: Tally, before: Tally | None) -> None:
-        """`before`: the tally that this one replaces."""
-        signature = tally.signature
-        self._changed.add(signature)
-        self._announce(signature)
-        error, owner = self._errors.get(signature), (key.origin.peer, tally.user)
-        if error is None:
-            error = _Error(tally, owner)
-            self._add_memory(owner, ERROR_BYTES)
-            self._errors[signature] = error
-            self._groups.setdefault(error.group, set()).add(signature)
-            if error.group != signature:
-                self._larger.add(error.group)
-            self._related.setdefault(error.related_key, set()).add(signature)
-        error.tallies[key, tally.service, tally.user] = tally
-        if tally.ended:
-            self._larger.add(error.group)
-        if before is None or before.cause != tally.cause:
-            self._index_cause(before, -1)
-            self._index_cause(tally, 1)
-        self._add_memory(owner, _estimate_size(tally) - _estimate_size(before))
-        error.last = max(error.last, key.window)
-        if key.window >= self.since:
-            if before:
-                error.counts[before.severity] -= before.count
-            self._count(tally, 1)
+    def keys_of(self, peer: str) -> list[PageKey]:
+        """The pages of one machine."""
+        return self.cache.keys_of(peer)
 
-    def _remove(self, key: PageKey, tally: Tally) -> None:
-        signature = tally.signature
-        self._changed.add(signature)
-        error = self._errors[signature]
-        self._announce(signature)
-        del error.tallies[key, tally.service, tally.user]
-        self._index_cause(tally, -1)
-        self._add_memory((key.origin.peer, tally.user), -_estimate_size(tally))
-        if error.tallies and key.window == error.last:
-            error.last = max(page.window for page, _, _ in error.tallies)
-        if key.window >= self.since:
-            self._count(tally, -1)
-        if not error.tallies:
-            del self._errors[signature]
-            self._add_memory(error.owner, -ERROR_BYTES)
-            discard(self._groups, error.group, signature)
-            if error.group not in self._groups:
-                self._larger.discard(error.group)
-            discard(self._related, error.related_key, signature)
+    def windows(self) -> list[int]:
+        return [window for window in self.cache.windows() if window not in self.closed]
 
-    def _index_cause(self, tally: Tally | None, times: int) -> None:
-        """Add a tally to the index of causes, or take it away with -1."""
-        if tally is None or not tally.cause:
-            return
-        names = self._causes.setdefault(tally.cause, {})
-        if left := names.pop(tally.signature, 0) + times:
-            names[tally.signature] = left
-        if not names:
-            del self._causes[tally.cause]
-        elif times > 0 and len(names) > 1:
-            self._spreading.add(tally.cause)
+    # These read every page. They are for checks, and too slow for a running node.
 
-    def _add_memory(self, owner: Owner, size: int) -> None:
-        self.memory[owner] += size
-        if not self.memory[owner]:
-            del self.memory[owner]
+    def pages(self) -> Iterator[Page]:
+        return (page for window in self.windows() for page, _ in self.cache.contents(window))
 
-    def _count(self, tally: Tally, times: int) -> None:
-        """Add a tally to the rank of its error, or take it away with -1."""
-        error = self._errors[tally.signature]
-        error.counts[tally.severity] += times * tally.count
-        rank = error.find_rank()
-        if rank != error.rank:
-            if error.rank:
-                discard(self._ranked, error.rank, tally.signature)
-            if rank:
-                self._ranked.setdefault(rank, set()).add(tally.signature)
-            error.rank = rank
+    def expired(self) -> list[PageKey]:
+        """The pages below the horizon."""
+        return [page.key for page in self.pages() if page.key.window < self.horizon]
+
+    def tallies(self, signature: str, aged: bool = False) -> Iterator[tuple[PageKey, Tally]]:
+        """The tallies of one signature, each with its page."""
+        return self._tallies(signature, self.windows_of(signature, aged))
+
+    def _tallies(self, signature: str, windows: Iterable[int]) -> Iterator[tuple[PageKey, Tally]]:
+        for window in windows:
+            for page, tallies in self.cache.contents(window, signature):
+                yield from ((page.key, tally) for tally in tallies if tally.signature == signature)
 
 
-def _estimate_size(tally: Tally | None) -> int:
-    """Bytes of memory. A character takes up to four, and one more in the page."""
-    if tally is None:
-        return 0
-    texts = (tally.title, tally.service, *tally.releases, *tally.environments)
-    return 1_000 + 80 * len(texts) + 5 * sum(map(len, texts))
-
-
-def discard(index: dict[K, set[T]], key: K, member: T) -> None:
-    """Take `member` from `index[key]`, and the key with its last member."""
-    members = index[key]
-    members.discard(member)
-    if not members:
-        del index[key]
+def _covers(new: Collection[Sum], old: Iterable[Sum]) -> bool:
+    """Whether the new sums begin as early as the old ones, and end as late."""
+    return all(
+        any(each.first <= before.first for each in new) and any(each.last >= before.last for each in new)
+        for before in old
+    )

@@ -4,7 +4,7 @@ Services and users are counted apart, so a record never changes the counts of an
 decides which repository gets the error. The user id comes from the kernel and decides how room is shared.
 
 Two versions of one tally are never added: the page with the higher sequence number replaces the other. So nothing is
-counted twice. Every node keeps every tally, so a tally is small.
+counted twice. Every node stores every tally, so a tally is small.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -168,7 +168,7 @@ def clip(text: str, size: int) -> str:
 UserRelease = tuple[int, str]
 
 
-class Total(msgspec.Struct, frozen=True):
+class Total(msgspec.Struct, frozen=True, omit_defaults=True):
     """The sum of several tallies of one error."""
 
     count: int
@@ -177,7 +177,7 @@ class Total(msgspec.Struct, frozen=True):
     severity: int
     title: str
     related_key: str
-    nodes: frozenset[str]  # peer ids
+    nodes: frozenset[str]  # peer ids; a total of sums has none, see `History.machines`
     services: Mapping[str, int]
     releases: Mapping[str, int]
     samples: tuple[str, ...]
@@ -187,6 +187,10 @@ class Total(msgspec.Struct, frozen=True):
     user_releases: frozenset[UserRelease] = frozenset()
     preferred: tuple[str, ...] = ()  # the samples of the lowest user id, if there are several users
     ended: bool = False  # an occurrence ended its program
+    # The stored counts that it adds up.
+    sources: frozenset[Key] = frozenset()
+    windows: frozenset[int] = frozenset()
+    days: frozenset[int] = frozenset()
 
 
 def total(parts: Iterable[tuple[str, Tally]]) -> Total | None:
@@ -200,7 +204,7 @@ def total(parts: Iterable[tuple[str, Tally]]) -> Total | None:
 
 
 def total_in_steps(parts: list[tuple[str, Tally]]) -> Slowly[Total | None]:
-    """Like `total`. An error on many machines has thousands of tallies."""
+    """Like `total`. An error in many services has thousands of sums."""
     if len(parts) <= STEP:
         return total(parts)
     yield
@@ -236,7 +240,7 @@ def _add_tallies(pairs: list[tuple[str, Tally]]) -> Total:
         severity=max(tally.severity for tally in tallies),
         title=head.title,
         related_key=head.related_key,
-        nodes=frozenset(peer for peer, _ in pairs),
+        nodes=frozenset(peer for peer, _ in pairs if peer),
         services=_add_names({}, ({tally.service: tally.count} for tally in tallies if tally.service)),
         releases=_add_names({}, (tally.releases for tally in tallies)),
         samples=tuple(dict.fromkeys(each for tally in tallies for each in tally.samples)),
@@ -246,6 +250,7 @@ def _add_tallies(pairs: list[tuple[str, Tally]]) -> Total:
         user_releases=frozenset((tally.user, name) for tally in tallies for name in tally.releases),
         preferred=tuple(dict.fromkeys(preferred)) if len(users) > 1 else (),
         ended=any(tally.ended for tally in tallies),
+        sources=frozenset(tally.key for tally in tallies),
     )
 
 
@@ -256,7 +261,7 @@ def _add_totals(parts: Iterator[Total]) -> Slowly[Total]:
     nodes, users, user_releases = set[str](), set[int](), set[UserRelease]()
     services, releases, environments = dict[str, int](), dict[str, int](), dict[str, int]()
     samples, preferred = dict[str, None](), dict[str, None]()
-    ended = False
+    ended, sources, windows, days = False, set[Key](), set[int](), set[int]()
     for part in chain([head], parts):
         yield
         count += part.count
@@ -266,6 +271,9 @@ def _add_totals(parts: Iterator[Total]) -> Slowly[Total]:
         nodes |= part.nodes
         users |= part.users
         ended |= part.ended
+        sources |= part.sources
+        windows |= part.windows
+        days |= part.days
         if len(user_releases) < USER_RELEASES:
             user_releases |= part.user_releases
         _add_names(services, [part.services])
@@ -291,6 +299,9 @@ def _add_totals(parts: Iterator[Total]) -> Slowly[Total]:
         user_releases=frozenset(user_releases),
         preferred=tuple(preferred) if len(users) > 1 else (),
         ended=ended,
+        sources=frozenset(sources),
+        windows=frozenset(windows),
+        days=frozenset(days),
     )
 
 

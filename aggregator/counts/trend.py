@@ -1,20 +1,24 @@
 """The occurrences of an error over time, and the part of them that a filter selects.
 
-A tally knows its window and its machine. A day of the history knows only the set of its machines. Neither knows how its
-releases and environments combine. Where that is too little to count, a filter selects the occurrences that may match.
+A sum knows its window and the share of each machine. A day of the history knows only the set of its machines. Neither
+knows how its releases and environments combine. Where that is too little to count, a filter selects the occurrences
+that may match.
 """
 
 import math
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 import msgspec
 
 from aggregator.counts.history import DAY, History
 from aggregator.counts.ledger import Ledger
+from aggregator.counts.summary import ErrorSummary
+from aggregator.counts.sums import Shares
 from aggregator.counts.tally import Tally, Total
 
 HOUR = 3_600  # seconds
+UNNAMED = -1  # in place of a machine id: those that a neighbour's row does not name
 RISING_COUNT = 10  # fewer occurrences are noise
 RISING_FACTOR = 3.0
 # the seconds that count as now, and the seconds before them that give the usual rate
@@ -22,28 +26,33 @@ COMPARED = ((HOUR, DAY), (DAY, 7 * DAY))
 
 
 class Part(msgspec.Struct, gc=False):
-    """A tally, or a day of the history."""
+    """A sum, or a day of the history."""
 
     at: float  # Unix seconds: the start of its window, or its last occurrence of the day
     group: str
     service: str
-    peers: Collection[str]
+    shares: Shares  # if they were asked for; 0: the machine's share is unknown
     counted: Tally | Total
     is_recent: bool  # within the lookback
 
 
-def parts_of(signature: str, ledger: Ledger, history: History) -> list[Part]:
+def parts_of(
+    signature: str, ledger: Ledger, history: History | None, *, machines: bool = False
+) -> list[Part]:
     """All stored counts of one signature."""
     since = ledger.since
+    sums = (
+        ledger.shares(signature) if machines else [(each, Shares()) for each in ledger.sums(signature)]
+    )
     parts = [
-        Part(
-            key.window, tally.group or signature, service, (key.origin.peer,), tally, key.window >= since
-        )
-        for (key, service, _), tally in ledger.all_tallies(signature)
+        Part(each.window, each.group or signature, each.service, shares, each, each.window >= since)
+        for each, shares in sums
     ]
-    for key, group, day in history.days_of(signature):
-        at = min(max(day.last, key.day * DAY), (key.day + 1) * DAY - 1)
-        parts.append(Part(at, group, key.service, day.nodes, day, False))
+    for day in history.rows(signature, machines=machines) if history else ():
+        shares = dict.fromkeys(day.machines, day.total.count if day.machine_count == 1 else 0)
+        if machines and day.machine_count > len(shares):
+            shares[UNNAMED] = 0
+        parts.append(Part(day.at, day.group, day.key.service, shares, day.total, False))
     return parts
 
 
@@ -54,29 +63,44 @@ class Scope(NamedTuple):
     service: str = ""
     release: str = ""
     environment: str = ""
-    peers: frozenset[str] | None = None
+    machines: frozenset[int] | None = None  # their ids
+
+    def read(
+        self, signature: str, ledger: Ledger, history: History, *, machines: bool = False
+    ) -> list[Part]:
+        """The parts of an error that `select` needs."""
+        days = history if self.start is not None and self.start < ledger.horizon else None
+        return parts_of(signature, ledger, days, machines=machines or self.machines is not None)
+
+    def times_of(self, summary: ErrorSummary, since: int) -> list[tuple[float, int]]:
+        """Times and occurrences from memory, by `start` and `service` alone. `since`: the start of the lookback."""
+        kinds = summary.windows.items() if self.start is None else summary.all_counts()
+        start = since if self.start is None else self.start
+        matching = (times for kind, times in kinds if self.service in ("", kind.service))
+        return [each for times in matching for each in times.items() if each[0] >= start]
 
     def select(self, parts: Iterable[Part]) -> tuple[list[tuple[Part, int]], bool]:
         """The matching parts, each with its matching occurrences, and whether all these numbers are exact."""
-        start, service, release, environment, peers = self
+        start, service, release, environment, machines = self
         selected: list[tuple[Part, int]] = []
         is_exact = True
         for part in parts:
             if not (part.is_recent if start is None else part.at >= start):
                 continue
-            if (service and service != part.service) or (
-                peers is not None and peers.isdisjoint(part.peers)
-            ):
+            if service and service != part.service:
                 continue
             whole = part.counted.count
             in_release = part.counted.releases.get(release, 0) if release else whole
             in_environment = part.counted.environments.get(environment, 0) if environment else whole
-            if in_release and in_environment:
-                selected.append((part, min(in_release, in_environment)))
-                if whole not in (in_release, in_environment) or (
-                    peers and not peers.issuperset(part.peers)
-                ):
-                    is_exact = False
+            on_machines, is_known = whole, True
+            if machines is not None and not machines.issuperset(part.shares):
+                shares = [part.shares[each] for each in machines.intersection(part.shares)]
+                is_known = all(shares)
+                on_machines = sum(shares) if is_known else whole
+            counts = in_release, in_environment, on_machines
+            if all(counts):
+                selected.append((part, min(counts)))
+                is_exact &= is_known and counts.count(whole) >= len(counts) - 1
         return selected, is_exact
 
 
@@ -99,23 +123,30 @@ class Bins(NamedTuple):
         return cls(end - number * step, step, number)
 
     def fill(self, selected: Iterable[tuple[Part, int]]) -> list[int]:
+        return self.spread((part.at, count) for part, count in selected)
+
+    def spread(self, times: Iterable[tuple[float, int]]) -> list[int]:
         """Occurrences in each bar. Those of a machine whose clock is ahead go into the last one."""
         start, step, number = self
         counts = [0] * number
-        for part, count in selected:
-            if part.at >= start:
-                counts[min(int((part.at - start) // step), number - 1)] += count
+        for at, count in times:
+            if at >= start:
+                counts[min(int((at - start) // step), number - 1)] += count
         return counts
 
 
-def rise_of(parts: Sequence[Part], now: float) -> float:
-    """By what factor the last hour or day exceeds the usual rate of an error; 0 unless it is rising."""
-    began, rise = min(part.at for part in parts), 0.0
+def rise_of(counts: Sequence[Mapping[int, int]], now: float) -> float:
+    """By what factor the last hour or day exceeds the usual rate of an error; 0 unless it is rising.
+
+    `counts`: its occurrences by Unix seconds.
+    """
+    began, rise = min(map(min, counts)), 0.0
     for span, usual_span in COMPARED:
-        edge = now - span
-        recent = sum(part.counted.count for part in parts if part.at > edge)
+        edge = int(now - span)
+        recent = sum([count for some in counts for at, count in some.items() if at > edge])
         if recent >= RISING_COUNT and began <= edge:
-            before = sum(part.counted.count for part in parts if edge - usual_span < part.at <= edge)
+            start = edge - usual_span
+            before = sum([count for some in counts for at, count in some.items() if start < at <= edge])
             spans = min(max(edge - began, span), usual_span) / span
             rise = max(rise, recent / max(before / spans, 1))
     return round(rise, 1) if rise >= RISING_FACTOR else 0.0

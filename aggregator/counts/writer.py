@@ -67,6 +67,10 @@ class PageWriter:
         """Whether the clock was far ahead when this wrote last. Other nodes refuse such pages for now."""
         return window_at(now, self._length) + FUTURE < self._window
 
+    def begins_window(self, now: float) -> bool:
+        """Whether the next `write` begins a window. Only then it needs `memory`."""
+        return window_at(now, self._length) > self._window
+
     def write(
         self,
         batch: Iterable[Seen],
@@ -79,7 +83,7 @@ class PageWriter:
         `known`: whether a signature was seen before. `memory`: see `Ledger`.
         """
         window = window_at(now, self._length)
-        if window > self._window:  # if the clock was set back a little, the last window goes on
+        if self.begins_window(now):  # if the clock was set back a little, the last window goes on
             self._refill((window - self._window) // self._length, memory or {})
             self._begin(window)
         changed = {self._count(seen, known) for seen in batch}

@@ -17,4 +17,5 @@ Reading order:
 - `comments`: commands of people; `orders`: the decisions that mute and merge
 - `render`: the text of an issue, and its first line; `outage_text`: the part about an outage
 - `compose`: a new issue from its samples, with a title of its own
+- `gap`: the place of a missing stack trace; `late_trace` fills it
 """

@@ -88,7 +88,7 @@ def read_standing(case: Case, issue: Issue) -> Steps[Standing | None]:
 def record_closing(case: Case, issue: Issue, at: int) -> Steps[Closing]:
     filed = case.filed
     meaning = yield from find_meaning(case, issue)
-    spans = filed.spans(case.group)
+    spans = filed.spans(case.group, at)
     releases = failed_before(spans, at, filed.window) if meaning == "fixed" else ()
     counted = count_before(spans, at, filed.window)
     closing = Closing(case.number, address_of(issue), at, issue.state_reason, meaning, releases, counted)

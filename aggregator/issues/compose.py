@@ -21,6 +21,7 @@ from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_public
 from aggregator.signature.s1 import find_chain, locate
 from aggregator.signature.title import name_place
+from aggregator.state.outages import is_outage
 
 PATIENCE = 15.0  # seconds for the samples of other errors
 
@@ -34,7 +35,7 @@ def compose(
     linked: bool = False,
 ) -> Steps[CreateIssue]:
     """`taken`: the titles of other issues. `linked`: with a link to the source; only that asks GitHub."""
-    sample = yield from ask(ReadSample(bundle.total, bundle.group))
+    sample = yield from read_sample_of(bundle.group, bundle.total)
     if members := bundle.members:
         paths = yield from read_paths(each.total for each in members[:LISTED])
         listed = [each._replace(path=path) for each, path in zip(members, paths, strict=False)]
@@ -47,6 +48,18 @@ def compose(
     write = partial(ci_text.body, bundle, bundle.ci) if bundle.ci else partial(render.body, bundle)
     body = yield from ask(Compute(partial(write, sample, settings, now)))
     return CreateIssue(bundle.repository, title, body, render.labels(bundle, settings))
+
+
+def read_sample_of(group: str, total: Total) -> Steps[ErrorRecord | None]:
+    for each in narrow_to_outage(total) if is_outage(group) else [total]:
+        if sample := (yield from ask(ReadSample(each, group))):
+            return sample
+    return None
+
+
+def narrow_to_outage(total: Total) -> list[Total]:
+    """First the samples that the outage's counts name: at other times, its errors may have had another cause."""
+    return [replace(total, sources=frozenset()), total]
 
 
 def tell_apart(

@@ -22,7 +22,9 @@ from aggregator import limits
 from aggregator.ci.shared import find_error, total_of
 from aggregator.counts.history import DAY, History
 from aggregator.counts.ledger import Ledger
-from aggregator.counts.tally import ServiceFilter, Tally, Total, UserRelease, combine
+from aggregator.counts.summary import Brief
+from aggregator.counts.sums import Sum
+from aggregator.counts.tally import OTHER, ServiceFilter, Total, UserRelease, combine
 from aggregator.counts.tally import total as add_up
 from aggregator.counts.writer import OVERFLOW
 from aggregator.issues.periods import JOB_LOOKBACK, total_after, total_during
@@ -36,21 +38,25 @@ from aggregator.state import (
     is_muted,
     issue_subject,
     joined,
-    machine_name,
     read_pull,
 )
 from aggregator.state.ci import CiError
-from aggregator.state.lookups import first_name
+from aggregator.state.lookups import first_name, machine_names
 from aggregator.state.outages import Cover, is_outage, members_of, outage_of
 from aggregator.steps import Slowly
 
 
-class Knowledge(NamedTuple):
-    """All that a node decides from."""
-
+class _Known(NamedTuple):
     ledger: Ledger
     history: History
     shared: SharedState
+
+
+class Knowledge(_Known):
+    """All that a node decides from."""
+
+    def __init__(self, ledger: Ledger, history: History, shared: SharedState) -> None:
+        history.attach(ledger)
 
 
 class Policy(msgspec.Struct, frozen=True):
@@ -93,12 +99,13 @@ def judge(group: str, known: Knowledge, policy: Policy) -> Slowly[list[Verdict]]
         return [Verdict("new", Reason.OVERFLOW)]
     verdicts: list[Verdict] = []
     signatures = signatures_of(group, known)
-    yield
-    services = known.ledger.services(signatures) | known.history.services(signatures)
+    services = known.ledger.all_services(signatures)
     for repository, since in _find_repositories(group, services, known, policy).items():
         yield
         state, reason = yield from _judge_in(repository, group, signatures, since, known, policy)
         verdicts.append(Verdict(state, reason, repository, since))
+    if len(verdicts) == 1:
+        return verdicts
     return sorted(verdicts, key=lambda verdict: (IMPORTANT.index(verdict.state), verdict.repository))
 
 
@@ -112,8 +119,8 @@ def _find_repositories(
     a route, an error that waits elsewhere was routed otherwise before: it waits here now.
     """
     routed = {policy.repository_of(service) for service in services} or {policy.repository}
-    filed = set[str]()
-    waiting = dict[str, float]()
+    filed: set[str] = set()
+    waiting: dict[str, float] = {}
     for each in joined(known.shared, group):
         for key, fact in known.shared.facts_about(each):
             repository = key.repository
@@ -123,6 +130,8 @@ def _find_repositories(
                 filed.add(repository)
             else:
                 waiting[repository] = min(fact.since, waiting.get(repository, fact.since))
+    if routed.issuperset(filed) and routed.issuperset(waiting):
+        return {place: waiting.get(place) for place in routed}
     names = {first_name(known.shared, place) for place in filed & routed}
     filed -= {place for place in filed - routed if first_name(known.shared, place) in names}  # renamed
     elsewhere = (filed | waiting.keys()) - routed
@@ -147,9 +156,10 @@ def _judge_in(
     never = shared.value("suppress", issue_subject(group, repository))
     if never:
         return "refused", Reason[never] if never in Reason.__members__ else Reason.DROPPED
-    if shared.value("mute", group):
+    if mute := shared.value("mute", group):
         # the history counts too, or a mute that has ended would begin again
-        totals = yield from all_totals(signatures, known, services)
+        has_name = mute["until"] in ("release", "environment")
+        totals = (yield from all_totals(signatures, known, services)) if has_name else []
         releases = ChainMap(*(dict(each.releases) for each in totals))
         environments = ChainMap(*(dict(each.environments) for each in totals))
         busiest = max(count_by_window(signatures, ledger, services).values(), default=0)
@@ -162,15 +172,17 @@ def _judge_in(
         return (yield from _judge_outage(group, repository, known, services))
     if outage_of(shared, group) and not refiled:
         return "covered", Reason.OUTAGE
-    total = yield from ledger.total(signatures, services)
+    dropped_at = shared.value("forget", group)
+    if since is not None and repository and not dropped_at:
+        return "due", Reason.DUE
+    total = ledger.brief(signatures, services)
     if (total is None and since is not None) or (total and total.ended):
-        month = yield from total_after(0, signatures, ledger, history, services)
+        month = ledger.brief(signatures, services, ever=True)
         total = month if month and month.ended else total
     needed = threshold_for(total, policy) if total else 1
     enough = total is not None and total.count >= needed
     if not enough and not refiled and since is None:
         return "new", Reason.BELOW_THRESHOLD
-    dropped_at = shared.value("forget", group)
     if dropped_at and total and total.ended:
         after = yield from total_after(dropped_at, signatures, ledger, history, services)
         if after is None or after.count < needed:
@@ -202,7 +214,7 @@ def _judge_outage(
     )
 
 
-def threshold_for(total: Total, policy: Policy) -> int:
+def threshold_for(total: Total | Brief, policy: Policy) -> int:
     """The lowest threshold that is set for the error's severity or for any of its services.
 
     The general threshold also applies if the severity and at least one service have no threshold of their own.
@@ -220,11 +232,10 @@ def threshold_for(total: Total, policy: Policy) -> int:
 
 def signatures_of(group: str, known: Knowledge) -> tuple[str, ...]:
     """All signatures of a canonical group and of those joined with it, also those that have left the lookback."""
-    found = set[str]()
-    groups = members_of(known.shared, group) if is_outage(group) else [group]
-    for each in set[str]().union(*(joined(known.shared, name) for name in groups)):
-        found |= known.ledger.signatures_of(each)
-        found |= known.history.signatures_of(each)
+    found: set[str] = set()
+    for name in members_of(known.shared, group) if is_outage(group) else [group]:
+        for each in joined(known.shared, name):
+            found.update(known.ledger.all_signatures_of(each))
     return tuple(sorted(found))
 
 
@@ -249,6 +260,45 @@ def known_total(
     return (
         yield from total_after(forgotten, signatures, known.ledger, known.history, services)
     ) or total
+
+
+def known_brief(
+    group: str, known: Knowledge, services: ServiceFilter | None = None
+) -> Slowly[Brief | Total | None]:
+    """Like `known_total`, for callers that look at many groups. For most, it needs no disk."""
+    if is_outage(group) or known.shared.value("forget", group):
+        return (yield from known_total(group, known, services))
+    signatures = signatures_of(group, known)
+    recent = known.ledger.brief(signatures, services)
+    return recent if recent and not recent.ended else known.ledger.brief(signatures, services, ever=True)
+
+
+def known_outline(
+    group: str, known: Knowledge, services: ServiceFilter | None = None
+) -> Slowly[Total | None]:
+    """`known_brief` with title and last occurrence. Names, samples and the first occurrence may be missing."""
+    brief = yield from known_brief(group, known, services)
+    if not isinstance(brief, Brief):
+        return brief
+    signatures = signatures_of(group, known)
+    summary = known.history.summary(signatures[0])
+    is_part = services and not all(map(services, known.ledger.all_services(signatures)))
+    if summary is None or is_part or len(signatures) > 1 or len(summary.titles) != 1:
+        return (yield from known_total(group, known, services))
+    return Total(
+        count=brief.count,
+        first=summary.last,
+        last=summary.last,
+        severity=brief.severity,
+        title=summary.titles[0],
+        related_key=summary.related_key,
+        nodes=frozenset(),
+        services=brief.services,
+        releases={},
+        samples=(),
+        users=brief.users,
+        ended=brief.ended,
+    )
 
 
 class Member(NamedTuple):
@@ -308,24 +358,25 @@ def find_issue(group: str, repository: str, shared: SharedState) -> int:
 
 def first_release(group: str, known: Knowledge, services: ServiceFilter | None = None) -> str:
     """The release in which a canonical group was first seen, as far as the history goes; empty: none."""
-    spans = find_spans(signatures_of(group, known), known.ledger, known.history, services)
-    return earliest_release(spans)
+    signatures = signatures_of(group, known)
+    if services and not all(map(services, known.ledger.all_services(signatures))):
+        return earliest_release(find_spans(signatures, known.ledger, known.history, services))
+    summaries = filter(None, map(known.history.summary, signatures))
+    _, release = min(((each.first, each.first_release) for each in summaries), default=(0, ""))
+    return "" if release == OTHER else release
 
 
 def count_by_window(
     signatures: tuple[str, ...], ledger: Ledger, services: ServiceFilter
 ) -> Counter[int]:
     """The occurrences in each window, on all nodes together."""
-    windows = Counter[int]()
-    for signature in signatures:
-        for key, tally in ledger.tallies(signature):
-            if services(tally.service):
-                windows[key.window] += tally.count
-    return windows
+    return ledger.by_window(signatures, services, ledger.since)
 
 
 # The content of an issue
 
+SAMPLES = 16  # that a bundle names
+MACHINES = 20  # that are named; further ones are counted
 RELATED = 5  # other groups that an issue names at most
 
 
@@ -336,7 +387,7 @@ class Related(NamedTuple):
     title: str
     occurrences: int
     number: int  # of its issue, 0 if it has none
-    example: Total | None = None  # its latest tally, which names samples
+    example: Total | None = None  # its latest sum, which names samples
 
 
 class Bundle(msgspec.Struct, frozen=True):
@@ -349,7 +400,7 @@ class Bundle(msgspec.Struct, frozen=True):
     since: float  # Unix seconds: when it became due
     total: Total  # within the lookback, or what the history kept of it
     related: tuple[Related, ...] = ()
-    machines: tuple[str, ...] = ()  # names of those that counted it, the busiest first
+    machines: tuple[str, ...] = ()  # names of the busiest ones that counted it, in order
     generations: Mapping[str, int] = {}  # of the groups that are joined with it, where above 0
     unfixed: frozenset[UserRelease] = frozenset()  # releases that failed before a fix was merged
     lookback: float = DAY  # seconds
@@ -364,6 +415,7 @@ class Bundle(msgspec.Struct, frozen=True):
     predecessor: str = ""  # `acme/lib#3`: its last issue, which was moved there and closed
     source: str = ""  # a link to the line that failed, as Markdown
     ci: CiError | None = None  # if it comes from failed runs
+    further_machines: int = 0  # beyond `machines`
 
     @property
     def key(self) -> FactKey:
@@ -390,6 +442,7 @@ def bundle(
         return None
     related = yield from related_to(group, repository, known, services)
     members = (yield from find_members(group, known, services)) if is_outage(group) else []
+    machines, further = yield from machines_of(total, known)
     is_longer = total.ended and total.first < known.ledger.since
     yield
     shared = known.shared
@@ -402,11 +455,12 @@ def bundle(
         repository=repository,
         generation=generations[group],
         since=since,
-        total=total,
+        total=_without_details(total),
         related=related,
         first_release="" if members else first_release(group, known, services),
         predecessor=earlier["issue"] if earlier and earlier["generation"] == generations[group] else "",
-        machines=machines_of(total, signatures_of(group, known), known, services),
+        machines=machines,
+        further_machines=further,
         generations={each: number for each, number in generations.items() if number},
         unfixed=frozenset(release for pull in pulls if pull for release in pull.releases),
         lookback=max(policy.lookback, JOB_LOOKBACK) if is_longer else policy.lookback,
@@ -415,16 +469,33 @@ def bundle(
     )
 
 
-def machines_of(
-    total: Total, signatures: tuple[str, ...], known: Knowledge, counts: ServiceFilter
-) -> tuple[str, ...]:
-    """The names of the machines that counted these signatures, the busiest within the lookback first."""
-    occurrences = Counter(dict.fromkeys(sorted(total.nodes), 0))
-    for signature in signatures:
-        for key, tally in known.ledger.tallies(signature):
-            if counts(tally.service) and key.origin.peer in total.nodes:
-                occurrences[key.origin.peer] += tally.count
-    return tuple(machine_name(known.shared, peer) for peer, _ in occurrences.most_common())
+def _without_details(total: Total) -> Total:
+    """A run holds thousands of bundles at once."""
+    samples, preferred = total.samples[-SAMPLES:], total.preferred[-SAMPLES:]
+    return msgspec.structs.replace(
+        total, samples=samples, preferred=preferred, windows=frozenset(), days=frozenset()
+    )
+
+
+def sketch(
+    group: str, repository: str, since: float, known: Knowledge, policy: Policy
+) -> Slowly[Bundle | None]:
+    """Like `bundle`, for a node that only watches the filer. It is not enough for an issue."""
+    total = yield from known_outline(group, known, policy.routed_to(repository))
+    if total is None:
+        return (yield from bundle(group, repository, since, known, policy))
+    generation = generation_of(known.shared, group, repository)
+    return Bundle(group, joined(known.shared, group), repository, generation, since, total)
+
+
+def machines_of(total: Total, known: Knowledge) -> Slowly[tuple[tuple[str, ...], int]]:
+    """The names of the busiest machines of a total, in order, and the number of the others."""
+    shares, number = yield from known.history.machines(total)
+    busiest = heapq.nlargest(MACHINES, zip(shares.values(), shares, strict=True))
+    peers = known.ledger.cache.peers([machine for _, machine in busiest])
+    names = machine_names(known.shared, peers.values())
+    ordered = sorted(peers, key=lambda machine: (-shares[machine], peers[machine]))
+    return tuple(names[peers[machine]] for machine in ordered), number - len(ordered)
 
 
 def related_to(
@@ -433,16 +504,22 @@ def related_to(
     """Up to five other groups of the same type and place, the most frequent first."""
     ledger, _, shared = known
 
-    def find_tallies(signatures: Iterable[str]) -> list[Tally]:
-        """A `Total` would cost ten times as much."""
-        found = (tally for each in signatures for _, tally in ledger.tallies(each))
-        return [tally for tally in found if services is None or services(tally.service)]
+    def find_ends(signatures: Iterable[str]) -> list[Sum]:
+        """The sums of the first and the last window. All would cost fifty times as much."""
+        found: list[Sum] = []
+        for signature in signatures:
+            ends: set[int] = set()
+            for times in ledger.summaries[signature].windows.values():
+                if recent := [at for at in times if at >= ledger.since]:
+                    ends.update((min(recent), max(recent)))
+            found += ledger.sums(signature, ends)
+        return [each for each in found if services is None or services(each.service)]
 
-    def find_first(tallies: list[Tally]) -> Tally:
-        return min(tallies, key=lambda tally: (tally.user, tally.first, tally.title))
+    def find_first(sums: list[Sum]) -> Sum:
+        return min(sums, key=lambda each: (each.user, each.first, each.title))
 
     yield
-    own = [] if is_outage(group) else find_tallies(signatures_of(group, known))
+    own = [] if is_outage(group) else find_ends(signatures_of(group, known))
     if not own or not (related_key := find_first(own).related_key):
         return ()
     others = ledger.groups_related(related_key) - joined(shared, group)
@@ -450,8 +527,9 @@ def related_to(
     related: list[Related] = []
     for other in heapq.nsmallest(RELATED, others, key=lambda other: (-occurrences[other], other)):
         yield
-        if theirs := find_tallies(ledger.signatures_of(other)):
-            count, number = sum(tally.count for tally in theirs), filed_number(other, repository, shared)
+        if brief := ledger.brief(ledger.signatures_of(other), services):
+            theirs = find_ends(ledger.signatures_of(other))
+            count, number = brief.count, filed_number(other, repository, shared)
             example = add_up([("", max(theirs, key=lambda tally: tally.last))])
             related.append(Related(other, find_first(theirs).title, count, number, example))
     return tuple(related)

@@ -9,8 +9,17 @@ from typing import NamedTuple
 
 import msgspec
 
+from aggregator.counts.tally import Total
 from aggregator.github import Issue, has_marker
-from aggregator.issues.due import Bundle, Knowledge, Policy, bundle, filed_number, signatures_of
+from aggregator.issues.due import (
+    Bundle,
+    Knowledge,
+    Policy,
+    bundle,
+    filed_number,
+    known_total,
+    signatures_of,
+)
 from aggregator.issues.releases import Span, find_spans
 from aggregator.issues.task import OWN_LABEL
 from aggregator.state import FactKey, SharedState, canonical, generation_of, issue_subject, joined
@@ -65,6 +74,13 @@ class Filed:
             return None
         return finish(bundle(group, self.repository, now, self._known, self._policy))
 
+    def has_counts(self, group: str) -> bool:
+        return bool(signatures_of(group, self._known))
+
+    def total(self, group: str) -> Total | None:
+        """The counts of a canonical group, from the services of this repository."""
+        return finish(known_total(group, self._known, self._services))
+
     def is_main(self, group: str, number: int) -> bool:
         """Whether this issue is the one that stands for the group and all that are merged with it."""
         return number == filed_number(group, self.repository, self.shared)
@@ -79,9 +95,12 @@ class Filed:
         """The name of the reason why the group is never filed again; empty: there is none."""
         return self.shared.value("suppress", self.subject(group)) or ""
 
-    def spans(self, group: str) -> list[Span]:
+    def spans(self, group: str, *moments: float) -> list[Span]:
+        """`moments`: those with which the caller compares the spans."""
         known = self._known
-        return list(find_spans(signatures_of(group, known), known.ledger, known.history, self._services))
+        return list(
+            find_spans(signatures_of(group, known), known.ledger, known.history, self._services, moments)
+        )
 
 
 def is_closed(shared: SharedState, group: str, repository: str) -> bool:

@@ -39,7 +39,7 @@ def describe_outage(bundle: Bundle) -> str:
         "Errors with this cause began together, so they share this issue. When it was created:\n",
         f"- **Errors:** {len(bundle.members):,}",
         *([f"- **Services:** {_list_names(services, NAMES)}"] if services else []),
-        f"- **Machines:** {_list_names(count_machines(bundle.machines), NAMES)}",
+        f"- **Machines:** {_list_names(count_machines(bundle.machines), NAMES, bundle.further_machines)}",
         f"- **Time:** {span} UTC",
         "\n| Error | Caller | Service | Times |\n|---|---|---|--:|",
     ]
@@ -70,6 +70,7 @@ def _describe_member(member: Member, members: Sequence[Member]) -> str:
     return f"| {' | '.join(cells)} |"
 
 
-def _list_names(names: Sequence[str], most: int) -> str:
+def _list_names(names: Sequence[str], most: int, unnamed: int = 0) -> str:
     shown = [word(redact_public(name)[:NAME_CHARS]) for name in names[:most]]
-    return join_with_and([*shown, f"{len(names) - most:,} more"] if len(names) > most else shown)
+    more = len(names) - len(shown) + unnamed
+    return join_with_and([*shown, f"{more:,} more"] if more else shown)

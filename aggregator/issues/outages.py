@@ -122,13 +122,14 @@ class Outages:
         )
 
     def _find_moments(self, group: str, cause: str) -> list[int]:
-        """Unix seconds: the first and last occurrence with this cause in each tally."""
+        """Unix seconds: the first and last occurrence with this cause in each window."""
+        ledger = self._known.ledger
         return [
             int(moment)
             for signature in signatures_of(group, self._known)
-            for _, tally in self._known.ledger.tallies(signature)
-            if tally.cause == cause
-            for moment in (tally.first, tally.last)
+            for each in ledger.sums(signature, ledger.windows_of(signature))
+            if each.cause == cause
+            for moment in (each.first, each.last)
         ]
 
     def _is_back(self, group: str, until: int) -> Slowly[bool]:

@@ -6,8 +6,8 @@ from msgspec.structs import replace
 
 from aggregator.counts.history import DAY, KEPT_DAYS, History
 from aggregator.counts.ledger import Ledger
-from aggregator.counts.page import PageKey
-from aggregator.counts.tally import ServiceFilter, Tally, Total, combine, total_in_steps
+from aggregator.counts.sums import Sum, add_sums
+from aggregator.counts.tally import ServiceFilter, Tally, Total, combine
 from aggregator.state.outages import Cover
 from aggregator.steps import Slowly
 
@@ -23,21 +23,17 @@ def total_after(
     counts: ServiceFilter | None,
 ) -> Slowly[Total | None]:
     """The sum over lookback and history after the second `moment`. A tally or day that began earlier is left out."""
-    tallies: list[tuple[str, Tally]] = []
+    sums: list[Sum] = []
     days: list[Total] = []
     for signature in signatures:  # in one step, or a page that ages meanwhile would count twice
-        for page, tally in (*ledger.tallies(signature), *ledger.tallies(signature, aged=True)):
-            if is_after(moment, page, tally) and (counts is None or counts(tally.service)):
-                tallies.append((page.origin.peer, tally))
+        for each in ledger.sums_around(signature, [moment]):
+            if max(each.window, int(each.first)) > moment and (counts is None or counts(each.service)):
+                sums.append(each)
         for key, day in history.days(signature):
             if int(day.first) > moment and (counts is None or counts(key.service)):
                 days.append(day)
-    recent = yield from total_in_steps(tallies)
+    recent = yield from add_sums(sums)
     return (yield from combine([recent, *days] if recent else days)) if days else recent
-
-
-def is_after(moment: int, page: PageKey, tally: Tally) -> bool:
-    return max(page.window, int(tally.first)) > moment
 
 
 def total_during(
@@ -48,17 +44,17 @@ def total_during(
     counts: ServiceFilter | None,
 ) -> Slowly[Total | None]:
     """The occurrences of one group in an outage: those that the ledger has, else the days that the history kept."""
-    tallies: list[tuple[str, Tally]] = []
+    sums: list[Sum] = []
     days: list[Total] = []
     for signature in signatures:
-        for page, tally in (*ledger.tallies(signature), *ledger.tallies(signature, aged=True)):
-            is_part = tally.cause == cover.cause and _overlaps(cover, tally)
-            if is_part and (counts is None or counts(tally.service)):
-                tallies.append((page.origin.peer, tally))
+        for each in ledger.sums(signature):
+            is_part = each.cause == cover.cause and _overlaps(cover, each)
+            if is_part and (counts is None or counts(each.service)):
+                sums.append(each)
         for key, day in history.days(signature):
             if _overlaps(cover, day) and (counts is None or counts(key.service)):
                 days.append(day)
-    total = yield from total_in_steps(tallies)
+    total = yield from add_sums(sums)
     if total is None and days:
         total = yield from combine(days)
     if total and cover.until and total.last > cover.until:  # a later occurrence must reopen nothing

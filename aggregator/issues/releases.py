@@ -40,16 +40,20 @@ class Recurrence(NamedTuple):
 
 
 def find_spans(
-    signatures: Iterable[str], ledger: Ledger, history: History, services: ServiceFilter | None = None
+    signatures: Iterable[str],
+    ledger: Ledger,
+    history: History,
+    services: ServiceFilter | None = None,
+    moments: Collection[float] = (),
 ) -> Iterator[Span]:
+    """Machines are added up, except around these `moments`."""
     for signature in signatures:
         for key, total in history.days(signature):
             if services is None or services(key.service):
                 yield Span(key.user, total)
-        for aged in (True, False):
-            for _, tally in ledger.tallies(signature, aged):
-                if services is None or services(tally.service):
-                    yield Span(tally.user, tally)
+        for each in ledger.sums_around(signature, moments):
+            if services is None or services(each.service):
+                yield Span(each.user, each)
 
 
 def earliest_release(spans: Iterable[Span]) -> str:

@@ -18,9 +18,9 @@ The body begins with the status line and the error with the place where it was r
 context follow in sections that readers open. Each section has a budget of bytes, which together stay below GitHub's
 limit, so a body is never cut as a whole. Text of a record is redacted once more, and made inert.
 
-The first line of the body is the status: how often the error occurred, where, and since when. It is the only part of an
-issue that this program writes again. A hidden comment at the end of the line carries the numbers, and only that comment
-is read, so people may edit everything that they see. The rest of the body stays as it is, byte for byte.
+The first line of the body is the status: how often the error occurred, where, and since when. This program writes it
+again. A hidden comment at the end of the line carries the numbers, and only that comment is read, so people may edit
+everything that they see. The rest stays as it is, byte for byte, unless it lacks its stack trace (see `late_trace`).
 """
 
 import heapq
@@ -37,6 +37,7 @@ from aggregator.counts.affected import estimate, users
 from aggregator.counts.tally import MAX_COUNT, MAX_TIME, Total
 from aggregator.github import issue_marker
 from aggregator.issues.due import Bundle
+from aggregator.issues.gap import NO_TRACE
 from aggregator.issues.outage_text import describe_outage, name_cause
 from aggregator.issues.releases import UNNAMED, Recurrence
 from aggregator.issues.task import OWN_LABEL, FilingSettings
@@ -119,7 +120,8 @@ def summary(bundle: Bundle, status: IssueStatus) -> str:
     if now - total.last < bundle.lookback:
         hours = bundle.lookback / 3600
         often += f" in {hours:.3g} h" if hours < 48 else f" in {hours / 24:.3g} days"
-    where = enumerated(count_machines(bundle.machines)) or plural(len(total.nodes), "machine")
+    where = enumerated(count_machines(bundle.machines), bundle.further_machines)
+    where = where or plural(bundle.further_machines or len(total.nodes), "machine")
     hit = f", {users(estimate(total.affected))}," if total.affected else ""
     parts = [f"**{often}**{hit} on {where}", _programs(total)]
     since, last = clock_time(status.first, now), clock_time(status.last, now)
@@ -145,11 +147,11 @@ def _programs(total: Total) -> str:
     return f"{names}{between}{versions}{' in ' if places else ''}{places}".strip()
 
 
-def enumerated(names: Collection[str]) -> str:
+def enumerated(names: Collection[str], unnamed: int = 0) -> str:
     """`a`, `a and b`, `a, b, c and 4 more`; each name inert and short."""
     shown = [word(redact_public(name)[:NAME_CHARS]) for name in list(names)[:NAMES]]
-    if len(names) > NAMES:
-        shown.append(f"{len(names) - NAMES:,} more")
+    if shown and (more := len(names) - len(shown) + unnamed):
+        shown.append(f"{more:,} more")
     return join_with_and(shown)
 
 
@@ -263,7 +265,7 @@ def body(bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings, n
     marker = issue_marker(settings.marker_key, bundle.repository, bundle.group, bundle.generation)
     parts = [
         f"{status_line(bundle, status_of(bundle, now))} {marker}",
-        _error(bundle, record, settings.stack_trace),
+        _error(record, settings.stack_trace) if record else describe_gap(bundle.total.title),
         _origin(bundle),
         describe_outage(bundle),
         *(_sections(record, settings.stack_trace) if record else ()),
@@ -275,10 +277,18 @@ def body(bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings, n
     return "\n\n".join(part for part in parts if part)
 
 
-def _error(bundle: Bundle, record: ErrorRecord | None, stack_trace: bool) -> str:
+def describe_sample(record: ErrorRecord, stack_trace: bool, source: str) -> list[str]:
+    """The paragraphs of a body that need a sample, the most important first. `source`: see `Bundle`."""
+    link = [f"Source: {source}."] if source else []
+    return [_error(record, stack_trace), *link, *_sections(record, stack_trace)]
+
+
+def describe_gap(error_title: str) -> str:
+    return f"{fence(error_title, ERROR_BYTES)}\n\n{NO_TRACE}"
+
+
+def _error(record: ErrorRecord, stack_trace: bool) -> str:
     """The exception, its cause, and the line of the program that raised it."""
-    if record is None:
-        return f"{fence(bundle.total.title, ERROR_BYTES)}\n\nNo machine that saw this error could send a stack trace."
     lines = [f"{record.type_name}: {record.message}" if record.message else record.type_name]
     record = with_worker_frames(record)
     index, frame = raised_at(record, find_telling(record))

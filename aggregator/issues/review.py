@@ -86,6 +86,10 @@ def has_changed(filed: Filed, known: FiledIssue, issue: Issue, settings: FilingS
 def needs_note(filed: Filed, group: str, issue: Issue, settings: FilingSettings) -> bool:
     if shows_mute(issue.body, filed.shared.value("mute", canonical(filed.shared, group))):
         return False
+    return may_edit(filed, issue, settings)
+
+
+def may_edit(filed: Filed, issue: Issue, settings: FilingSettings) -> bool:
     is_writable = issue.repository.lower() in {filed.repository.lower(), *settings.repositories}
     return is_writable and read_own_issue(settings, issue) is not None
 

@@ -16,6 +16,7 @@ from aggregator.github import Failure, ListIssues, NotSent, Rejected, Steps, ask
 from aggregator.issues.create import find_or_create, record_found
 from aggregator.issues.due import Knowledge, Policy
 from aggregator.issues.filed import Filed
+from aggregator.issues.late_trace import add_traces
 from aggregator.issues.listing import DAY, IssueList, Work, close_duplicates, with_numbers, with_triagers
 from aggregator.issues.review import find_filed, review
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome, RetryState
@@ -79,6 +80,7 @@ def run(
     if stopped is None:
         yield from record_covered(filed, listed, settings, job.now)
         yield from review(filed, ours, settings, retries, job.now)
+        yield from add_traces(filed, ours, settings, job.now)
     return outcomes
 
 

@@ -17,18 +17,20 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from aggregator.counts.summary import Brief
 from aggregator.counts.tally import Total
 from aggregator.github import STOP
 from aggregator.issues.due import (
+    Bundle,
     Knowledge,
     Policy,
     Verdict,
-    all_totals,
     bundle,
     filed_number,
     judge,
-    known_total,
+    known_brief,
     signatures_of,
+    sketch,
 )
 from aggregator.issues.task import FilingTask, Outcome
 from aggregator.reason import Reason
@@ -101,10 +103,12 @@ class Schedule:
         """All that is newly due in this tick is committed."""
         self._judged_by = self._rules(tick)
 
-    def tasks(self, tick: Tick) -> Slowly[dict[str, list[FilingTask]]]:
-        """The tasks of a tick by repository."""
+    def tasks(self, tick: Tick, *, may_sketch: bool = False) -> Slowly[dict[str, list[FilingTask]]]:
+        """The tasks of a tick by repository. With `may_sketch`, file only what `own_tasks` returns."""
         refused = {place for place, outcome in self.outcomes.items() if outcome.state == "refused"}
-        return filing_tasks(self._known, tick, tick.changed, refused)
+        return filing_tasks(
+            self._known, tick, tick.changed, refused, set(self._led) if may_sketch else None
+        )
 
     def own_tasks(
         self, tick: Tick, repository: str, tasks: list[FilingTask]
@@ -118,7 +122,7 @@ class Schedule:
             return tasks
         self._led.add(repository)
         groups = tick.changed | self._known.ledger.groups() | self._missed.pop(repository, set())
-        every = yield from self.tasks(tick._replace(changed=groups))
+        every = yield from self.tasks(tick._replace(changed=groups), may_sketch=True)
         return every.get(repository, [])
 
     def leave(self, repository: str, tasks: list[FilingTask], reason: Reason) -> list[Outcome]:
@@ -219,11 +223,13 @@ def newly_due(
     A repository in which `WAITING` groups wait takes as many again from users who have fewer than another user.
     It always takes a tenth of that from each user. A group without room is judged again when it occurs again.
     """
-    queue = yield from _find_queue(known, policy)
+    names = yield from _with_outages(known.shared, groups)
+    may_fill = len(names) + sum(is_open(fact) for _, fact in known.shared.facts()) >= WAITING
+    queue = (yield from _find_queue(known, policy)) if may_fill else []
     waiting = Counter(key.repository for key in queue)
     backlogs: dict[str, Counter[int]] = {}  # of full repositories: how many groups wait, by user
     out = list[tuple[FactKey, Fact]]()
-    for group in (yield from _with_outages(known.shared, groups)):
+    for group in names:
         yield
         for verdict in (yield from judge(group, known, policy)):
             if verdict.state != "due" or verdict.since is not None:
@@ -284,8 +290,9 @@ def _count_by_user(
 
 def _users_of(known: Knowledge, policy: Policy, group: str, repository: str) -> Slowly[frozenset[int]]:
     """Earlier users count, too. Otherwise a user with two ids could hand a backlog over to the other one."""
-    totals = yield from all_totals(signatures_of(group, known), known, policy.routed_to(repository))
-    return frozenset(user for total in totals for user in total.users)
+    yield
+    brief = known.ledger.brief(signatures_of(group, known), policy.routed_to(repository), ever=True)
+    return brief.users if brief else frozenset()
 
 
 def pending(known: Knowledge, policy: Policy) -> Slowly[list[tuple[FactKey, Verdict]]]:
@@ -318,19 +325,29 @@ class Waiting(NamedTuple):
     users: frozenset[int]  # that reported it
 
 
-def waiting(group: str, verdict: Verdict, total: Total | None) -> Waiting:
+def waiting(group: str, verdict: Verdict, total: Brief | Total | None) -> Waiting:
     severity, users = (total.severity, total.users) if total else (0, frozenset[int]())
     return Waiting(-severity, verdict.since or 0.0, group, users)
 
 
 def filing_tasks(
-    known: Knowledge, tick: Tick, changed: Iterable[str], refused: Container[Place] = ()
+    known: Knowledge,
+    tick: Tick,
+    changed: Iterable[str],
+    refused: Container[Place] = (),
+    led: Container[str] | None = None,
 ) -> Slowly[dict[str, list[FilingTask]]]:
     """By repository: the filed groups among `changed`, then the most urgent due ones.
 
     Errors that GitHub `refused` at the last run go last, or else a few of them could hold up all others. A repository
-    with issues of ours has an entry even without tasks, because its run closes duplicates.
+    with issues of ours has an entry even without tasks, because its run closes duplicates. If `led` is given, all
+    other repositories get only sketches.
     """
+
+    def collect(group: str, repository: str, since: float) -> Slowly[Bundle | None]:
+        make = bundle if led is None or repository in led else sketch
+        return make(group, repository, since, known, tick.policy)
+
     tasks: dict[str, list[FilingTask]] = {}
     for key, fact in known.shared.facts():
         if fact.state is not IssueState.PENDING:
@@ -341,7 +358,7 @@ def filing_tasks(
             if verdict.state != "filed":
                 continue
             repository = verdict.repository
-            made = yield from bundle(group, repository, tick.now, known, tick.policy)
+            made = yield from collect(group, repository, tick.now)
             number = filed_number(
                 group, repository, known.shared
             )  # 0 if it was split or refiled meanwhile
@@ -351,7 +368,7 @@ def filing_tasks(
     due: dict[str, list[Waiting]] = {}
     for key, verdict in (yield from pending(known, tick.policy)):
         yield
-        total = yield from known_total(key.group, known, tick.policy.routed_to(key.repository))
+        total = yield from known_brief(key.group, known, tick.policy.routed_to(key.repository))
         if verdict.state == "due" and total:
             due.setdefault(key.repository, []).append(waiting(key.group, verdict, total))
     for repository, some in sorted(due.items()):
@@ -359,7 +376,7 @@ def filing_tasks(
         for each in in_turns(some, last)[: tick.most]:
             yield
             since = each.since or tick.now
-            if made := (yield from bundle(each.group, repository, since, known, tick.policy)):
+            if made := (yield from collect(each.group, repository, since)):
                 task = FilingTask(made, tick.now, tick.nonce())
                 tasks.setdefault(repository, []).append(task)
     return tasks

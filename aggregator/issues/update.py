@@ -273,10 +273,12 @@ def is_regression(work: Work, closing: Closing) -> bool:
     return has_new_release(spans_of(work), closing.at + work.settings.closing_grace, old)
 
 
-def spans_of(work: Work) -> list[Span]:
+def spans_of(work: Work, *moments: float) -> list[Span]:
     """The counts may have expired since the task was made. Then its total must do."""
     total = work.task.bundle.total
-    return work.listed.filed.spans(work.task.group) or [Span(min(total.users, default=0), total)]
+    return work.listed.filed.spans(work.task.group, *moments) or [
+        Span(min(total.users, default=0), total)
+    ]
 
 
 def reopen(work: Work, issue: Issue, closing: Closing) -> Steps[Outcome]:
@@ -285,7 +287,7 @@ def reopen(work: Work, issue: Issue, closing: Closing) -> Steps[Outcome]:
     event = f"{issue.number}-{int(issue.closed_at)}"
     old, was_fixed = read_status(issue.body), is_fix(work, issue, closing)
     reopened = old.reopened if old else 0
-    since = count_since(spans_of(work), closing, listed.filed.window)
+    since = count_since(spans_of(work, closing.at), closing, listed.filed.window)
     counts = render.recurrence(since, task.bundle.total.last, task.now)
     if was_fixed and reopened >= settings.flap_limit:
         text = (

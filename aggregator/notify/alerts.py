@@ -1,6 +1,5 @@
 """Two events that a node has to look for: a known error that spikes, and machines that fall silent."""
 
-from collections import Counter
 from collections.abc import Collection, Container, Mapping
 from typing import NamedTuple
 
@@ -61,10 +60,7 @@ class Spikes:
         count = sum(map(ledger.count, signatures))
         if count < self._quiet_below.get(group, LEAST):
             return None
-        windows = Counter[int]()
-        for signature in filter(ledger.all_signatures().__contains__, signatures):
-            for (page, _, _), tally in ledger.all_tallies(signature):
-                windows[page.window] += tally.count
+        windows = ledger.by_window(signatures)
         missing: list[int] = []
         for start in sorted(self._starts):
             if min(windows) >= start and not any(each in history for each in signatures):

@@ -19,7 +19,7 @@ from aggregator import limits
 from aggregator.cluster.messages import Presence
 from aggregator.counts.history import DAY
 from aggregator.counts.writer import OVERFLOW
-from aggregator.issues.due import Knowledge, first_release, known_total
+from aggregator.issues.due import Knowledge, first_release, known_total, machines_of
 from aggregator.issues.election import LASTING, ranked
 from aggregator.issues.outages import FEWEST
 from aggregator.issues.periods import TOGETHER
@@ -156,6 +156,7 @@ def describe(event: Event, known: Knowledge) -> Slowly[Event]:
     about = ", ".join([severity, plural(total.count, "time"), *services])
     release = "" if is_outage(event.group) else harmless(first_release(event.group, known))
     about += f", first seen in release {release}" if release else ""
+    machines, further = yield from machines_of(total, known)
     text = f"{event.text}: {title} ({about})"
     return replace(
         event,
@@ -166,8 +167,8 @@ def describe(event: Event, known: Knowledge) -> Slowly[Event]:
         services=services,
         first_release=release,
         releases=[harmless(name) for name in releases[:SERVICES]],
-        machines=name_machines(total.nodes, known),
-        machine_count=len(total.nodes),
+        machines=[harmless(name) for name in sorted(set(machines))[:SERVICES]],
+        machine_count=len(machines) + further,
     )
 
 
@@ -236,8 +237,8 @@ class NewErrors:
     def _count_cause(self, group: str, now: float) -> int:
         """Count a new error. Returns how many its cause had in the last quarter of an hour."""
         ledger = self._known.ledger
-        tallies = (tally for each in ledger.signatures_of(group) for _, tally in ledger.tallies(each))
-        cause = next((tally.cause for tally in tallies if tally.cause), "")
+        kinds = (kind for each in ledger.signatures_of(group) for kind in ledger.summaries[each].recent)
+        cause = next((kind.cause for kind in kinds if kind.cause), "")
         if not cause:
             return 1
         self._causes[cause] = [*self._causes.get(cause, ()), now][-FEWEST:]
@@ -252,7 +253,7 @@ class NewErrors:
         if is_old or canonical(shared, group) != group or outage_of(shared, group):
             return False
         signatures = ledger.signatures_of(group)
-        windows = [key.window for each in signatures for key, _ in ledger.tallies(each)]
+        windows = [window for each in signatures for window in ledger.windows_of(each)]
         total = yield from ledger.total(signatures)
         return total is not None and total.first >= since and now <= min(windows) + self._window + FRESH
 

@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterable, Iterator
 from itertools import islice
 from typing import NamedTuple
 
-from aggregator.issues.due import Knowledge, known_total
+from aggregator.issues.due import Knowledge, known_brief
 from aggregator.pulls import copilot, restraint
 from aggregator.pulls.calls import Pulls
 from aggregator.pulls.requests import requested_groups
@@ -67,7 +67,7 @@ def choose(due: Iterable[str], capped: Iterable[str], known: Knowledge) -> Slowl
 
 
 def _users_of(group: str, known: Knowledge) -> Slowly[frozenset[int]]:
-    total = yield from known_total(group, known)
+    total = yield from known_brief(group, known)
     return total.users if total else frozenset()
 
 

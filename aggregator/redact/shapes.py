@@ -181,6 +181,8 @@ SHAPES: tuple[Shape, ...] = (
     Shape("ghp_|gho_|ghu_|ghs_|ghr_", r"gh[pousr]_[A-Za-z0-9._\-]{10,}+"),
     # Our own invitations. A hexadecimal id may end in ea1, so inside a word only a very long match counts.
     Shape("ea1_", r"ea1_[\w\-]{100,}+|(?:(?<![A-Za-z0-9])|(?<=\\[nrt])|(?<=%\w\w))ea1_[\w\-]{40,}+"),
+    # Only with the encoded name of its first field, because a wider rule would rename other errors.
+    Shape("ea2_", r"ea2_[g-j][aq6K]RuYW1l[\w\-]*+"),
     Shape("github_pat_", r"github_pat_[A-Za-z0-9_]{10,}+"),
     Shape("glpat-|gldt-|glrt-|glptt-|glft-", r"gl(?:pat|dt|rt|ptt|ft)-[A-Za-z0-9_\-.]{10,}+"),
     Shape(

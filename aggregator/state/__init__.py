@@ -10,7 +10,9 @@ from aggregator.state.lookups import (
     issue_subject,
     joined,
     machine_name,
+    machine_names,
     merge_subject,
+    peers_named,
 )
 from aggregator.state.pull import PullRecord, read_pull
 from aggregator.state.shared import SharedState
@@ -37,6 +39,8 @@ __all__ = [
     "join",
     "joined",
     "machine_name",
+    "machine_names",
     "merge_subject",
+    "peers_named",
     "read_pull",
 ]

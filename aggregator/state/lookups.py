@@ -1,8 +1,10 @@
 """Common questions about decisions: merges, mutes, generations and the names of machines."""
 
-from collections.abc import Container, Iterator
+from collections.abc import Container, Iterable, Iterator
+from itertools import chain
 
 from aggregator.state.entries import Decision
+from aggregator.state.kinds import is_host_name
 from aggregator.state.shared import SharedState
 
 
@@ -70,7 +72,29 @@ def is_muted(
 
 def machine_name(shared: SharedState, peer: str) -> str:
     """The host name of a machine, or `machine ` and the end of its peer id if the name is unknown."""
-    return shared.value("machine", peer) or f"machine {peer[-6:]}"
+    return shared.value("machine", peer) or _unnamed(peer)
+
+
+def machine_names(shared: SharedState, peers: Iterable[str]) -> dict[str, str]:
+    """`machine_name` of many peers."""
+    names = {peer: _unnamed(peer) for peer in peers}
+    for each in chain(shared.kept("machine"), shared.archive.names(names)):
+        if each.subject in names and is_host_name(each.value):
+            names[each.subject] = each.value
+    return names
+
+
+def _unnamed(peer: str) -> str:
+    return f"machine {peer[-6:]}"
+
+
+def peers_named(shared: SharedState, name: str) -> set[str]:
+    """The machines with this host name, in any case. Former ones count, too."""
+    return {
+        each.subject
+        for each in chain(shared.kept("machine"), shared.archive.named_like(name))
+        if is_host_name(each.value) and each.value.casefold() == name.casefold()
+    }
 
 
 def first_name(shared: SharedState, repository: str) -> str:

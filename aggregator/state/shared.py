@@ -1,29 +1,71 @@
-"""The shared state of one node, in memory."""
+"""The shared state of one node. Memory keeps all but the decisions about machines, which are in the archive."""
 
-from collections.abc import Callable, Iterator
-from typing import Any, TypeVar
+from collections.abc import Callable, Container, Iterator
+from typing import Any, NamedTuple, TypeVar
 
 from aggregator.counts.history import DAY
+from aggregator.state.archive import MachineArchive
 from aggregator.state.entries import Decision, Fact, FactKey, IssueState, join
 from aggregator.state.kinds import is_valid_decision
 from aggregator.state.legacy import legacy_accepts
-from aggregator.state.sums import Sums
+from aggregator.state.sums import Sums, bucket_of
 
 T = TypeVar("T")
+
+Name = tuple[str, str, int]  # the key of a fact, or kind, subject and 0
+Entry = Decision | tuple[FactKey, Fact]
+
+# Sync sends a lower rank first. A node that lacks these decisions does the most harm.
+RANKS = {
+    "ban": 0,
+    "panic": 0,
+    "setting": 1,
+    "mute": 2,
+    "forget": 2,
+    "suppress": 2,
+    "merge": 2,
+    "generation": 2,
+}
+OTHER_RANK, FACT_RANK = 3, 4
+
+
+class Place(NamedTuple):
+    """The place of an entry in the order of sync."""
+
+    rank: int
+    bucket: int
+    name: Name
 
 
 class SharedState:
     """All facts and decisions that this node knows. Commit a change before you put it here."""
 
-    def __init__(self) -> None:
-        self.sums = Sums()
-        self.legacy_sums = Sums()  # over the entries that version 0.1.0 accepts
+    def __init__(self, archive: MachineArchive | None = None) -> None:
+        self.archive = archive or MachineArchive()
+        self.kept_sums = Sums()  # over the entries in memory
+        self._legacy_sums = Sums()  # over those of them that version 0.1.0 accepts
+        self._names: dict[tuple[int, int], set[Name]] = {}  # by rank and bucket
+        self._listeners: list[Callable[[Entry], None]] = []
         self._facts: dict[FactKey, Fact] = {}
         self._by_group: dict[str, list[FactKey]] = {}
         self._decisions: dict[str, dict[str, Decision]] = {}  # by kind, by subject
         self._understood: dict[str, dict[str, Decision]] = {}  # those that pass the table of kinds
         self._derived: dict[str, Any] = {}  # by kind
         self._changed: set[str] = set()
+
+    @property
+    def sums(self) -> Sums:
+        """Over all entries, as `sync/1` compares them."""
+        return self.kept_sums + self.archive.sums(legacy=False)
+
+    @property
+    def legacy_sums(self) -> Sums:
+        """Over the entries that version 0.1.0 accepts."""
+        return self._legacy_sums + self.archive.sums(legacy=True)
+
+    def on_change(self, listener: Callable[[Entry], None]) -> None:
+        """Call `listener` with every new version of an entry in memory."""
+        self._listeners.append(listener)
 
     def put_fact(self, key: FactKey, fact: Fact) -> bool:
         """Merge a fact. Returns whether anything changed."""
@@ -33,16 +75,24 @@ class SharedState:
             return False
         if old is None:
             self._by_group.setdefault(key.group, []).append(key)
+            self._names.setdefault((FACT_RANK, bucket_of(("fact", key))), set()).add(key)
         self._facts[key] = new
-        self.sums.replace(("fact", key), old, new)
-        self.legacy_sums.replace(("fact", key), old, new)
+        self.kept_sums.replace(("fact", key), old, new)
+        self._legacy_sums.replace(("fact", key), old, new)
+        for listener in self._listeners:
+            listener((key, new))
         return True
 
     def put_decision(self, decision: Decision) -> bool:
         """Merge a decision. Returns whether anything changed."""
         if not self.is_news(decision):
             return False
+        if decision.kind in self.archive.kinds:
+            self.archive.replace(self.decision(decision.kind, decision.subject), decision)
+            return True
         self._replace(decision.kind, decision.subject, decision)
+        for listener in self._listeners:
+            listener(decision)
         self._changed.update(decision.subject.split(" "))  # some subjects name two groups
         return True
 
@@ -51,9 +101,9 @@ class SharedState:
         self._replace(decision.kind, decision.subject, None)
 
     def _replace(self, kind: str, subject: str, new: Decision | None) -> None:
-        name, old = ("decision", kind, subject), self._decision(kind, subject)
-        self.sums.replace(name, old, new)
-        self.legacy_sums.replace(name, _if(legacy_accepts, old), _if(legacy_accepts, new))
+        name, old = ("decision", kind, subject), self.decision(kind, subject)
+        self.kept_sums.replace(name, old, new)
+        self._legacy_sums.replace(name, _if(legacy_accepts, old), _if(legacy_accepts, new))
         for table, kept in ((self._decisions, new), (self._understood, _if(is_valid_decision, new))):
             of_kind = table.setdefault(kind, {})
             if kept:
@@ -61,15 +111,20 @@ class SharedState:
             else:
                 of_kind.pop(subject, None)
         self._derived.pop(kind, None)
+        names = self._names.setdefault((RANKS.get(kind, OTHER_RANK), bucket_of(name)), set())
+        if new:
+            names.add((kind, subject, 0))
+        else:
+            names.discard((kind, subject, 0))
 
     def is_news(self, decision: Decision) -> bool:
         """Whether `put_decision` would change anything."""
-        old = self._decision(decision.kind, decision.subject)
+        old = self.decision(decision.kind, decision.subject)
         return old is None or decision.rank() > old.rank()
 
     def decide(self, kind: str, subject: str, value: Any, origin: str) -> Decision:
         """Make a decision that replaces the one that is known. Commit it, then call `put_decision`."""
-        old = self._decision(kind, subject)
+        old = self.decision(kind, subject)
         version = old.version + 1 if old else 1
         return Decision(kind, subject, value, version, origin)
 
@@ -84,16 +139,53 @@ class SharedState:
 
     def value(self, kind: str, subject: str) -> Any:
         """The value of a decision. None if there is none, it was withdrawn, or this version cannot read it."""
-        decision = self._understood.get(kind, {}).get(subject)
+        if kind in self.archive.kinds:
+            decision = _if(is_valid_decision, self.decision(kind, subject))
+        else:
+            decision = self._understood.get(kind, {}).get(subject)
         return decision.value if decision else None
 
-    def _decision(self, kind: str, subject: str) -> Decision | None:
-        return self._decisions.get(kind, {}).get(subject)
+    def decision(self, kind: str, subject: str) -> Decision | None:
+        """The decision that is stored, unchecked."""
+        if kind not in self.archive.kinds:
+            return self._decisions.get(kind, {}).get(subject)
+        proof = self.archive.proof(subject.partition(" ")[0])
+        return next((each for each in proof if each.kind == kind and each.subject == subject), None)
 
     def decisions(self, kind: str | None = None) -> Iterator[Decision]:
-        """The decisions of a kind that this version can read. Without a kind: all that are stored, unchecked."""
-        for of_kind in self._decisions.values() if kind is None else [self._understood.get(kind, {})]:
-            yield from of_kind.values()
+        """The decisions of a kind that this version can read. Without a kind: all that are stored, unchecked.
+
+        This is slow for the kinds in the archive.
+        """
+        if kind is None:
+            for of_kind in self._decisions.values():
+                yield from of_kind.values()
+            for each in self.archive.kinds:
+                yield from self.archive.scan(each)
+        elif kind in self.archive.kinds:
+            yield from filter(is_valid_decision, self.archive.scan(kind))
+        else:
+            yield from self.kept(kind)
+
+    def kept(self, kind: str) -> Iterator[Decision]:
+        """The decisions of a kind that are in memory, and that this version can read."""
+        return iter(self._understood.get(kind, {}).values())
+
+    def in_order(
+        self, buckets: Container[int], after: Place | None = None
+    ) -> Iterator[tuple[Place, Entry]]:
+        """The entries of these buckets that are in memory. It may be continued after changes."""
+        for rank, bucket in sorted(self._names):
+            if bucket not in buckets or (after and (rank, bucket) < after[:2]):
+                continue
+            for name in sorted(self._names[rank, bucket]):
+                place = Place(rank, bucket, name)
+                if after and place <= after:
+                    continue
+                if isinstance(name, FactKey):
+                    yield place, (name, self._facts[name])
+                else:
+                    yield place, self._decisions[name[0]][name[1]]
 
     def derived(self, kind: str, make: Callable[[Iterator[Decision]], T]) -> T:
         """`make` of all decisions of a kind, cached until one of them changes. Each kind has only one `make`."""

@@ -103,7 +103,7 @@ class Client:
         return self._ask("GET", "decisions", list[DecisionRow])
 
     def show(self, name: str) -> Detail:
-        return self._ask("GET", f"errors/{quote(name, safe='')}", Detail)
+        return self._ask("GET", f"errors/{quote(name, safe='')}", Detail, seconds=LIST_SECONDS)
 
     def preview(self, name: str) -> Planned:
         return self._ask("GET", f"errors/{quote(name, safe='')}/preview", Planned)
@@ -151,8 +151,9 @@ class Client:
     def panic(self, panic: Panic) -> Panic:
         return self._ask("POST", "panic", Panic, panic)
 
-    def peers(self) -> list[PeerRow]:
-        return self._ask("GET", "peers", list[PeerRow])
+    def peers(self, *, brief: bool = False) -> list[PeerRow]:
+        """`brief`: only the latest absent machines. A fleet with a past has hundreds of thousands."""
+        return self._ask("GET", "peers?brief=1" if brief else "peers", list[PeerRow])
 
     def leader(self) -> list[Leading]:
         return self._ask("GET", "leader", list[Leading])

@@ -16,7 +16,7 @@ import math
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from aggregator.cluster.membership import BAN_KIND, Member
+from aggregator.cluster.membership import BAN_KIND, Roster
 from aggregator.counts.tally import counted_name
 from aggregator.issues.due import Verdict
 from aggregator.issues.orders import Change, merge_groups, mute_groups, mute_until
@@ -25,7 +25,14 @@ from aggregator.pulls.fixers.workflow import WORKFLOW_FIXERS
 from aggregator.pulls.requests import find_requests
 from aggregator.pulls.restraint import records
 from aggregator.reason import Reason
-from aggregator.state import generation_of, issue_subject, joined, machine_name
+from aggregator.state import (
+    generation_of,
+    issue_subject,
+    joined,
+    machine_name,
+    machine_names,
+    peers_named,
+)
 from aggregator.state.outages import is_outage
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
@@ -237,9 +244,10 @@ class Commands:
         context, cluster = self._services.context, self._services.cluster
         if cluster is None:
             raise NoFleetError
-        members = cluster.replica.roster.members()
-        subject = self._find_member(request.subject, members)
-        banned = sorted(each.peer for each in members if subject in _names(each))
+        roster = cluster.replica.roster
+        subject = self._find_member(request.subject, roster)
+        named = [subject] if self._state.value("machine", subject) else []
+        banned = sorted(roster.search(subject).get(subject, named))
         if context.peer in banned and not request.lift:
             raise BadRequestError(
                 "this machine cannot ban itself: copy fleet.key to another machine, and run the command there"
@@ -250,19 +258,23 @@ class Commands:
         await self._services.state.decide_for_operator(
             "unban" if request.lift else "ban", subject, [(BAN_KIND, subject, since)], seal
         )
-        machines = [machine_name(self._state, peer) for peer in banned]
+        machines = list(machine_names(self._state, banned).values())
         return Banned(
             subject=subject, members=banned, machines=machines, since=rfc3339(since) if since else ""
         )
 
-    def _find_member(self, name: str, members: list[Member]) -> str:
+    def _find_member(self, name: str, roster: Roster) -> str:
         """The peer id or the invitation that `name` stands for. Raises `UnknownNameError`."""
         if self._state.value(BAN_KIND, name) is not None:
             return name
-        found = {each.peer for each in members if machine_name(self._state, each.peer) == name}
+        names = machine_names(self._state, peers_named(self._state, name))
+        if name.startswith("machine "):  # stands for an unknown host name
+            names |= machine_names(self._state, roster.search(name.removeprefix("machine ")))
+        found = {peer for peer, each in names.items() if each == name}
+        # history also names machines that retired before this one joined
+        found = set(filter(roster.member, found)) or found
         if not found and len(name) >= SHORTEST:
-            every = [each for member in members for each in _names(member)]
-            found = {each for each in every if each.startswith(name) or each.endswith(name)}
+            found = set(roster.search(name))
         if len(found) != 1:
             raise UnknownNameError(
                 f"{name} does not match exactly one machine or invitation: `aggregator machines --json` lists them; "
@@ -274,14 +286,12 @@ class Commands:
         """Make a new network key. Raises `NoFleetError` and `IdentityError`."""
         if self._services.cluster is None:
             raise NoFleetError
-        key, unconfirmed = await self._services.cluster.rotation.rotate(request.now)
+        absences = self._services.cluster.attendance.absences()
+        former = {peer for peer, absence in absences.items() if absence.former}
+        key, unconfirmed = await self._services.cluster.rotation.rotate(request.now, former)
         machines = [machine_name(self._state, peer) for peer in unconfirmed]
         told = sorted(set(self._services.cluster.neighbours()).difference(unconfirmed))
         return Rotated(key.generation, rfc3339(key.starts), unconfirmed, machines, told=told)
-
-
-def _names(member: Member) -> tuple[str, str]:
-    return member.peer, member.invitation.key.hex()
 
 
 def _end_of_mute(request: DecisionRequest, now: float) -> dict[str, Any]:

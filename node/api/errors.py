@@ -2,10 +2,10 @@
 
 import contextlib
 from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from functools import cached_property, partial
 from itertools import islice
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 
 import msgspec
 import trio
@@ -13,12 +13,12 @@ from msgspec.structs import replace
 
 from aggregator import limits
 from aggregator.counts.affected import estimate
-from aggregator.counts.catalog import Entry, summarise
+from aggregator.counts.catalog import Entry, entry_of
 from aggregator.counts.history import DAY
-from aggregator.counts.trend import Bins, Part, Scope, parts_of
+from aggregator.counts.trend import UNNAMED, Bins, Part, Scope, most_frequent, parts_of
 from aggregator.issues.due import (
     Verdict,
-    all_totals,
+    known_brief,
     known_total,
     related_to,
     signatures_of,
@@ -43,7 +43,7 @@ from node.api.schemas import (
     Stats,
 )
 from node.api.search import Search, cut_page, sum_up
-from node.api.timeline import decisions_of, events_of, series_of, shares_of
+from node.api.timeline import decisions_of, events_of, name_machines, series_of, shares_of
 from node.clock import run_in_slices
 from node.store.store import count_actions, newest_samples
 
@@ -56,6 +56,15 @@ NAMING = 2.0  # seconds that a list waits for the samples that name its outages
 RARE = [Verdict("new", Reason.BELOW_THRESHOLD)]
 
 
+class Listing(NamedTuple):
+    """The values that all rows of one answer share."""
+
+    scope: Scope
+    bins: Bins
+    machines: str  # see `ErrorFilter.list_machines`
+    names: dict[int, tuple[str, str]]  # peer id and host name of the machines that were read so far
+
+
 class ErrorQueries(Reader):
     @cached_property
     def _search(self) -> Search:
@@ -66,23 +75,29 @@ class ErrorQueries(Reader):
 
         100,000 rows as objects would take twice the memory.
         """
-        if wanted == ErrorFilter(limit=wanted.limit):  # the ledger has this order at hand
+        if wanted == ErrorFilter(limit=wanted.limit, list_machines=wanted.list_machines):
+            # the ledger has this order at hand
             ledger, scope, bins = self._known.ledger, Scope(), self._search.bins_from(None)
             recent = filter(ledger.__contains__, ledger.by_importance())
             entries = islice(
-                map(self._entry_of, recent), min(wanted.limit, ledger.count_signatures()) or None
+                filter(None, map(self._entry_of, recent)),
+                min(wanted.limit, ledger.count_signatures()) or None,
             )
         else:
             found, scope, bins = await self._search.select(wanted, folded=False)
             entries, _ = await run_in_slices(cut_page(found, wanted, self._clock.now()))
-        return await run_in_slices(self._list(entries, scope, bins, _encode_row))
+        return await run_in_slices(
+            self._list(entries, Listing(scope, bins, wanted.list_machines, {}), _encode_row)
+        )
 
     async def search(self, wanted: ErrorFilter) -> ErrorPage:
         """Raises `BadFilterError`."""
         found, scope, bins = await self._search.select(wanted, folded=True)
         entries, total = await run_in_slices(cut_page(found, wanted, self._clock.now()))
         page = await run_in_slices(sum_up(found, bins, self._clock.now()))
-        rows = await run_in_slices(self._list(entries, scope, bins, lambda row: row))
+        rows = await run_in_slices(
+            self._list(entries, Listing(scope, bins, wanted.list_machines, {}), lambda row: row)
+        )
         with trio.move_on_after(NAMING):
             for index, row in enumerate(rows):
                 if row.outage and row.members > 1:
@@ -91,7 +106,7 @@ class ErrorQueries(Reader):
         return replace(page, rows=rows, total=total)
 
     def _list(
-        self, entries: Iterable[Entry], scope: Scope, bins: Bins, convert: Callable[[ErrorRow], T]
+        self, entries: Iterable[Entry], listing: Listing, convert: Callable[[ErrorRow], T]
     ) -> Slowly[list[T]]:
         notable = self._errors.notable()
         rows: list[T] = []
@@ -102,92 +117,118 @@ class ErrorQueries(Reader):
             if group not in verdicts:
                 is_rare = entry.group not in notable and entry.signature in self._known.ledger
                 verdicts[group] = RARE if is_rare else (yield from self._errors.judge(group))
-            for row in (yield from self._rows([entry.signature], group, verdicts[group])):
-                rows.append(convert((yield from self._with_trend(row, entry, scope, bins))))
+            for row in (yield from self._rows([entry.signature], group, verdicts[group], listing)):
+                rows.append(convert((yield from self._with_trend(row, entry, listing))))
         return rows
 
-    def _with_trend(self, row: ErrorRow, entry: Entry, scope: Scope, bins: Bins) -> Slowly[ErrorRow]:
-        parts = yield from self._parts_of(entry.members or [entry.signature])
-        selected, is_exact = scope.select(parts)
-        if entry.members:
-            peers = {peer for part, _ in selected for peer in part.peers}
-            shares = yield from shares_of([part for part, _ in selected], self._state)
-            row = replace(
-                row,
-                members=len(entry.members),
-                services=shares.services,
-                nodes=sorted(peers),
-                machines=sorted(map(self._machine, peers)),
-                severity=limits.SEVERITIES[entry.severity],
-                first_seen=rfc3339(entry.first),
-                last_seen=rfc3339(entry.last),
-            )
+    def _with_machines(
+        self, row: ErrorRow, ids: Collection[int], count: int, listing: Listing
+    ) -> Slowly[ErrorRow]:
+        names, ids = listing.names, ids if listing.machines == "all" or count == 1 else ()
+        names |= yield from name_machines((each for each in ids if each not in names), self._known)
+        named = [names[each] for each in ids if each in names]
+        nodes, machines = sorted(peer for peer, _ in named), sorted(name for _, name in named)
+        return replace(row, nodes=nodes, machines=machines, machine_count=count)
+
+    def _with_trend(self, row: ErrorRow, entry: Entry, listing: Listing) -> Slowly[ErrorRow]:
+        ledger, scope = self._known.ledger, listing.scope
+        summary = ledger.summaries.get(entry.signature)
+        if summary and not entry.members and scope == Scope(scope.start, scope.service):
+            times = scope.times_of(summary, ledger.since)
+        else:
+            row, times = yield from self._with_parts(row, entry, listing)
         return replace(
             row,
-            matched=sum(count for _, count in selected),
-            exact=is_exact,
-            trend=bins.fill(selected),
+            matched=sum(count for _, count in times),
+            trend=listing.bins.spread(times),
             new=entry.first > self._clock.now() - DAY,
             rise=entry.rise,
             first_release=entry.first_release,
         )
 
-    def _entry_of(self, signature: str) -> Entry:
-        return summarise(
-            signature, parts_of(signature, self._known.ledger, self._known.history), self._clock.now()
-        )
+    def _with_parts(
+        self, row: ErrorRow, entry: Entry, listing: Listing
+    ) -> Slowly[tuple[ErrorRow, list[tuple[float, int]]]]:
+        """The row with all its members, and the times and counts that match the filter."""
+        scope, parts = listing.scope, list[Part]()
+        has_machines = bool(entry.members) and listing.machines != "none"
+        for signature in entry.members or [entry.signature]:
+            yield
+            parts += scope.read(
+                signature, self._known.ledger, self._known.history, machines=has_machines
+            )
+        selected, is_exact = scope.select(parts)
+        if has_machines:
+            ids = {each for part, _ in selected for each in part.shares} - {UNNAMED}
+            ids = ids if scope.machines is None else ids & scope.machines
+            row = yield from self._with_machines(row, ids, len(ids), listing)
+        if entry.members:
+            services = Counter[str]()
+            for part, count in selected:
+                services[part.service] += count
+            del services[""]
+            row = replace(
+                row,
+                members=len(entry.members),
+                services=most_frequent(services),
+                severity=limits.SEVERITIES[entry.severity],
+                first_seen=rfc3339(entry.first),
+                last_seen=rfc3339(entry.last),
+            )
+        return replace(row, exact=is_exact), [(part.at, count) for part, count in selected]
+
+    def _entry_of(self, signature: str) -> Entry | None:
+        summary = self._known.history.summary(signature)
+        return summary and entry_of(signature, summary, self._clock.now())
 
     def _parts_of(self, signatures: Iterable[str]) -> Slowly[list[Part]]:
         parts: list[Part] = []
         for signature in signatures:
             yield
-            parts += parts_of(signature, self._known.ledger, self._known.history)
+            parts += parts_of(signature, self._known.ledger, self._known.history, machines=True)
         return parts
 
     def _detail_rows(
         self, signatures: Iterable[str], group: str, verdicts: Sequence[Verdict]
     ) -> Slowly[list[ErrorRow]]:
-        rows, bins = list[ErrorRow](), self._search.bins_from(None)
-        for row in (yield from self._rows(signatures, group, verdicts)):
-            if row.signature in self._known.ledger or row.signature in self._known.history:
-                rows.append(
-                    (yield from self._with_trend(row, self._entry_of(row.signature), Scope(), bins))
-                )
+        rows, listing = list[ErrorRow](), Listing(Scope(), self._search.bins_from(None), "all", {})
+        for row in (yield from self._rows(signatures, group, verdicts, listing)):
+            if entry := self._entry_of(row.signature):
+                rows.append((yield from self._with_trend(row, entry, listing)))
         return rows
 
     def _rows(
-        self, signatures: Iterable[str], group: str, verdicts: Sequence[Verdict]
+        self, signatures: Iterable[str], group: str, verdicts: Sequence[Verdict], listing: Listing
     ) -> Slowly[list[ErrorRow]]:
         """The known ones of these signatures. All belong to the same canonical group."""
         issues = self._errors.issues_of(group, [each.repository for each in verdicts if each.repository])
         outage = group if is_outage(group) else self._errors.outage_of(group, verdicts[0].repository)
         is_held = verdicts[0].reason is Reason.BELOW_THRESHOLD and len(joined(self._state, group)) > 1
-        merged = (
-            (yield from self._known.ledger.total(signatures_of(group, self._known))) if is_held else None
-        )
+        merged = self._known.ledger.brief(signatures_of(group, self._known)) if is_held else None
         rows: list[ErrorRow] = []
+        ledger, history, _ = self._known
         for signature in signatures:
-            count = self._known.ledger.count(signature)
-            totals = yield from all_totals([signature], self._known)
-            if not totals:
+            count, ever = ledger.count(signature), ledger.brief([signature], ever=True)
+            summary = history.summary(signature)
+            known = yield from (ledger if count else history).total([signature])
+            if not (known and ever and summary):
                 continue
-            known = totals[0]
             is_job = known.ended and not outage
-            month = (yield from known_total(group, self._known)) if is_job else None
+            month = (yield from known_brief(group, self._known)) if is_job else None
             row = ErrorRow(
                 signature=signature,
                 group=group,
                 title=known.title,
                 count=count,
-                total=sum(each.count for each in totals),
-                nodes=sorted(known.nodes),
-                machines=sorted(self._machine(peer) for peer in known.nodes),
+                total=ever.count,
+                nodes=[],
+                machines=[],
                 services=dict(known.services),
                 releases=dict(known.releases),
                 environments=dict(known.environments),
                 affected=estimate(known.affected),
-                first_seen=rfc3339(min(each.first for each in totals)),
-                last_seen=rfc3339(max(each.last for each in totals)),
+                first_seen=rfc3339(summary.first),
+                last_seen=rfc3339(summary.last),
                 severity=limits.SEVERITIES[known.severity],
                 threshold=threshold_for(merged or known, self._errors.policy),
                 state=verdicts[0].state,
@@ -200,6 +241,8 @@ class ErrorQueries(Reader):
                 closed=verdicts[0].reason in CLOSED
                 or any(is_closed(self._state, outage or group, each.repository) for each in issues[:1]),
             )
+            if listing.machines != "none":
+                row = yield from self._with_machines(row, *(yield from history.machines(known)), listing)
             rows.append(row)
         return rows
 
@@ -229,7 +272,7 @@ class ErrorQueries(Reader):
             records=[await trio.to_thread.run_sync(redact_value, each) for each in plain],
             hours=hours,
             days=days,
-            shares=await run_in_slices(shares_of(parts, self._state)),
+            shares=await run_in_slices(shares_of(parts, self._known)),
             events=events_of(parts, groups, self._state),
             decisions=decisions_of(self._state, groups),
             titles={other.group: other.title for other in related},
@@ -277,8 +320,7 @@ class ErrorQueries(Reader):
             yield
             if signature not in ledger:  # it has left the lookback meanwhile
                 continue
-            total += sum(tally.count for _, tally in ledger.all_tallies(signature))
-            total += sum(day.count for _, day in self._known.history.days(signature))
+            total += sum(sum(times.values()) for _, times in ledger.summaries[signature].all_counts())
             group = self._errors.canonical(ledger.group_of(signature))
             if group not in states:
                 verdicts = (yield from self._errors.judge(group)) if group in notable else RARE
@@ -289,10 +331,10 @@ class ErrorQueries(Reader):
     def _count_services(self) -> Slowly[dict[str, int]]:
         """Occurrences by service, the most frequent first."""
         ledger, services = self._known.ledger, Counter[str]()
-        for key in [page.key for page in ledger.pages() if page.key.window >= ledger.since]:
+        for summary in list(ledger.summaries.values()):
             yield
-            for tally in ledger.tallies_of(key):
-                services[tally.service] += tally.count
+            for kind, count in summary.recent.items():
+                services[kind.service] += count
         return {name: count for name, count in services.most_common() if name}
 
 

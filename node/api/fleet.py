@@ -5,7 +5,8 @@ candidates, each may name another leader for a while. That is harmless, because 
 election are in `aggregator/issues/election.py`.
 """
 
-from collections.abc import Mapping, Sequence
+import heapq
+from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
@@ -34,19 +35,28 @@ class MemberList:
         self._make_presence = cluster.make_presence
 
     def peers(self) -> list[PeerRow]:
-        """This node, then those that are here, then the others."""
+        """This node, then those that are here, then the latest of the others."""
         links = {link.peer_id: link for link in self._network.peers()}
-        known = {*links, *self._replica.peers.seen}
-        known.update(member.peer for member in self._replica.roster.members())
-        known.discard(self._replica.peer)
         absences = self._attendance.absences()
+        known = {*links, *self._replica.peers.seen, *absences} - {self._replica.peer}
         listens = {address.rpartition("/")[2]: address for address in self._network.others}
         rows = [
             self._peer_row(peer, links.get(peer), absences.get(peer), listens.get(peer, ""))
             for peer in known
         ]
-        rows.sort(key=lambda row: (row.state != "here", not row.link, row.peer))
-        return [self._own_row(), *rows]
+        return [self._own_row(), *sorted(rows, key=_place_in_list)]
+
+    def with_older(self, latest: Sequence[PeerRow]) -> Iterator[PeerRow]:
+        """The rows of `peers` and those of all other members, which it reads from disk as it goes."""
+        return heapq.merge(latest, self._read_rows({row.peer for row in latest}), key=_place_in_list)
+
+    def _read_rows(self, skipped: set[str]) -> Iterator[PeerRow]:
+        last = ""
+        while peers := self._replica.state.archive.peers_after(last):
+            last, absences = peers[-1], self._attendance.absences_of(peers)
+            yield from (
+                self._peer_row(peer, None, absences.get(peer)) for peer in peers if peer not in skipped
+            )
 
     def leading(self, obstacles: Sequence[Obstacle] = ()) -> list[Leading]:
         """The candidates for each repository that any node knows, by name."""
@@ -156,6 +166,10 @@ class MemberList:
             return Reason.FILING_OFF.name
         reason = Reason.NO_ROUTE if presence.synced else Reason.NOT_SYNCED
         return _find(presence.refused, repository) or reason.name
+
+
+def _place_in_list(row: PeerRow) -> tuple[bool, bool, bool, str]:
+    return row.state != "self", row.state != "here", not row.link, row.peer
 
 
 def _find(reasons: Mapping[str, str], repository: str) -> str:

@@ -75,8 +75,8 @@ def _why_cut_off(cluster: "Cluster", now: float) -> tuple[str, str] | None:
     if not own.signature:
         return "no machine has admitted it yet", reach
     # The first machine outlives its workers. Any other one should reach at least the first.
-    states = {each.state for each in cluster.attendance.absences().values()}
-    if not cluster.first_sync.has_fleet_key and states != {"left"} and not cluster.attendance.offline():
+    may_be_alone = cluster.first_sync.has_fleet_key or cluster.attendance.offline()
+    if not may_be_alone and {each.state for each in cluster.attendance.absences().values()} != {"left"}:
         return NOBODY_ANSWERS, reach
     return None
 

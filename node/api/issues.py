@@ -11,6 +11,7 @@ from aggregator.issues.compose import compose
 from aggregator.issues.due import (
     Verdict,
     bundle,
+    known_outline,
     known_total,
 )
 from aggregator.issues.schedule import Waiting, canonical_names, in_turns, waiting
@@ -57,8 +58,8 @@ class IssueQueries(Reader):
             yield
             group = self._errors.canonical(key.group)
             accepts = self._errors.policy.routed_to(key.repository)
-            total = yield from known_total(group, self._known, accepts)
-            total = total or (yield from known_total(group, self._known))
+            total = yield from known_outline(group, self._known, accepts)
+            total = total or (yield from known_outline(group, self._known))
             row = IssueRow(
                 repository=key.repository,
                 number=fact.number,
@@ -107,7 +108,7 @@ class IssueQueries(Reader):
         for key, verdict in (yield from self._errors.due()):
             yield
             accepts = self._errors.policy.routed_to(key.repository)
-            total = yield from known_total(key.group, self._known, accepts)
+            total = yield from known_outline(key.group, self._known, accepts)
             due[key.repository, key.group] = key, verdict, total
             by_repository.setdefault(key.repository, []).append(waiting(key.group, verdict, total))
         ordered: list[Due] = []

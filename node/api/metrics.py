@@ -174,7 +174,7 @@ class Metrics:
         for name in ("errors", "signatures"):
             add(name, ledger.count_signatures())
         add("roots", len(ledger.groups()))
-        add("pages", sum(1 for _ in ledger.pages()))
+        add("pages", ledger.archive.count_pages())
         add("commits", store.commits)
         add("copied", bool(remedy_for_copy(store.path.parent)))
         add("settled", services.cluster.election.is_synced() if services.cluster else True)
@@ -234,8 +234,10 @@ class Metrics:
         if cluster is None:
             return
         replica, network = cluster.replica, cluster.network.statistics()
-        others = [member.peer for member in replica.roster.members() if member.peer != replica.peer]
-        for state, count in Counter(replica.peers.state(peer, elapsed) for peer in others).items():
+        heard = replica.roster.latest([replica.peer, *replica.peers.seen], only=True)
+        states = Counter(replica.peers.state(peer, elapsed) for peer in heard if peer != replica.peer)
+        states += Counter(unknown=replica.roster.count_members() - len(heard))
+        for state, count in states.items():
             add("members", count, state)
         add("links", network.links)
         add("lag_seconds", max((elapsed - at for at in cluster.sync.compared.values()), default=0.0))

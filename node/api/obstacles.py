@@ -52,7 +52,11 @@ def _read_causes(presence: Presence) -> Mapping[str, str]:
 
 def _find_missing(cluster: "Cluster") -> Iterable[tuple[str, str, str]]:
     """Repository, peer id and cause, for the machines that could file and are absent or paused now."""
-    seen, absences = cluster.replica.peers.seen, cluster.attendance.absences()
+    seen = cluster.replica.peers.seen
+    filers = [each.value["peer"] for each in cluster.replica.state.decisions("filer") if each.value]
+    absences = cluster.attendance.absences_of(
+        [*filers, *(peer for peer in seen if seen[peer].presence.candidate)]
+    )
 
     def why_absent(peer: str) -> str:
         if peer not in seen and not cluster.attendance.has_listened():

@@ -29,6 +29,8 @@ class ErrorFilter(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     machine: str = ""
     change: Literal["", "new", "rising"] = ""
     sort: Literal["", "new", "count", "last", "trend"] = ""  # empty: by severity
+    # A row can have thousands of machines. With `count` it names one only if there is no other.
+    list_machines: Literal["all", "count", "none"] = "all"
 
 
 class DecisionRequest(msgspec.Struct, frozen=True, kw_only=True):
@@ -112,6 +114,7 @@ class ErrorRow(OldRow, msgspec.Struct, frozen=True, kw_only=True):
     rise: float = 0.0  # its rate divided by its usual rate; 0 unless it is rising
     first_release: str = ""
     members: int = 1  # errors that share this row of an `ErrorPage`
+    machine_count: int = 0  # may exceed `machines`: the history from a neighbour names only 20 a day
 
     @property
     def issues(self) -> list[IssueRef]:

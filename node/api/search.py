@@ -2,7 +2,6 @@
 
 import re
 from collections import Counter
-from collections.abc import Iterable
 from functools import cached_property
 from itertools import islice
 from typing import NamedTuple
@@ -10,9 +9,10 @@ from typing import NamedTuple
 from aggregator import limits
 from aggregator.counts.catalog import Catalog, Entry, chunks, fold, in_order, keep
 from aggregator.counts.history import DAY, KEPT_DAYS
+from aggregator.counts.sums import machine_id
 from aggregator.counts.tally import counted_name
 from aggregator.counts.trend import HOUR, Bins, Scope
-from aggregator.state import machine_name
+from aggregator.state.lookups import peers_named
 from aggregator.state.outages import all_outages, is_outage
 from aggregator.steps import Slowly
 from aggregator.text import BREAK, rfc3339
@@ -25,6 +25,7 @@ from node.store.sample_index import SampleIndex
 
 RELEASES = 3  # that a page names for its new errors
 QUARTER = HOUR // 4
+SHORT_ID = 6  # characters at the end of a peer id that stand for it
 WORDS = 12  # of one search
 _WORD = re.compile(r'["“]([^"”]+)["”]|([^\s"“”]+)')
 _LINE = re.compile(r"(\.[a-z]{1,5})(?::\d+){1,2}$")  # as in cart.py:31, which changes with each release
@@ -76,7 +77,7 @@ class Search:
         service, release, environment = map(
             counted_name, (wanted.service, wanted.release, wanted.environment)
         )
-        scope = Scope(start, service, release, environment, self._find_peers(wanted.machine, entries))
+        scope = Scope(start, service, release, environment, self._find_machines(wanted.machine))
         entries = yield from self._catalog.within(entries, scope)
         if wanted.state:
             entries = yield from self._in_states(entries, wanted.state.split(","))
@@ -114,17 +115,14 @@ class Search:
             start, (now // QUARTER + 1) * QUARTER, HOUR if now - start > 7 * HOUR else QUARTER
         )
 
-    def _find_peers(self, machine: str, entries: Iterable[Entry]) -> frozenset[str] | None:
-        """The peer ids with this host name or ID. Several machines may have one name."""
+    def _find_machines(self, machine: str) -> frozenset[int] | None:
+        """The machines with this host name or ID. Several may have one name."""
         if not machine:
             return None
-        peers = set[str]().union(*{entry.sources.peers for entry in entries})
-        return frozenset(
-            peer
-            for peer in peers
-            if machine in (peer, peer[-6:])
-            or machine.casefold() == machine_name(self._known.shared, peer).casefold()
-        )
+        peers = {machine, *peers_named(self._known.shared, machine)}
+        if len(end := machine.removeprefix("machine ")) == SHORT_ID:
+            peers |= self._known.ledger.cache.peers_ending(end)
+        return frozenset(map(machine_id, peers))
 
     def _in_states(self, entries: list[Entry], states: list[str]) -> Slowly[list[Entry]]:
         """To judge an error takes long, so this judges only those that may differ from most."""

@@ -6,8 +6,9 @@ unknown name, 409 the settings, 507 the disk, 500 a bug. A request that fails en
 
 import os
 import socket
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import aclosing
+from itertools import islice
 from typing import Any, TypeVar, cast
 from urllib.parse import quote
 
@@ -100,6 +101,11 @@ def control_application(queries: Queries, commands: Commands, metrics: Metrics) 
         await commands.test_notifications()
         return await queries.notifications()
 
+    async def peers(request: Request) -> object:
+        if request.query_params.get("brief"):
+            return await queries.peers()
+        return StreamedList(await queries.all_peers())
+
     async def exposition(_request: Request) -> object:
         return Response(await metrics.exposition(), media_type=CONTENT_TYPE)
 
@@ -120,7 +126,7 @@ def control_application(queries: Queries, commands: Commands, metrics: Metrics) 
         ("POST", "panic"): _with_body(Panic, commands.panic),
         ("GET", "stats"): lambda request: queries.stats(bool(request.query_params.get("brief"))),
         ("GET", "notify"): lambda _: queries.notifications(),
-        ("GET", "peers"): lambda _: queries.peers(),
+        ("GET", "peers"): peers,
         ("GET", "leader"): lambda _: queries.leader(),
         ("GET", "settings"): lambda _: queries.settings(),
         ("POST", "settings"): _with_body(SettingChange, commands.change_setting),
@@ -204,6 +210,27 @@ class ListResponse(Response):
         for part in self._parts:
             await send({"type": "http.response.body", "body": part, "more_body": True})
         await send({"type": "http.response.body"})
+
+
+class StreamedList(Response):
+    """A list as JSON that may not fit into memory. Each part is sent before the next one is read."""
+
+    ROWS = 50  # in one part
+
+    def __init__(self, rows: Iterator[object]) -> None:
+        super().__init__(media_type="application/json")
+        del self.headers["content-length"]
+        self._rows = rows
+
+    async def __call__(self, _scope: Scope, _receive: Receive, send: Send) -> None:
+        await send({"type": "http.response.start", "status": 200, "headers": self.raw_headers})
+        await send({"type": "http.response.body", "body": b"[", "more_body": True})
+        comma = b""
+        while rows := list(islice(self._rows, self.ROWS)):
+            part, comma = comma + msgspec.json.encode(rows)[1:-1], b","
+            await send({"type": "http.response.body", "body": part, "more_body": True})
+            await trio.lowlevel.checkpoint()
+        await send({"type": "http.response.body", "body": b"]"})
 
 
 def _encode(rows: list[object]) -> Slowly[list[bytes]]:

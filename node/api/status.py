@@ -1,7 +1,7 @@
 """Queries about the node and its fleet: status, machines, filers and notifications."""
 
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from shlex import quote
 from typing import TYPE_CHECKING
 
@@ -100,7 +100,6 @@ class StatusQueries(Reader):
         problems += find_setting_problems(self._services)
         problems += [each for each in examine_filers(self._services) if each.state == "problem"]
         obstacles = self._services.filers.find_obstacles()
-        absences = cluster.attendance.absences().values() if cluster else ()
         return Status(
             node=node,
             machines={peer: self._machine(peer) for peer in (node, *neighbours, *leaders.values())},
@@ -154,7 +153,7 @@ class StatusQueries(Reader):
             config_files=[str(each) for each in self._settings.loaded.places],
             online=len(cluster.replica.peers.here(self._clock.elapsed())) + 1 if cluster else 1,
             offline=len(cluster.attendance.offline()) if cluster else 0,
-            stopped=sum(each.state == "left" and not each.former for each in absences),
+            stopped=cluster.attendance.count_stopped() if cluster else 0,
             listed=listed,
         )
 
@@ -189,8 +188,11 @@ class StatusQueries(Reader):
     def _warn_of_overflow(self) -> list[str]:
         """A warning if errors found no room in the last hour, because nobody can see which ones they were."""
         since = self._clock.now() - HOUR
-        tallies = self._known.ledger.tallies(OVERFLOW_NAME)
-        peers = {page.origin.peer for page, _ in tallies if page.window >= since}
+        ledger = self._known.ledger
+        sums = ledger.shares(
+            OVERFLOW_NAME, [at for at in ledger.windows_of(OVERFLOW_NAME) if at >= since]
+        )
+        peers = ledger.cache.peers({machine for _, shares in sums for machine in shares}).values()
         if not peers:
             return []
         first, *others = sorted(map(self._machine, peers))
@@ -214,12 +216,18 @@ class StatusQueries(Reader):
         return f"{plural(machines, 'machine')}; {errors}; {filing}"
 
     async def peers(self) -> list[PeerRow]:
-        """All nodes of the fleet, this one first. Raises `NoFleetError`."""
+        """The latest nodes of the fleet, this one first. Raises `NoFleetError`."""
         if self._cluster is None:
             raise NoFleetError
         differences = find_differences(self._services)
         rows = MemberList(self._cluster, self._clock).peers()
         return [replace(row, settings=differences.get(row.peer, [])) for row in rows]
+
+    async def all_peers(self) -> Iterator[PeerRow]:
+        """Like `peers`, with every former node that this one knows."""
+        if self._cluster is None:
+            raise NoFleetError
+        return MemberList(self._cluster, self._clock).with_older(await self.peers())
 
     async def leader(self) -> list[Leading]:
         """The node that files, for each repository."""

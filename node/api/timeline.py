@@ -3,10 +3,13 @@
 from collections import Counter
 from collections.abc import Container, Iterable, Sequence
 
+from aggregator.counts.catalog import chunks
 from aggregator.counts.history import DAY, KEPT_DAYS
 from aggregator.counts.tally import OTHER
 from aggregator.counts.trend import HOUR, Bins, Part, most_frequent
+from aggregator.issues.due import Knowledge
 from aggregator.state import SharedState, machine_name
+from aggregator.state.lookups import machine_names
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
 from node.api.schemas import DecisionRow, Event, Series, Shares
@@ -26,19 +29,30 @@ def series_of(parts: Sequence[Part], now: float, horizon: int) -> tuple[Series, 
     )
 
 
-def shares_of(parts: Sequence[Part], shared: SharedState) -> Slowly[Shares]:
-    peers, machines, releases, environments, services = (Counter[str]() for _ in range(5))
+def name_machines(ids: Iterable[int], known: Knowledge) -> Slowly[dict[int, tuple[str, str]]]:
+    """The peer id and host name of each machine."""
+    named: dict[int, tuple[str, str]] = {}
+    for chunk in chunks(sorted(ids)):
+        yield
+        peers = known.ledger.cache.peers(chunk)
+        names = machine_names(known.shared, peers.values())
+        named |= {machine: (peer, names[peer]) for machine, peer in peers.items()}
+    return named
+
+
+def shares_of(parts: Sequence[Part], known: Knowledge) -> Slowly[Shares]:
+    by_id = Counter[int]()
+    names, machines, releases, environments, services = (Counter[str]() for _ in range(5))
     for part in parts:
         yield
-        count = part.counted.count
-        for peer in part.peers:
-            peers[peer] += count if len(part.peers) == 1 else 0
+        by_id.update(part.shares)
         releases.update(part.counted.releases)
         environments.update(part.counted.environments)
-        services[part.service] += count
-    for peer, count in peers.items():
-        machines[machine_name(shared, peer)] += count
-    names = Counter(machine_name(shared, peer) for peer in peers)
+        services[part.service] += part.counted.count
+    for chunk in chunks(sorted(by_id)):
+        for machine, (_, name) in (yield from name_machines(chunk, known)).items():
+            machines[name] += by_id[machine]
+            names[name] += 1
     total = services.total()
     del services[""]
     return Shares(

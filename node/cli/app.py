@@ -20,6 +20,17 @@ STATES = ("new", "due", "waiting", "filed", "muted", "refused")
 JSON_LINES = "a name from `aggregator errors` (default: read errors as JSON lines from standard input)"
 
 
+def parse_uses(given: str) -> int:
+    from aggregator.cluster.invitation import USES
+    from aggregator.cluster.membership import UNLIMITED
+
+    if given.lower() in ("unlimited", str(UNLIMITED)):
+        return UNLIMITED
+    if not given.isdecimal() or not 1 <= int(given) <= USES:
+        raise argparse.ArgumentTypeError(f"{given}: expected a number from 1 to {USES}, or unlimited")
+    return int(given)
+
+
 def make_parser() -> Verb:
     text = "Counts errors on every machine, and creates one GitHub issue for each bug."
     parser = Verb(prog="aggregator", description=text, allow_abbrev=False)
@@ -248,7 +259,13 @@ def add_fleet(verbs: Verbs) -> None:
         default="24h",
         metavar="TIME",
     )
-    verb.number("--uses", "the number of machines that may use it (default: 1)", most=1_000, default=1)
+    verb.text(
+        "--uses",
+        "the number of machines that may use it, or `unlimited` (default: 1)",
+        type=parse_uses,
+        default=1,
+        metavar="N",
+    )
     verb.text(
         "--address",
         "where other machines reach this one; may be repeated",

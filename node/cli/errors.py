@@ -9,6 +9,8 @@ from datetime import datetime, timedelta
 from itertools import chain
 from typing import Any
 
+from msgspec.structs import replace
+
 from aggregator.counts.affected import users
 from aggregator.text import plural
 from aggregator.times import is_bare_number, read_duration
@@ -69,7 +71,7 @@ def errors(
     )
     if cli.as_json:
         return Answer(cli.node.errors(wanted), errors_table)
-    found = cli.node.search(wanted)
+    found = cli.node.search(replace(wanted, list_machines="none"))
     return Answer(found.rows, lambda _: page_text(found, wanted))
 
 

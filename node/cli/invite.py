@@ -9,6 +9,7 @@ import ifaddr
 import msgspec
 
 from aggregator.cluster.invitation import ADDRESSES
+from aggregator.cluster.membership import UNLIMITED
 from aggregator.text import plural, rfc3339
 from aggregator.times import BadTimeError, seconds_until
 from node.api.client import Refused, Unreachable
@@ -66,7 +67,7 @@ def invite(
 def online_addresses(cli: Cli, loopback: bool) -> list[str]:
     """The oldest members that are online. With them, the invitation also works while this machine is down."""
     try:
-        rows = sorted(cli.node.peers(), key=lambda row: row.joined)
+        rows = sorted(cli.node.peers(brief=True), key=lambda row: row.joined)
     except (Unreachable, Refused):
         return []
     addresses = [row.listens for row in rows if row.state == "here" and row.listens and not row.reason]
@@ -76,9 +77,10 @@ def online_addresses(cli: Cli, loopback: bool) -> list[str]:
 def invited_text(invited: Invited) -> str:
     """Only the token goes to standard output, so that it can be piped: aggregator invite | ssh b aggregator join"""
     addresses = "\n".join(f"  {each}" for each in invited.addresses)
+    machines = "any number of machines" if invited.uses == UNLIMITED else plural(invited.uses, "machine")
     print(
         f"This invitation is a secret. It gives access to the fleet {invited.fleet} and all its data.\n"
-        f"It is valid for {plural(invited.uses, 'machine')} until {invited.expires}, and is not shown again.\n"
+        f"It is valid for {machines} until {invited.expires}, and is not shown again.\n"
         "On the other machine, run `aggregator join`, and paste the invitation. Do not pass it as an argument.\n"
         f"The other machine must be able to reach one of these addresses:\n{addresses}\n",
         file=sys.stderr,

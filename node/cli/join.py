@@ -10,7 +10,7 @@ from collections.abc import Sequence
 import msgspec
 import trio
 
-from aggregator.cluster.invitation import PREFIX, BadToken, Token
+from aggregator.cluster.invitation import PREFIXES, BadToken, Token
 from node.cli.command import Answer, Cli, Problem, Usage, become_owner
 from node.cli.init import find_missing, is_running, make_config, make_directory
 from node.cli.settings import target
@@ -101,7 +101,7 @@ def read_input() -> str:
     if len(data) > INPUT_BYTES:
         raise Problem(f"standard input has more than {INPUT_BYTES:,} bytes: give only the invitation")
     text = decode_file(data, "replace").replace("\0", "")  # UTF-16 without a mark
-    if PREFIX not in text and not text.isascii():
+    if not any(prefix in text for prefix in PREFIXES) and not text.isascii():
         raise Problem(
             "standard input is not text with an invitation: run `aggregator join`, and paste one"
         )

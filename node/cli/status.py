@@ -3,6 +3,7 @@
 import sys
 from collections.abc import Sequence
 
+from aggregator import limits
 from aggregator.reason import Reason
 from aggregator.text import plural
 from node.api.schemas import NOT_JOINED, Leading, Listed, Status
@@ -117,7 +118,8 @@ def wrap_fields(pairs: Sequence[tuple[str, object]]) -> str:
 
 
 def machines(cli: Cli, all: bool = False) -> Answer:
-    found = cli.node.peers()
+    is_brief = not (all or cli.as_json)
+    found = cli.node.peers(brief=is_brief)
     columns = ("MACHINE", "ID", "STATE", "LAST SEEN", "VERSION", "REMARK")
     rows: list[tuple[str, ...]] = []
     for row in found:
@@ -131,11 +133,11 @@ def machines(cli: Cli, all: bool = False) -> Answer:
         state = MACHINE_STATES.get(row.state, row.state)
         rows.append((row.machine, row.peer[-6:], state, ago(row.last_seen), row.version, remark))
     former = plural(len(found) - len(rows), "machine")
-    more = (
-        f"\n\n{former} left more than a day ago: aggregator machines --all"
-        if len(rows) < len(found)
-        else ""
-    )
+    more = ""
+    if is_brief and len(found) >= limits.LATEST_MACHINES:
+        more = "\n\nThese are the latest machines. To list all: aggregator machines --all"
+    elif len(rows) < len(found):
+        more = f"\n\n{former} left more than a day ago: aggregator machines --all"
     return Answer(found, lambda _: table(columns, rows, "No machines.") + more)
 
 

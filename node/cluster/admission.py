@@ -8,9 +8,10 @@ from itertools import accumulate, islice
 import msgspec
 import trio
 
-from aggregator.cluster.invitation import PREFIX, BadToken, Token, key_in_use, read_token
+from aggregator.cluster.invitation import PREFIXES, BadToken, Token, key_in_use, read_token
 from aggregator.cluster.membership import Member
 from node.cluster.join import ask_to_join
+from node.cluster.voucher import rank_vouchers
 from node.config.values import split_peer
 from node.identity import Identity, verify_key
 
@@ -44,7 +45,7 @@ def find_invitations(text: str) -> list[str]:
 
     The words after an invitation look like more of its lines, so only its signature tells where it ends.
     """
-    starts = re.finditer(rf"{PREFIX}(?=[\w-]{{8}})", text)
+    starts = re.finditer(rf"(?:{'|'.join(PREFIXES)})(?=[\w-]{{8}})", text)
     found: list[str] = []
     for start in islice(starts, 3):
         found += accumulate(re.findall(r"[A-Za-z0-9_-]+", text[start.start() :])[:PIECES])
@@ -75,7 +76,7 @@ async def ask_members(request: Member, token: Token, node: Identity, tested: Seq
         key = node.private_bytes()
         return await ask_address(address, psk_of(token), key, TEST_SECONDS, protocol, question)
 
-    answered = [each.address for each in tested if each.answered]
+    answered = await rank_vouchers([each.address for each in tested if each.answered], ask)
     member = await ask_to_join(request, token.length, answered, ask)
     for _ in range(RETRIES):
         if member.signature or not answered:

@@ -3,6 +3,7 @@
 The goodbye is a decision, so it also reaches machines that are down now or join later.
 """
 
+from collections.abc import Iterable
 from contextlib import suppress
 
 import msgspec
@@ -19,8 +20,9 @@ from node.store.state import StateStore
 from node.store.store import put_value, read_value
 
 NAME = "last_heard"  # in the store
-LOOK = 2.0  # seconds between two looks at who is online
+LOOK = 2.0  # seconds between two looks at who is online, for every hundred machines
 SAVE_EVERY = 600.0  # seconds, if no machine comes or goes
+REMEMBERED = 3_000  # machines
 CONNECTING = 15.0  # seconds after the start in which a node finds its neighbours
 
 
@@ -34,13 +36,32 @@ class Attendance:
     def absences(self) -> dict[str, Absence]:
         """The members that are not online, by peer id."""
         now, elapsed = self._clock.now(), self._clock.elapsed()
-        return find_absences(self._replica, self._earlier, now, elapsed, self.has_listened())
+        addressed = [address.rpartition("/")[2] for address in self._network.others]
+        return find_absences(self._replica, self._earlier, now, elapsed, self.has_listened(), addressed)
+
+    def absences_of(self, peers: Iterable[str]) -> dict[str, Absence]:
+        """At least those of these peers. A large fleet has thousands of `absences`."""
+        now, elapsed = self._clock.now(), self._clock.elapsed()
+        return find_absences(
+            self._replica, self._earlier, now, elapsed, self.has_listened(), peers, only=True
+        )
+
+    def count_stopped(self) -> int:
+        """The members that said goodbye within a day. The decision may follow its last presence."""
+        since, archive = self._clock.now() - DAY, self._replica.state.archive
+        absences = self.absences_of(self._replica.peers.seen)
+        covered = [*absences, self._replica.peer, *self._replica.peers.here(self._clock.elapsed())]
+        others = archive.count_goodbyes(since) - sum(
+            m.goodbye >= since for m in archive.summaries(covered)
+        )
+        return others + sum(each.state == "left" and not each.former for each in absences.values())
 
     def offline(self) -> dict[str, float]:
         """The members that fell silent within a day without a goodbye, and when (Unix seconds)."""
+        silent = [peer for peer, last in self._earlier.items() if not last.left]
         return {
             peer: absence.since
-            for peer, absence in self.absences().items()
+            for peer, absence in self.absences_of([*silent, *self._replica.peers.seen]).items()
             if absence.state == "away" and not absence.former and self._replica.is_member(peer)
         }
 
@@ -69,7 +90,7 @@ class Attendance:
                     self._network.set_absent(self._find_gone())
                     await self._save()
                     saved = current
-            await wait_beat(LOOK)
+            await wait_beat(LOOK * (1 + len(peers.seen) // 100))
 
     async def say_goodbye(self) -> None:
         """Call this after `run` has ended, while gossip still runs."""
@@ -88,5 +109,7 @@ class Attendance:
     async def _save(self) -> None:
         now = self._clock.now()
         heard = self._earlier | find_last_heard(self._replica, now, self._clock.elapsed())
-        if recent := {peer: last for peer, last in heard.items() if now - last.at <= 30 * DAY}:
-            await self._store.commit([put_value(NAME, recent)])
+        newest = sorted(heard.items(), key=lambda each: -each[1].at)[:REMEMBERED]
+        self._earlier = {peer: last for peer, last in newest if now - last.at <= 30 * DAY}
+        if self._earlier:
+            await self._store.commit([put_value(NAME, self._earlier)])

@@ -1,22 +1,23 @@
 """Gossip: sends the changes of this node to all others, and receives theirs.
 
-`aggregator/cluster/outbox.py` decides what waits and how much this node may send. Messages are received one after the
-other. If this node is too slow, the network drops and counts them. Sync brings what gossip did not.
+`aggregator/cluster/budget.py` decides when this node sends. Pages that arrive during a commit share the next one.
+If this node is too slow, the network drops and counts messages. Sync brings what gossip did not.
 """
 
 import random
 from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 
 import structlog
 import trio
 from msgspec.structs import replace
 
+from aggregator.cluster.budget import Budget
 from aggregator.cluster.messages import Presence
-from aggregator.cluster.outbox import RateLimit
 from aggregator.cluster.presence import period
 from aggregator.cluster.replica import Replica, Validated
-from aggregator.counts.page import PageKey
+from aggregator.counts.page import Content, PageKey
 from aggregator.state import Decision, Fact, FactKey
 from node.clock import Clock, wait_beat
 from node.cluster.network import Network
@@ -26,6 +27,7 @@ from node.store.state import StateStore
 
 FLUSH = 0.25  # seconds from a change until it is sent; further changes in that time go with it
 LOOK = 0.5  # seconds between two looks at whether this node's presence has changed
+BATCH = 16  # messages whose pages share a commit; nothing is counted meanwhile
 LAST_MESSAGES = 8  # after the goodbye
 GOODBYE = 3.0  # seconds that a node which ends may take to say so
 
@@ -40,6 +42,11 @@ class Intake:
         self._replica = replica
         self._counts = counts
         self._state = state
+
+    async def prepare_sums(self) -> None:
+        """Call it before a comparison by `sync/1`. Raises `StoreError`."""
+        if self._replica.state.archive.kinds:
+            await self._state.sum_machines()
 
     async def commit(self, validated: Validated) -> None:
         """Raises `StoreError`: then it does not count, and sync will bring it again."""
@@ -71,16 +78,25 @@ class Gossip:
         self._network = network
         self._intake = intake
         self._clock, self._make_presence = clock, make_presence
-        self._limit = RateLimit()
         self._changed = trio.Event()
         self._random = random.Random()  # noqa: S311  # jitter is not a secret
+        self._budget = Budget(replica.peer, replica.outbox, replica.sign_changed, self._random.random)
 
     def add_pages(self, keys: Iterable[PageKey]) -> None:
-        self._replica.add_changed(keys)
-        self._changed.set()
+        if changed := list(keys):
+            self._replica.add_changed(changed)
+            self._budget.on_change()
+            self._changed.set()
+
+    def add_new_errors(self, pages: Mapping[str, PageKey]) -> None:
+        self._budget.on_new_errors(pages, self._clock.elapsed())
+
+    def hurry(self) -> None:
+        """This node stops soon. From now on it releases its pages at once."""
+        self._budget.lift()
 
     def add_state(self, facts: Sequence[tuple[FactKey, Fact]], decisions: Sequence[Decision]) -> None:
-        self._replica.outbox.add_state(facts, decisions)
+        self._budget.add_state(facts, decisions, self._count_nodes())
         self._changed.set()
 
     async def run(self) -> None:
@@ -95,17 +111,12 @@ class Gossip:
                 await self._say_goodbye()
 
     async def _send_changes(self) -> None:
-        outbox = self._replica.outbox
         while True:
             await trio.sleep(FLUSH)
             self._changed = trio.Event()
-            self._replica.sign_changed()
-            while len(outbox):
-                jitter = self._random.random()
-                if not self._limit.take(self._clock.elapsed(), self._count_nodes(), jitter):
-                    break
-                await self._publish(outbox.take())
-            if not len(outbox):
+            for data in self._budget.take(self._clock.elapsed(), self._count_nodes()):
+                await self._publish(data)
+            if self._budget.is_idle:
                 await self._changed.wait()
 
     async def _send_presence(self) -> None:
@@ -123,22 +134,34 @@ class Gossip:
             await wait_beat(LOOK)
 
     async def _receive(self) -> None:
-        async for peer, data in self._network.messages:
-            if peer == self._replica.peer:
-                continue
-            self.received += 1
-            now = self._clock.now()
-            elapsed = self._clock.elapsed()
-            validated = self._replica.receive(peer, data, now, elapsed)
-            try:
-                await self._intake.commit(validated)
-                self.received_pages += len(validated.pages)
-            except StoreError as error:
-                log.error(
-                    "could not save a message from another node",
-                    reason=str(error),
-                    remedy="the next sync fetches it",
-                )
+        async for first in self._network.messages:
+            batch = [first]
+            with suppress(trio.WouldBlock):
+                while len(batch) < BATCH:
+                    batch.append(self._network.messages.receive_nowait())
+            pages: list[Content] = []
+            for peer, data in batch:
+                if peer == self._replica.peer:
+                    continue
+                self.received += 1
+                validated = self._replica.receive(peer, data, self._clock.now(), self._clock.elapsed())
+                pages += validated.pages
+                # The next message may depend on a membership or a ban in this one.
+                await self._commit(validated._replace(pages=()))
+            if pages:
+                self._budget.on_received(pages)
+                await self._commit(Validated(pages))
+
+    async def _commit(self, validated: Validated) -> None:
+        try:
+            await self._intake.commit(validated)
+            self.received_pages += len(validated.pages)
+        except StoreError as error:
+            log.error(
+                "could not save a message from another node",
+                reason=str(error),
+                remedy="the next sync fetches it",
+            )
 
     async def _say_goodbye(self) -> None:
         """Then send what was counted last. Otherwise it would be missing until this node is back."""
@@ -157,4 +180,4 @@ class Gossip:
 
     def _count_nodes(self) -> int:
         """How many are there, this one included."""
-        return len(self._replica.peers.here(self._clock.elapsed())) + 1
+        return self._replica.peers.count_here(self._clock.elapsed()) + 1

@@ -20,6 +20,7 @@ from node.cluster.samples import SampleExchange
 from node.cluster.sync import Sync
 from node.context import Context
 from node.store import StoreError
+from node.store.copies import list_sources
 from node.store.store import list_samples, put_value, read_value
 
 NAME = "handed_over"  # in the store
@@ -44,9 +45,10 @@ class Handover:
         """Until cancelled. Raises `StoreError` before it has started."""
         done: list[str] = await self._store.read(lambda db: read_value(db, NAME)) or []
         self._pages.update(key for key in self._own_pages() if key.origin.incarnation not in done)
-        origins = {key.origin for key in self._pages}
-        samples = await self._store.read(lambda db: list_samples(db, 0))
-        self._samples.add_stored(name for name, origin in samples if origin in origins)
+        if origins := {key.origin for key in self._pages}:
+            day = min(key.window for key in self._pages) // DAY
+            samples = await self._store.read(lambda db: list_samples(db, day))
+            self._samples.add_stored(name for name, origin in samples if origin in origins)
         task_status.started()
         while True:
             self._is_counting = False
@@ -83,17 +85,13 @@ class Handover:
             others.cancel()
 
     async def _pass_on_copies(self) -> None:
-        """This node may hold the last copy of a recent sample: its machine, or the other keepers, may have left."""
+        """This node may hold the last copy of a sample: the neighbours may be too new to have fetched it."""
         online = self._replica.peers.here(self._clock.elapsed())
-        yesterday = int(self._clock.now() // DAY) - 1
-        samples = await self._store.read(lambda db: list_samples(db, yesterday))
-        await self._samples.offer(
-            [name for name, origin in reversed(samples) if origin.peer not in online]
-        )
+        newest = await self._store.read(lambda db: list_sources(db, 0))
+        await self._samples.offer({name: source for source, name, peer in newest if peer not in online})
 
     def _own_pages(self) -> list[PageKey]:
-        pages = self._replica.ledger.pages()
-        return [page.key for page in pages if page.key.origin.peer == self._replica.peer]
+        return self._replica.ledger.keys_of(self._replica.peer)
 
     def _log_rest(self) -> None:
         pages = filter(None, map(self._replica.ledger.page, self._pages))

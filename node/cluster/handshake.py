@@ -16,8 +16,9 @@ from aggregator import __version__
 from aggregator.cluster.handshake import PROTOCOL, Hello, Refused, admit, decode_hello, read_refusal
 from aggregator.cluster.membership import Member, decode_member, member_decision
 from aggregator.cluster.presence import FirstSync
-from aggregator.cluster.replica import Refusal, Replica
+from aggregator.cluster.replica import Refusal, Replica, is_host_decision
 from aggregator.reason import Reason
+from aggregator.state import Decision
 from node.clock import Clock, wait_beat
 from node.cluster.fleet_file import FleetFile
 from node.cluster.network import Network
@@ -78,6 +79,8 @@ class Handshake:
                 linked = [link.peer_id for link in self._network.peers()]
                 self._accepted = {peer: None for peer in self._accepted if peer in linked}
                 self._strangers.intersection_update(linked)
+                for peers in (self._replica.followed, self._replica.legacy):
+                    peers.intersection_update([*linked, *greeting])
                 for peer in linked:
                     if peer not in greeting and peer not in self._accepted:
                         greeting.add(peer)
@@ -170,7 +173,13 @@ class Handshake:
         if isinstance(found, Member):
             if hello and hello.incarnation:
                 self._replica.peers.twins.on_message(peer, hello.incarnation, self._clock.elapsed())
-            await self._publish([found, *self._replica.roster.path(peer)])
+            name = hello.name if hello else None
+            names = (
+                [name]
+                if name and name.subject == peer and is_host_decision(name, self._clock.now())
+                else []
+            )
+            await self._publish([found, *self._replica.roster.path(peer)], *names)
             return found
         self.refused[found.reason.name] += 1
         if found.reason is not Reason.NOT_LET_IN:  # a node that may become a member soon
@@ -188,11 +197,11 @@ class Handshake:
             log.info("joined the fleet", voucher=member.voucher)
             await self._publish([member])
 
-    async def _publish(self, members: Iterable[Member]) -> None:
-        await self._state.merge([], [member_decision(member) for member in members])
+    async def _publish(self, members: Iterable[Member], *also: Decision) -> None:
+        await self._state.merge([], [*map(member_decision, members), *also])
 
     def _make_hello(self, member: bytes = b"") -> bytes:
-        _, *vouchers = self._replica.roster.path(self._replica.peer) or [self.own]
+        vouchers = self._replica.roster.path(self.own.voucher)
         path = [encode(voucher) for voucher in vouchers]
         hello = Hello(
             encode(self.own),
@@ -201,5 +210,7 @@ class Handshake:
             path=path,
             member=member,
             incarnation=self._replica.node.origin.incarnation,
+            sync=2,
+            name=self._replica.state.decision("machine", self._replica.peer),
         )
         return encode(hello)

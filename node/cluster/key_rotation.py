@@ -5,6 +5,7 @@ one hour later, and every node says in its presence which key it knows. Links th
 """
 
 import secrets
+from collections.abc import Collection
 from pathlib import Path
 
 import msgspec
@@ -72,10 +73,10 @@ class KeyRotation:
                     if self._told.get(peer) != self.keys:
                         nursery.start_soon(self._tell, peer, self.keys)
 
-    async def rotate(self, at_once: bool) -> tuple[NetworkKey, list[str]]:
+    async def rotate(self, at_once: bool, former: Collection[str] = ()) -> tuple[NetworkKey, list[str]]:
         """Make the next key, unless one waits for its start already.
 
-        Returns it with the members that have not confirmed it. Raises `IdentityError`.
+        Returns it with the members that have not confirmed it, except the `former` ones. Raises `IdentityError`.
         """
         now = self._clock.now()
         if at_once or self.keys[0].starts <= now:
@@ -87,7 +88,7 @@ class KeyRotation:
         with trio.move_on_after(CONFIRM):
             while self._unconfirmed().intersection(peers.here(self._clock.elapsed())):  # noqa: ASYNC110
                 await trio.sleep(LOOK / 4)
-        return self.keys[0], sorted(self._unconfirmed())
+        return self.keys[0], sorted(self._unconfirmed().difference(former))
 
     async def make_seal(self) -> Seal:
         """Returns a function that signs bans. Raises `IdentityError` if the fleet's key is not here."""
@@ -103,7 +104,7 @@ class KeyRotation:
         """The members that have not said that they know the newest key."""
         found: set[str] = set()
         newest = self.keys[0].generation
-        for member in self._replica.roster.members():
+        for member in self._replica.roster.latest(self._replica.peers.seen).values():
             seen = self._replica.peers.seen.get(member.peer)
             has_confirmed = seen and seen.presence.network_key >= newest
             if not has_confirmed and self._replica.is_member(member.peer):

@@ -1,25 +1,36 @@
-"""Copies of samples on other nodes, so that an issue has its stack trace although the machine of the error is away.
+"""Single samples between nodes: a new one leaves its machine at once, and a reader searches the fleet for one.
 
 A node copies each new sample to two neighbours, as soon as it has any. It prefers the oldest members, because they are
-the most likely to stay. A node that needs a sample asks its neighbours, and they ask theirs:
-this reaches all nodes of a fleet in which each has a few links. Samples are redacted where they are made.
+the most likely to stay. They keep the last one of each source, and all others fetch it in time (see `sample_fetcher`).
+
+A reader cannot wait for that. It asks its neighbours, and then the whole fleet: each node passes a search on once.
+Samples are redacted where they are made.
 """
 
-from collections.abc import Callable, Iterable, Sequence
+import secrets
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
+from itertools import zip_longest
+from typing import Any
 
 import msgspec
 import structlog
 import trio
 
+from aggregator.counts.tally import Key
 from aggregator.records.record import BadRecord, ErrorRecord, decode
 from node.cluster.network import Network
-from node.store import Store, StoreError
-from node.store.store import Sample, find_sample, put_samples, read_sample
+from node.store import Connection, Store, StoreError
+from node.store.copies import Copy, find_named, name_source, put_copies
+from node.store.store import Sample, find_sample, read_sample
 
 PROTOCOL = "/error-aggregator/sample/1"
 DEADLINE = 5.0  # seconds for an answer
-HOPS = 2  # neighbours, and theirs
+NEARBY = 1.0  # seconds for the neighbours, before a search goes further
+REACH = 8  # how often a search is passed on
+SEARCHES = 1_000  # that are remembered; the oldest is forgotten
+# seconds until a failed search goes through the whole fleet again; the pause doubles
+FIRST_PAUSE, LONGEST_PAUSE = 5.0, 3600.0
 COPIES = 2
 QUEUE = 20_000  # ids of samples that wait to be copied; further ones have no copy
 OFFERED = 2_000  # ids in one offer
@@ -31,10 +42,13 @@ log = structlog.get_logger("samples")
 
 
 class FindSample(msgspec.Struct, frozen=True, tag="find"):
-    """Asks for the record of the first of these samples."""
+    """Asks for the record of one of these samples, by id or by the name of a source."""
 
     ids: list[str]
     hops: int = 0  # how often the question may be passed on
+    # Older nodes ignore these two. They would pass a question on in circles, so `hops` must stay small.
+    search: int = 0  # random; a node answers each search once
+    reach: int = 0  # like `hops`
 
 
 class KeepSample(msgspec.Struct, frozen=True, tag="keep"):
@@ -45,6 +59,7 @@ class OfferSamples(msgspec.Struct, frozen=True, tag="offer"):
     """Asks which of these samples the other node lacks. Version 0.1.0 does not answer."""
 
     ids: list[str]
+    sources: list[str] = []  # the name of each one's source: any sample of that will do
 
 
 _requests = msgspec.msgpack.Decoder(FindSample | KeepSample | OfferSamples)
@@ -60,6 +75,10 @@ class SampleExchange:
         self.waiting: dict[str, None] = {}  # ids of own samples without a copy, the oldest first
         self._added = trio.Event()
         self._silent: set[str] = set()  # neighbours that did not take the last sample
+        self._searches: dict[int, None] = {}  # that have passed this node
+        self._failed: dict[
+            int, tuple[float, float]
+        ] = {}  # end and length of the pause, by hash of the names
 
     def add(self, new: Sequence[Sample]) -> None:
         self.add_stored(sample.id for sample in new)
@@ -90,12 +109,14 @@ class SampleExchange:
             else:
                 await trio.sleep(RETRY)
 
-    async def offer(self, ids: list[str]) -> None:
-        """Copy those of these samples that the best keeper lacks."""
-        keepers = self.find_keepers()[:1]
+    async def offer(self, sources: Mapping[str, Key]) -> None:
+        """Copy those of these samples whose source the best keeper lacks. `sources`: by id."""
+        ids, keepers = list(sources)[:OFFERED], self.find_keepers()[:1]
         if not ids or not keepers:
             return
-        answer = await self._ask(keepers[0], OfferSamples(ids[:OFFERED]))
+        answer = await self._ask(
+            keepers[0], OfferSamples(ids, [name_source(sources[each]) for each in ids])
+        )
         with suppress(msgspec.DecodeError):
             for name in msgspec.msgpack.decode(answer or b"", type=list[str]):
                 if not await self._copy(name, keepers):
@@ -125,8 +146,10 @@ class SampleExchange:
         return bool(taken)
 
     async def read(self, ids: Sequence[str]) -> ErrorRecord | None:
-        """The first of these samples that another node has."""
-        found = await self._ask_neighbours(FindSample(list(ids), HOPS - 1))
+        """One of these samples from another node. `ids` may contain names of sources."""
+        if not ids or not self._find_neighbours():
+            return None
+        found = await self._ask_in_turn(FindSample(list(ids))) or await self._search(list(ids))
         try:
             return decode(found) if found else None
         except BadRecord as error:
@@ -137,28 +160,56 @@ class SampleExchange:
         """Answer a member: the record of a sample, or nothing. Raises ValueError or `StoreError`."""
         question = _requests.decode(request)
         if isinstance(question, KeepSample):
-            await self._store.commit([put_samples([question.sample])])
+            await self._store.commit([put_copies([Copy(question.sample)])])
             return b""
         if isinstance(question, OfferSamples):
-            ids = question.ids[:OFFERED]
-            lacking = await self._store.read(
-                lambda db: [each for each in ids if not find_sample(db, each)]
-            )
-            return msgspec.msgpack.encode(lacking)
-        for each in question.ids:
-            record = await self._store.read(lambda db, each=each: find_sample(db, each))
-            if record:
-                return record
-        if question.hops <= 0:
+            return msgspec.msgpack.encode(await self._store.read(lambda db: _find_lacking(db, question)))
+        if question.search in self._searches:
             return b""
-        return await self._ask_neighbours(FindSample(question.ids, question.hops - 1), asked_by=peer)
+        if question.search:
+            _remember(self._searches, question.search, None)
+        record = await self._store.read(lambda db: _find_record(db, question.ids))
+        reach = min(question.reach, REACH) if question.search else min(question.hops, 1)
+        if record or reach <= 0:
+            return record
+        return await self._ask_all(
+            FindSample(question.ids, 0, question.search, reach - 1), asked_by=peer
+        )
 
-    async def _ask_neighbours(self, question: FindSample, asked_by: str = "") -> bytes:
-        for peer in self._find_neighbours():
-            found = await self._ask(peer, question) if peer != asked_by else b""
-            if found:
-                return found
+    async def _search(self, names: list[str]) -> bytes:
+        """Ask the whole fleet. If that has failed lately, ask only the neighbours and theirs."""
+        subject, search = hash(tuple(names)), secrets.randbits(62) + 1
+        _remember(self._searches, search, None)
+        until, pause = self._failed.get(subject, (0.0, 0.0))
+        if pause and trio.current_time() < until:
+            return await self._ask_all(FindSample(names, 1, search, 1))
+        found = await self._ask_all(FindSample(names, 1, search, REACH))
+        if not found:
+            pause = min(2 * pause or FIRST_PAUSE, LONGEST_PAUSE)
+            _remember(self._failed, subject, (trio.current_time() + pause, pause))
+        return found
+
+    async def _ask_in_turn(self, question: FindSample) -> bytes:
+        with trio.move_on_after(NEARBY):
+            for peer in self.find_keepers():
+                if found := await self._ask(peer, question):
+                    return found
         return b""
+
+    async def _ask_all(self, question: FindSample, asked_by: str = "") -> bytes:
+        """The first record that arrives, so that a frozen node hides none."""
+        records: list[bytes] = []
+
+        async def ask(peer: str) -> None:
+            if found := await self._ask(peer, question):
+                records.append(found)
+                nursery.cancel_scope.cancel()
+
+        async with trio.open_nursery() as nursery:
+            for peer in self._find_neighbours():
+                if peer != asked_by:
+                    nursery.start_soon(ask, peer)
+        return records[0] if records else b""
 
     async def _ask(self, peer: str, question: FindSample | KeepSample | OfferSamples) -> bytes | None:
         """None if the peer does not answer."""
@@ -169,3 +220,18 @@ class SampleExchange:
         except OSError as error:
             log.debug("could not send or fetch the details of an error", peer=peer, reason=str(error))
             return None
+
+
+def _find_record(db: Connection, names: list[str]) -> bytes:
+    return next(filter(None, (find_sample(db, held.id) for held in find_named(db, names))), b"")
+
+
+def _find_lacking(db: Connection, offer: OfferSamples) -> list[str]:
+    offered = zip_longest(offer.ids[:OFFERED], offer.sources[:OFFERED], fillvalue="")
+    return [name for name, source in offered if not find_named(db, (name, source))]
+
+
+def _remember(searches: dict[int, Any], key: int, value: object) -> None:
+    searches[key] = value
+    if len(searches) > SEARCHES:
+        del searches[next(iter(searches))]

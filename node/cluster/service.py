@@ -5,6 +5,8 @@ A node counts and files without it. If the network is down, the node goes on alo
 
 from collections import Counter
 from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
@@ -19,7 +21,7 @@ from aggregator.cluster.presence import FirstSync, pulse_of
 from aggregator.cluster.replica import LocalNode, Replica
 from aggregator.issues.election import ranked
 from aggregator.reason import Reason
-from node.cluster import direct, key_rotation, samples, sync
+from node.cluster import direct, history, key_rotation, sample_fetcher, samples, sync, voucher
 from node.cluster.attendance import Attendance
 from node.cluster.fleet_file import KEY_NAME, FleetFile
 from node.cluster.gossip import Gossip, Intake
@@ -155,12 +157,13 @@ class Cluster:
         eligibility: Eligibility,
     ) -> None:
         directory, identity, file = membership
+        file = voucher.shorten_chain(directory, file)
         clock = context.clock
         pulse = pulse_of(context.settings.config.filing.takeover_age)
         self.name = file.name
         self.network = network
         self.is_running = False
-        self._clock = clock
+        self._clock, self._state = clock, state
         self._counts, self._settings = counts, context.settings
         self._notifies: Callable[[], bool] = lambda: False
         node = LocalNode(counts.origin, file.length, identity.sign)
@@ -170,14 +173,21 @@ class Cluster:
         self.neighbours = self.handshake.neighbours
         self.intake = Intake(self.replica, counts, state)
         self.gossip = Gossip(self.replica, network, self.intake, clock, self.make_presence)
+        counts.on_new_errors(self.gossip.add_new_errors)
         self.sync = Sync(self.replica, network, self.intake, clock, self.first_sync, self.neighbours)
         self.samples = SampleExchange(context.store, network, self._neighbours_by_age)
+        self.fetcher = sample_fetcher.SampleFetcher(
+            context, counts, network, self._neighbours_with_copies
+        )
         self.attendance = Attendance(context, self.replica, network, state)
         self.handover = Handover(context, self.replica, self.sync, self.samples)
         self.direct = direct.Direct(
             identity.peer, network, lambda: list(filter(self.answers_directly, self.neighbours()))
         )
         self.election = Election(self.replica, self.first_sync, context, eligibility)
+        self.history = history.HistoryExchange(
+            context, network, counts, state, self._neighbours_with_history, self.election.is_synced
+        )
         self.rotation = KeyRotation(directory, file, self.replica, self.handshake, network, clock)
 
     def answers_directly(self, peer: str) -> bool:
@@ -185,28 +195,41 @@ class Cluster:
         seen = self.replica.peers.seen.get(peer)
         return seen is not None and "direct" in seen.presence.features
 
+    def _neighbours_with_history(self) -> list[str]:
+        """It came with `sync/2`, which a hello names long before a presence arrives."""
+        return [peer for peer in self._neighbours_by_age() if peer in self.replica.followed]
+
     def set_notifier(self, has_targets: Callable[[], bool]) -> None:
         """`has_targets` says whether this node sends notifications now. The other nodes must know it."""
         self._notifies = has_targets
 
     async def run(self, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Until cancelled; started when it listens. Raises `NetworkError` when it cannot listen."""
+        with suppress(StoreError):  # `status` shows it, and `_keep_current` tries again
+            await self._state.index_machines()
         self.replica.load()
         self.network.accept(self.handshake.may_connect, self.replica.is_member)
         self.network.handle(HANDSHAKE, self.handshake.handle)
+        self.network.handle(voucher.PROTOCOL, partial(voucher.answer_depth, self.replica))
         self.network.handle(sync.PROTOCOL, self._for_members(self.sync.handle))
+        self.network.handle(sync.PROTOCOL_2, self._for_members(self.sync.handle_2))
         self.network.handle(key_rotation.PROTOCOL, self._for_members(self.rotation.handle))
+        self.network.handle(history.PROTOCOL, self._for_members(self.history.handle))
         self.network.handle(direct.PROTOCOL, self._for_members(self.direct.handle))
         self.network.handle(samples.PROTOCOL, self._for_members(self.samples.handle))
+        self.network.handle(sample_fetcher.PROTOCOL, self._for_members(self.fetcher.handle))
         async with trio.open_nursery() as outer:
             network_scope = await outer.start(self._run_network)
-            if len(self.replica.roster.members()) == 1 and not self.network.others:
+            if len(self.replica.roster.latest()) == 1 and not self.network.others:
                 self.first_sync.expect_nobody()
             try:
                 async with trio.open_nursery() as nursery:
                     for part in (self.handshake, self.sync, self.rotation, self.gossip, self.samples):
                         nursery.start_soon(part.run)
+                    nursery.start_soon(self.fetcher.run)
+                    nursery.start_soon(self.history.run)
                     nursery.start_soon(self._purge_banned)
+                    nursery.start_soon(self._keep_current)
                     log.info("listening", addresses=self.network.addresses)
                     self.is_running = True
                     task_status.started()
@@ -214,17 +237,27 @@ class Cluster:
                 network_scope.cancel()
 
     async def leave(self, deadline: float) -> None:
-        """Hand counts and samples to a neighbour, until `deadline` on trio's clock at most. Then cancel `run`."""
+        """Hand counts, history and samples to a neighbour, until `deadline` on trio's clock. Then cancel `run`."""
+        self.gossip.hurry()
         absences = self.attendance.absences().values()
         if not (self.neighbours() or absences or self.network.others):
             return
         may_come = not self.attendance.has_listened() or any(each.is_expected for each in absences)
-        await self.handover.finish(deadline if self.neighbours() or may_come else trio.current_time())
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(self.history.hand_over, deadline)
+            await self.handover.finish(
+                deadline if self.neighbours() or may_come else trio.current_time()
+            )
         await self.attendance.say_goodbye()
 
     def _neighbours_by_age(self) -> list[str]:
         members = filter(None, map(self.replica.roster.member, self.neighbours()))
         return [member.peer for member in sorted(members, key=lambda member: member.joined)]
+
+    def _neighbours_with_copies(self) -> list[str]:
+        """A presence may take a minute to arrive, so a neighbour without one is asked, too."""
+        seen, peers = self.replica.peers.seen, self._neighbours_by_age()
+        return [peer for peer in peers if peer not in seen or "copies" in seen[peer].presence.features]
 
     async def _run_network(self, task_status: trio.TaskStatus[trio.CancelScope]) -> None:
         """Ends after the others, because the last message says that this node leaves."""
@@ -240,6 +273,15 @@ class Cluster:
             return await handler(peer, request) if self.replica.is_member(peer) else b""
 
         return handle
+
+    async def _keep_current(self) -> None:
+        """A machine that is online does not retire, even without pages."""
+        while True:
+            online = self.replica.peers.here(self._clock.elapsed())
+            with suppress(StoreError):
+                await self._state.index_machines()
+                await self._state.keep_current({self.replica.peer, *self.neighbours(), *online})
+            await trio.sleep(PURGE_EVERY)
 
     async def _purge_banned(self) -> None:
         """Remove pages that came from a banned node before this node heard of the ban. The other nodes refuse them."""
@@ -282,6 +324,8 @@ class Cluster:
             "waiting": len(self.replica.outbox),
         }
         found |= {f"sync_{name}": count for name, count in self.sync.counts.items()}
+        found |= {f"samples_{name}": count for name, count in self.fetcher.counts.items()}
+        found |= {f"history_{name}": count for name, count in self.history.counts.items()}
         found |= {f"refused_{name.lower()}": count for name, count in self.refused().items()}
         for name, count in self.network.statistics().rejected.items():
             found[f"rejected_{name.replace(' ', '_')}"] = count

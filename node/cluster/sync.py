@@ -1,6 +1,6 @@
 """Compares with each neighbour about every two seconds and fetches what this node lacks.
 
-`aggregator/cluster/sync.py` decides which of two neighbours asks, and for what. Each neighbour has a task of its own,
+`aggregator/cluster/sync2` decides what to ask, and `sync.py` for older neighbours. Each one has a task of its own,
 so a slow one does not hold up the others. If a neighbour does not answer, it is asked again at its next turn. If its
 answers make no sense, it is asked again after a minute.
 """
@@ -8,16 +8,31 @@ answers make no sense, it is asked again after a minute.
 import random
 from collections import Counter
 from collections.abc import Callable, Generator
-from typing import TypeVar
+from contextlib import closing
+from typing import NamedTuple, TypeVar
 
 import msgspec
 import structlog
 import trio
 
-from aggregator.cluster.messages import Answer, BadAnswer, Compare, Question
+from aggregator.cluster.messages import Answer, BadAnswer, Compare, FetchState, Question, StateMessage
 from aggregator.cluster.presence import FirstSync
-from aggregator.cluster.replica import Replica
-from aggregator.cluster.sync import Pulled, Turns, answer, fetch_pages, has_same_pages, pull, sums_for
+from aggregator.cluster.replica import Replica, Validated
+from aggregator.cluster.sync import (
+    FETCHED,
+    Pulled,
+    StateFeed,
+    StateReader,
+    Turns,
+    answer,
+    fetch_pages,
+    has_same_pages,
+    pull,
+    sums_for,
+)
+from aggregator.cluster.sync2.answer import answer as answer_2
+from aggregator.cluster.sync2.ask import Claims, Follower
+from aggregator.cluster.sync2.messages import Fetched, Poll, pack, read_answer, read_question
 from aggregator.counts.page import Page, PageKey
 from aggregator.text import UNREADABLE, brief
 from node.clock import Clock, wait_beat
@@ -26,6 +41,7 @@ from node.cluster.network import Network
 from node.store import StoreError
 
 PROTOCOL = "/error-aggregator/sync/1"
+PROTOCOL_2 = "/error-aggregator/sync/2"
 DEADLINE = 10.0  # seconds for one answer
 PATIENCE = 0.5  # seconds until the next neighbour is asked, although one has not answered everything
 LOOK = 0.5  # seconds between two rounds
@@ -37,6 +53,14 @@ log = structlog.get_logger("sync")
 
 _questions = msgspec.msgpack.Decoder(Question)
 _answers = msgspec.msgpack.Decoder(Answer)
+
+
+class Neighbour(NamedTuple):
+    """How far sync with one neighbour has come."""
+
+    follower: Follower
+    reader: StateReader  # these two are for `sync/1`
+    feed: StateFeed
 
 
 class Sync:
@@ -61,7 +85,8 @@ class Sync:
         self._clock = clock
         self._first_sync = first_sync
         self._find_neighbours = find_neighbours
-        self._turns = Turns()
+        self._turns, self._claims = Turns(), Claims()
+        self._neighbours: dict[str, Neighbour] = {}
         self._asked: set[str] = set()  # neighbours that have not answered everything yet
         self._random = random.Random()  # noqa: S311  # jitter is not a secret
 
@@ -69,7 +94,11 @@ class Sync:
         """Until cancelled. Asks one neighbour after the other, so that pages are fetched once."""
         async with trio.open_nursery() as nursery:
             while True:
-                for peer in self._find_neighbours():
+                neighbours = self._find_neighbours()
+                self._turns.set_fleet(neighbours, self._count_nodes())
+                self._neighbours = {peer: self._neighbour(peer) for peer in neighbours}
+                self.unreadable.intersection_update(neighbours)
+                for peer in neighbours:
                     if peer in self._asked or not self._turns.is_due(peer, self._clock.elapsed()):
                         continue
                     done = trio.Event()
@@ -78,29 +107,51 @@ class Sync:
                         await done.wait()
                 await wait_beat(LOOK)
 
+    def _neighbour(self, peer: str) -> Neighbour:
+        if peer not in self._neighbours:
+            feed = StateFeed(self._replica.state, self._find_live)
+            self._neighbours[peer] = Neighbour(
+                Follower(self._replica, self._claims), StateReader(), feed
+            )
+        return self._neighbours[peer]
+
+    def _find_live(self) -> set[str]:
+        replica = self._replica
+        return {replica.peer, *replica.peers.here(self._clock.elapsed()), *replica.ledger.origins()}
+
+    def _count_nodes(self) -> int:
+        return len(self._replica.peers.here(self._clock.elapsed())) + 1
+
+    async def handle_2(self, peer: str, request: bytes) -> bytes:
+        """Answer a member by `sync/2`. Raises ValueError if it cannot be understood."""
+        question, replica = read_question(request), self._replica
+        self.counts["answered"] += 1
+        if isinstance(question, Poll):
+            self._on_question(peer, self._neighbour(peer).follower.on_poll(question, self._clock.now()))
+        return pack(answer_2(question, replica))
+
     async def handle(self, peer: str, request: bytes) -> bytes:
-        """Answer a member. Raises ValueError if it cannot be understood."""
+        """Answer a member by `sync/1`. Raises ValueError if it cannot be understood."""
         question = _questions.decode(request)
         self.counts["answered"] += 1
+        if isinstance(question, Compare | FetchState):
+            await self._intake.prepare_sums()
+        replica, feed = self._replica, self._neighbour(peer).feed
+        legacy = peer in replica.legacy
         if isinstance(question, Compare):
-            self._on_question(peer, question)
-        replica = self._replica
-        return msgspec.msgpack.encode(
-            answer(question, replica.digest, replica.state, peer in replica.legacy)
-        )
+            has_same_state = question.state == sums_for(replica.state, legacy).total()
+            if has_same_state:
+                feed.restart()
+            self._on_question(peer, has_same_state and has_same_pages(question, replica.digest))
+        return msgspec.msgpack.encode(answer(question, replica.digest, replica.state, legacy, feed))
 
-    def _on_question(self, peer: str, question: Compare) -> None:
+    def _on_question(self, peer: str, is_same: bool) -> None:
         """A neighbour compares. If both have the same, this node is up to date, as if it had asked itself.
 
         But before its first sync it asks in any case: the question may have waited while this node slept.
         """
         now = self._clock.elapsed()
-        sums = sums_for(self._replica.state, peer in self._replica.legacy)
-        agrees = (
-            self._first_sync.is_done(now)
-            and has_same_pages(question, self._replica.digest)
-            and question.state == sums.total()
-        )
+        agrees = self._first_sync.is_done(now) and is_same
         self._turns.on_question(peer, agrees, now)
         if agrees:
             self._on_complete(peer, now)
@@ -110,9 +161,7 @@ class Sync:
         self._turns.on_compare(peer, began, self._random.random())
         self._asked.add(peer)
         try:
-            pulled = await self._pull(peer)
-            validated = self._replica.receive_sync(pulled, self._clock.now())
-            await self._intake.commit(validated)
+            is_complete = await (self._follow if peer in self._replica.followed else self._pull)(peer)
         except OSError as error:
             self.counts["unanswered"] += 1
             log.debug("could not sync with a neighbour", peer=peer, reason=str(error))
@@ -134,8 +183,7 @@ class Sync:
             )
         else:
             self.counts["compared"] += 1
-            self.counts["pages"] += len(pulled.pages)
-            if validated.complete:
+            if is_complete:
                 self._on_complete(peer, began)
         finally:
             self._asked.discard(peer)
@@ -151,10 +199,57 @@ class Sync:
         oldest = min((self.compared.get(each, float("-inf")) for each in neighbours), default=began)
         self._first_sync.on_complete(oldest, now)
 
-    async def _pull(self, peer: str) -> Pulled:
-        replica = self._replica
-        steps = pull(replica.digest, replica.state, self._clock.now(), peer in replica.legacy)
-        return await self._ask(peer, steps)
+    async def _follow(self, peer: str) -> bool:
+        """One round of `sync/2`. Returns whether it was complete."""
+        follower, given = self._neighbour(peer).follower, None
+        with closing(follower.follow(self._clock.now(), self._clock.elapsed())) as steps:
+            while True:
+                try:
+                    step = steps.send(given)
+                except StopIteration as end:
+                    return end.value
+                if isinstance(step, Validated):
+                    given = await self._commit(peer, step, follower.is_repairing)
+                    continue
+                data = await self._network.request(peer, PROTOCOL_2, pack(step), DEADLINE)
+                self.counts["bytes"] += len(data)
+                given = read_answer(data)
+                self.counts["pages"] += len(given.pages) if isinstance(given, Fetched) else 0
+
+    async def _pull(self, peer: str) -> bool:
+        """One round of `sync/1`. Returns whether it was complete."""
+        await self._intake.prepare_sums()
+        replica, reader = self._replica, self._neighbour(peer).reader
+        steps = pull(replica.digest, replica.state, self._clock.now(), peer in replica.legacy, reader)
+        try:
+            pages, state, is_complete = await self._ask(peer, steps)
+            self.counts["pages"] += len(pages)
+            batches = [Pulled([], state, True)]
+            batches += [
+                Pulled(pages[at : at + FETCHED], StateMessage(), True)
+                for at in range(0, len(pages), FETCHED)
+            ]
+            is_behind = not is_complete
+            for batch in batches:
+                validated = replica.receive_sync(batch, self._clock.now())
+                await self._commit(peer, validated, is_behind)
+                is_complete = is_complete and validated.complete
+        except BaseException:
+            reader.restart()  # it has passed entries that are not stored
+            raise
+        return is_complete
+
+    async def _commit(self, peer: str, validated: Validated, is_backlog: bool) -> None:
+        """A busy fleet always has changes. So only a backlog counts as progress of the first sync."""
+        compared = self.compared.get(peer, float("-inf"))
+        is_progress = (
+            is_backlog
+            and self._first_sync.waits_for(compared, self._clock.elapsed())
+            and self._replica.adds_something(validated)
+        )
+        await self._intake.commit(validated)
+        if is_progress:
+            self._first_sync.on_progress(self._clock.elapsed())
 
     async def fetch_pages(self, peer: str, keys: list[PageKey]) -> list[Page]:
         """A neighbour's versions of these pages, unchecked. Raises `OSError`, `BadAnswer` or one of `UNREADABLE`."""

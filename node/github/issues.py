@@ -29,8 +29,8 @@ from aggregator.github import (
     ListNewer,
     ReadIssue,
     Rejected,
-    hidden_lines,
 )
+from aggregator.issues.gap import shorten_body
 from aggregator.issues.task import OWN_LABEL
 from aggregator.pulls.calls import AddLabels, UnassignCopilot
 from node.github.client import PER_PAGE, GitHubClient, get, send
@@ -161,11 +161,11 @@ def issue_of(wire: WireIssue, repository: str) -> Issue:
 
 
 def read_issues(repository: str, text: str, *, pulls: bool) -> list[Issue]:
-    """The issues of one page, with only the hidden lines of their bodies. `pulls`: with the pull requests."""
+    """The issues of one page, with shortened bodies. `pulls`: with the pull requests."""
     found: list[Issue] = []
     for wire in msgspec.json.decode(text, type=list[WireIssue]):
         if pulls or wire.pull_request is None:
-            short = replace(wire, body=hidden_lines(wire.body or ""))
+            short = replace(wire, body=shorten_body(wire.body or ""))
             found.append(issue_of(short, repository))
     return found
 

@@ -22,6 +22,7 @@ import structlog
 import trio
 
 from aggregator.cluster.presence import pulse_of
+from aggregator.counts.catalog import chunks
 from aggregator.counts.tally import Total
 from aggregator.issues.due import Knowledge, find_issue
 from aggregator.issues.filed import Filed
@@ -180,9 +181,9 @@ class IssueService:
             try:
                 await self.outages.cover_new_errors()  # those that arrived during the review
                 may_mark_due = cache(self._others.may_mark_due)
-                for key, fact in await run_in_slices(self._schedule.newly_due(tick)):
-                    if may_mark_due(key.repository):
-                        await self._state.put_fact(key, fact)
+                due = await run_in_slices(self._schedule.newly_due(tick))
+                for some in chunks([(key, fact) for key, fact in due if may_mark_due(key.repository)]):
+                    await self._state.merge(some, [])
                 self._schedule.on_committed(tick)
                 if ended := await run_in_slices(end_mutes(self._known, tick.policy)):
                     await self._state.merge([], ended)
@@ -212,7 +213,7 @@ class IssueService:
             except Exception as error:
                 errors.append(error)
 
-        work = await run_in_slices(self._schedule.tasks(tick))
+        work = await run_in_slices(self._schedule.tasks(tick, may_sketch=True))
         async with trio.open_nursery() as nursery:
             for repository, tasks in work.items():
                 nursery.start_soon(file, repository, tasks)

@@ -6,6 +6,7 @@ from contextlib import suppress
 import trio
 
 from aggregator.counts.tally import Total
+from aggregator.issues.compose import narrow_to_outage
 from aggregator.issues.due import Knowledge, known_total
 from aggregator.issues.outages import Outages
 from aggregator.records.record import ErrorRecord
@@ -55,7 +56,8 @@ class OutageService:
             return self._names[outage]
         total, sample = await run_in_slices(known_total(outage, self._known)), None
         with suppress(StoreError):
-            sample = await self._read_sample(total) if total else None
+            for each in narrow_to_outage(total) if total else ():
+                sample = sample or await self._read_sample(each)
         cause = await run_in_slices(find_cause(sample)) if sample else None
         if not cause or PREFIX + cause.hash != outage:
             return ""

@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import structlog
 import trio
 
-from aggregator.counts.tally import Total
+from aggregator.counts.history import DAY
+from aggregator.counts.tally import Key, Total
 from aggregator.github import (
     Call,
     Compute,
@@ -27,6 +28,7 @@ from aggregator.records.record import BadRecord, ErrorRecord, decode
 from aggregator.state import SharedState, is_stopped
 from node.context import Context
 from node.store import StoreError
+from node.store.copies import Held, find_named, name_source
 from node.store.state import StateStore
 from node.store.store import add_to_audit_log, find_sample
 
@@ -37,12 +39,13 @@ T = TypeVar("T")
 SampleReader = Callable[[tuple[str, ...]], Awaitable[ErrorRecord | None]]
 
 LATEST = 100  # records that `keep_sample` holds
+ASKED = 200  # sources in one question to other nodes
 
 log = structlog.get_logger("issues")
 
 
 class Performer:
-    """`read_elsewhere` asks the other nodes for one of some samples."""
+    """`read_elsewhere` asks the other nodes for one of some samples, by id or by the name of a source."""
 
     def __init__(
         self, context: Context, state: StateStore, shared: SharedState, read_elsewhere: SampleReader
@@ -117,20 +120,33 @@ class Performer:
             )
 
     async def read_sample(self, total: Total) -> ErrorRecord | None:
-        """One of the samples of an error, if possible a preferred one."""
-        record = await self._read_any_sample(total.preferred) if total.preferred else None
-        return record or await self._read_any_sample(total.samples)
+        """A sample of one of the services in `total`: if possible of the lowest user, and then a recent one."""
+        sources = sorted(total.sources, key=lambda source: (source[2], source))
+        day = int(max(total.first, total.last - DAY) // DAY)
+        if len(total.users) > 1:
+            lowest = [source for source in sources if source[2] == sources[0][2]]
+            if record := await self._read_any_sample(total.preferred, lowest, day):
+                return record
+        return await self._read_any_sample(total.samples, sources, day)
 
-    async def _read_any_sample(self, ids: tuple[str, ...]) -> ErrorRecord | None:
-        """The first sample that is here and can be read, else one from another node."""
-        for sample in ids:
-            row = await self._context.store.read(lambda db, sample=sample: find_sample(db, sample))
-            try:
-                if row is not None:
-                    return decode(row)
-            except BadRecord as error:
-                log.warning("could not read the details of an error", sample=sample, reason=str(error))
-        return await self._read_elsewhere(ids)
+    async def _read_any_sample(
+        self, ids: tuple[str, ...], sources: list[Key], day: int
+    ) -> ErrorRecord | None:
+        """One from this node, else from another. One from before `day` must do if nobody has one of the `ids`."""
+        names = [name_source(source) for source in sources]
+        for held in await self._context.store.read(lambda db: find_named(db, (*ids, *names))):
+            if record := await self._read_record(held):
+                is_recent = held.day >= day or held.id in ids
+                return record if is_recent else await self._read_elsewhere(ids) or record
+        return await self._read_elsewhere((*ids, *names[:ASKED]))
+
+    async def _read_record(self, held: Held) -> ErrorRecord | None:
+        row = await self._context.store.read(lambda db: find_sample(db, held.id))
+        try:
+            return None if row is None else decode(row)
+        except BadRecord as error:
+            log.warning("could not read the details of an error", sample=held.id, reason=str(error))
+            return None
 
 
 async def drive(steps: Steps[T], perform: Callable[[Call[Any]], Awaitable[Any]]) -> T:

@@ -8,8 +8,9 @@ Both protocols are a few lines long. The library of systemd has to be built agai
 
 import contextlib
 import socket
+import threading
 import time
-from collections.abc import Callable, Mapping, MutableMapping
+from collections.abc import Callable, Generator, Mapping, MutableMapping
 from pathlib import Path
 
 import structlog
@@ -30,6 +31,7 @@ UNITS: Mapping[str, str] = {
 }
 OF_A_USER = Path("/run/user")  # sockets below it belong to the systemd of a user
 STATUS_EVERY = 10.0  # seconds between two status messages
+MORE_TIME = 300  # seconds that a start gets each time that it asks
 BEATS = 3  # keep-alives within the watchdog's time: two may be late
 
 log = structlog.get_logger("systemd")
@@ -96,6 +98,29 @@ class Manager:
     def __init__(self, address: str = "", watchdog: float = 0.0) -> None:
         self.watchdog = watchdog
         self._address = f"\0{address[1:]}" if address.startswith("@") else address
+
+    @contextlib.contextmanager
+    def starting(self) -> Generator[None]:
+        """Ask for more time while the block works, because a large database takes minutes to upgrade.
+
+        A start that hangs uses no CPU, so systemd still ends it.
+        """
+        done = threading.Event()
+
+        def extend() -> None:
+            used = time.process_time()
+            while not done.wait(STATUS_EVERY):
+                before, used = used, time.process_time()
+                if used - before > STATUS_EVERY / 100:
+                    self._send(f"EXTEND_TIMEOUT_USEC={MORE_TIME * 10**6}\nSTATUS=preparing the database")
+
+        thread = threading.Thread(target=extend, daemon=True)
+        thread.start()
+        try:
+            yield
+        finally:
+            done.set()
+            thread.join()
 
     def ready(self) -> None:
         """The node accepts records and requests, or has finished a reload."""

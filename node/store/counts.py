@@ -1,50 +1,64 @@
-"""The counts of this node, in memory and on disk. Every change is committed first."""
+"""The counts of this node. A page is committed before it counts.
+
+Sums, summaries and history follow from the pages. They are saved in one transaction, once a minute or when many have
+changed. A start repeats whatever was not saved, so a stop and a crash are the same.
+"""
 
 import secrets
 from collections.abc import Callable, Container, Mapping, Sequence
 
 import structlog
+import trio
 
-from aggregator.counts.history import DAY, History
+from aggregator.counts.day import Day
+from aggregator.counts.history import DAY, KEPT_DAYS, History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.page import (
     INCARNATION_CHARS,
-    BadPage,
     Content,
     Origin,
     PageKey,
     horizon_at,
     keep_seconds,
     newer,
-    read_body,
+    window_at,
 )
 from aggregator.counts.tally import Seen
 from aggregator.counts.writer import PageWriter
 from node.clock import Clock, run_in_slices
 from node.config.schema import Retention
+from node.store.count_tables import (
+    StoredCounts,
+    put_pages,
+    read_history_end,
+    read_summaries,
+    read_unsummed,
+    remove_pages,
+    save_counts,
+)
 from node.store.store import (
     FastLock,
     Mark,
+    Operation,
     Sample,
     Store,
-    put_history,
-    put_pages,
     put_samples,
     put_sessions,
-    read_history,
-    read_pages,
-    remove_history,
     remove_old_samples,
-    remove_pages,
     remove_samples,
     remove_sessions,
     samples_to_remove,
 )
+from node.upgrade.progress import with_progress
 
 log = structlog.get_logger("counts")
 
 SESSION_SECONDS = 30 * DAY  # longer than any client keeps its spool
-PAGES_AT_ONCE = 8  # that leave the lookback: nothing is counted meanwhile
+PAGES_AT_ONCE = 16  # that are added up without a pause
+ROWS_AT_ONCE = 64  # of the history that are removed without a pause
+# With more than this in memory, the node saves before it takes further data from its neighbours.
+UNSAVED_PAGES = 512
+UNSAVED_SUMS = 8_192
 BYTES_AT_ONCE = 32 * 1024 * 1024  # of samples that are removed
 
 
@@ -52,15 +66,19 @@ class CountStore:
     """Use `open_counts`."""
 
     def __init__(self, store: Store, peer: str, length: int, lookback: float, clock: Clock) -> None:
-        self.ledger = Ledger()
+        self.ledger = Ledger(archive=StoredCounts(store))
         self.history = History(self.ledger)
         self._store, self._clock = store, clock
         self._peer = peer
         self._length = length
         self._lookback = lookback
-        self._lock = FastLock()
+        self._lock = FastLock()  # for pages
+        self._history_lock = FastLock()  # take it first; a save needs both
+        self._unsummed: set[int] = set()  # windows whose sums lack committed pages
+        self._pruned: int | None = None  # the horizon at which old history was last removed
         self._on_pages: list[Callable[[Sequence[PageKey]], None]] = []
         self._on_samples: list[Callable[[Sequence[Sample]], None]] = []
+        self._on_new_errors: list[Callable[[Mapping[str, PageKey]], None]] = []
         self._begin_incarnation()
 
     @property
@@ -71,6 +89,10 @@ class CountStore:
     def on_pages(self, listener: Callable[[Sequence[PageKey]], None]) -> None:
         """Call `listener` with the own pages of each commit."""
         self._on_pages.append(listener)
+
+    def on_new_errors(self, listener: Callable[[Mapping[str, PageKey]], None]) -> None:
+        """Call `listener` after each commit of own errors that were not `known`, with their pages by signature."""
+        self._on_new_errors.append(listener)
 
     def on_samples(self, listener: Callable[[Sequence[Sample]], None]) -> None:
         """Call `listener` with the own samples of each commit."""
@@ -87,29 +109,31 @@ class CountStore:
             now = self._clock.now()
             if self._writer.is_ahead_of(now):
                 self._begin_incarnation()
-            written = self._writer.write(
-                seen, max(now, self.ledger.horizon), self.known, self.ledger.memory
-            )
-            pages = [page for page, _ in written]
-            change = [
-                put_pages(pages),
-                put_sessions(marks, now),
-                put_samples(samples),
-            ]
+            at = max(now, self.ledger.horizon)
+            memory = self.ledger.memory if self._writer.begins_window(at) else None
+            written = self._writer.write(seen, at, self.known, memory)
+            new = {
+                tally.signature: page.key
+                for page, tallies in written
+                for tally in tallies
+                if not self.known(tally.signature)
+            }
             try:
-                await self._store.commit(change)
+                await self._commit(written, put_sessions(marks, now), put_samples(samples))
             except BaseException:
                 self._begin_incarnation()  # because the writer is ahead of the disk
                 raise
-            for page, tallies in written:
-                self.ledger.put(page, tallies)
             for listener in self._on_pages:
-                listener([page.key for page in pages])
+                listener([page.key for page, _ in written])
+            for listener in self._on_new_errors if new else ():
+                listener(new)
         for listener in self._on_samples:
             listener(samples)
 
     async def merge(self, others: Sequence[Content]) -> None:
         """Take over pages of other nodes, which were checked. Raises `StoreError`."""
+        if len(self.ledger.cache) > UNSAVED_PAGES or len(self.ledger.unsaved_sums) > UNSAVED_SUMS:
+            await self.save()
         async with self._lock:
             newest: dict[PageKey, Content] = {}
             for page, tallies in sorted(others, key=lambda content: content[0].rank()):
@@ -118,9 +142,7 @@ class CountStore:
                     newest[page.key] = page, tallies
             if not newest:
                 return
-            await self._store.commit([put_pages(page for page, _ in newest.values())])
-            for page, tallies in newest.values():
-                self.ledger.put(page, tallies)
+            await self._commit(list(newest.values()))
             if any(key.origin == self.origin for key in newest):
                 self._begin_incarnation()
                 log.warning(
@@ -128,15 +150,61 @@ class CountStore:
                     reason="this machine was cloned while it was running",
                 )
 
+    async def _commit(self, pages: Sequence[Content], *also: Operation) -> None:
+        for page, tallies in pages:
+            self.ledger.prepare(page.key, tallies)
+        await trio.lowlevel.checkpoint_if_cancelled()
+        with trio.CancelScope(shield=True):  # a committed page must reach its sums
+            await self._store.commit([put_pages(page for page, _ in pages), *also])
+            windows = {page.key.window for page, _ in pages} - self._unsummed
+            self._unsummed |= windows  # they stay there if the disk fails now
+            for number, (page, tallies) in enumerate(pages, 1):
+                self.ledger.put(page, tallies)
+                if page.signature and number % PAGES_AT_ONCE == 0:
+                    await trio.lowlevel.checkpoint()
+            self._unsummed -= windows
+
     async def remove_pages(self, keys: Sequence[PageKey]) -> None:
         """Remove pages that should not have been taken. Raises `StoreError`."""
+        async with self._history_lock:
+            for window in sorted({key.window for key in keys} - self.ledger.closed):
+                some = [key for key in keys if key.window == window]
+                async with self._lock:
+                    for key in some:
+                        self.ledger.prepare(key)
+                    await self._store.commit([remove_pages(some)])
+                    windows = {window} - self._unsummed
+                    self._unsummed |= windows
+                    self.ledger.drop(some)
+                    self._unsummed -= windows
+                await self._save()
+
+    async def merge_history(self, rows: Sequence[Day]) -> bool:
+        """Take over rows of a neighbour. Returns False if some must wait for the horizon. Raises `StoreError`."""
+        async with self._history_lock:
+            await self._age(self._clock.now())
+            ready = [day for day in rows if day.until <= self.ledger.horizon]
+            await run_in_slices(self.history.merge(ready))
+            await self._save()
+        return len(ready) == len(rows)
+
+    async def save(self) -> None:
+        """Write sums, summaries and history. Raises `StoreError`; then they stay in memory."""
+        async with self._history_lock:
+            await self._save()
+
+    async def _save(self) -> None:
+        ledger = self.ledger
         async with self._lock:
-            await self._store.commit([remove_pages(keys)])
-            self.ledger.drop(keys)
+            if ledger.unsaved or ledger.closed or len(ledger.cache):
+                with trio.CancelScope(shield=True):
+                    await self._store.commit([save_counts(ledger, self.history, self._unsummed)])
+                ledger.on_saved()
+                self.history.on_saved()
 
     def known(self, signature: str) -> bool:
         """Whether the error occurred before, as far as this node remembers."""
-        return signature in self.ledger or signature in self.history
+        return signature in self.ledger.summaries
 
     async def expire(self, now: float, retention: Retention, active: Container[str] = ()) -> None:
         """Move old pages to the history and remove what is too old. Raises `StoreError`.
@@ -144,37 +212,73 @@ class CountStore:
         The history of `active` groups stays, because their issues need it.
         """
         await self._limit_samples(retention.size)
-        self._set_lookback(now)
-        old = self.ledger.expired()
-        while old:
-            some, old = old[:PAGES_AT_ONCE], old[PAGES_AT_ONCE:]
-            async with self._lock:
-                pages = [(key, self.ledger.tallies_of(key)) for key in some]
-                rows = self.history.add_up(pages)
-                await self._store.commit([put_history(rows), remove_pages(some)])
-                self.ledger.drop(some)
-                self.history.put(rows)
-        gone = await run_in_slices(self.history.expired(now, active))
+        async with self._history_lock:
+            await self._age(now)
+            if self._pruned != self.ledger.horizon:
+                await self._prune(now, active)
+            await run_in_slices(self.history.refresh())
+            await self._save()
         async with self._lock:
             oldest = int((now - retention.samples) // DAY)
             change = [
-                remove_history(gone),
                 remove_old_samples(oldest),
                 remove_sessions(now - SESSION_SECONDS),
             ]
             await self._store.commit(change)
-            self.history.remove(gone)
+
+    async def age(self) -> None:
+        """Move old pages to the history. Raises `StoreError`."""
+        async with self._history_lock:
+            await self._age(self._clock.now())
+
+    async def _age(self, now: float) -> None:
+        async with self._lock:
+            self._set_lookback(now)
+        for window in self.ledger.windows():
+            if window < self.ledger.horizon:
+                await run_in_slices(self.history.absorb(window))
+                await self._save()
+
+    async def _prune(self, now: float, active: Container[str]) -> None:
+        gone = await run_in_slices(self.history.expired(now, active))
+        for start in range(0, len(gone), ROWS_AT_ONCE):
+            self.history.remove(gone[start : start + ROWS_AT_ONCE])
+            await trio.lowlevel.checkpoint()
+        self._pruned = self.ledger.horizon
+        if early := [key for key in gone if key.day >= now // DAY - KEPT_DAYS]:
+            log.warning(
+                "removed daily counts before their 30 days",
+                reason="a user reports too many different errors or services",
+                users=sorted({key.user for key in early}),
+                rows=len(early),
+            )
 
     async def load(self) -> None:
-        """Read what the store has. Raises `StoreError`."""
-        rows, pages = await self._store.read(lambda db: (list(read_history(db)), list(read_pages(db))))
-        self.history.put(rows)
-        for page in pages:
-            try:
-                self.ledger.put(page, read_body(page.body))
-            except BadPage as error:
-                log.error("ignored unreadable counts in state.db", reason=str(error), page=str(page.key))
+        """Read the summaries, and count the pages that they lack. Raises `StoreError`."""
+        ledger = self.ledger
         self._set_lookback(self._clock.now())
+        # If the clock was set back, neighbours still offer pages that the history has counted.
+        end = window_at(await self._store.read(read_history_end) + self._length - 1, self._length)
+        ledger.set_lookback(min(end, ledger.since), ledger.since)
+        self._unsummed = set(await self._store.read(read_unsummed))
+        missing: list[str] = []
+        for signature, summary in self._store.read_nowait(read_summaries).items():
+            if summary:
+                ledger.restore(signature, summary)
+            else:
+                missing.append(signature)
+        windows = self._unsummed.union(ledger.windows())
+        for signature in with_progress("adding up the history", missing, len(missing)):
+            ledger.summarise(signature, windows)
+            await trio.lowlevel.checkpoint()
+        for window in with_progress("adding up the counts", sorted(self._unsummed), len(self._unsummed)):
+            ledger.recount(window)
+            self._unsummed.remove(window)
+            await trio.lowlevel.checkpoint()
+            if len(ledger.unsaved_sums) > UNSAVED_SUMS:
+                await self.save()
+        if ledger.cache.unreadable:
+            log.error("ignored unreadable counts in state.db", pages=ledger.cache.unreadable)
 
     def _begin_incarnation(self) -> None:
         incarnation = secrets.token_hex(INCARNATION_CHARS // 2)

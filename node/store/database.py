@@ -24,10 +24,11 @@ from node.upgrade.migrations import MIGRATIONS, remove_strict
 
 log = structlog.get_logger("store")
 
-VERSION = 6  # of `schema.sql`; `node/upgrade/migrations.py` has the steps that lead to it
+VERSION = 7  # of `schema.sql`; `node/upgrade/migrations.py` has the steps that lead to it
 KNOWS_STRICT = sqlite3.sqlite_version_info >= (3, 37)
 NAME = "state.db"
 BUSY = 5.0  # seconds that an operation waits for a lock of another process
+UPGRADE_CACHE = 32 * 1024  # KiB; an upgrade fills indexes in random order
 FULL_BYTES = 64 * 1024  # free on the disk: with less, an I/O error means that the disk is full
 
 
@@ -45,12 +46,12 @@ class Trouble(Enum):
     )
     CORRUPT = (
         "the database is damaged: stop the node, then restore a backup or move the file away; without it, the node "
-        "creates a new one and gets the last day's counts from its fleet"
+        "creates a new one and gets the counts from its fleet"
     )
     FOREIGN = "the file is not an error-aggregator database: move it away, or give this node its own node.directory"
     OTHER_VERSION = (
         "another version of this program wrote the database: run that version, or move the file away; "
-        "the node then creates a new one, and gets the last day's counts from its fleet"
+        "the node then creates a new one, and gets the counts from its fleet"
     )
     MOVED = (
         "the database was moved or removed while the node was running, so new data would be lost: "
@@ -139,6 +140,7 @@ def open_writer(path: Path) -> sqlite3.Connection:
             connection.execute("PRAGMA journal_mode = WAL")
             connection.execute("PRAGMA synchronous = FULL")
             _check_writable(connection)
+            _check_readable(connection)
             if version < VERSION:
                 _upgrade(connection, path, version)
         except BaseException:
@@ -216,7 +218,10 @@ def _name_release(connection: sqlite3.Connection) -> str:
 
 
 def _upgrade(connection: sqlite3.Connection, path: Path, version: int) -> None:
+    log.info("copying the database to upgrade it", megabytes=round(path.stat().st_size / 1e6))
     backup = _back_up(connection, path, f"v{version}")
+    (usual_cache,) = connection.execute("PRAGMA cache_size").fetchone()
+    connection.execute(f"PRAGMA cache_size = -{UPGRADE_CACHE}")
     with connection:
         connection.execute("BEGIN IMMEDIATE")
         while version < VERSION:
@@ -228,6 +233,7 @@ def _upgrade(connection: sqlite3.Connection, path: Path, version: int) -> None:
         connection.execute("UPDATE version SET number = ?", (version,))
         _note_release(connection)
     connection.execute("PRAGMA wal_checkpoint(TRUNCATE)")  # the log is as large as the database now
+    connection.execute(f"PRAGMA cache_size = {usual_cache}")
     log.info("database upgraded", version=version, backup=str(backup))
 
 
@@ -265,6 +271,12 @@ def _check_writable(connection: sqlite3.Connection) -> None:
         connection.execute("UPDATE version SET number = number")
     finally:
         connection.execute("ROLLBACK")
+
+
+def _check_readable(connection: sqlite3.Connection) -> None:
+    """A start reads few rows, and `why_not` would take minutes. So look at the beginning of each table."""
+    for (name,) in connection.execute("SELECT name FROM sqlite_master WHERE type = 'table'").fetchall():
+        connection.execute(f'SELECT * FROM "{name}" LIMIT 1').fetchall()  # noqa: S608  # our own names
 
 
 def _connect(path: Path, mode: str) -> sqlite3.Connection:

@@ -4,7 +4,7 @@
 
 -- One row. The node upgrades an older database, and refuses a newer one.
 CREATE TABLE version (number INTEGER NOT NULL);
-INSERT INTO version VALUES (6);
+INSERT INTO version VALUES (7);
 
 -- Values by name, in MessagePack.
 CREATE TABLE meta (name TEXT PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID;
@@ -19,8 +19,33 @@ CREATE TABLE pages (
     sequence  INTEGER NOT NULL,
     body      BLOB NOT NULL,    -- the tallies, as they were signed
     signature BLOB NOT NULL,    -- empty only on own pages that were not sent yet
-    PRIMARY KEY (peer, incarnation, window, number)
+    hash      BLOB NOT NULL,    -- the second half of its rank; empty without a signature
+    PRIMARY KEY (window, peer, incarnation, number)
 );
+CREATE INDEX page_versions ON pages (window, peer, incarnation, number, sequence, hash);
+
+-- The tallies of an error in a window, added up over all machines. They are saved later than their pages.
+CREATE TABLE sums (
+    window    INTEGER NOT NULL,
+    signature TEXT NOT NULL,
+    sums      BLOB NOT NULL,    -- MessagePack
+    shares    BLOB NOT NULL,    -- MessagePack: for each sum, its occurrences by machine id
+    PRIMARY KEY (window, signature)
+);
+
+-- Windows whose pages have changed since their sums were saved. A start counts them again.
+CREATE TABLE unsummed (window INTEGER PRIMARY KEY);
+
+-- All that the node keeps of an error in memory, saved with its sums and history. A start renews an empty one.
+CREATE TABLE summaries (signature TEXT PRIMARY KEY, summary BLOB NOT NULL);
+
+-- The machine ids in sums and history.
+CREATE TABLE peer_ids (
+    id     INTEGER PRIMARY KEY, -- a hash of the peer id
+    peer   TEXT NOT NULL,
+    window INTEGER NOT NULL     -- of its newest page; 0 if only the history names it
+);
+CREATE INDEX peer_ids_by_window ON peer_ids (window);
 
 -- Sessions of clients. `next` is the first sequence number that is not settled. It is committed together with the pages
 -- that count everything before it. Rows live longer than any spool, so a late spool is not counted again.
@@ -33,7 +58,8 @@ CREATE TABLE sessions (
 CREATE INDEX sessions_by_use ON sessions (used);
 CREATE INDEX sessions_by_user ON sessions (user, used);
 
--- Full records, redacted: at most two per origin, error, service, user and day.
+-- Full records, redacted: at most two per own incarnation, error, service, user and day.
+-- Of all other nodes together, there is one copy per error, service and user.
 CREATE TABLE samples (
     peer      TEXT NOT NULL,
     incarnation TEXT NOT NULL,
@@ -44,9 +70,12 @@ CREATE TABLE samples (
     slot      INTEGER NOT NULL, -- 0 or 1
     id        TEXT NOT NULL UNIQUE,
     record    BLOB NOT NULL,    -- MessagePack, redacted
+    is_copy   INTEGER NOT NULL DEFAULT 0,
+    recurred  INTEGER NOT NULL DEFAULT 0, -- a later day of the error; until a newer sample comes, retention counts from it
     PRIMARY KEY (signature, day, peer, incarnation, service, user, slot)
 );
 CREATE INDEX samples_by_day ON samples (day);
+CREATE UNIQUE INDEX copies ON samples (signature, service, user) WHERE is_copy;
 
 -- What left the lookback, added up per error, service, user and day.
 CREATE TABLE history (
@@ -55,9 +84,14 @@ CREATE TABLE history (
     user      INTEGER NOT NULL,
     day       INTEGER NOT NULL,
     group_name TEXT NOT NULL,
+    until     INTEGER NOT NULL, -- it counts the windows that began earlier
+    mark      INTEGER NOT NULL, -- a hash of key and count, by which neighbours compare rows
+    machine_count INTEGER NOT NULL,
     total     BLOB NOT NULL,    -- MessagePack of the day's total
+    machines  BLOB NOT NULL,    -- MessagePack of their ids; a neighbour names only some
     PRIMARY KEY (signature, service, user, day)
 );
+CREATE INDEX history_by_day ON history (day, mark);
 
 -- The shared state: facts about issues, and decisions.
 CREATE TABLE shared_state (
@@ -66,6 +100,37 @@ CREATE TABLE shared_state (
     value   BLOB NOT NULL,      -- MessagePack
     PRIMARY KEY (kind, name)
 ) WITHOUT ROWID;
+
+-- An index of the decisions about the members of this fleet. `archive.py` keeps it.
+CREATE TABLE machines (
+    peer    TEXT PRIMARY KEY,
+    joined  REAL NOT NULL,
+    goodbye INTEGER NOT NULL,   -- 0: none
+    until   INTEGER NOT NULL,   -- when it retires on this node
+    mark    INTEGER NOT NULL,   -- hash of all decisions about it
+    active  REAL NOT NULL       -- its last sign of life, give or take a day
+) WITHOUT ROWID;
+CREATE INDEX machines_by_hour ON machines (until / 3600, peer, mark, until);
+CREATE INDEX machines_by_goodbye ON machines (goodbye, active);
+
+-- Their memberships, without sigs.
+CREATE TABLE admissions (
+    peer       TEXT NOT NULL,
+    invitation BLOB NOT NULL,   -- its key
+    voucher    TEXT NOT NULL,
+    joined     REAL NOT NULL,
+    uses       INTEGER NOT NULL, -- that the invitation allows
+    PRIMARY KEY (peer, invitation, voucher)
+) WITHOUT ROWID;
+CREATE INDEX admissions_by_invitation ON admissions (invitation, uses);
+
+-- The peers for which these two tables are out of date.
+CREATE TABLE unindexed (peer TEXT PRIMARY KEY) WITHOUT ROWID;
+CREATE TRIGGER note_unindexed AFTER INSERT ON shared_state
+WHEN new.kind = 'decision' AND substr(new.name, 1, instr(new.name, ' ')) IN ('member ', 'machine ', 'goodbye ')
+BEGIN
+    REPLACE INTO unindexed SELECT substr(subject, 1, instr(subject, ' ') - 1)
+    FROM (SELECT substr(new.name, instr(new.name, ' ') + 1) || ' ' AS subject); END;
 
 -- Every decision of an operator. The triggers refuse changes.
 CREATE TABLE audit (

@@ -1,15 +1,20 @@
 """The shared state of this node, in memory and on disk. Every change is committed first, one at a time."""
 
 import os
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from itertools import islice
 from typing import Any
 
 import structlog
 import trio
 from msgspec.msgpack import decode
 
+from aggregator.cluster.replica import is_host_decision
+from aggregator.cluster.retiring import find_extensions
 from aggregator.state import MACHINE_CHARS, Decision, Fact, FactKey, SharedState, join
+from aggregator.state.archive import peer_of
 from node.clock import Clock
+from node.store.archive import CHUNK, StoredArchive, keep_current, read_other_decisions, read_unindexed
 from node.store.database import StoreError
 from node.store.store import Operation, Store, add_to_audit_log, put_entry, read_entries
 
@@ -23,10 +28,12 @@ class StateStore:
     """Use `open_state`. All methods that change something raise `StoreError`; then nothing is changed."""
 
     def __init__(self, store: Store, peer: str, clock: Clock) -> None:
-        self.shared = SharedState()
+        self._archive = StoredArchive(store)
+        self.shared = SharedState(self._archive)
         self._store = store
         self._peer = peer
         self._clock = clock
+        self._is_indexed = False
         self._lock = trio.Lock()
         self._on_commit: list[Callable[[Facts, Sequence[Decision]], None]] = []
 
@@ -35,11 +42,40 @@ class StateStore:
         self._on_commit.append(listener)
 
     async def load(self) -> None:
-        """Read what the store has. Raises `StoreError`."""
+        """Read what the store has, except the archive. Raises `StoreError`."""
         for entry in await self._store.read(lambda db: read_entries(db, "fact")):
             self.shared.put_fact(*decode(entry, type=tuple[FactKey, Fact]))
-        for entry in await self._store.read(lambda db: read_entries(db, "decision")):
-            self.shared.put_decision(decode(entry, type=Decision))
+        for decision in await self._store.read(read_other_decisions):
+            self.shared.put_decision(decision)
+
+    async def index_machines(self) -> None:
+        """Call it at the start, once the archive has its fleet. Only an upgrade or a new fleet makes it slow."""
+        if self._is_indexed:
+            return
+        async with self._lock:
+            if await self._store.read(self._archive.has_other_fleet):
+                await self._store.commit([self._archive.drop_index])
+            done = 0
+            while peers := await self._store.read(read_unindexed):
+                await self._store.commit([self._archive.index(peers)])
+                done += len(peers)
+                if done > CHUNK:
+                    log.info("indexing the machines of the fleet", done=done)
+            self._archive.on_indexed(())
+            self._is_indexed = True
+
+    async def sum_machines(self) -> None:
+        """Prepare `SharedState.sums`, which would otherwise read the whole archive on the event loop."""
+        if not self._archive.has_sums:
+            async with self._lock:
+                await self._store.read(self._archive.read_sums)
+
+    async def keep_current(self, online: Iterable[str]) -> None:
+        """These machines are online, so they do not retire."""
+        peers, until = find_extensions(self._archive, online, self._clock.now())
+        if peers:
+            await self._store.commit([keep_current(peers, until)])
+            self._archive.on_indexed(peers)
 
     async def publish_machine_name(self) -> None:
         """Tell the fleet the host name of this machine, if that has changed. Raises nothing."""
@@ -50,6 +86,21 @@ class StateStore:
             await self.decide("machine", self._peer, name)
         except StoreError as error:
             log.warning("could not store this machine's host name", reason=str(error))
+
+    async def read_names(self, peers: Iterable[str]) -> list[Decision]:
+        """The `machine` decisions of these peers."""
+        wanted, found = sorted(set(peers)), list[Decision]()
+        for start in range(0, len(wanted), CHUNK):
+            found += self._archive.names(wanted[start : start + CHUNK])
+            await trio.lowlevel.checkpoint()
+        return found
+
+    async def keep_names(self, decisions: Iterable[Decision]) -> None:
+        """Store the host names of former machines, without gossip. Ignores all other decisions."""
+        rest, now = iter(decisions), self._clock.now()
+        while some := list(islice(rest, CHUNK)):
+            async with self._lock:
+                await self._write([], [each for each in some if is_host_decision(each, now)])
 
     async def put_fact(self, key: FactKey, fact: Fact) -> None:
         await self.merge([(key, fact)], [])
@@ -84,7 +135,16 @@ class StateStore:
             await self._commit(facts, decisions)
 
     async def _commit(self, facts: Facts, decisions: Sequence[Decision], *also: Operation) -> None:
-        changes = list(also)
+        new_facts, new_decisions = await self._write(facts, decisions, *also)
+        if new_facts or new_decisions or also:
+            for listener in self._on_commit:
+                listener(new_facts, new_decisions)
+
+    async def _write(
+        self, facts: Facts, decisions: Sequence[Decision], *also: Operation
+    ) -> tuple[Facts, list[Decision]]:
+        """Returns the entries that were news."""
+        changes, archive = list(also), self.shared.archive
         new_facts: list[tuple[FactKey, Fact]] = []
         for key, fact in facts:
             known = self.shared.fact(key)
@@ -92,19 +152,25 @@ class StateStore:
             if merged != known:
                 new_facts.append((key, merged))
                 changes.append(put_entry("fact", " ".join(map(str, key)), (key, merged)))
-        new_decisions = [decision for decision in decisions if self.shared.is_news(decision)]
-        for decision in new_decisions:
-            name = f"{decision.kind} {decision.subject}"
-            changes.append(put_entry("decision", name, decision))
-        if not changes:
-            return
-        await self._store.commit(changes)
+        news: dict[tuple[str, str], Decision] = {}
+        for decision in filter(self.shared.is_news, decisions):
+            name = decision.kind, decision.subject
+            news[name] = max(news[name], decision, key=Decision.rank) if name in news else decision
+        changes += [put_entry("decision", " ".join(name), each) for name, each in news.items()]
+        # after the commit the disk no longer has them
+        replaced = {name: self.shared.decision(*name) for name in news if name[0] in archive.kinds}
+        if replaced:
+            changes.append(self._archive.index(peer_of(news[name]) for name in replaced))
+        if changes:
+            await self._store.commit(changes)
         for key, fact in new_facts:
             self.shared.put_fact(key, fact)
-        for decision in new_decisions:
-            self.shared.put_decision(decision)
-        for listener in self._on_commit:
-            listener(new_facts, new_decisions)
+        for name, decision in news.items():
+            if name in replaced:
+                archive.replace(replaced[name], decision)
+            else:
+                self.shared.put_decision(decision)
+        return new_facts, list(news.values())
 
 
 async def open_state(store: Store, peer: str, clock: Clock) -> StateStore:

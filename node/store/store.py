@@ -10,20 +10,23 @@ connection first. Operations set a result and never add to one, so writing one a
 
 import json
 import os
-from collections.abc import AsyncGenerator, Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager, closing
 from dataclasses import dataclass
 from pathlib import Path
 from sqlite3 import Connection, Error
 from typing import Any, NamedTuple, TypeVar
 
-import msgspec
 import trio
 from msgspec.msgpack import decode, encode
 
-from aggregator.counts.history import DayKey, Row
-from aggregator.counts.page import Origin, Page, PageKey
-from aggregator.counts.tally import Total
+from aggregator.counts.page import Origin
+from node.store.count_tables import put_history as put_history
+from node.store.count_tables import put_pages as put_pages
+from node.store.count_tables import read_history as read_history
+from node.store.count_tables import read_pages as read_pages
+from node.store.count_tables import remove_history as remove_history
+from node.store.count_tables import remove_pages as remove_pages
 from node.store.database import (
     NAME,
     StoreError,
@@ -84,6 +87,7 @@ class Store:
         self._lock = FastLock()
         self._waiting: list[_Change] = []
         self._readers: list[Connection] = []
+        self._loop_reader: Connection | None = None
         self._writer_thread = trio.CapacityLimiter(1)
         self._reader_threads = trio.CapacityLimiter(READERS)
 
@@ -106,6 +110,15 @@ class Store:
         """The result of `query`. It sees everything that was committed before. Raises `StoreError`."""
         return await trio.to_thread.run_sync(self._read, query, limiter=self._reader_threads)
 
+    def read_nowait(self, query: Callable[[Connection], T]) -> T:
+        """Like `read`, in the caller's thread. For a few rows by key, which cost less than a change of threads."""
+        try:
+            self._loop_reader = self._loop_reader or open_reader(self.path)
+            return query(self._loop_reader)
+        except Error as error:
+            self.trouble = explain(error, self.path)
+            raise self.trouble from error
+
     async def size(self) -> int:
         """Bytes of the database that are in use. The file never shrinks, but its free part is used again."""
         query = """SELECT (page_count - freelist_count) * page_size
@@ -114,7 +127,7 @@ class Store:
 
     def close(self) -> None:
         """Call it when no other method runs."""
-        for reader in self._readers:
+        for reader in filter(None, (*self._readers, self._loop_reader)):
             reader.close()
         self._writer.close()
 
@@ -148,7 +161,10 @@ class Store:
 
     def _read(self, query: Callable[[Connection], T]) -> T:
         try:
-            reader = self._readers.pop() if self._readers else open_reader(self.path)
+            try:
+                reader = self._readers.pop()
+            except IndexError:
+                reader = open_reader(self.path)
             try:
                 return query(reader)
             finally:
@@ -178,51 +194,6 @@ def _identify(path: Path) -> tuple[int, int] | None:
     except OSError:
         return None
     return found.st_dev, found.st_ino
-
-
-# Pages
-
-
-def put_pages(pages: Iterable[Page]) -> Operation:
-    rows: list[tuple[object, ...]] = []
-    for page in pages:
-        origin, window, number = page.key
-        rows.append((*origin, window, number, page.sequence, page.body, page.signature))
-    query = "REPLACE INTO pages VALUES (?, ?, ?, ?, ?, ?, ?)"
-    return lambda db: db.executemany(query, rows)
-
-
-def remove_pages(keys: Iterable[PageKey]) -> Operation:
-    rows = [(*key.origin, key.window, key.number) for key in keys]
-    query = "DELETE FROM pages WHERE peer = ? AND incarnation = ? AND window = ? AND number = ?"
-    return lambda db: db.executemany(query, rows)
-
-
-def read_pages(db: Connection) -> Iterator[Page]:
-    """All pages, the oldest window first."""
-    for peer, incarnation, window, number, *content in db.execute("SELECT * FROM pages ORDER BY window"):
-        yield Page(PageKey(Origin(peer, incarnation), window, number), *content)
-
-
-# History
-
-
-def put_history(rows: Iterable[Row]) -> Operation:
-    encoded = [(*key, group, encode(total)) for key, group, total in rows]
-    query = "REPLACE INTO history VALUES (?, ?, ?, ?, ?, ?)"
-    return lambda db: db.executemany(query, encoded)
-
-
-def remove_history(keys: Iterable[DayKey]) -> Operation:
-    rows = list(keys)
-    query = "DELETE FROM history WHERE signature = ? AND service = ? AND user = ? AND day = ?"
-    return lambda db: db.executemany(query, rows)
-
-
-def read_history(db: Connection) -> Iterator[Row]:
-    decoder = msgspec.msgpack.Decoder(Total)
-    for *key, group, total in db.execute("SELECT * FROM history"):
-        yield DayKey(*key), group, decoder.decode(total)
 
 
 # Sessions of clients. Each is stored in the transaction that counts its records. So a node that is killed before it
@@ -276,6 +247,8 @@ def find_sessions(db: Connection, ids: Iterable[bytes]) -> dict[bytes, int]:
 
 # Samples
 
+PUT_SAMPLE = "REPLACE INTO samples VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"
+
 
 class Sample(NamedTuple):
     """A full, redacted record. A later one in the same slot replaces the earlier."""
@@ -291,8 +264,8 @@ class Sample(NamedTuple):
 
 
 def put_samples(samples: Iterable[Sample]) -> Operation:
-    rows = [(*sample.origin, *sample[1:]) for sample in samples]
-    return lambda db: db.executemany("REPLACE INTO samples VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)", rows)
+    rows = [(*sample.origin, *sample[1:], False, 0) for sample in samples]
+    return lambda db: db.executemany(PUT_SAMPLE, rows)
 
 
 def remove_samples(ids: Iterable[str]) -> Operation:
@@ -301,8 +274,11 @@ def remove_samples(ids: Iterable[str]) -> Operation:
 
 
 def remove_old_samples(day: int) -> Operation:
-    """Remove the samples of all earlier days."""
-    return lambda db: db.execute("DELETE FROM samples WHERE day < ?", (day,))
+    """Remove the samples of all earlier days, except the last one of an error that has recurred since then."""
+    query = """DELETE FROM samples WHERE day < :day AND (recurred < :day OR EXISTS (
+        SELECT 1 FROM samples AS newer WHERE newer.signature = samples.signature AND newer.day > samples.day
+        AND newer.service = samples.service AND newer.user = samples.user))"""
+    return lambda db: db.execute(query, {"day": day})
 
 
 def find_sample(db: Connection, sample_id: str) -> bytes | None:
@@ -312,7 +288,7 @@ def find_sample(db: Connection, sample_id: str) -> bytes | None:
 
 def read_sample(db: Connection, sample_id: str) -> Sample | None:
     row = db.execute("SELECT * FROM samples WHERE id = ?", (sample_id,)).fetchone()
-    return Sample(Origin(*row[:2]), *row[2:]) if row else None
+    return Sample(Origin(*row[:2]), *row[2:9]) if row else None
 
 
 def list_samples(db: Connection, day: int) -> list[tuple[str, Origin]]:
@@ -328,17 +304,29 @@ def newest_samples(db: Connection, signature: str) -> list[tuple[str, bytes]]:
 
 
 def samples_to_remove(db: Connection, most: int, size: int) -> list[str]:
-    """The oldest samples of the user who has the most, about `size` bytes. None if all have at most `most` bytes."""
-    bytes_of = "SELECT peer, user, sum(length(record) + ?) FROM samples GROUP BY peer, user"
+    """The oldest samples of the user who has the most, about `size` bytes. None if all have at most `most` bytes.
+
+    A user's copies count apart. Half of `most` is left to copies, because the node would fetch that much again.
+    """
+    # To read `is_copy` from a row, SQLite would have to read the record before it.
+    rows = """(SELECT id, user, day, length(record) + ? AS bytes,
+        rowid IN (SELECT rowid FROM samples INDEXED BY copies WHERE is_copy) AS copied FROM samples)"""
+    bytes_of = f"SELECT copied, user, sum(bytes) FROM {rows} GROUP BY copied, user"  # noqa: S608  # no input
     users = db.execute(bytes_of, (SAMPLE_BYTES,)).fetchall()
     if sum(held for _, _, held in users) <= most:
         return []
-    peer, user, _ = max(users, key=lambda row: row[2])
-    query = "SELECT id, length(record) FROM samples WHERE peer = ? AND user = ? ORDER BY day"
+    spare_copies = sum(held for copied, _, held in users if copied) - most // 2
+    spare, copied, user = max(
+        (min(held, spare_copies) if copied else held, copied, user) for copied, user, held in users
+    )
+    query = f"SELECT id, bytes FROM {rows} WHERE copied = ? AND user = ? ORDER BY day"  # noqa: S608  # no input
     ids: list[str] = []
-    for name, length in db.execute(query, (peer, user)):
+    for name, length in db.execute(query, (SAMPLE_BYTES, copied, user)):
+        if length > spare:
+            continue
+        spare -= length
         ids.append(name)
-        size -= length + SAMPLE_BYTES
+        size -= length
         if size <= 0:
             break
     return ids

@@ -8,6 +8,7 @@ from typing import NamedTuple
 import msgspec
 from starlette.requests import Request
 
+from aggregator import limits
 from aggregator.counts.history import KEPT_DAYS
 from aggregator.records.record import ErrorRecord
 from aggregator.records.traceback_text import request_and_task
@@ -42,14 +43,17 @@ def errors(node: Client, request: Request) -> View:
     fields = (
         {"sort": "trend", "since": "30d" if "text" in given else "24h"}
         | given
-        | {"limit": ROWS, "state": "" if tab == "all" else tab}
+        | {"limit": ROWS, "list_machines": "count", "state": "" if tab == "all" else tab}
     )
     wanted = msgspec.convert(fields, ErrorFilter, strict=False)
     found = node.search(wanted)
     pages = paging(request, "page", found.total, ROWS)
     if pages.number != wanted.page:  # its last rows were just muted
         found = node.search(msgspec.structs.replace(wanted, page=pages.number))
-    is_empty = not found.rows and not node.search(ErrorFilter(since=f"{KEPT_DAYS}d", limit=1)).total
+    is_empty = (
+        not found.rows
+        and not node.search(ErrorFilter(since=f"{KEPT_DAYS}d", limit=1, list_machines="none")).total
+    )
     return View(
         "errors", {"wanted": wanted, "tab": tab, "found": found, "pages": pages, "is_empty": is_empty}
     )
@@ -87,12 +91,14 @@ def machines(node: Client, request: Request) -> View:
     peers: list[PeerRow] = []
     with contextlib.suppress(Refused):  # this machine is in no fleet
         peers = sorted(
-            node.peers(), key=lambda row: (row.state != "self", row.state != "here", row.machine)
+            node.peers(brief=True),
+            key=lambda row: (row.state != "self", row.state != "here", row.machine),
         )
     shown = [row for row in peers if not row.former or request.query_params.get("all")]
     return View(
         "machines",
         {
+            "is_partial": len(peers) >= limits.LATEST_MACHINES,
             "hidden": len(peers) - len(shown),
             "settings": node.settings(),
             "status": node.status(),

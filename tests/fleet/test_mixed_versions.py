@@ -1,13 +1,17 @@
-"""One real node of 1705ea18 beside nodes of this commit. It needs the git history."""
+"""One real node of an earlier release beside nodes of this commit. It needs the git history."""
 
 import sqlite3
 import subprocess
+import time
+from collections import Counter
 from contextlib import ExitStack, closing
 
 import pytest
-from msgspec.msgpack import encode
+from msgspec.msgpack import decode, encode
 
 from aggregator.state import Decision
+from node.api.schemas import ErrorFilter
+from tests.benchmarks.fleet_size.state import DAY, HOUR, Size, write_state
 from tests.fleet.fleet import name
 from tests.fleet.harness import ROOT
 from tests.fleet.machines import Machine, wait_for
@@ -31,11 +35,15 @@ def add_unknown_decisions(machine):
             )
 
 
-def test_old_and_new_nodes_share_a_fleet(tmp_path, shop):
-    source = tmp_path / "source"
+def unpack_release(commit, source):
     source.mkdir()
-    archive = subprocess.check_output(["git", "archive", "1705ea18", "aggregator", "node"], cwd=ROOT)
+    archive = subprocess.check_output(["git", "archive", commit, "aggregator", "node"], cwd=ROOT)
     subprocess.run(["tar", "x"], cwd=source, input=archive, check=True)
+    return source
+
+
+def test_old_and_new_nodes_share_a_fleet(tmp_path, shop):
+    source = unpack_release("1705ea18", tmp_path / "source")
     # That release imports all of libp2p, and this environment lacks the unused dependencies.
     (source / "node/__init__.py").write_text((ROOT / "node/cluster/slim_libp2p.py").read_text())
     token = shop.hub.steer("/tokens", {"login": "old", "repository": shop.name, "permission": "push"})[
@@ -89,3 +97,98 @@ def test_old_and_new_nodes_share_a_fleet(tmp_path, shop):
         assert "which creates the issues, is outdated" in asking.note
         old.run("disable")
         wait_for(lambda: "outdated" not in one.warnings())
+
+
+def select(machine, query, *values):
+    with closing(sqlite3.connect(machine.database)) as db, db:
+        return db.execute(query, values).fetchall()
+
+
+def give_a_past(founder, now):
+    """Returns the counts of the last 12 hours, and all counts. None of them ages while the test runs."""
+    founder.lose_database()
+    write_state(founder.state, Size(machines=3, hours=100, errors=20, invitation_days=0, active=5), now)
+    select(founder, "DELETE FROM history WHERE day < ?", now // DAY - 20)
+    select(founder, "DELETE FROM pages WHERE window < ?", now - 22 * HOUR)
+    select(founder, "DELETE FROM pages WHERE window BETWEEN ? AND ?", now - 15 * HOUR, now - 10 * HOUR)
+    recent, every = Counter(), Counter()
+    for window, body in select(founder, "SELECT window, body FROM pages"):
+        for signature, count, *_ in decode(body):
+            every[signature] += count
+            recent[signature] += count * (window > now - 12 * HOUR)
+    for signature, total in select(founder, "SELECT signature, total FROM history"):
+        every[signature] += decode(total)["count"]
+    return +recent, every
+
+
+def shown(machine):
+    return {row.signature: row.count for row in machine.control.errors()}
+
+
+def totals(machine):
+    return {row.signature: row.total for row in machine.control.errors(ErrorFilter(since="30d"))}
+
+
+def wait_until_sync_is_calm(machines):
+    """Until each node has taken part in 20 comparisons in a row, which were smaller than half a membership."""
+    marks = {}
+
+    def is_calm(machine):
+        counts = machine.control.status().gossip
+        rounds = counts.get("sync_compared", 0) + counts.get("sync_answered", 0)
+        size = counts.get("sync_bytes", 0)
+        first_round, first_size = marks.setdefault(machine, (rounds, size))
+        if size - first_size > 200 * (rounds - first_round + 1):
+            marks[machine] = rounds, size
+        return rounds - marks[machine][0] >= 20
+
+    wait_for(lambda: sum(map(is_calm, machines)) == len(machines))
+
+
+def test_old_node_that_returns_with_former_members_and_old_pages_does_no_harm(tmp_path):
+    now = time.time()
+    with ExitStack() as stack:
+        machines = one, old, late = [Machine(tmp_path / each, stack) for each in ("one", "old", "late")]
+        old.environment["PYTHONPATH"] = str(unpack_release("125679bd", tmp_path / "source"))
+        old.join(one.found().invite())
+        one.stop()
+        recent, every = give_a_past(one, now)
+        old.restore(one.back_up())
+
+        def report(machine, number):
+            machine.report_now([error(number)] * number)
+            recent[name(number)] = every[name(number)] = number
+
+        one.start()
+        old.start()
+        report(one, 1)
+        report(old, 2)
+        wait_for(lambda: totals(one) == totals(old) == every)
+        old.kill()
+
+        # A shorter lookback stands for the time that passes: pages become history, and their members retire.
+        old_pages = "SELECT peer FROM pages WHERE window < ?", now - 15 * HOUR
+        one.stop()
+        for machine in (one, late):
+            machine.environment["AGGREGATOR_BUNDLE_LOOKBACK"] = "12h"
+        one.start()
+        wait_for(lambda: not select(one, *old_pages) and one.control.status().settled)
+        late.join(one.invite()).start()
+        report(late, 3)
+        late.run("mute", name(3))
+        wait_for(lambda: shown(one) == shown(late) == recent)
+        members = "SELECT name FROM shared_state WHERE name GLOB 'member *'"
+        assert len(select(late, members)) < len(select(old, members)) / 2
+
+        old.start()
+        report(old, 4)
+        old.wait_linked(one)
+        old.wait_linked(late)
+        wait_for(lambda: all(each.control.status().settled for each in machines))
+        wait_for(lambda: f"mute {name(3)}" in decisions(old))
+        wait_until_sync_is_calm(machines)
+        assert select(old, *old_pages)
+        assert select(one, *old_pages) == select(late, *old_pages) == []
+        assert shown(one) == shown(late) == recent
+        assert totals(one) == totals(old) == every
+        wait_for(lambda: totals(late) == every)

@@ -133,14 +133,18 @@ class Node:
         self.present(leaving=True)
         self.scope.cancel()
 
-    async def read(self, _: object) -> None:
+    async def read(self, _: object):
         """Return no sample."""
+        return []
 
     async def commit(self, _: object) -> None:
         """Keep no audit log."""
 
     async def put_fact(self, key: FactKey, fact: Fact) -> None:
         self.world.tell([(key, fact)])
+
+    async def merge(self, facts, _decisions):
+        self.world.tell(facts)
 
     async def perform(self, call: Call[Any]) -> Any:
         """Perform the request of a node. Only a claim needs time."""

@@ -113,3 +113,12 @@ def test_the_variables_of_systemd_are_for_this_process_only():
         environment = {"NOTIFY_SOCKET": "/run/notify", "HOME": "/", **given}
         assert manager_in(environment, 7).watchdog == seconds
         assert environment == {"HOME": "/"}  # so that no child process can send messages in its name
+
+
+def test_a_start_that_works_for_long_asks_for_more_time(tmp_path, monkeypatch):
+    monkeypatch.setattr("node.ops.systemd.STATUS_EVERY", 0.01)
+    with Listener(tmp_path / "notify") as systemd, Manager(systemd.address).starting():
+        deadline = time.monotonic() + PATIENCE
+        while not (messages := systemd.received()):
+            assert time.monotonic() < deadline
+    assert messages[0].startswith("EXTEND_TIMEOUT_USEC=300000000\n")

@@ -125,7 +125,7 @@ class Situation:
             raise IdentityError("fleet.key: is not here")
         return lambda decision: sign_ban(decision, FLEET.public, FLEET.sign)
 
-    async def rotate(self, at_once: bool) -> tuple[NetworkKey, list[str]]:
+    async def rotate(self, at_once: bool, former=()) -> tuple[NetworkKey, list[str]]:
         self.rotated.append(at_once)
         return make_key(2, NOW, bytes(32), FLEET.sign), [PEERS["bob"]]
 

@@ -30,7 +30,8 @@ def look(filed="", paused=False, listened=True, **presences):
     for name, presence in presences.items():
         own.peers.receive(key(name).peer, presence, 0)
     attendance = SimpleNamespace(
-        absences=lambda: find_absences(own, {}, NOW, 0, listened), has_listened=lambda: listened
+        absences_of=lambda peers: find_absences(own, {}, NOW, 0, listened, peers, only=True),
+        has_listened=lambda: listened,
     )
     return find_obstacles(
         SimpleNamespace(replica=own, attendance=attendance, make_presence=lambda: IDLE), {SHOP, BILLS}, 0

@@ -71,6 +71,7 @@ async def test_the_command_lists_members_that_have_not_confirmed_and_makes_no_se
         first, unconfirmed = await alice.mesh.rotation.rotate(at_once=False)
         assert (first.generation, unconfirmed) == (2, [away.peer])
         assert await alice.mesh.rotation.rotate(at_once=False) == (first, unconfirmed)
+        assert await alice.mesh.rotation.rotate(at_once=False, former={away.peer}) == (first, [])
         assert key_of(alice) == founders.network_key.psk
         assert (await alice.mesh.rotation.rotate(at_once=True))[0].generation == 3
         await until(lambda: key_of(alice) == alice.mesh.rotation.keys[0].psk)

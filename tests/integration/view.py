@@ -76,6 +76,9 @@ class MemoryStore:
         for operation in change:
             operation(self.database)
 
+    def read_nowait(self, query):
+        return query(self.database)
+
     async def read(self, query: Callable[[sqlite3.Connection], T]) -> T:
         return query(self.database)
 

@@ -1,15 +1,15 @@
 """The promises, as checks of a world. Each error message names the broken promise."""
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from typing import TYPE_CHECKING
 
-from aggregator.counts.page import PageKey, read_body
+from aggregator.counts.page import PageKey, horizon_at, keep_seconds, read_body
 from aggregator.github import read_issue_marker
 from aggregator.state.outages import outage_of
 from aggregator.steps import finish
 from tests.simulation.github import BOT, VirtualGitHub
-from tests.simulation.truth import Truth, error_of
+from tests.simulation.truth import Commit, Truth, error_of
 from tests.unit.factories import name
 
 if TYPE_CHECKING:
@@ -17,7 +17,6 @@ if TYPE_CHECKING:
     from tests.simulation.node import SimNode
 
 KEY = b"k" * 32  # signs the markers in issues
-LOOKBACK = 86_400.0
 ALONE = 60.0  # seconds after which a node files even if no other node has answered
 FORGED = 900  # a malicious member invents errors from this number on, and counts them as it likes
 
@@ -51,8 +50,8 @@ def nothing_muted_is_filed(node: "SimNode", group: str) -> None:
 
 
 def nothing_is_counted_twice(node: "SimNode", truth: Truth) -> None:
-    """A node must never count more than was committed anywhere."""
-    for error, count in counts_of(node).items():
+    """A node must never count more than was committed anywhere, in lookback and history together."""
+    for error, count in all_counts_of(node).items():
         most = truth.total[error]
         assert count <= most, (
             f"{node.place} counts {count} of {error[-2:]}, but only {most} were committed"
@@ -62,10 +61,34 @@ def nothing_is_counted_twice(node: "SimNode", truth: Truth) -> None:
 def counts_of(node: "SimNode") -> Counter[str]:
     """Counts by error, for all versions of its signature, without errors of the malicious member."""
     out: Counter[str] = Counter()
-    for signature in node.known.ledger.signatures():
+    for signature in node.known.ledger.all_signatures():
         if int(error_of(signature), 16) < FORGED:
             out[error_of(signature)] += node.known.ledger.count(signature)
     return out
+
+
+def all_counts_of(node: "SimNode", forged: bool = False) -> Counter[str]:
+    """Counts by error, of lookback and history. `forged`: with the errors of the malicious member."""
+    ledger, history, out = node.known.ledger, node.known.history, Counter[str]()
+    for signature in {*ledger.all_signatures(), *history.signatures()}:
+        if forged or int(error_of(signature), 16) < FORGED:
+            before = finish(history.total([signature]))
+            out[error_of(signature)] += ledger.count(signature) + (before.count if before else 0)
+    return out
+
+
+def settled_node_has_the_orders(node: "SimNode", orders: set[tuple[str, str]]) -> None:
+    """A newcomer must not be settled without the mutes and bans that all its neighbours had at its start."""
+    if node.process.ready and not node.process.asleep and node.cluster.election.is_synced():
+        missing = sorted(order for order in orders if not node.known.shared.value(*order))
+        assert not missing, f"{node.name} is settled without {missing}"
+
+
+def handover_lost_nothing(node: "SimNode") -> None:
+    """After a complete handover, another disk must have every record that the node acknowledged."""
+    truth = node.truth
+    lost = sorted(uid for uid, c in truth.gone if c.key.origin.peer == node.name and uid in truth.acked)
+    assert not (node.has_handed_over and lost), f"{node.name} left cleanly, but took {lost} along"
 
 
 def there_was_room(github: VirtualGitHub, hour: int) -> None:
@@ -100,18 +123,14 @@ def caps_are_respected(github: VirtualGitHub, hour: int, day: int) -> None:
 def counts_are_exact(nodes: "Iterable[SimNode]", truth: Truth) -> None:
     """Every node must count every acknowledged record once, either within the lookback or in the history."""
     for node in nodes:
-        history, versions = node.known.history, {p.key: p.sequence for p in node.known.ledger.pages()}
-        expected, counted = truth.expected(versions | folded(node, truth)), counts_of(node)
-        past = node.disk.old_signatures()
-        for page in node.known.ledger.pages():
-            past |= {tally.signature for tally in read_body(page.body)}
-        for signature in past:
-            before = finish(history.total([signature]))
-            counted[error_of(signature)] += before.count if before else 0
+        versions, counted = {p.key: p.sequence for p in node.known.ledger.pages()}, all_counts_of(node)
+        # The two differ only by expired records that were banned, or on their way when their disk was lost.
+        expected = truth.expected(folded(node, truth, without=truth.gone) | versions)
+        most = truth.expected(folded(node, truth) | versions)
         wrong = {
             s[-2:]: (expected[s], counted[s])
             for s in sorted(expected | counted)
-            if counted[s] != expected[s]
+            if not expected[s] <= counted[s] <= most[s]
         }
         assert not wrong, f"{node.place}: (committed, counted) {wrong}"
 
@@ -119,7 +138,7 @@ def counts_are_exact(nodes: "Iterable[SimNode]", truth: Truth) -> None:
 def the_lookback_is_whole(nodes: "Iterable[SimNode]", truth: Truth) -> None:
     """Records that were committed within the lookback must be counted there, not only in the history."""
     for node in nodes:
-        since, counted = max(node.now(), node.world.now) - LOOKBACK, counts_of(node)
+        since, counted = max(node.now(), node.world.now) - node.config.bundle.lookback, counts_of(node)
         lately = Counter[str]()
         for uid, (error, count) in truth.records.items():
             there = (
@@ -136,10 +155,23 @@ def the_lookback_is_whole(nodes: "Iterable[SimNode]", truth: Truth) -> None:
         assert not missing, f"{node.place}: (within the lookback, counted there) {missing}"
 
 
-def folded(node: "SimNode", truth: Truth) -> dict[PageKey, int]:
-    """The pages that left the lookback and are no longer in the ledger."""
-    horizon = node.known.ledger.horizon
-    commits = (c for every in truth.commits.values() for c in every if c.key.window < horizon)
+def horizon_of(node: "SimNode") -> int:
+    """The oldest window whose pages a node must keep."""
+    bundle = node.config.bundle
+    return horizon_at(node.world.now, keep_seconds(bundle.lookback), int(bundle.window))
+
+
+def folded(
+    node: "SimNode", truth: Truth, without: Container[tuple[str, Commit]] = ()
+) -> dict[PageKey, int]:
+    """The pages that have become history."""
+    horizon = horizon_of(node)
+    commits = (
+        c
+        for uid, every in truth.commits.items()
+        for c in every
+        if c.key.window < horizon and (uid, c) not in without
+    )
     out: dict[PageKey, int] = {}
     for commit in commits:
         out[commit.key] = max(commit.sequence, out.get(commit.key, 0))
@@ -166,7 +198,31 @@ def they_agree(nodes: "list[SimNode]") -> None:
 
 
 def _digest(node: "SimNode", sums: str) -> object:
-    return node.cluster.replica.digest.total(0) if sums == "pages" else node.known.shared.sums.total()
+    if sums == "pages":
+        return node.cluster.replica.digest.total(0)
+    assert node.wires
+    shared, former = node.known.shared, set(node.wires.former)
+    if not former:
+        return shared.sums.total()
+    # A newcomer gets only a proof of a former machine, and only while that has pages. So compare what it proves.
+    others = (each for each in shared.decisions() if each.subject.split()[0] not in former)
+    roster = node.cluster.replica.roster
+    proven = {
+        peer: (roster.counts_until(peer), shared.value("machine", peer), shared.value("goodbye", peer))
+        for peer in filter(node.known.ledger.keys_of, former)
+    }
+    return shared.kept_sums.total(), proven, {(each.kind, each.subject): each for each in others}
+
+
+def orders_are_followed(nodes: "Iterable[SimNode]", truth: Truth) -> None:
+    """Every node must know each mute and ban, and keep no page that a ban excludes."""
+    for node in nodes:
+        for kind, subject in sorted(truth.orders):
+            value = node.known.shared.value(kind, subject)
+            assert value, f"{node.name} lacks the {kind} of {subject}"
+            if kind == "ban":
+                late = [key for key in node.known.ledger.keys_of(subject) if key.window >= value[0]]
+                assert not late, f"{node.name} keeps pages of {subject} in spite of its ban"
 
 
 def settled(clients: "Iterable[SimClient]") -> None:
@@ -212,7 +268,7 @@ def memory_is_bounded(node: "SimNode") -> None:
     )
     ledger = node.known.ledger
     named = {tally.signature for page in ledger.pages() for tally in read_body(page.body)}
-    assert set(ledger.signatures()) <= named, f"{node.place} keeps errors that no page contains"
+    assert set(ledger.all_signatures()) <= named, f"{node.place} keeps errors that no page contains"
     if node.wires:
         replica = node.cluster.replica
         pages = sum(1 for _ in node.known.ledger.pages())
@@ -223,9 +279,8 @@ def memory_is_bounded(node: "SimNode") -> None:
         assert len(replica.outbox) <= pages + facts + decisions + 1, (
             f"{node.place} has more in its outbox than it knows"
         )
-        assert len(replica.peers.seen) <= len(node.wires.nodes), (
+        assert len(replica.peers.seen) <= len(node.wires.nodes) + len(node.wires.former), (
             f"{node.place} knows more nodes than there are"
         )
-        assert sum(1 for _ in replica.digest) <= pages, (
-            f"{node.place} offers pages that it does not have"
-        )
+        offered = sum(1 for window in replica.digest.windows(0) for _ in replica.digest.versions(window))
+        assert offered <= pages, f"{node.place} offers pages that it does not have"

@@ -54,6 +54,8 @@ class SimClient(Transport):
 
     def go_on(self) -> None:
         """Send and read what is possible, and come back when that is due."""
+        if self.node.is_dismissed:
+            return
         now = self.world.now
         self.exchange(now)
         if self._link or self.outbox.held():
@@ -199,5 +201,6 @@ class FarEnd:
         return struct.pack("3i", 1, 1000, 1000)
 
     def send(self, data: bytes) -> int:
-        self._line.hear(bytes(data))
+        if self._line.process.alive:  # a task that is shielded from cancellation outlives the kill
+            self._line.hear(bytes(data))
         return len(data)

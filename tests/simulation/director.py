@@ -14,6 +14,7 @@ from aggregator.counts.page import Origin
 from aggregator.counts.writer import PageWriter
 from aggregator.github import Issue
 from aggregator.state import Fact, FactKey, IssueState
+from tests.simulation.checks import horizon_of
 from tests.simulation.client import SimClient
 from tests.simulation.disk import Disk
 from tests.simulation.github import Faults, VirtualGitHub
@@ -21,6 +22,7 @@ from tests.simulation.network import Weather, Wires
 from tests.simulation.node import WINDOW, Arm, SimNode
 from tests.simulation.plan import CALLERS, Step
 from tests.simulation.truth import Truth
+from tests.simulation.turnover import Turnover
 from tests.simulation.world import World
 from tests.unit.factories import name, seen
 
@@ -43,7 +45,9 @@ class Stage:
         return self.wires.nodes
 
     def on_disk_lost(self) -> None:
-        self.truth.disk_lost([node.disk.versions() for node in self.nodes.values()])
+        nodes = self.nodes.values()
+        self.truth.disk_lost([node.disk.versions() for node in nodes], min(map(horizon_of, nodes)))
+        self.truth.orders &= {order for node in nodes for order in node.disk.orders()}
 
 
 class Director:
@@ -51,6 +55,7 @@ class Director:
 
     def __init__(self, stage: Stage) -> None:
         self.stage = stage
+        self._turnover = Turnover(stage)
 
     def play(self, step: Step) -> None:
         if step.kind != "report":
@@ -91,7 +96,8 @@ class Director:
         stage = self.stage
         if step.who not in stage.clients:
             node = stage.nodes[step.who.partition("/")[0]]
-            stage.clients[step.who] = SimClient(stage.world, node, step.who)
+            title = step.who.replace(node.place, node.name) if node.is_newcomer else step.who
+            stage.clients[step.who] = SimClient(stage.world, node, title)
         database = int(step.what) // CALLERS
         text = f"connect ECONNREFUSED db{database}:5432" if database else ""
         stage.clients[step.who].report(int(step.what), int(step.amount), text)
@@ -121,6 +127,19 @@ class Director:
         node = self._node(step)
         node.full = True
         self._later(step, lambda: setattr(node, "full", False))
+
+    def away(self, step: Step) -> None:
+        """The machine shuts down, and returns with its disk."""
+        node = self._node(step)
+        node.off_until = self.stage.world.now + step.seconds
+        node.stop()
+        self.stage.world.after(step.seconds, node.start)
+
+    def replace(self, step: Step) -> None:
+        self._turnover.replace(step.who, step.what == "cleanly", step.seconds)
+
+    def ban(self, step: Step) -> None:
+        self._turnover.ban_last(self._node(step))
 
     # Disks.
 

@@ -27,7 +27,7 @@ class Database(Connection):
 
     def executemany(self, query: str, rows: Any) -> Any:
         if query.startswith("REPLACE INTO pages"):
-            for *key, sequence, body, signature in rows:
+            for *key, sequence, body, signature, _ in rows:
                 if not signature:  # pages of others are signed
                     commit = Commit(key_of(*key), sequence)
                     self.counted |= {tally.signature: commit for tally in read_body(body)}
@@ -70,6 +70,7 @@ class Disk:
         rows = self.database.execute("SELECT peer, incarnation, window, number, sequence FROM pages")
         return {key_of(*key): sequence for *key, sequence in rows}
 
-    def old_signatures(self) -> set[str]:
-        """The errors in the history."""
-        return {row[0] for row in self.database.execute("SELECT signature FROM history")}
+    def orders(self) -> set[tuple[str, str]]:
+        """Kind and subject of each mute and ban."""
+        query = "SELECT name FROM shared_state WHERE name GLOB 'mute *' OR name GLOB 'ban *'"
+        return {tuple(name.split()) for (name,) in self.database.execute(query)}

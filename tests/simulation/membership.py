@@ -23,6 +23,7 @@ def verify_peer(peer: str, message: bytes, signature: bytes) -> bool:
 
 FLEET = b"f" * 32
 INVITATION = invite(FLEET, b"i" * 32, 1e12, 100_000, sign_as(FLEET))
+UNLIMITED = invite(FLEET, b"u" * 32, 1e12, 2**31, sign_as(FLEET))  # its members can retire
 NETWORK_KEY = make_key(1, 0.0, b"n" * 32, sign_as(FLEET))
 
 
@@ -41,9 +42,11 @@ class SimulatedFile(FleetFile, frozen=True, kw_only=True):
         return roster
 
 
-def fleet_file(peer: str, length: int) -> FleetFile:
-    request = request_admission(peer, INVITATION, sign_as(INVITATION.key))
-    member = vouch(request, FLEET_KEY, 0.0, sign_as(FLEET))
+def fleet_file(peer: str, length: int, is_newcomer: bool = False) -> FleetFile:
+    """A newcomer has only an invitation, so a neighbour must admit it."""
+    invitation = UNLIMITED if is_newcomer else INVITATION
+    request = request_admission(peer, invitation, sign_as(invitation.key))
+    member = request if is_newcomer else vouch(request, FLEET_KEY, 0.0, sign_as(FLEET))
     keys = [NETWORK_KEY]
     return SimulatedFile(
         name="simulated", id=FLEET, network_keys=keys, marker=b"", length=length, member=member

@@ -32,6 +32,7 @@ class Wires:
 
     world: World
     nodes: dict[str, "SimNode"] = field(default_factory=dict[str, "SimNode"])  # by machine
+    former: list[str] = field(default_factory=list[str])  # peer ids of machines that were replaced
     weather: Weather = field(default_factory=Weather)
     # side by name; messages pass only within a side
     sides: dict[str, int] = field(default_factory=dict[str, int])
@@ -80,6 +81,8 @@ class VirtualNetwork:
 
     def accept(self, *_rules: object) -> None: ...
 
+    def set_absent(self, _peers: object) -> None: ...
+
     def handle(self, protocol: str, handler: Handler) -> None:
         self._handlers[protocol] = handler
 
@@ -116,7 +119,10 @@ class VirtualNetwork:
 
     async def request(self, peer: str, protocol: str, payload: bytes, deadline: float) -> bytes:
         here, nodes = self.node.place, self._wires.nodes
-        there = next(each for each in self.node.neighbours if nodes[each].name == peer)
+        there = next((each for each in self.node.neighbours if nodes[each].name == peer), None)
+        if there is None:
+            await trio.lowlevel.checkpoint()
+            raise NetworkError("not connected")
         answers: list[bytes] = []
         answered = trio.Event()
 
@@ -126,7 +132,7 @@ class VirtualNetwork:
 
         def arrive() -> None:
             other = nodes[there]
-            if other.process.ready:
+            if other.process.ready and other.name == peer:
                 other.process.call(other.network.answer, self.node, protocol, payload, receive)
 
         if self._process.alive:

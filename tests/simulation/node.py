@@ -32,7 +32,7 @@ from node.store import Operation, Store, StoreError, Trouble
 from node.store.counts import CountStore
 from node.store.state import StateStore
 from node.store.store import FastLock
-from tests.simulation.checks import KEY, LOOKBACK
+from tests.simulation.checks import KEY
 from tests.simulation.disk import Disk
 from tests.simulation.github import BOT, WRITES, VirtualGitHub
 from tests.simulation.membership import Identity, fleet_file
@@ -50,6 +50,7 @@ WINDOW = 900
 COMMIT = 0.02  # seconds for a transaction
 TIMEOUT = 15.0  # seconds that a node waits for GitHub
 EXPIRE = 300.0  # seconds between two searches for expired data
+LEAVING = 60.0  # seconds for a handover; more than a real node has, because all looks are rarer here
 TOKEN = GitHubToken("simulation", TokenKind.CLASSIC, Secret("token"))
 # names of transactions, by an operation in them
 TRANSACTIONS = {"put_sessions": "counts", "put_entry": "book", "put_pages": "pages"}
@@ -98,6 +99,11 @@ class SimNode:
         self.armed: list[Arm] = []
         self.revoked = self.no_refs = False  # problem of its token
         self.started = 0.0  # start time of this process
+        self.is_newcomer = False  # it joins with an invitation
+        self.may_leave = False  # it runs the services that a clean stop needs
+        self.is_dismissed = False  # its programs have ended, and it never starts again
+        self.has_handed_over = False  # its last process stopped, and a neighbour confirmed its pages
+        self.off_until = 0.0
 
     def tell(self, text: str) -> None:
         self.world.tell(f"{self.place:8} {text}")
@@ -126,8 +132,9 @@ class SimNode:
     # Its process.
 
     def start(self) -> None:
-        """Start a process, unless one runs."""
-        if not self.process.alive:
+        """Start a process, unless one runs or the machine is off."""
+        if not self.process.alive and not self.is_dismissed and self.world.now >= self.off_until:
+            self.has_handed_over = False
             self.started = self.world.now
             self.process = Process(self.world, self.process.draw, self.lag)
             self.tell("starts")
@@ -139,6 +146,22 @@ class SimNode:
             self.tell("is killed")
             self.process.kill()
             self.world.after(down, self.start)
+
+    def stop(self) -> None:
+        """As systemd does: the process hands over and says goodbye, and is killed if that takes too long."""
+        process, deadline = self.process, self.world.now + LEAVING
+
+        async def leave() -> None:
+            self.tell("leaves")
+            self._attending.cancel()
+            await trio.sleep(1.0)  # for the records that are on their way
+            had_neighbours = bool(self.cluster.neighbours())
+            await self.cluster.leave(deadline)
+            self.has_handed_over = had_neighbours and self.world.now < deadline and not self.lag
+            process.finish()
+
+        process.call(leave)
+        self.world.after(LEAVING + 5, process.kill)
 
     def sleep(self, seconds: float) -> None:
         """Stop the process. It continues later from the same point."""
@@ -169,7 +192,7 @@ class SimNode:
         settings = LiveSettings(Loaded(self.config, None, {}), {})
         store = VirtualStore(self)
         context = Context(settings, store, self, self.name)
-        counts = CountStore(store, self.name, WINDOW, LOOKBACK, self)
+        counts = CountStore(store, self.name, WINDOW, self.config.bundle.lookback, self)
         await counts.load()
         state = StateStore(store, self.name, self)
         await state.load()
@@ -180,7 +203,9 @@ class SimNode:
         others = OtherNodes()
         if self.wires:
             self.network = VirtualNetwork(self.wires, self)
-            membership = Membership(Path(), Identity(self.name), fleet_file(self.name, WINDOW))
+            membership = Membership(
+                Path(), Identity(self.name), fleet_file(self.name, WINDOW, self.is_newcomer)
+            )
             network = cast("Network", self.network)
             cluster = self.cluster = Cluster(context, membership, network, counts, state, access)
             others = OtherNodes(cluster.election.why_not, cluster.samples.read, TICK_DELAY)
@@ -188,6 +213,10 @@ class SimNode:
             counts.on_samples(cluster.samples.add)
             state.on_commit(cluster.gossip.add_state)
             await nursery.start(cluster.run)
+            if self.may_leave:
+                counts.on_pages(cluster.handover.add_pages)
+                await state.publish_machine_name()
+                self._attending = await nursery.start(self._attend)
         self.known = known
         self.state = state
         self.issues = IssueService(context, known, state, others, access, KEY)
@@ -196,6 +225,12 @@ class SimNode:
         nursery.start_soon(self.issues.run)
         nursery.start_soon(self.batcher.run)
         nursery.start_soon(self._expire, counts)
+
+    async def _attend(self, task_status: trio.TaskStatus[trio.CancelScope]) -> None:
+        async with trio.open_nursery() as nursery:
+            await nursery.start(self.cluster.attendance.run)
+            await nursery.start(self.cluster.handover.run)
+            task_status.started(nursery.cancel_scope)
 
     async def _expire(self, counts: CountStore) -> None:
         while True:
@@ -225,6 +260,7 @@ class SimNode:
         async def decide() -> None:
             with suppress(StoreError):
                 await self.state.decide(kind, subject, value)
+                self.truth.orders.add((kind, subject))
 
         self.process.call(decide)
 
@@ -243,6 +279,9 @@ class VirtualStore(Store):
 
     async def read(self, query: Callable[[Connection], T]) -> T:
         await trio.lowlevel.checkpoint()
+        return query(self._disk.database)
+
+    def read_nowait(self, query):
         return query(self._disk.database)
 
     async def commit(self, operations: Sequence[Operation]) -> None:

@@ -12,7 +12,8 @@ import msgspec
 ERRORS = 6  # number of different errors
 CALLERS = 100  # from this number on, each hundred errors call one database
 NAMES = ("alice", "bob", "carol", "dave", "erin")
-TROUBLE = 1.5 * 3600.0  # seconds with reports and faults
+HOUR = 3600.0  # seconds
+TROUBLE = 1.5 * HOUR  # with reports and faults
 
 CALLS = ("ListIssues", "HighestNumber", "ReadClaim", "CreateClaim", "AdvanceClaim", "CreateIssue")
 COMMITS = ("counts", "book", "pages")
@@ -69,6 +70,8 @@ class Plan(msgspec.Struct, frozen=True, array_like=True):
     nodes: tuple[str, ...]
     caps: int  # issues per hour
     steps: tuple[Step, ...]
+    trouble: float = TROUBLE  # seconds until all faults end
+    lookback: float = 24 * HOUR
 
 
 def single(seed: int) -> Plan:
@@ -119,6 +122,70 @@ def outages(seed: int) -> Plan:
     return Plan(seed, nodes, 20, tuple(sorted(steps, key=lambda step: step.at)))
 
 
+def replacement(seed: int) -> Plan:
+    """Machines are replaced among other faults. Operators mute errors, and ban machines that have left."""
+    draw = random.Random(f"replacement {seed}")
+    faults = [crash, crash, sleep, slow, full, restart, weather, cut, deaf, github, github, token]
+    plan = drawn(seed, draw, draw.randint(3, 4), faults, draw.randint(0, 12))
+    steps = [*plan.steps, mute(draw, plan.nodes, draw.uniform(300, 1500))]
+    for _ in range(draw.randint(2, 8)):
+        steps += replace(draw, plan.nodes, draw.choice(plan.nodes), draw.uniform(300, TROUBLE - 300))
+    return Plan(seed, plan.nodes, plan.caps, tuple(sorted(steps, key=lambda step: step.at)))
+
+
+def generations(seed: int) -> Plan:
+    """All machines are replaced again and again, until pages have become history and their members have retired.
+
+    Odd seeds have a lookback of one hour. Even ones have the usual day, and the fleet is turned off between its five
+    shifts, which costs no time to simulate. Faults are short, so the history must be exact.
+    """
+    draw, nodes = random.Random(f"generations {seed}"), NAMES[:3]
+    lookback, pause = (HOUR, 0.0) if seed % 2 else (24 * HOUR, draw.randint(9, 14) * HOUR)
+    steps = [Step(draw.uniform(0, 60), "start", name) for name in nodes]
+    starts, working = [shift * (HOUR + pause) for shift in range(5)], nodes
+    if draw.random() < 0.5:  # it returns with pages that have expired, and members that have retired
+        steps.append(Step(HOUR - 200, "away", "dave", "", starts[-1] - HOUR + draw.uniform(400, 2000)))
+        steps += [Step(0.0, "start", "dave"), Step(draw.uniform(0, 900), "report", "dave/0", "1", 0, 3)]
+        nodes = NAMES[:4]
+    for number, start in enumerate(starts):
+        steps += shift(draw, working, number, start)
+        if pause and number:
+            steps += [
+                Step(start - pause, "away", name, "", pause - draw.uniform(0, 60)) for name in working
+            ]
+    # The last checks come in the middle of a window, when all nodes have expired the same pages.
+    trouble = starts[-1] + HOUR + 450
+    return Plan(seed, nodes, 20, tuple(sorted(steps, key=lambda step: step.at)), trouble, lookback)
+
+
+def shift(draw: random.Random, nodes: tuple[str, ...], number: int, start: float) -> list[Step]:
+    """One hour with two replacements. Error 1 always recurs, and the others end after two shifts."""
+    steps = [Step(start + draw.uniform(100, 2700), "mute", draw.choice(nodes), "", 0.0, 2 * number + 4)]
+    for turn in range(2):
+        who = nodes[(2 * number + turn) % len(nodes)]
+        steps += replace(draw, nodes, who, start + 1500 * turn + draw.uniform(300, 900))
+    for _ in range(draw.randint(10, 25)):
+        who, error = f"{draw.choice(nodes)}/0", draw.choice([1, 2 * number + draw.randint(2, 5)])
+        steps.append(
+            Step(start + draw.uniform(0, 3300), "report", who, str(error), 0, draw.randint(3, 9))
+        )
+    for fault in draw.sample([crash, sleep, full, weather, cut, github], 2):
+        step = fault(draw, nodes, start + draw.uniform(100, 2700))
+        steps.append(msgspec.structs.replace(step, seconds=min(step.seconds, 200.0)))
+    return steps
+
+
+def replace(draw: random.Random, nodes: tuple[str, ...], who: str, at: float) -> list[Step]:
+    """A machine reports a last error and leaves for good. Some are banned afterwards."""
+    steps = [
+        Step(at - draw.choice([0.3, 2.0, 30.0]), "report", f"{who}/0", "1", 0, 3),
+        Step(at, "replace", who, draw.choice(["cleanly", "killed"]), draw.choice([1.0, 60.0])),
+    ]
+    if draw.random() < 0.3:
+        steps.append(Step(at + draw.uniform(100, 280), "ban", draw.choice(nodes)))
+    return steps
+
+
 Fault = Callable[[random.Random, tuple[str, ...], float], Step]
 
 
@@ -139,7 +206,14 @@ def drawn(seed: int, draw: random.Random, size: int, faults: list[Fault], how_ma
     return Plan(seed, nodes, draw.choice([20, 20, 3]), tuple(sorted(steps, key=lambda step: step.at)))
 
 
-SCENARIOS = {"single_node": single, "fleet": fleet, "settling": settling, "outages": outages}
+SCENARIOS = {
+    "single_node": single,
+    "fleet": fleet,
+    "settling": settling,
+    "outages": outages,
+    "replacement": replacement,
+    "generations": generations,
+}
 
 
 # Processes and machines.

@@ -22,7 +22,7 @@ from aggregator.records.record import ErrorRecord
 from aggregator.signature import Signed
 from aggregator.steps import Slowly
 from node import clock
-from node.cluster import gossip, handshake, key_rotation, service, sync
+from node.cluster import attendance, gossip, handover, handshake, history, key_rotation, service, sync
 from node.ingest import known_errors
 from node.jobs import issues
 from tests.simulation.world import PROCESS, World, trio_loop
@@ -71,6 +71,10 @@ def replaced(world: World) -> Generator[None]:
         (gossip, "LOOK", 5.0),
         (sync, "LOOK", 10.0),
         (handshake, "LOOK", 10.0),
+        (attendance, "LOOK", 30.0),
+        (handover, "QUIET", 30.0),
+        (handover, "LOOK", 2.0),
+        (history, "LOOK", 10.0),
         (key_rotation, "LOOK", 60.0),
         (service, "PURGE_EVERY", 60.0),
     ]

@@ -1,19 +1,21 @@
 """One run of a plan: faults occur for a while, then all are repaired. The promises are checked all the time."""
 
-from collections import Counter
 from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from aggregator.github import read_issue_marker
+from node.config.values import Duration
 from tests.simulation import checks
 from tests.simulation.director import Director, Stage
 from tests.simulation.github import Faults, VirtualGitHub
 from tests.simulation.network import Wires
 from tests.simulation.node import WINDOW, SimNode
-from tests.simulation.plan import SCENARIOS, TROUBLE, Plan
+from tests.simulation.plan import SCENARIOS, Plan
 from tests.simulation.replaced import replaced
-from tests.simulation.truth import Truth, error_of
+from tests.simulation.truth import Truth
 from tests.simulation.world import START, World
 
 THRESHOLD = 3
@@ -52,6 +54,12 @@ def make(plan: Plan) -> Stage:
             {plan.nodes[place - 1], plan.nodes[place + 1 - len(plan.nodes)]} - {name}
         )
         node.configure(issues_per_hour=plan.caps)
+        node.config = replace(
+            node.config, bundle=replace(node.config.bundle, lookback=Duration(plan.lookback))
+        )
+        node.may_leave = any(step.kind in ("replace", "away") for step in plan.steps)
+        if any(step.kind == "away" for step in plan.steps):  # a ring with two gaps would fall apart
+            node.neighbours = sorted(set(plan.nodes) - {name})
         stage.nodes[name] = node
     github.on_change = lambda: at_a_change(stage)
     return stage
@@ -91,7 +99,7 @@ async def _perform(stage: Stage, plan: Plan) -> None:
     for step in plan.steps:
         world.after(step.at, partial(director.play, step))
     every(world, WINDOW / 3, lambda: during(stage))
-    await world.run(START + TROUBLE)
+    await world.run(START + plan.trouble)
     director.heal()
     last = world.now + LONGEST
     while world.now < last and not quiet(stage):
@@ -134,6 +142,7 @@ def in_the_end(stage: Stage) -> None:
     checks.the_lookback_is_whole(nodes, stage.truth)
     if len(nodes) > 1:
         checks.they_agree(nodes)
+        checks.orders_are_followed(nodes, stage.truth)
     checks.one_open_issue_per_root(stage.github)
     due = due_numbers(stage)
     for node in nodes:
@@ -142,11 +151,8 @@ def in_the_end(stage: Stage) -> None:
 
 
 def due_numbers(stage: Stage) -> set[int]:
-    """The errors that all nodes count often enough to be due."""
-    counts: Counter[str] = Counter()
-    ledger = next(iter(stage.nodes.values())).known.ledger
-    for signature in ledger.signatures():
-        counts[error_of(signature)] += ledger.count(signature)
+    """The errors that all nodes count often enough to be due. In long plans, each report is enough for that."""
+    counts = checks.all_counts_of(next(iter(stage.nodes.values())), forged=True)
     return {int(error, 16) for error, count in counts.items() if count >= THRESHOLD}
 
 

@@ -111,7 +111,7 @@ class Dozing(VirtualNetwork):
 
     async def request(self, peer: str, protocol: str, payload: bytes, deadline: float) -> bytes:
         alice = self.node
-        if (alice.place, protocol) == ("alice", sync.PROTOCOL) and 912 < alice.world.now - START < 960:
+        if (alice.place, protocol) == ("alice", sync.PROTOCOL_2) and 912 < alice.world.now - START < 960:
             alice.sleep(START + 1804.5 - alice.world.now)
         return await super().request(peer, protocol, payload, deadline)
 
@@ -131,6 +131,7 @@ def issues_of_error_muted_during_sleep() -> int:
 
 def test_suspended_node_syncs_again_before_it_files(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(node, "VirtualNetwork", Dozing)
+    monkeypatch.setattr(sync_rules, "QUIET", 0.0)  # so alice asks, whoever has the turn
     assert issues_of_error_muted_during_sleep() == 0
     monkeypatch.setattr(FirstSync, "SLEPT", 1e9)
     assert issues_of_error_muted_during_sleep() == 1

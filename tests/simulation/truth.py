@@ -33,7 +33,8 @@ class Truth:
         self.commits: dict[str, list[Commit]] = {}
         self.acked: set[str] = set()
         self.doubtful: set[str] = set()  # committed but not acknowledged when a disk was lost
-        self.gone: set[tuple[str, Commit]] = set()  # on no other disk when one was lost
+        self.gone: set[tuple[str, Commit]] = set()  # on no other disk when one was lost, or banned
+        self.orders: set[tuple[str, str]] = set()  # kind and subject of the mutes and bans on any disk
         # committed occurrences by error: the most that a node may count
         self.total: Counter[str] = Counter()
 
@@ -50,16 +51,27 @@ class Truth:
         assert uid in self.commits, f"{uid} was acknowledged but is not counted"
         self.acked.add(uid)
 
-    def disk_lost(self, left: Iterable[Mapping[PageKey, int]]) -> None:
-        """A disk was lost or restored. `left`: the versions on all disks that still exist."""
+    def disk_lost(self, left: Iterable[Mapping[PageKey, int]], horizon: int = 0) -> None:
+        """A disk was lost or restored. `left`: the versions on all disks that still exist.
+
+        Windows below `horizon` are history, which the loss of one disk must not change.
+        """
         best: dict[PageKey, int] = {}
         for versions in left:
             for key, sequence in versions.items():
                 best[key] = max(sequence, best.get(key, 0))
         for uid, commits in self.commits.items():
-            self.gone |= {(uid, c) for c in commits if c.sequence > best.get(c.key, 0)}
+            self.gone |= {
+                (uid, c) for c in commits if c.key.window >= horizon and c.sequence > best.get(c.key, 0)
+            }
             if uid not in self.acked:
                 self.doubtful.add(uid)
+
+    def banned(self, peer: str, start: int) -> None:
+        for uid, commits in self.commits.items():
+            self.gone |= {
+                (uid, c) for c in commits if c.key.origin.peer == peer and c.key.window >= start
+            }
 
     def expected(self, versions: Mapping[PageKey, int]) -> Counter[str]:
         """The counts that these page versions must contain. Raises `AssertionError` for lost or repeated ones."""

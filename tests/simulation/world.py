@@ -184,6 +184,12 @@ class Process:
         self.wakes = max(self.wakes, self.world.now + seconds)
         self.world.after(self.wakes - self.world.now, self._wake)
 
+    def finish(self) -> None:
+        """Cancel its tasks, which may still send their last messages."""
+        self._nursery = None
+        self._scope.cancel()
+        self.world.after(5.0, self.kill)
+
     def kill(self) -> None:
         """As SIGKILL does: disk, network and GitHub take nothing more from a process that is not `alive`."""
         self.alive = False

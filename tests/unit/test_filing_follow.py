@@ -8,7 +8,7 @@ import pytest
 from aggregator.github import Comment, EditIssue, ReadIssue, event_marker, has_event
 from aggregator.issues.render import read_status
 from aggregator.reason import Reason
-from tests.unit.desk import Desk, Event, Killed, github, is_filed
+from tests.unit.desk import LOCAL, Desk, Event, Killed, github, is_filed
 from tests.unit.factories import name
 
 DAY = 86_400.0  # seconds
@@ -85,7 +85,7 @@ def test_update_reads_the_issue_first_and_keeps_text_of_people() -> None:
     order = list[str]()
 
     def edited(event: Event) -> None:
-        if not event.after:
+        if not event.after and not isinstance(event.call, LOCAL):
             order.append(type(event.call).__name__)
         if not event.after and isinstance(event.call, ReadIssue):
             desk.github.edit(1, "Human words\n" + body(desk) + "\nmore words")

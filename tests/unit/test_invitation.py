@@ -1,15 +1,21 @@
 """An invitation is a line of text. It is accepted only if it is complete, and its secrets are never shown."""
 
+import base64
+
 import msgspec
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from aggregator.cluster.invitation import PREFIX, BadToken, Token, read_token
+from aggregator.cluster.invitation import CONTEXTS, PREFIX, BadToken, Token, read_token
+from aggregator.cluster.membership import UNLIMITED
+from aggregator.redact import REDACTED, redact_text
+from node.cluster.admission import read_invitation
 from node.identity import verify_key
-from tests.unit.people import GUEST, invitation, key, line, network_key, token
+from tests.unit.people import FLEET, GUEST, invitation, key, line, network_key, token
 
 LINE = line()
+OPEN = token(invitation=invitation(uses=UNLIMITED))
 SECRETS = (GUEST.private_bytes(), b"n" * 32, b"m" * 32)
 
 
@@ -95,3 +101,43 @@ def test_no_secret_is_shown() -> None:
         with pytest.raises(BadToken) as error:
             parse(text)
         assert LINE[5:40] not in str(error.value)
+
+
+def second_form(fields: object) -> str:
+    body = msgspec.msgpack.encode(fields)
+    return "ea2_" + base64.urlsafe_b64encode(body + FLEET.sign(CONTEXTS["ea2_"] + body)).decode().rstrip(
+        "="
+    )
+
+
+def test_only_an_unlimited_invitation_has_the_second_form() -> None:
+    text = line(OPEN)
+    assert text.startswith("ea2_")
+    assert read_invitation(f"Here it is:\n> {text[:70]}\n> {text[70:]}\nBye") == OPEN
+    assert line(token(invitation=invitation(uses=1_000))).startswith("ea1_")
+
+
+def test_damaged_unlimited_invitation_is_refused() -> None:
+    text = line(OPEN)
+    for place in range(4, len(text) - 1):
+        with pytest.raises(BadToken, match="damaged"):
+            parse(text[:place])
+        with pytest.raises(BadToken):
+            parse(text[:place] + "AB"[text[place] == "A"] + text[place + 1 :])
+
+
+def test_second_form_may_gain_fields_and_asks_for_an_upgrade_if_one_is_missing() -> None:
+    fields = msgspec.structs.asdict(OPEN)
+    assert parse(second_form(fields | {"later": 1})) == OPEN
+    del fields["marker_key"]
+    for text in (second_form(fields), "ea3_" + LINE[4:]):
+        with pytest.raises(BadToken, match="upgrade"):
+            parse(text)
+
+
+def test_unlimited_invitation_is_redacted_and_similar_words_are_not() -> None:
+    for more in range(8):
+        text = second_form(msgspec.structs.asdict(OPEN) | dict.fromkeys(map(str, range(more))))
+        assert redact_text(f"got x{text} and {text[:50]}") == f"got x{REDACTED} and {REDACTED}"
+    similar = "no table ea2_" + "orders_" * 30
+    assert redact_text(similar) == similar

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from aggregator.counts.history import DAY, NAMES, SAMPLES, DayKey, History
 from aggregator.counts.ledger import RELATED, Ledger
 from aggregator.counts.page import Origin, Page, PageKey, newer, read_body, write_body
+from aggregator.counts.sums import machine_id
 from aggregator.counts.tally import OTHER, STEP, Total, total
 from aggregator.issues.due import Knowledge, all_totals
 from aggregator.state import SharedState
@@ -168,10 +169,11 @@ def test_a_total_over_several_signatures_names_each_node_once() -> None:
         Page(PageKey(ALICE, 0, 0), 1, write_body([tally(1, 3, first=5.0, last=9.0), tally(2, 4)])),
         Page(PageKey(BOB, 900, 0), 1, write_body([tally(1, 2, severity=3, samples=("x",))])),
     ]
-    found = finish(ledger_of(some).total([name(1), name(2)]))
+    ledger = ledger_of(some)
+    found = finish(ledger.total([name(1), name(2)]))
     assert found is not None
     assert (found.count, found.first, found.severity) == (9, 5.0, 3)
-    assert found.nodes == {"alice", "bob"}
+    assert finish(History(ledger).machines(found)) == ({machine_id("alice"): 7, machine_id("bob"): 2}, 2)
     assert found.samples == ("x",)
 
 
@@ -184,7 +186,8 @@ def test_many_tallies_add_up_in_small_steps_to_the_same_total() -> None:
         one = replace(one, service=f"service{window % 7}", releases=names, environments=names)
         ledger.put(Page(PageKey(chance.choice([ALICE, BOB]), window * LENGTH, 0), 1, b""), [one])
     at_once = total((key.origin.peer, each) for key, each in ledger.tallies(name(1)))
-    assert finish(ledger.total([name(1)])) == at_once
+    windows = frozenset(ledger.windows())
+    assert finish(ledger.total([name(1)])) == replace(at_once, nodes=frozenset(), windows=windows)
     assert len(list(ledger.total([name(1)]))) >= 10
 
 
@@ -309,6 +312,7 @@ def test_estimate_of_the_memory_covers_crafted_errors(names: int) -> None:
     for number in range(32):
         body = write_body(crafted[number::32])
         ledger.put(Page(PageKey(ALICE, 900, number), 1, body), read_body(body))
+    ledger.on_saved()
     needed, _ = tracemalloc.get_traced_memory()
     tracemalloc.stop()
     assert 0.8 < ledger.memory.total() / needed < 1.5

@@ -190,4 +190,4 @@ def test_the_signatures_of_each_membership_are_checked_once() -> None:
     for each in (*some, *some):
         made.add(each)
         assert made.why_not(each.peer) is None
-    assert calls == 3 * len(some)
+    assert calls == 2 * len(some) + 1  # they share one invitation

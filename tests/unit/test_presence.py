@@ -1,10 +1,12 @@
 """Which nodes are present, which can file, and when a node knows enough to file."""
 
+import pickle
+
 import msgspec
 
 from aggregator.cluster.messages import Presence, decode
 from aggregator.cluster.outbox import Outbox
-from aggregator.cluster.presence import PULSE, SHORTEST, FirstSync, Peers, period, pulse_of
+from aggregator.cluster.presence import ABSENT, PULSE, SHORTEST, FirstSync, Peers, period, pulse_of
 
 
 def presence(at: float = 1.0, incarnation: str = "r", **changes: object) -> Presence:
@@ -30,6 +32,18 @@ def test_presence_is_sent_more_often_only_with_a_short_takeover_age() -> None:
             "here",
             "away",
         ]
+
+
+def test_former_machines_are_forgotten() -> None:
+    peers = Peers()
+    for number in range(3 * ABSENT):
+        now = 10.0 * number
+        peers.receive("alice", presence(now), now)
+        peers.receive(f"worker {number}", presence(leaving=number % 2 == 0), now)
+        assert peers.count_here(now + 6) == len(peers.here(now + 6))
+        assert peers.state("alice", now) == "here"
+    assert len(peers.seen) <= ABSENT + 2
+    assert pickle.dumps(peers.twins).count(b"worker") < 10
 
 
 def test_candidates_are_present_synced_and_permitted_to_file() -> None:

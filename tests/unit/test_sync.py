@@ -25,6 +25,7 @@ from aggregator.cluster.sync import (
     SOONEST,
     Digest,
     Pulled,
+    StateFeed,
     Turns,
     answer,
     pull,
@@ -73,6 +74,7 @@ class Side:
     def __init__(self, horizon: int = 0) -> None:
         self.ledger, self.digest, self.state = Ledger(horizon), Digest(), SharedState()
         self.digest.set_horizon(horizon)
+        self.feed = StateFeed(self.state)
 
     def take(self, pages: list[Page]) -> None:
         for each in pages:
@@ -86,7 +88,7 @@ class Side:
             self.state.put_decision(decision)
 
     def answer(self, question: Question) -> Answer:
-        return answer(question, self.digest, self.state)
+        return answer(question, self.digest, self.state, feed=self.feed)
 
     def pull_from(self, other: "Side", now: float = NOW) -> Pulled:
         """Run one pull with encoded messages."""

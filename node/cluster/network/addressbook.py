@@ -20,6 +20,9 @@ from node.identity import IdentityError, write_key
 from node.upgrade.fleet import upgrade_address_book
 
 MOST_PEERS = 1000
+MOST_GONE = (
+    64  # peers that have left or do not answer; the parts of a split fleet meet again through them
+)
 ADDRESSES_PER_PEER = 4
 SAVE_SECONDS = 5.0  # between two looks whether there is something to save
 GIVE_UP_FAILURES = 20  # in a row; at the longest pause these are more than three minutes
@@ -104,11 +107,23 @@ class AddressBook:
         ):
             del self.peers[peer_id]
 
+    def forget_gone(self, in_use: set[str]) -> None:
+        """Forget peers that seem gone, except those reached last, the seeds, and those `in_use`."""
+        gone = list(filter(self._seems_gone, self.peers.keys() - self._seeds.keys() - in_use))
+        gone.sort(key=lambda each: (each not in self.absent, self.peers[each].reached), reverse=True)
+        for peer_id in gone[MOST_GONE:]:
+            del self.peers[peer_id]
+
+    def _seems_gone(self, peer_id: str) -> bool:
+        return peer_id in self.absent or bool(self.peers[peer_id].reasons)
+
     def proven(self, linked: set[str]) -> dict[str, str]:
         """The best address of each peer that was reached or is linked. Invented and old addresses do not travel."""
         found: dict[str, str] = {}
         for peer_id, peer in self.peers.items():
-            if peer.addresses and (peer_id in linked or (peer.reached and peer_id not in self.absent)):
+            if peer.addresses and (
+                peer_id in linked or (peer.reached and not self._seems_gone(peer_id))
+            ):
                 found[peer_id] = peer.addresses[0]
         return found
 

@@ -60,6 +60,8 @@ class Dialler:
         if wanted <= 0:
             return []
         linked = {link.peer_id for link in self._links.all()}
+        if self._links.members():  # else this node may be offline, and the others are not gone
+            self._book.forget_gone(linked | self.in_flight)
         absent = self._book.absent
         ready = [
             peer_id

@@ -26,10 +26,11 @@ async def examine_node(
         gone = {
             peer for peer, absence in cluster.attendance.absences().items() if not absence.is_expected
         }
+        members = cluster.replica.roster.latest(cluster.replica.peers.seen)
         facts = dataclasses.replace(
             facts,
             neighbours=cluster.neighbours(),
-            others=len(cluster.replica.roster.members()) - 1 - len(gone),
+            others=len(members.keys() - gone - {cluster.replica.peer}),
             gone=len(gone),
             fleet=find_fleet_problems(cluster, services.context.clock),
             network=cluster.network.trouble,

@@ -1,0 +1,1 @@
+"""What a large fleet costs one real node: `make bench-fleet`."""

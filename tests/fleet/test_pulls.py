@@ -145,7 +145,12 @@ def test_list_does_not_ask_for_an_approval_twice(shop: Shop, start: Start) -> No
     shop.hub.steer("/commits", {"repository": shop.name, "files": SCRIPT})
     node = start({"pulls.repositories": [shop.name], "pulls.protected": list(SCRIPT)})
     node.report({**DENIED, "count": 3})
-    (row,) = eventually(lambda: node.cli("pulls", "list"), "the waiting fix", shown=node.story)
+
+    def waiting() -> list[dict[str, Any]]:
+        """The list also shows a fix while the sandbox checks it."""
+        return [row for row in node.cli("pulls", "list") if row["needs_approval"]]
+
+    (row,) = eventually(waiting, "the waiting fix", patience=4 * PATIENCE, shown=node.story)
     node.cli("panic")  # holds the fix back, as the limit of an hour does
     node.cli("pulls", "approve", row["group"])
     assert node.cli("pulls", "list")[0]["why"].startswith("the fix is approved")

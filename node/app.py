@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import structlog
 import trio
 
-from aggregator.issues.due import Knowledge
+from aggregator.issues.knowledge import Knowledge
 from aggregator.pulls.fixers import search_fix
 from node import sandbox
 from node.api import filers, remote_runs

@@ -17,9 +17,10 @@ from aggregator.ci.tracker import Examined, Tracker, read_later_green
 from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
 from aggregator.github import Issue, ListIssues, ReadClaim, ReadIssue, Steps, ask, try_ask
+from aggregator.issues.content import Bundle
 from aggregator.issues.create import find_or_create
-from aggregator.issues.due import Bundle, Knowledge, Policy
 from aggregator.issues.filed import Filed
+from aggregator.issues.knowledge import Knowledge, Policy
 from aggregator.issues.listing import IssueList, Work, read_own_issue
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome, RetryState
 from aggregator.issues.update import SOON, update_issue

@@ -12,7 +12,7 @@ import msgspec
 
 from aggregator.ci.record import TESTS, failed_job_of
 from aggregator.github import issue_marker
-from aggregator.issues.due import Bundle
+from aggregator.issues.content import Bundle
 from aggregator.issues.render import BODY_CHARS, ERROR_BYTES, LOG_BYTES, MUTE_CHARS, fence, short
 from aggregator.issues.task import FilingSettings
 from aggregator.records.record import ErrorRecord

@@ -6,6 +6,7 @@ virtual one. A test can stop it before and after every request.
 
 Reading order:
 
+- `knowledge`: a group's totals and issue; `content`: the bundle that an issue is made from
 - `due`: which errors get an issue; `schedule`: the tasks of each tick; `election`: which node files
 - `outages`: many errors with one cause; `periods`: the counts of an outage or a job
 - `task`: settings, one task, what is remembered between runs, the outcome

@@ -13,7 +13,7 @@ from aggregator.ci import text as ci_text
 from aggregator.counts.tally import Total
 from aggregator.github import Compute, CreateIssue, Elapsed, ReadSample, Steps, ask
 from aggregator.issues import render
-from aggregator.issues.due import Bundle
+from aggregator.issues.content import Bundle
 from aggregator.issues.outage_text import LISTED, SHORT_NAME
 from aggregator.issues.source import link_source
 from aggregator.issues.task import FilingSettings

@@ -1,4 +1,4 @@
-"""Decides which errors are due, and collects what their issues will say.
+"""Decides which errors are due.
 
 Each repository is judged by itself, from the services that are routed to it and from nothing else. So an error that
 occurs in services of two repositories gets an issue in each, and nobody can move it from one to the other.
@@ -11,72 +11,82 @@ An error that ended its program counts its history, too, because a job may run o
 covers is not due. The outage is, under a name of its own (see `outages`).
 """
 
-import heapq
-from collections import ChainMap, Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections import ChainMap
 from typing import NamedTuple
 
-import msgspec
-
 from aggregator import limits
-from aggregator.ci.shared import find_error, total_of
-from aggregator.counts.history import DAY, History
-from aggregator.counts.ledger import Ledger
 from aggregator.counts.summary import Brief
-from aggregator.counts.sums import Sum
-from aggregator.counts.tally import OTHER, ServiceFilter, Total, UserRelease, combine
-from aggregator.counts.tally import total as add_up
+from aggregator.counts.tally import ServiceFilter, Total
 from aggregator.counts.writer import OVERFLOW
-from aggregator.issues.periods import JOB_LOOKBACK, total_after, total_during
-from aggregator.issues.releases import earliest_release, find_spans
+from aggregator.issues.content import (
+    MACHINES,
+    RELATED,
+    SAMPLES,
+    Bundle,
+    Related,
+    bundle,
+    machines_of,
+    related_to,
+    sketch,
+)
+from aggregator.issues.knowledge import (
+    Knowledge,
+    Member,
+    Policy,
+    all_totals,
+    count_by_window,
+    filed_number,
+    find_issue,
+    find_members,
+    first_release,
+    known_brief,
+    known_outline,
+    known_total,
+    signatures_of,
+    total_of_member,
+)
+from aggregator.issues.periods import total_after
 from aggregator.reason import Reason
 from aggregator.state import (
-    FactKey,
     IssueState,
-    SharedState,
     generation_of,
     is_muted,
     issue_subject,
     joined,
-    read_pull,
 )
-from aggregator.state.ci import CiError
-from aggregator.state.lookups import first_name, machine_names
-from aggregator.state.outages import Cover, is_outage, members_of, outage_of
+from aggregator.state.lookups import first_name
+from aggregator.state.outages import is_outage, members_of, outage_of
 from aggregator.steps import Slowly
 
-
-class _Known(NamedTuple):
-    ledger: Ledger
-    history: History
-    shared: SharedState
-
-
-class Knowledge(_Known):
-    """All that a node decides from."""
-
-    def __init__(self, ledger: Ledger, history: History, shared: SharedState) -> None:
-        history.attach(ledger)
-
-
-class Policy(msgspec.Struct, frozen=True):
-    """The thresholds and routes of the configuration."""
-
-    threshold: int = 3
-    by_severity: Mapping[str, int] = {}
-    by_service: Mapping[str, int] = {}
-    repository: str = ""  # for services without a route; empty: they are not filed
-    routes: Mapping[str, str] = {}  # service -> repository
-    lookback: float = DAY  # seconds
-    ci: Mapping[str, str] = {}  # service of failed runs -> its repository, unless it has a route
-
-    def repository_of(self, service: str) -> str:
-        """Where the errors of a service are filed; empty: nowhere."""
-        return self.routes.get(service) or self.ci.get(service, self.repository)
-
-    def routed_to(self, repository: str) -> ServiceFilter:
-        """Whether the errors of a service are filed in `repository`."""
-        return lambda service: self.repository_of(service) == repository
+# Programs also import the names of `content` and `knowledge` from here.
+__all__ = [
+    "IMPORTANT",
+    "MACHINES",
+    "RELATED",
+    "SAMPLES",
+    "Bundle",
+    "Knowledge",
+    "Member",
+    "Policy",
+    "Related",
+    "Verdict",
+    "all_totals",
+    "bundle",
+    "count_by_window",
+    "filed_number",
+    "find_issue",
+    "find_members",
+    "first_release",
+    "judge",
+    "known_brief",
+    "known_outline",
+    "known_total",
+    "machines_of",
+    "related_to",
+    "signatures_of",
+    "sketch",
+    "threshold_for",
+]
 
 
 class Verdict(NamedTuple):
@@ -205,7 +215,7 @@ def _judge_outage(
             continue
         if cover.since <= (shared.value("forget", outage) or 0):
             continue
-        if (yield from _total_of_member(group, cover, known, services)):
+        if (yield from total_of_member(group, cover, known, services)):
             return ("due", Reason.DUE) if repository else ("refused", Reason.NO_ROUTE)
     return (
         ("refused", Reason.DROPPED)
@@ -228,308 +238,3 @@ def threshold_for(total: Total | Brief, policy: Policy) -> int:
     elif sum(total.services.get(service, 0) for service in policy.by_service) < total.count:
         own.append(policy.threshold)
     return max(1, min(own, default=policy.threshold))
-
-
-def signatures_of(group: str, known: Knowledge) -> tuple[str, ...]:
-    """All signatures of a canonical group and of those joined with it, also those that have left the lookback."""
-    found: set[str] = set()
-    for name in members_of(known.shared, group) if is_outage(group) else [group]:
-        for each in joined(known.shared, name):
-            found.update(known.ledger.all_signatures_of(each))
-    return tuple(sorted(found))
-
-
-def known_total(
-    group: str, known: Knowledge, services: ServiceFilter | None = None
-) -> Slowly[Total | None]:
-    """The counts of a canonical group within the lookback, else those that the history kept; None if there are none.
-
-    `services`: only their counts. An error that ended its program has both, since it was last forgotten.
-    """
-    if is_outage(group):
-        members = yield from find_members(group, known, services)
-        whole = (yield from combine(each.total for each in members)) if members else None
-        return msgspec.structs.replace(whole, title=f"Outage: {whole.title}") if whole else None
-    signatures = signatures_of(group, known)
-    yield
-    recent = yield from known.ledger.total(signatures, services)
-    total = recent or (yield from known.history.total(signatures, services))
-    if total is None or not total.ended:
-        return total
-    forgotten = known.shared.value("forget", group) or 0
-    return (
-        yield from total_after(forgotten, signatures, known.ledger, known.history, services)
-    ) or total
-
-
-def known_brief(
-    group: str, known: Knowledge, services: ServiceFilter | None = None
-) -> Slowly[Brief | Total | None]:
-    """Like `known_total`, for callers that look at many groups. For most, it needs no disk."""
-    if is_outage(group) or known.shared.value("forget", group):
-        return (yield from known_total(group, known, services))
-    signatures = signatures_of(group, known)
-    recent = known.ledger.brief(signatures, services)
-    return recent if recent and not recent.ended else known.ledger.brief(signatures, services, ever=True)
-
-
-def known_outline(
-    group: str, known: Knowledge, services: ServiceFilter | None = None
-) -> Slowly[Total | None]:
-    """`known_brief` with title and last occurrence. Names, samples and the first occurrence may be missing."""
-    brief = yield from known_brief(group, known, services)
-    if not isinstance(brief, Brief):
-        return brief
-    signatures = signatures_of(group, known)
-    summary = known.history.summary(signatures[0])
-    is_part = services and not all(map(services, known.ledger.all_services(signatures)))
-    if summary is None or is_part or len(signatures) > 1 or len(summary.titles) != 1:
-        return (yield from known_total(group, known, services))
-    return Total(
-        count=brief.count,
-        first=summary.last,
-        last=summary.last,
-        severity=brief.severity,
-        title=summary.titles[0],
-        related_key=summary.related_key,
-        nodes=frozenset(),
-        services=brief.services,
-        releases={},
-        samples=(),
-        users=brief.users,
-        ended=brief.ended,
-    )
-
-
-class Member(NamedTuple):
-    """One error of an outage."""
-
-    group: str
-    total: Total  # during the outage
-    path: Sequence[str] = ()  # its functions, the innermost first; empty until a sample was read
-
-
-def find_members(outage: str, known: Knowledge, services: ServiceFilter | None) -> Slowly[list[Member]]:
-    """The errors of the latest outage of this name that hit these services, the most frequent first."""
-    covers, found = members_of(known.shared, outage), list[Member]()
-    for group, cover in covers.items():
-        yield
-        if group != min(each for each in joined(known.shared, group) if each in covers):
-            continue  # merged since then
-        if total := (yield from _total_of_member(group, cover, known, services)):
-            found.append(Member(group, total))
-    since = max((covers[each.group].since for each in found), default=0)
-    latest = [each for each in found if not 0 < covers[each.group].until < since]
-    return sorted(latest, key=lambda each: (-each.total.count, each.group))
-
-
-def _total_of_member(
-    group: str, cover: Cover, known: Knowledge, services: ServiceFilter | None
-) -> Slowly[Total | None]:
-    return total_during(cover, signatures_of(group, known), known.ledger, known.history, services)
-
-
-def all_totals(
-    signatures: Sequence[str], known: Knowledge, services: ServiceFilter | None = None
-) -> Slowly[list[Total]]:
-    """The total within the lookback, then that of the history, as far as they exist."""
-    # Both take their counts now, or a page that ages between two steps would count twice.
-    recent, earlier = known.ledger.total(signatures, services), known.history.total(signatures, services)
-    return [each for each in ((yield from recent), (yield from earlier)) if each]
-
-
-def filed_number(group: str, repository: str, shared: SharedState) -> int:
-    """The lowest issue number of a canonical group and all that are joined with it; 0 if none is filed."""
-    numbers: list[int] = []
-    for each in joined(shared, group):
-        fact = shared.fact(FactKey(repository, each, generation_of(shared, each, repository)))
-        if fact and fact.state is IssueState.FILED:
-            numbers.append(fact.number)
-    return min(numbers, default=0)
-
-
-def find_issue(group: str, repository: str, shared: SharedState) -> int:
-    """The number of the issue of a canonical group, else that of the outage that covers it; 0 if there is none."""
-    own, outage = filed_number(group, repository, shared), outage_of(shared, group)
-    if own or not outage or generation_of(shared, group, repository):
-        return own
-    return filed_number(outage, repository, shared)
-
-
-def first_release(group: str, known: Knowledge, services: ServiceFilter | None = None) -> str:
-    """The release in which a canonical group was first seen, as far as the history goes; empty: none."""
-    signatures = signatures_of(group, known)
-    if services and not all(map(services, known.ledger.all_services(signatures))):
-        return earliest_release(find_spans(signatures, known.ledger, known.history, services))
-    summaries = filter(None, map(known.history.summary, signatures))
-    _, release = min(((each.first, each.first_release) for each in summaries), default=(0, ""))
-    return "" if release == OTHER else release
-
-
-def count_by_window(
-    signatures: tuple[str, ...], ledger: Ledger, services: ServiceFilter
-) -> Counter[int]:
-    """The occurrences in each window, on all nodes together."""
-    return ledger.by_window(signatures, services, ledger.since)
-
-
-# The content of an issue
-
-SAMPLES = 16  # that a bundle names
-MACHINES = 20  # that are named; further ones are counted
-RELATED = 5  # other groups that an issue names at most
-
-
-class Related(NamedTuple):
-    """Another group with the same type and place but another message."""
-
-    group: str
-    title: str
-    occurrences: int
-    number: int  # of its issue, 0 if it has none
-    example: Total | None = None  # its latest sum, which names samples
-
-
-class Bundle(msgspec.Struct, frozen=True):
-    """One group that is due, with all that its issue will say."""
-
-    group: str  # canonical
-    groups: frozenset[str]  # all that are joined with it by decision, itself included
-    repository: str
-    generation: int
-    since: float  # Unix seconds: when it became due
-    total: Total  # within the lookback, or what the history kept of it
-    related: tuple[Related, ...] = ()
-    machines: tuple[str, ...] = ()  # names of the busiest ones that counted it, in order
-    generations: Mapping[str, int] = {}  # of the groups that are joined with it, where above 0
-    unfixed: frozenset[UserRelease] = frozenset()  # releases that failed before a fix was merged
-    lookback: float = DAY  # seconds
-    members: tuple[Member, ...] = ()  # of an outage
-
-    @property
-    def outage_since(self) -> float:
-        """Unix seconds: when the latest outage of this name began; 0 if this is no outage."""
-        return self.total.first if self.members else 0.0
-
-    first_release: str = ""
-    predecessor: str = ""  # `acme/lib#3`: its last issue, which was moved there and closed
-    source: str = ""  # a link to the line that failed, as Markdown
-    ci: CiError | None = None  # if it comes from failed runs
-    further_machines: int = 0  # beyond `machines`
-
-    @property
-    def key(self) -> FactKey:
-        return FactKey(self.repository, self.group, self.generation)
-
-    def generation_of(self, group: str) -> int:
-        """The current generation of one of `groups`."""
-        return self.generation if group == self.group else self.generations.get(group, 0)
-
-
-def bundle(
-    group: str, repository: str, since: float, known: Knowledge, policy: Policy
-) -> Slowly[Bundle | None]:
-    """The bundle of a canonical group for one repository; None if nothing is known of its services any more.
-
-    `since`: when it became due, Unix seconds.
-    """
-    services = policy.routed_to(repository)
-    total = yield from known_total(group, known, services)
-    ci = find_error(known.shared, joined(known.shared, group))
-    if total is None and ci and filed_number(group, repository, known.shared):
-        total = total_of(ci)
-    if total is None:
-        return None
-    related = yield from related_to(group, repository, known, services)
-    members = (yield from find_members(group, known, services)) if is_outage(group) else []
-    machines, further = yield from machines_of(total, known)
-    is_longer = total.ended and total.first < known.ledger.since
-    yield
-    shared = known.shared
-    generations = {each: generation_of(shared, each, repository) for each in joined(shared, group)}
-    pulls = [read_pull(shared.value("pull", issue_subject(each, repository))) for each in generations]
-    earlier = shared.value("predecessor", issue_subject(group, repository))
-    return Bundle(
-        group=group,
-        groups=frozenset(generations),
-        repository=repository,
-        generation=generations[group],
-        since=since,
-        total=_without_details(total),
-        related=related,
-        first_release="" if members else first_release(group, known, services),
-        predecessor=earlier["issue"] if earlier and earlier["generation"] == generations[group] else "",
-        machines=machines,
-        further_machines=further,
-        generations={each: number for each, number in generations.items() if number},
-        unfixed=frozenset(release for pull in pulls if pull for release in pull.releases),
-        lookback=max(policy.lookback, JOB_LOOKBACK) if is_longer else policy.lookback,
-        members=tuple(members),
-        ci=ci,
-    )
-
-
-def _without_details(total: Total) -> Total:
-    """A run holds thousands of bundles at once."""
-    samples, preferred = total.samples[-SAMPLES:], total.preferred[-SAMPLES:]
-    return msgspec.structs.replace(
-        total, samples=samples, preferred=preferred, windows=frozenset(), days=frozenset()
-    )
-
-
-def sketch(
-    group: str, repository: str, since: float, known: Knowledge, policy: Policy
-) -> Slowly[Bundle | None]:
-    """Like `bundle`, for a node that only watches the filer. It is not enough for an issue."""
-    total = yield from known_outline(group, known, policy.routed_to(repository))
-    if total is None:
-        return (yield from bundle(group, repository, since, known, policy))
-    generation = generation_of(known.shared, group, repository)
-    return Bundle(group, joined(known.shared, group), repository, generation, since, total)
-
-
-def machines_of(total: Total, known: Knowledge) -> Slowly[tuple[tuple[str, ...], int]]:
-    """The names of the busiest machines of a total, in order, and the number of the others."""
-    shares, number = yield from known.history.machines(total)
-    busiest = heapq.nlargest(MACHINES, zip(shares.values(), shares, strict=True))
-    peers = known.ledger.cache.peers([machine for _, machine in busiest])
-    names = machine_names(known.shared, peers.values())
-    ordered = sorted(peers, key=lambda machine: (-shares[machine], peers[machine]))
-    return tuple(names[peers[machine]] for machine in ordered), number - len(ordered)
-
-
-def related_to(
-    group: str, repository: str, known: Knowledge, services: ServiceFilter | None = None
-) -> Slowly[tuple[Related, ...]]:
-    """Up to five other groups of the same type and place, the most frequent first."""
-    ledger, _, shared = known
-
-    def find_ends(signatures: Iterable[str]) -> list[Sum]:
-        """The sums of the first and the last window. All would cost fifty times as much."""
-        found: list[Sum] = []
-        for signature in signatures:
-            ends: set[int] = set()
-            for times in ledger.summaries[signature].windows.values():
-                if recent := [at for at in times if at >= ledger.since]:
-                    ends.update((min(recent), max(recent)))
-            found += ledger.sums(signature, ends)
-        return [each for each in found if services is None or services(each.service)]
-
-    def find_first(sums: list[Sum]) -> Sum:
-        return min(sums, key=lambda each: (each.user, each.first, each.title))
-
-    yield
-    own = [] if is_outage(group) else find_ends(signatures_of(group, known))
-    if not own or not (related_key := find_first(own).related_key):
-        return ()
-    others = ledger.groups_related(related_key) - joined(shared, group)
-    occurrences = {other: sum(ledger.count(s) for s in ledger.signatures_of(other)) for other in others}
-    related: list[Related] = []
-    for other in heapq.nsmallest(RELATED, others, key=lambda other: (-occurrences[other], other)):
-        yield
-        if brief := ledger.brief(ledger.signatures_of(other), services):
-            theirs = find_ends(ledger.signatures_of(other))
-            count, number = brief.count, filed_number(other, repository, shared)
-            example = add_up([("", max(theirs, key=lambda tally: tally.last))])
-            related.append(Related(other, find_first(theirs).title, count, number, example))
-    return tuple(related)

@@ -11,15 +11,8 @@ import msgspec
 
 from aggregator.counts.tally import Total
 from aggregator.github import Issue, has_marker
-from aggregator.issues.due import (
-    Bundle,
-    Knowledge,
-    Policy,
-    bundle,
-    filed_number,
-    known_total,
-    signatures_of,
-)
+from aggregator.issues.content import Bundle, bundle
+from aggregator.issues.knowledge import Knowledge, Policy, filed_number, known_total, signatures_of
 from aggregator.issues.releases import Span, find_spans
 from aggregator.issues.task import OWN_LABEL
 from aggregator.state import FactKey, SharedState, canonical, generation_of, issue_subject, joined

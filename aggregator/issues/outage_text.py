@@ -2,7 +2,8 @@
 
 from collections.abc import Sequence
 
-from aggregator.issues.due import Bundle, Member
+from aggregator.issues.content import Bundle
+from aggregator.issues.knowledge import Member
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_public, redact_strictly
 from aggregator.signature.cause import find_cause

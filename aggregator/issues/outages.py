@@ -21,7 +21,8 @@ from collections.abc import Iterable, Mapping
 import msgspec
 from msgspec.structs import replace
 
-from aggregator.issues.due import Knowledge, Policy, judge, signatures_of, threshold_for
+from aggregator.issues.due import judge, threshold_for
+from aggregator.issues.knowledge import Knowledge, Policy, signatures_of
 from aggregator.issues.periods import TOGETHER, total_after
 from aggregator.reason import Reason
 from aggregator.state import Decision, canonical, generation_of

@@ -36,7 +36,7 @@ from aggregator import limits
 from aggregator.counts.affected import estimate, users
 from aggregator.counts.tally import MAX_COUNT, MAX_TIME, Total
 from aggregator.github import issue_marker
-from aggregator.issues.due import Bundle
+from aggregator.issues.content import Bundle
 from aggregator.issues.gap import NO_TRACE
 from aggregator.issues.outage_text import describe_outage, name_cause
 from aggregator.issues.releases import UNNAMED, Recurrence

@@ -14,8 +14,8 @@ from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
 from aggregator.github import Failure, ListIssues, NotSent, Rejected, Steps, ask
 from aggregator.issues.create import find_or_create, record_found
-from aggregator.issues.due import Knowledge, Policy
 from aggregator.issues.filed import Filed
+from aggregator.issues.knowledge import Knowledge, Policy
 from aggregator.issues.late_trace import add_traces
 from aggregator.issues.listing import DAY, IssueList, Work, close_duplicates, with_numbers, with_triagers
 from aggregator.issues.review import find_filed, review

@@ -20,18 +20,9 @@ from msgspec.structs import replace
 from aggregator.counts.summary import Brief
 from aggregator.counts.tally import Total
 from aggregator.github import STOP
-from aggregator.issues.due import (
-    Bundle,
-    Knowledge,
-    Policy,
-    Verdict,
-    bundle,
-    filed_number,
-    judge,
-    known_brief,
-    signatures_of,
-    sketch,
-)
+from aggregator.issues.content import Bundle, bundle, sketch
+from aggregator.issues.due import Verdict, judge
+from aggregator.issues.knowledge import Knowledge, Policy, filed_number, known_brief, signatures_of
 from aggregator.issues.task import FilingTask, Outcome
 from aggregator.reason import Reason
 from aggregator.state import (

@@ -12,7 +12,7 @@ from aggregator.reason import Reason
 
 if TYPE_CHECKING:  # the command line imports the settings from here, and must start quickly
     from aggregator.github import Kind
-    from aggregator.issues.due import Bundle
+    from aggregator.issues.content import Bundle
 
 OWN_LABEL = "error-aggregator"  # on every issue of ours; the list of issues is filtered by it
 

@@ -6,7 +6,7 @@ from typing import NamedTuple
 from aggregator import limits
 from aggregator.counts.history import DAY
 from aggregator.counts.writer import OVERFLOW
-from aggregator.issues.due import Knowledge, signatures_of
+from aggregator.issues.knowledge import Knowledge, signatures_of
 from aggregator.notify.events import OFFLINE, Event, harmless, name_machines
 from aggregator.state import canonical, machine_name
 from aggregator.state.outages import cover_of

@@ -19,8 +19,9 @@ from aggregator import limits
 from aggregator.cluster.messages import Presence
 from aggregator.counts.history import DAY
 from aggregator.counts.writer import OVERFLOW
-from aggregator.issues.due import Knowledge, first_release, known_total, machines_of
+from aggregator.issues.content import machines_of
 from aggregator.issues.election import LASTING, ranked
+from aggregator.issues.knowledge import Knowledge, first_release, known_total
 from aggregator.issues.outages import FEWEST
 from aggregator.issues.periods import TOGETHER
 from aggregator.issues.task import Outcome

@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterable, Iterator
 from itertools import islice
 from typing import NamedTuple
 
-from aggregator.issues.due import Knowledge, known_brief
+from aggregator.issues.knowledge import Knowledge, known_brief
 from aggregator.pulls import copilot, restraint
 from aggregator.pulls.calls import Pulls
 from aggregator.pulls.requests import requested_groups

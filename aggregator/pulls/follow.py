@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from aggregator.counts.tally import UserRelease
 from aggregator.github import EditIssue, ReadIssue, Rejected, Steps, ask
-from aggregator.issues.due import Knowledge, all_totals, signatures_of
+from aggregator.issues.knowledge import Knowledge, all_totals, signatures_of
 from aggregator.issues.listing import DAY, comment_once
 from aggregator.issues.task import FilingSettings
 from aggregator.pulls.calls import HIDDEN, AddLabels, MarkReady, Pull, ReadChecks, RemoveLabel

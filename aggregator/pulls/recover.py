@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from aggregator.issues.due import filed_number
+from aggregator.issues.knowledge import filed_number
 from aggregator.pulls.calls import BRANCHES, Pulls, branch_of
 from aggregator.pulls.copilot import COPILOT
 from aggregator.pulls.follow import resume

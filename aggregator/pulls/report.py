@@ -8,7 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from aggregator.github import SaveDecision
-from aggregator.issues.due import Knowledge, all_totals, signatures_of
+from aggregator.issues.knowledge import Knowledge, all_totals, signatures_of
 from aggregator.issues.releases import find_spans
 from aggregator.pulls import restraint
 from aggregator.pulls.classify import Model, classify

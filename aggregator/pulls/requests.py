@@ -12,7 +12,7 @@ import msgspec
 from aggregator.counts.tally import Total
 from aggregator.github import Issue, ReadRights, Rights, SaveOrder, Steps, ask, try_ask
 from aggregator.issues.comments import Command, Order, find_groups
-from aggregator.issues.due import Bundle
+from aggregator.issues.content import Bundle
 from aggregator.issues.orders import Change, read_issue_name
 from aggregator.issues.render import MUTE_CHARS
 from aggregator.issues.task import FilingSettings

@@ -5,7 +5,8 @@ from collections import Counter
 
 from aggregator import limits
 from aggregator.counts.tally import Total
-from aggregator.issues.due import Policy, known_total, threshold_for
+from aggregator.issues.due import threshold_for
+from aggregator.issues.knowledge import Policy, known_total
 from aggregator.reason import Reason
 from aggregator.steps import Slowly
 from node.api.error_index import ErrorIndex

@@ -9,7 +9,8 @@ from collections.abc import Iterable
 from aggregator import limits
 from aggregator.counts.writer import OVERFLOW_NAME
 from aggregator.issues import schedule
-from aggregator.issues.due import Policy, Verdict, filed_number, find_issue, judge
+from aggregator.issues.due import Verdict, judge
+from aggregator.issues.knowledge import Policy, filed_number, find_issue
 from aggregator.issues.orders import groups_of_issue, read_issue_name
 from aggregator.reason import Reason
 from aggregator.state import FactKey, canonical, generation_of, is_stopped, issue_subject, joined

@@ -16,15 +16,10 @@ from aggregator.counts.affected import estimate
 from aggregator.counts.catalog import Entry, entry_of
 from aggregator.counts.history import DAY
 from aggregator.counts.trend import UNNAMED, Bins, Part, Scope, most_frequent, parts_of
-from aggregator.issues.due import (
-    Verdict,
-    known_brief,
-    known_total,
-    related_to,
-    signatures_of,
-    threshold_for,
-)
+from aggregator.issues.content import related_to
+from aggregator.issues.due import Verdict, threshold_for
 from aggregator.issues.filed import is_closed
+from aggregator.issues.knowledge import known_brief, known_total, signatures_of
 from aggregator.reason import Reason
 from aggregator.records.record import BadRecord, ErrorRecord, decode
 from aggregator.redact import redact_value

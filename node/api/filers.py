@@ -12,8 +12,8 @@ import msgspec
 import trio
 
 from aggregator.github import STOP
-from aggregator.issues.due import Policy
 from aggregator.issues.election import LASTING
+from aggregator.issues.knowledge import Policy
 from aggregator.issues.task import Outcome
 from aggregator.reason import Reason
 from aggregator.state import machine_name

@@ -8,12 +8,9 @@ from msgspec.structs import replace
 from aggregator import limits
 from aggregator.counts.tally import Total
 from aggregator.issues.compose import compose
-from aggregator.issues.due import (
-    Verdict,
-    bundle,
-    known_outline,
-    known_total,
-)
+from aggregator.issues.content import bundle
+from aggregator.issues.due import Verdict
+from aggregator.issues.knowledge import known_outline, known_total
 from aggregator.issues.schedule import Waiting, canonical_names, in_turns, waiting
 from aggregator.issues.task import FilingSettings
 from aggregator.pulls.figures import FixReport

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from aggregator.issues.due import Knowledge
+from aggregator.issues.knowledge import Knowledge
 from node.api.filers import Filers
 from node.clock import LoopDelay
 from node.context import Context

@@ -7,7 +7,7 @@ from aggregator.counts.catalog import chunks
 from aggregator.counts.history import DAY, KEPT_DAYS
 from aggregator.counts.tally import OTHER
 from aggregator.counts.trend import HOUR, Bins, Part, most_frequent
-from aggregator.issues.due import Knowledge
+from aggregator.issues.knowledge import Knowledge
 from aggregator.state import SharedState, machine_name
 from aggregator.state.lookups import machine_names
 from aggregator.steps import Slowly

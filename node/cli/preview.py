@@ -17,7 +17,7 @@ from aggregator import limits
 from aggregator.counts.affected import bit_of, pack
 from aggregator.counts.tally import Total, counted_name
 from aggregator.issues import render
-from aggregator.issues.due import Bundle
+from aggregator.issues.content import Bundle
 from aggregator.issues.task import FilingSettings
 from aggregator.records.record import BadRecord, ErrorRecord, decode
 from aggregator.records.severity import severity_of

@@ -6,7 +6,7 @@ from typing import Any
 from aggregator.ci.runs import Scope
 from aggregator.ci.shared import service_of
 from aggregator.counts.tally import counted_name
-from aggregator.issues.due import Policy
+from aggregator.issues.knowledge import Policy
 from aggregator.issues.task import Caps, FilingSettings
 from aggregator.state import SharedState
 from aggregator.state.settings import FleetValue, fleet_values

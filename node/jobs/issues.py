@@ -24,8 +24,8 @@ import trio
 from aggregator.cluster.presence import pulse_of
 from aggregator.counts.catalog import chunks
 from aggregator.counts.tally import Total
-from aggregator.issues.due import Knowledge, find_issue
 from aggregator.issues.filed import Filed
+from aggregator.issues.knowledge import Knowledge, find_issue
 from aggregator.issues.orders import expired_mutes
 from aggregator.issues.run import FilingRun, run
 from aggregator.issues.schedule import Place, Schedule, Tick, canonical_names, end_mutes, next_run

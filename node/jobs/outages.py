@@ -7,7 +7,7 @@ import trio
 
 from aggregator.counts.tally import Total
 from aggregator.issues.compose import narrow_to_outage
-from aggregator.issues.due import Knowledge, known_total
+from aggregator.issues.knowledge import Knowledge, known_total
 from aggregator.issues.outages import Outages
 from aggregator.records.record import ErrorRecord
 from aggregator.signature.cause import find_cause

@@ -15,7 +15,9 @@ import trio
 from msgspec.structs import replace
 
 from aggregator.github import Call, EditIssue, Failure, NotSent, Rejected, Steps, ask
-from aggregator.issues.due import Knowledge, bundle, filed_number, judge
+from aggregator.issues.content import bundle
+from aggregator.issues.due import judge
+from aggregator.issues.knowledge import Knowledge, filed_number
 from aggregator.issues.listing import DAY, read_open
 from aggregator.issues.schedule import Place
 from aggregator.issues.task import FilingTask, Outcome, RetryState

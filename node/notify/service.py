@@ -15,8 +15,9 @@ import structlog
 import trio
 
 from aggregator.cluster.messages import Presence
-from aggregator.issues.due import Knowledge, judge, known_total
+from aggregator.issues.due import judge
 from aggregator.issues.election import ranked
+from aggregator.issues.knowledge import Knowledge, known_total
 from aggregator.issues.task import Outcome
 from aggregator.notify import (
     FIRST,

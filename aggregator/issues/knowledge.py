@@ -1,0 +1,199 @@
+"""Looks up a group in the counts, the history and the shared state: its signatures, totals and issue."""
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
+
+import msgspec
+
+from aggregator.counts.history import DAY, History
+from aggregator.counts.ledger import Ledger
+from aggregator.counts.summary import Brief
+from aggregator.counts.tally import OTHER, ServiceFilter, Total, combine
+from aggregator.issues.periods import total_after, total_during
+from aggregator.issues.releases import earliest_release, find_spans
+from aggregator.state import (
+    FactKey,
+    IssueState,
+    SharedState,
+    generation_of,
+    joined,
+)
+from aggregator.state.outages import Cover, is_outage, members_of, outage_of
+from aggregator.steps import Slowly
+
+
+class _Known(NamedTuple):
+    ledger: Ledger
+    history: History
+    shared: SharedState
+
+
+class Knowledge(_Known):
+    """All that a node decides from."""
+
+    def __init__(self, ledger: Ledger, history: History, shared: SharedState) -> None:
+        history.attach(ledger)
+
+
+class Policy(msgspec.Struct, frozen=True):
+    """The thresholds and routes of the configuration."""
+
+    threshold: int = 3
+    by_severity: Mapping[str, int] = {}
+    by_service: Mapping[str, int] = {}
+    repository: str = ""  # for services without a route; empty: they are not filed
+    routes: Mapping[str, str] = {}  # service -> repository
+    lookback: float = DAY  # seconds
+    ci: Mapping[str, str] = {}  # service of failed runs -> its repository, unless it has a route
+
+    def repository_of(self, service: str) -> str:
+        """Where the errors of a service are filed; empty: nowhere."""
+        return self.routes.get(service) or self.ci.get(service, self.repository)
+
+    def routed_to(self, repository: str) -> ServiceFilter:
+        """Whether the errors of a service are filed in `repository`."""
+        return lambda service: self.repository_of(service) == repository
+
+
+def signatures_of(group: str, known: Knowledge) -> tuple[str, ...]:
+    """All signatures of a canonical group and of those joined with it, also those that have left the lookback."""
+    found: set[str] = set()
+    for name in members_of(known.shared, group) if is_outage(group) else [group]:
+        for each in joined(known.shared, name):
+            found.update(known.ledger.all_signatures_of(each))
+    return tuple(sorted(found))
+
+
+def known_total(
+    group: str, known: Knowledge, services: ServiceFilter | None = None
+) -> Slowly[Total | None]:
+    """The counts of a canonical group within the lookback, else those that the history kept; None if there are none.
+
+    `services`: only their counts. An error that ended its program has both, since it was last forgotten.
+    """
+    if is_outage(group):
+        members = yield from find_members(group, known, services)
+        whole = (yield from combine(each.total for each in members)) if members else None
+        return msgspec.structs.replace(whole, title=f"Outage: {whole.title}") if whole else None
+    signatures = signatures_of(group, known)
+    yield
+    recent = yield from known.ledger.total(signatures, services)
+    total = recent or (yield from known.history.total(signatures, services))
+    if total is None or not total.ended:
+        return total
+    forgotten = known.shared.value("forget", group) or 0
+    return (
+        yield from total_after(forgotten, signatures, known.ledger, known.history, services)
+    ) or total
+
+
+def known_brief(
+    group: str, known: Knowledge, services: ServiceFilter | None = None
+) -> Slowly[Brief | Total | None]:
+    """Like `known_total`, for callers that look at many groups. For most, it needs no disk."""
+    if is_outage(group) or known.shared.value("forget", group):
+        return (yield from known_total(group, known, services))
+    signatures = signatures_of(group, known)
+    recent = known.ledger.brief(signatures, services)
+    return recent if recent and not recent.ended else known.ledger.brief(signatures, services, ever=True)
+
+
+def known_outline(
+    group: str, known: Knowledge, services: ServiceFilter | None = None
+) -> Slowly[Total | None]:
+    """`known_brief` with title and last occurrence. Names, samples and the first occurrence may be missing."""
+    brief = yield from known_brief(group, known, services)
+    if not isinstance(brief, Brief):
+        return brief
+    signatures = signatures_of(group, known)
+    summary = known.history.summary(signatures[0])
+    is_part = services and not all(map(services, known.ledger.all_services(signatures)))
+    if summary is None or is_part or len(signatures) > 1 or len(summary.titles) != 1:
+        return (yield from known_total(group, known, services))
+    return Total(
+        count=brief.count,
+        first=summary.last,
+        last=summary.last,
+        severity=brief.severity,
+        title=summary.titles[0],
+        related_key=summary.related_key,
+        nodes=frozenset(),
+        services=brief.services,
+        releases={},
+        samples=(),
+        users=brief.users,
+        ended=brief.ended,
+    )
+
+
+class Member(NamedTuple):
+    """One error of an outage."""
+
+    group: str
+    total: Total  # during the outage
+    path: Sequence[str] = ()  # its functions, the innermost first; empty until a sample was read
+
+
+def find_members(outage: str, known: Knowledge, services: ServiceFilter | None) -> Slowly[list[Member]]:
+    """The errors of the latest outage of this name that hit these services, the most frequent first."""
+    covers, found = members_of(known.shared, outage), list[Member]()
+    for group, cover in covers.items():
+        yield
+        if group != min(each for each in joined(known.shared, group) if each in covers):
+            continue  # merged since then
+        if total := (yield from total_of_member(group, cover, known, services)):
+            found.append(Member(group, total))
+    since = max((covers[each.group].since for each in found), default=0)
+    latest = [each for each in found if not 0 < covers[each.group].until < since]
+    return sorted(latest, key=lambda each: (-each.total.count, each.group))
+
+
+def total_of_member(
+    group: str, cover: Cover, known: Knowledge, services: ServiceFilter | None
+) -> Slowly[Total | None]:
+    return total_during(cover, signatures_of(group, known), known.ledger, known.history, services)
+
+
+def all_totals(
+    signatures: Sequence[str], known: Knowledge, services: ServiceFilter | None = None
+) -> Slowly[list[Total]]:
+    """The total within the lookback, then that of the history, as far as they exist."""
+    # Both take their counts now, or a page that ages between two steps would count twice.
+    recent, earlier = known.ledger.total(signatures, services), known.history.total(signatures, services)
+    return [each for each in ((yield from recent), (yield from earlier)) if each]
+
+
+def filed_number(group: str, repository: str, shared: SharedState) -> int:
+    """The lowest issue number of a canonical group and all that are joined with it; 0 if none is filed."""
+    numbers: list[int] = []
+    for each in joined(shared, group):
+        fact = shared.fact(FactKey(repository, each, generation_of(shared, each, repository)))
+        if fact and fact.state is IssueState.FILED:
+            numbers.append(fact.number)
+    return min(numbers, default=0)
+
+
+def find_issue(group: str, repository: str, shared: SharedState) -> int:
+    """The number of the issue of a canonical group, else that of the outage that covers it; 0 if there is none."""
+    own, outage = filed_number(group, repository, shared), outage_of(shared, group)
+    if own or not outage or generation_of(shared, group, repository):
+        return own
+    return filed_number(outage, repository, shared)
+
+
+def first_release(group: str, known: Knowledge, services: ServiceFilter | None = None) -> str:
+    """The release in which a canonical group was first seen, as far as the history goes; empty: none."""
+    signatures = signatures_of(group, known)
+    if services and not all(map(services, known.ledger.all_services(signatures))):
+        return earliest_release(find_spans(signatures, known.ledger, known.history, services))
+    summaries = filter(None, map(known.history.summary, signatures))
+    _, release = min(((each.first, each.first_release) for each in summaries), default=(0, ""))
+    return "" if release == OTHER else release
+
+
+def count_by_window(
+    signatures: tuple[str, ...], ledger: Ledger, services: ServiceFilter
+) -> Counter[int]:
+    """The occurrences in each window, on all nodes together."""
+    return ledger.by_window(signatures, services, ledger.since)

@@ -23,6 +23,8 @@ ELSEWHERE = {
     "loginctl ": "needs systemd; `make show-install`",
     "~/aggregator/bin/aggregator units": "tests/fleet/test_wheel.py",
     "aggregator ban": "needs another member; tests/integration/test_members.py bans one",
+    "aggregator pulls try ERROR": "needs a repository on GitHub; tests/fleet/test_fix_reasons.py",
+    "aggregator pulls try '#12'": "needs an issue on GitHub",
     "aggregator web": "runs for ever; tests/web starts it",
     "aggregator node": "runs for ever; the test starts it",
 }

@@ -72,6 +72,10 @@ def world(tmp_path_factory: pytest.TempPathFactory) -> Generator[World]:
     reserved = ExitStack()
     made = World(tmp_path_factory.mktemp("docs"), reserved)
     made.environment["AGGREGATOR_NOTIFY_COMMAND"] = "/bin/cat"
+    (made.path / "shop").mkdir()
+    (made.path / "shop/__main__.py").write_text(FAILS)
+    made.run("python3 -m shop 2>crash.txt", status=1)
+    made.run("git init -q . && git add shop && git -C shop init -q && git -C shop add __main__.py")
     made.run("aggregator init --name shop")
     with reserved, made.node():
         for message in ("one", "two"):

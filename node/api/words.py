@@ -189,14 +189,25 @@ def state_text(row: ErrorRow) -> str:
     """The state of an error in a few characters. `aggregator show` has the whole reason."""
     if row.state == "filed" and row.issues:
         return f"{'closed' if row.closed else 'issue'} {', '.join(f'#{issue.number}' for issue in row.issues)}"
+    if _is_quiet(row):
+        return "quiet"
     if row.reason == Reason.BELOW_THRESHOLD.name:
         return f"{row.counted or row.merged_count or row.count} of {row.threshold}"
     return SHORT_REASONS.get(row.reason, row.state)
 
 
+def _is_quiet(row: ErrorRow) -> bool:
+    """A job's error can reach its threshold while no repository takes it. Old counts alone do not make it due."""
+    return row.reason == Reason.BELOW_THRESHOLD.name and not row.count and row.counted >= row.threshold
+
+
+def why_state(row: ErrorRow) -> str:
+    return "reaches its threshold if it occurs again" if _is_quiet(row) else why(row.reason)
+
+
 def reason_text(row: ErrorRow) -> str:
     """The state of an error, and why it has that state."""
-    state, reason = state_text(row), why(row.reason)
+    state, reason = state_text(row), why_state(row)
     return reason if reason.startswith(state) else f"{state}: {reason}"
 
 

@@ -12,7 +12,7 @@ from aggregator.steps import finish
 from node.api.commands import BadRequestError, Commands
 from node.api.queries import Queries
 from node.api.schemas import DecisionRequest, ErrorFilter, ErrorRow
-from node.api.words import state_text
+from node.api.words import reason_text, state_text
 from node.cli.errors import detail_text, errors_table
 from node.notify import Notifier
 from tests.integration.view import NOW, REPOSITORY, WINDOW, FakeView, examine
@@ -109,6 +109,16 @@ async def test_row_of_a_weekly_job_counts_its_history(tmp_path, weeks, state):
         view.count(tally(1, ended=True, first=NOW - ago, last=NOW - ago), window=WINDOW - ago)
     expire(view.known, WINDOW - DAY)
     assert [state_text(row) for row in await rows_of(view)] == [state]
+
+
+async def test_old_error_of_a_job_is_quiet_until_it_occurs_again(tmp_path):
+    view = FakeView(tmp_path)
+    view.count(tally(1, 6, ended=True, first=NOW - 3 * DAY, last=NOW - 3 * DAY), window=WINDOW - 3 * DAY)
+    expire(view.known, WINDOW - DAY)
+    (row,) = (await Queries(view.services).show(name(1))).errors
+    assert reason_text(row) == "quiet: reaches its threshold if it occurs again"
+    view.count(tally(1, ended=True, first=NOW, last=NOW))
+    assert [state_text(row) for row in await rows_of(view)] == ["due"]
 
 
 async def test_list_and_notification_name_the_host_of_an_outage(tmp_path, monkeypatch):

@@ -68,8 +68,8 @@ async def equal(peer: JavascriptPeer, some: MeshNode, expected: dict[str, int]) 
     await peer.wait_for(lambda: peer.state["counts"] == expected, PATIENCE)
     total = some.mesh.replica.digest.total(0).hex()
     assert peer.state["sum"] == total
-    root = some.state.shared.sums.total().hex()
-    await peer.wait_for(lambda: peer.state["sum_of_state"] == root, PATIENCE)
+    # The node forwards an entry before it commits it, so its own sum may still change.
+    await until(lambda: peer.state["sum_of_state"] == some.state.shared.sums.total().hex())
 
 
 @pytest.mark.long

@@ -13,7 +13,7 @@ from unittest.mock import Mock, patch
 import pytest
 
 import aggregator
-from aggregator.client import api, connection, outbox, queue, spool, transport
+from aggregator.client import api, connection, outbox, queue, spool, transport, worker
 from aggregator.client.counters import NO_ROOM
 from aggregator.client.spool import Spool
 from aggregator.client.transport import ERRORS_BEFORE_DROP
@@ -249,6 +249,7 @@ def test_errors_go_to_disk_if_the_node_hangs(
     tmp_path: Path, node: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(outbox, "MEMORY_RECORDS", 10)
+    monkeypatch.setattr(worker, "GRACE_SECONDS", PATIENCE)  # a busy machine needs longer to write
     node.manners.hang = True
     report(0, 100)
     assert aggregator.flush(0.2)

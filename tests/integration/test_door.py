@@ -34,11 +34,8 @@ async def test_a_new_member_admits_others_after_a_restart_although_the_first_nod
             )
             await until(lambda: bool(own_chain(bob).signature))
             assert own_chain(bob).voucher == alice.mesh.replica.peer
-            await until(
-                lambda: (
-                    len(bob.state.shared.sums.all()) > 0 and len(bob.mesh.replica.roster.members()) == 2
-                )
-            )
+            await until(lambda: len(bob.mesh.replica.roster.members()) == 2)
+            await until(bob.mesh.neighbours)  # only then are both memberships on his disk
             gone, before = alice.mesh.replica.peer, own_chain(bob)
 
         (tmp_path / "bob" / KEY_NAME).touch()  # the operator has restored the fleet's key there

@@ -13,7 +13,7 @@ import timeit
 import weakref
 import zlib
 from collections import defaultdict
-from collections.abc import AsyncGenerator, AsyncIterator
+from collections.abc import AsyncGenerator, AsyncIterator, Generator
 from contextlib import AsyncExitStack, ExitStack, asynccontextmanager
 from functools import partial
 from itertools import pairwise
@@ -46,6 +46,7 @@ from node.ingest.sockets import bind_loopback
 from node.ports import serve_sentry
 from node.store import StoreError, Trouble
 from node.store.store import newest_samples
+from tests.fleet.founding import reserve
 from tests.integration.command_line import CommandLine
 from tests.integration.kit import PATIENCE, Running, ingesting
 from tests.integration.view import some_view
@@ -655,12 +656,17 @@ async def serve_settings(
     return live, receiver
 
 
+@pytest.fixture
+def address() -> Generator[str]:
+    """No other test gets this port, even while nothing listens on it."""
+    with ExitStack() as stack:
+        yield f"127.0.0.1:{reserve(stack)}"
+
+
 async def test_port_opens_and_closes_when_the_settings_change(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, address: str
 ) -> None:
     monkeypatch.setattr(ports, "LOOK", 0.01)
-    with bind_loopback("127.0.0.1:0") as bound:
-        address = f"127.0.0.1:{bound.getsockname()[1]}"
     async with trio.open_nursery() as nursery, httpx.AsyncClient(trust_env=False) as http:
         live, _ = await serve_settings(tmp_path, "", nursery)
 
@@ -680,12 +686,11 @@ async def test_port_opens_and_closes_when_the_settings_change(
 
 
 async def test_port_that_is_taken_is_reported_and_tried_again(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, address: str
 ) -> None:
     monkeypatch.setattr(ports, "LOOK", 0.01)
     async with trio.open_nursery() as nursery:
-        with bind_loopback("127.0.0.1:0") as other:
-            address = f"127.0.0.1:{other.getsockname()[1]}"
+        with bind_loopback(address):
             _, receiver = await serve_settings(tmp_path, address, nursery)
             assert receiver.trouble.startswith(f"sentry.listen: cannot listen on {address}")
             view = some_view(tmp_path)
@@ -698,11 +703,10 @@ async def test_port_that_is_taken_is_reported_and_tried_again(
 
 
 def test_enable_prints_the_dsn_and_names_a_port_that_is_taken(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, address: str
 ) -> None:
     home = CommandLine(tmp_path)
-    with bind_loopback("127.0.0.1:0") as other:
-        address = f"127.0.0.1:{other.getsockname()[1]}"
+    with bind_loopback(address):
         monkeypatch.setattr(settings, "SENTRY_ADDRESS", address)
         ran = home.do(settings.enable, sentry=True)
         assert ran.code == 1
@@ -718,11 +722,10 @@ def test_enable_prints_the_dsn_and_names_a_port_that_is_taken(
 
 
 def test_enable_lets_systemd_keep_the_port_of_the_service_or_warns(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, address: str
 ) -> None:
     home = CommandLine(tmp_path)
-    with bind_loopback("127.0.0.1:0") as free:
-        monkeypatch.setattr(settings, "SENTRY_ADDRESS", f"127.0.0.1:{free.getsockname()[1]}")
+    monkeypatch.setattr(settings, "SENTRY_ADDRESS", address)
     monkeypatch.setattr(settings, "SYSTEM_FILE", home.config)
     monkeypatch.setattr(settings, "SENTRY_UNIT", tmp_path / "enabled")
     monkeypatch.setenv("PATH", str(tmp_path))

@@ -220,6 +220,7 @@ def test_markup_in_every_field_stays_text(visit, nodes):
     }
     nodes[0].report_now([record | {"user": used[0], "id": used[0]}])
     [row] = nodes[0].control.errors(ErrorFilter(text="textarea"))
+    eventually(lambda: nodes[0].control.show(row.signature).records, "the sample is stored")
     page = visit()
     page.goto(f"/errors/{row.signature}")
     shown = page.locator("main").text_content().replace(page.locator("#markdown").text_content(), "")

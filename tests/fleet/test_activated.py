@@ -29,12 +29,14 @@ def test_restart_refuses_no_record_and_counts_all(tmp_path: Path, restarts: int)
         one, other, worker = Shells(node.socket, 1), Shells(node.socket, 1), Worker(node.socket, 2)
         with sending(one, other, worker):  # the first connection starts the node
             node.wait_started()
+            eventually(lambda: worker.acknowledged, "the first node serves the worker")
             for _ in range(restarts):
                 node.restart()
             eventually(
                 lambda: min(one.acknowledged, other.acknowledged, worker.acknowledged),
                 "every client got an acknowledgement",
             )
+            eventually(lambda: worker.connections > restarts, "the worker connects again")
         assert (one.refused, other.refused, worker.refused) == ([], [], [])
         assert worker.connections > restarts
         shown = Client(node.control).status()

@@ -117,9 +117,10 @@ async def test_pages_and_shared_state_go_both_ways_by_gossip_and_by_sync(
             # A later version replaces an entry. An operator's decision and a fact arrive.
             await peer.command(tell=[tally(500, 9), tally(1, 5)], number=0, sequence=2)
             await alice.state.decide("mute", name(2), {"until": "rate", "count": 3})
-            await bob.state.put_fact(
-                FactKey("acme/app", name(1)), Fact(IssueState.FILED, 1785758460.0, 7)
-            )
+            filed = FactKey("acme/app", name(1))
+            await bob.state.put_fact(filed, Fact(IssueState.FILED, 1785758460.0, 7))
+            # `equal` reads alice's sum only once, so it must include this fact
+            await until(lambda: alice.state.shared.fact(filed) is not None)
             expected |= {name(500): 9}
             await peer.wait_for(lambda: peer.state["decisions"] == [name(2)], PATIENCE)
             await until(

@@ -121,7 +121,9 @@ def test_node_shows_the_reason_of_a_single_fault_and_recovers(hub: Hub, tmp_path
 
 @pytest.mark.long
 def test_node_shows_the_reason_of_a_lasting_fault_until_it_ends(hub: Hub, tmp_path: Path) -> None:
-    assert tell(hub, tmp_path, {str(case): goes_wrong(case) for case in UNTIL_CLEARED}) == []
+    """With time for each attempt, because a slow one would replace the reason by OUT_OF_TIME."""
+    stories = {str(case): goes_wrong(case) for case in UNTIL_CLEARED}
+    assert tell(hub, tmp_path, stories, {"filing.takeover_age": "60s"}) == []
 
 
 def concerns_other_things(identifier: str) -> Story:

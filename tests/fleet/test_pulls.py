@@ -47,7 +47,11 @@ def index() -> Generator[str]:
 
 def settings(shop: Shop, index: str) -> dict[str, Any]:
     return {
-        "changed": {"pulls.repositories": [shop.name], "pulls.environment": ["PIP_INDEX_URL"]},
+        "changed": {
+            "pulls.repositories": [shop.name],
+            "pulls.environment": ["PIP_INDEX_URL"],
+            "filing.takeover_age": "60s",  # an attempt that takes a third of this is repeated
+        },
         "environment": {"PIP_INDEX_URL": index},
     }
 
@@ -143,7 +147,13 @@ async def test_pull_request_survives_the_death_of_the_node_that_creates_it(
 
 def test_list_does_not_ask_for_an_approval_twice(shop: Shop, start: Start) -> None:
     shop.hub.steer("/commits", {"repository": shop.name, "files": SCRIPT})
-    node = start({"pulls.repositories": [shop.name], "pulls.protected": list(SCRIPT)})
+    node = start(
+        {
+            "pulls.repositories": [shop.name],
+            "pulls.protected": list(SCRIPT),
+            "filing.takeover_age": "60s",
+        }
+    )
     node.report({**DENIED, "count": 3})
 
     def waiting() -> list[dict[str, Any]]:

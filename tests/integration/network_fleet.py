@@ -153,7 +153,10 @@ async def reaches(sender: Network, receiver: Network) -> None:
 
 
 class Stranger:
-    """A libp2p host that is not one of our nodes, and misbehaves."""
+    """A libp2p host that is not one of our nodes, and misbehaves.
+
+    It has no pubsub, so a node disconnects it after `repair_after` seconds.
+    """
 
     def __init__(self, name: str, psk: str) -> None:
         self.peer_id = id_of(name)

@@ -197,7 +197,7 @@ async def test_strangers_that_arrive_together_enter_one_at_a_time(
 
     monkeypatch.setattr(Swarm, "add_conn", add_slowly)
     async with fleet_in(tmp_path) as fleet, AsyncExitStack() as stack:
-        alice = fleet.make("alice", dials=0, guest=1000.0)
+        alice = fleet.make("alice", dials=0, guest=1000.0, repair_after=1000.0)
         alice.accept(lambda _: True, lambda _: False)
         await fleet.run(alice)
         callers = [await stack.enter_async_context(stranger(name)) for name in ("one", "two")]

@@ -74,7 +74,7 @@ async def send_on_pubsub(mallory: Stranger, network: Network, frame: bytes) -> N
 
 async def test_a_hostile_pubsub_frame_is_counted_and_harms_nothing(tmp_path: Path) -> None:
     async with fleet_in(tmp_path) as fleet, stranger() as mallory:
-        alice, bob = await fleet.pair()
+        alice, bob = await fleet.pair(repair_after=1000.0)
         for frame, reason in ((GARBAGE, "bad stream"), (message_with_a_key_of_junk(), "bad message")):
             await send_on_pubsub(mallory, alice, frame)
             await until(lambda reason=reason: alice.statistics().rejected[reason])
@@ -87,7 +87,7 @@ async def test_messages_of_a_peer_are_read_when_it_has_become_a_member(tmp_path:
     subscription = rpc_pb2.RPC(subscriptions=[rpc_pb2.RPC.SubOpts(subscribe=True, topicid=TOPIC)])
     members = set[str]()
     async with fleet_in(tmp_path) as fleet, stranger() as mallory:
-        alice = await fleet.start("alice")
+        alice = await fleet.start("alice", repair_after=1000.0)
         alice.accept(lambda _: True, members.__contains__)
         for _ in range(2):  # when the second stream is open, the message on the first one has arrived
             await send_on_pubsub(
@@ -172,7 +172,7 @@ async def test_a_peer_cannot_fill_the_memory_with_what_it_says_about_itself(tmp_
         asked.set()
 
     async with fleet_in(tmp_path) as fleet, stranger() as mallory:
-        alice = await fleet.start("alice")
+        alice = await fleet.start("alice", repair_after=1000.0)
         mallory.host.set_stream_handler(IDENTIFY, identify)
         mallory.host.set_stream_handler(TProtocol(discovery.PROTOCOL), answer)
         await mallory.connect(alice)
@@ -234,7 +234,7 @@ async def test_node_that_cannot_listen_at_its_first_start_says_so(
 async def test_peer_can_reconnect_often(tmp_path: Path) -> None:
     async with fleet_in(tmp_path) as fleet, stranger() as mallory:
         # the library accepts 12 connections per peer
-        alice = await fleet.start("alice", max_links=1, dials=0)
+        alice = await fleet.start("alice", max_links=1, dials=0, repair_after=1000.0)
         tasks = trio.lowlevel.current_statistics().tasks_living
         for _ in range(14):
             await mallory.connect(alice)
@@ -247,7 +247,7 @@ async def test_peer_can_reconnect_often(tmp_path: Path) -> None:
 async def test_node_remembers_nothing_of_a_stranger_that_has_gone(tmp_path: Path) -> None:
     """Somebody with an old invitation can use a new peer id for each connection."""
     async with fleet_in(tmp_path) as fleet, stranger() as mallory:
-        alice = await fleet.start("alice", dials=0)
+        alice = await fleet.start("alice", dials=0, repair_after=1000.0)
         stack = cast("Any", stack_of(alice))
         await mallory.connect(alice)
         stream = await mallory.host.new_stream(library_id(alice.peer_id), [PING])
@@ -382,7 +382,7 @@ async def test_frame_in_many_pieces_is_read_completely() -> None:
 
 async def test_refused_peer_is_disconnected(tmp_path: Path) -> None:
     async with fleet_in(tmp_path) as fleet, stranger() as mallory:
-        alice, bob = await fleet.pair()
+        alice, bob = await fleet.pair(repair_after=1000.0)
         await mallory.connect(alice)
         await until(lambda: len(alice.peers()) == 2)
         assert all(link.address.startswith("/ip4/127.0.0.1/tcp/") for link in alice.peers())

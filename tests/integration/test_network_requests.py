@@ -177,10 +177,11 @@ async def test_a_hostile_answer_is_an_error(tmp_path: Path) -> None:
         await stream.close()
 
     async with fleet_in(tmp_path) as fleet, stranger() as mallory:
-        alice = await fleet.start("alice")
+        alice = await fleet.start("alice", repair_after=1000.0)
         mallory.host.set_stream_handler(TProtocol(ECHO), lie)
         await mallory.connect(alice)
         await until(alice.peers)
         while answers:
+            assert alice.peers()  # without a link, this loop would never end
             with pytest.raises(NetworkError):
                 await alice.request(mallory.peer_id, ECHO, b"?", PATIENCE)

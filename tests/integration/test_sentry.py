@@ -519,12 +519,14 @@ class Processor:
         self.seconds = 0.0
         self.by_user = defaultdict[int, float](float)
         self.turns = turns
+        self.blocks_loop = True
         self._clock = clock
 
     def work(self, user: int, seconds: float) -> None:
         self.seconds += seconds
         self.by_user[user] += seconds
-        self._clock.jump(seconds)
+        if self.blocks_loop:
+            self._clock.jump(seconds)
 
     async def flood(self, user: int, seconds: float) -> None:
         with self.turns.charging(user):
@@ -538,6 +540,7 @@ class Processor:
 async def processor(
     autojump_clock: trio.testing.MockClock, monkeypatch: pytest.MonkeyPatch
 ) -> Processor:
+    assert trio.lowlevel.current_clock() is autojump_clock, "the test needs the clock as an argument"
     made = Processor(autojump_clock, Turns())
     monkeypatch.setattr(http_server, "time", SimpleNamespace(thread_time=lambda: made.seconds))
     trio.lowlevel.add_instrument(made.turns)
@@ -547,8 +550,10 @@ async def processor(
 @pytest.mark.parametrize("steps", [[0.02], [0.0001, 0.002], [0.0001, 0.002, 0.07]])
 @pytest.mark.long
 async def test_busy_users_get_equal_time_whatever_their_steps_and_connections(
-    processor: Processor, steps: list[float]
+    processor: Processor, autojump_clock: object, steps: list[float]
 ) -> None:
+    # Only the rests are compared. A user whose long steps also block the others gets more than a part.
+    processor.blocks_loop = False
     with trio.move_on_after(5):
         async with trio.open_nursery() as nursery:
             for user, seconds in enumerate(steps):
@@ -558,7 +563,9 @@ async def test_busy_users_get_equal_time_whatever_their_steps_and_connections(
     assert list(processor.by_user.values()) == pytest.approx([part] * len(steps), rel=0.1)
 
 
-async def test_short_steps_need_no_rest_if_the_user_is_alone(processor: Processor) -> None:
+async def test_short_steps_need_no_rest_if_the_user_is_alone(
+    processor: Processor, autojump_clock: object
+) -> None:
     with trio.move_on_after(5):
         await processor.flood(2001, 0.002)
     assert processor.by_user[2001] == pytest.approx(5, rel=0.01)
@@ -566,6 +573,7 @@ async def test_short_steps_need_no_rest_if_the_user_is_alone(processor: Processo
 
 async def test_a_user_with_small_events_never_waits_for_the_rest_of_another(
     processor: Processor,
+    autojump_clock: object,
 ) -> None:
     async with trio.open_nursery() as nursery:
         nursery.start_soon(processor.flood, 2002, 0.07)

@@ -161,7 +161,8 @@ class Benchmark:
         yield Figure("peak memory", node.memory("VmHWM"), "MiB")
 
     def _measure_newcomer(self, node: MeasuredNode) -> Iterator[Figure]:
-        new = self._make_node("newcomer")
+        # In a hurry, it would call itself settled before it has met its neighbour.
+        new = MeasuredNode(self._work / "newcomer", self._stack)
         new.run("join", given=node.invite())
         before, download = cpu(node), Download(new, node, 3.0 if self._options.hurry else STALLED)
         new.start()

@@ -119,7 +119,7 @@ async def test_pages_and_shared_state_go_both_ways_by_gossip_and_by_sync(
             await alice.state.decide("mute", name(2), {"until": "rate", "count": 3})
             filed = FactKey("acme/app", name(1))
             await bob.state.put_fact(filed, Fact(IssueState.FILED, 1785758460.0, 7))
-            # `equal` reads alice's sum only once, so it must include this fact
+            # the sums that `equal` compares must include this fact
             await until(lambda: alice.state.shared.fact(filed) is not None)
             expected |= {name(500): 9}
             await peer.wait_for(lambda: peer.state["decisions"] == [name(2)], PATIENCE)

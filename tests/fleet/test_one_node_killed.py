@@ -118,7 +118,7 @@ def test_node_killed_at_random_moments_creates_one_issue_per_error(
     shop: Shop, start: Start, rounds: int
 ) -> None:
     chance = random.Random(rounds)
-    node = start()
+    node = start({"filing.takeover_age": "9s"})  # an attempt may take a third of this
     for number in range(rounds):
         node.report(*[error(each) for each in range(5 * number, 5 * number + 5)] * 3)
         time.sleep(chance.uniform(0.0, 1.5))

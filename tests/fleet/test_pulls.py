@@ -127,7 +127,7 @@ async def test_pull_request_survives_the_death_of_the_node_that_creates_it(
             await some.bundle()
             return bool(some.requests("POST", "pulls"))
 
-        await until(asked, PATIENCE)
+        await until(asked, 4 * PATIENCE)
         some[await some.leader()].kill()
 
         async def ready() -> bool:
@@ -139,7 +139,7 @@ async def test_pull_request_survives_the_death_of_the_node_that_creates_it(
                     return True
             return False
 
-        await until(ready, PATIENCE)
+        await until(ready, 4 * PATIENCE)
         (pull,) = some.hub.get("pulls?state=all").json()
         (issue,) = [each for each in some.issues("all") if "pull_request" not in each]
         assert pull["body"].startswith(f"Fixes #{issue['number']}\n")

@@ -70,7 +70,8 @@ def test_client_that_hides_its_socket_cannot_pose_as_a_real_user() -> None:
 def test_connection_that_was_reset_does_not_belong_to_the_next_user_of_its_port(listens: bool) -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         server = listener.getsockname()
-        with socket.create_connection(server) as connection:
+        # Without a bind, the kernel may choose a port that connections of other tests use, too.
+        with socket.create_connection(server, source_address=("127.0.0.1", 0)) as connection:
             connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
             client = connection.getsockname()
         with listener.accept()[0] as accepted, socket.socket() as successor:

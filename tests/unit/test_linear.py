@@ -61,13 +61,17 @@ def takes_less(work: Callable[[], object], times: float, base: Callable[[], obje
 
 
 def is_linear(pattern: re.Pattern[str], text: str) -> bool:
-    def read(size: int) -> None:
-        for _ in pattern.finditer(text[:size]):
+    """Compares the text with its slower end, because a part such as `.{1,2048}` makes the beginning cheap."""
+
+    def read(part: str) -> None:
+        for _ in pattern.finditer(part):
             pass
 
-    if seconds(lambda: read(SIZE), 1) < FAST:
+    whole, size = text[:SIZE], SIZE // TIMES
+    if seconds(lambda: read(whole), 1) < FAST:
         return True
-    return takes_less(lambda: read(SIZE), LINEAR, lambda: read(SIZE // TIMES))
+    slower = max(whole[:size], whole[-size:], key=lambda part: seconds(lambda: read(part), 3))
+    return takes_less(lambda: read(whole), LINEAR, lambda: read(slower))
 
 
 def unquote_without_end(text: str) -> str:

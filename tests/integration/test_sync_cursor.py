@@ -94,7 +94,9 @@ async def test_nodes_agree_although_answers_get_lost(tmp_path, small_answers, se
             await one.follow(other)
         for one in nodes * 2:
             one.before_answer = lambda: None
-            await one.follow(*(other for other in nodes if other is not one))
+            for other in nodes:  # at once, only one of the two would be repaired, and chance picks it
+                if other is not one:
+                    await one.follow(other)
         assert len({(each.pages(), each.shared.sums.total()) for each in nodes}) == 1
 
 

@@ -9,6 +9,7 @@ class Reason(Enum):
     # whether an error is due
     BELOW_THRESHOLD = "has not reached its threshold yet"
     DUE = "has reached its threshold; its issue will be created soon"
+    LIGHT_NODE = "only a full node knows its threshold and its issue"
     OVERFLOW = "combines all errors beyond the limit on different errors; gets no issue"
     OUTAGE = "is part of an outage, which has one issue for all its errors"
     MUTED = "muted; to undo this: aggregator unmute"

@@ -23,7 +23,7 @@ SHARE = 0.05  # of the node's time; enough for hundreds of single records a seco
 LONGEST_DEBT = 1.0  # seconds after which an idle user is not heavy any more
 NEXT_REQUEST = 0.1  # seconds after an HTTP request in which the node expects another one
 EVERY = 1.0  # seconds between two looks at the delay of the event loop
-KEPT = 60  # looks
+KEPT = 60  # seconds for which a delay is shown
 
 
 class Clock(Protocol):
@@ -165,8 +165,9 @@ class YieldToThreads(trio.abc.Instrument):
 class LoopDelay:
     """Measures how late the event loop is. Any code that computes for too long shows here first."""
 
-    def __init__(self) -> None:
-        self._seen: deque[float] = deque(maxlen=KEPT)
+    def __init__(self, every: float = EVERY) -> None:
+        self._every = every
+        self._seen: deque[float] = deque(maxlen=round(KEPT / every))
 
     @property
     def worst(self) -> float:
@@ -176,6 +177,6 @@ class LoopDelay:
     async def run(self) -> None:
         """Look again and again, until cancelled."""
         while True:
-            wanted = trio.current_time() + until_beat(EVERY)
+            wanted = trio.current_time() + until_beat(self._every)
             await trio.sleep_until(wanted)
             self._seen.append(max(trio.current_time() - wanted, 0.0))

@@ -2,6 +2,7 @@
 
 import contextlib
 import dataclasses
+import math
 import socket
 from pathlib import Path
 
@@ -9,7 +10,7 @@ import structlog
 import trio
 from starlette.applications import Starlette
 
-from node.api.metrics import Metrics
+from node.api.metrics import CommonMetrics
 from node.api.server import serve
 from node.config import Places, SetupError
 from node.config.live import LiveSettings
@@ -19,7 +20,7 @@ from node.ingest.sockets import CONTROL_MODE, Bound, Passed, bind, bind_loopback
 
 log = structlog.get_logger("node")
 
-LOOK = 2.0  # seconds between two looks at the port for Sentry SDKs
+LOOK = 2.0  # seconds between two attempts to open the port for Sentry SDKs
 
 
 def use_passed_sockets(paths: Places, passed: Passed) -> Places:
@@ -35,6 +36,20 @@ def use_passed_sockets(paths: Places, passed: Passed) -> Places:
     return dataclasses.replace(paths, **moved, passed=frozenset(passed))
 
 
+async def serve_control(
+    nursery: trio.Nursery,
+    settings: LiveSettings,
+    paths: Places,
+    passed: Passed,
+    control: Starlette,
+    metrics: CommonMetrics,
+) -> None:
+    """Start to answer on the control socket, and on the port for metrics if there is one."""
+    await nursery.start(serve_socket, passed.get("control"), paths.control, control)
+    if address := settings.local.config.control.metrics:
+        await nursery.start(serve_port, address, metrics)
+
+
 async def serve_socket(
     passed: Bound | None,
     path: Path,
@@ -47,7 +62,7 @@ async def serve_socket(
 
 
 async def serve_port(
-    address: str, metrics: Metrics, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
+    address: str, metrics: CommonMetrics, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
 ) -> None:
     """Serve the metrics on a loopback port. Any user can take that port first, so the node also runs without it."""
     try:
@@ -66,6 +81,8 @@ async def serve_sentry(
     task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
 ) -> None:
     """Serve Sentry SDKs on the port that the settings name now. If it cannot be opened, try again and again."""
+    reloaded = trio.lowlevel.ParkingLot()
+    settings.on_reload(reloaded.unpark_all)
     while True:
         address = settings.config.sentry.listen
         async with trio.open_nursery() as nursery:
@@ -81,9 +98,9 @@ async def serve_sentry(
             sentry.trouble = trouble
             task_status.started()
             task_status = trio.TASK_STATUS_IGNORED
-            await trio.sleep(LOOK)
-            while not trouble and settings.config.sentry.listen == address:  # noqa: ASYNC110  # no event tells it
-                await trio.sleep(LOOK)
+            with trio.move_on_after(LOOK if trouble else math.inf):
+                while settings.config.sentry.listen == address:
+                    await reloaded.park()
             nursery.cancel_scope.cancel()
 
 

@@ -14,7 +14,8 @@ import socket
 import sys
 
 PRELOADED = (
-    "node.app",
+    "node.roles.full",
+    "node.roles.light",
     "node.cluster.network.network",
     "node.github.repository",
     "node.cli.app",

@@ -37,7 +37,14 @@ CLIENT_USES = {
 
 FOR_ALL = {"clock", "config", "context", "http_server", "identity", "store", "upgrade"}
 SERVICES = {"api", "cluster", "github", "ingest", "jobs", "notify", "sandbox"}
-FRONT_ENDS = ("node/__main__.py", "node/app.py", "node/ports.py", "node/cli/", "node/ops/")
+FRONT_ENDS = (
+    "node/__main__.py",
+    "node/app.py",
+    "node/ports.py",
+    "node/roles/",
+    "node/cli/",
+    "node/ops/",
+)
 
 OWNERS = {
     "libp2p": "node/cluster/network/",

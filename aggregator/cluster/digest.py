@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterator
 
 import msgspec
 
+from aggregator.cluster.light.proof import is_light
 from aggregator.cluster.messages import Version
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.page import Page, PageKey, newer
@@ -21,7 +22,62 @@ def mark(version: Version) -> int:
     return int.from_bytes(hashlib.sha256(msgspec.msgpack.encode(version)).digest())
 
 
-class Digest:
+class Offer:
+    """The pages that a neighbour can see."""
+
+    def __init__(self) -> None:
+        self._sums: dict[int, int] = {}  # by window
+
+    @property
+    def horizon(self) -> int:
+        raise NotImplementedError
+
+    def page(self, key: PageKey) -> Page | None:
+        raise NotImplementedError
+
+    def versions(self, window: int, after: PageKey | None = None) -> Iterator[Version]:
+        raise NotImplementedError
+
+    def version(self, key: PageKey) -> Version | None:
+        page = self.page(key)
+        return version_of(page) if page else None
+
+    def total(self, lowest: int) -> bytes:
+        """The sum over the windows from `lowest` on, 32 bytes."""
+        found = sum(total for window, total in self._sums.items() if window >= lowest)
+        return (found % MODULUS).to_bytes(32)
+
+    def windows(self, lowest: int) -> dict[int, bytes]:
+        """The sum of each window from `lowest` on, the newest first."""
+        found = sorted((window for window in self._sums if window >= lowest), reverse=True)
+        return {window: self._sums[window].to_bytes(32) for window in found}
+
+    def add_mark(self, window: int, number: int) -> None:
+        self._sums[window] = (self._sums.get(window, 0) + number) % MODULUS
+
+    def drop_sums(self, horizon: int) -> None:
+        self._sums = {window: total for window, total in self._sums.items() if window >= horizon}
+
+
+class FullPages(Offer):
+    """Leaves out the light pages. An earlier release would refuse them, and ask for them again and again."""
+
+    def __init__(self, whole: Offer) -> None:
+        super().__init__()
+        self._whole = whole
+
+    @property
+    def horizon(self) -> int:
+        return self._whole.horizon
+
+    def page(self, key: PageKey) -> Page | None:
+        return None if is_light(key) else self._whole.page(key)
+
+    def versions(self, window: int, after: PageKey | None = None) -> Iterator[Version]:
+        return (each for each in self._whole.versions(window, after) if not is_light(each.key))
+
+
+class Digest(Offer):
     """The signed pages of a ledger, and sums over their versions by window.
 
     Only the pages that were `put` are in memory: this node's own ones as they were last signed. The ledger may have
@@ -29,11 +85,12 @@ class Digest:
     """
 
     def __init__(self) -> None:
+        super().__init__()
+        self.without_light = FullPages(self)
         self._horizon = 0
         self._ledger = Ledger()
         # by window: where the offer differs from the ledger; None: the page is not offered
         self._pages: dict[int, dict[PageKey, Page | None]] = {}
-        self._sums: dict[int, int] = {}  # by window
         self._arrived: set[str] = set()
 
     @property
@@ -82,13 +139,16 @@ class Digest:
             self._arrived.add(key.origin.peer)
 
     def _add(self, version: Version, times: int) -> None:
-        window = version.key.window
-        self._sums[window] = (self._sums.get(window, 0) + times * mark(version)) % MODULUS
+        number = times * mark(version)
+        self.add_mark(version.key.window, number)
+        if not is_light(version.key):
+            self.without_light.add_mark(version.key.window, number)
 
     def set_horizon(self, horizon: int) -> None:
         self._horizon = horizon
         self._pages = {window: pages for window, pages in self._pages.items() if window >= horizon}
-        self._sums = {window: total for window, total in self._sums.items() if window >= horizon}
+        self.drop_sums(horizon)
+        self.without_light.drop_sums(horizon)
 
     def take_origins(self) -> set[str]:
         """The peer ids whose pages have changed since the last call."""
@@ -119,20 +179,6 @@ class Digest:
             return differing.get(key)
         page = self._ledger.page(key)
         return page if page and page.signature else None
-
-    def version(self, key: PageKey) -> Version | None:
-        page = self.page(key)
-        return version_of(page) if page else None
-
-    def total(self, lowest: int) -> bytes:
-        """The sum over the windows from `lowest` on, 32 bytes."""
-        found = sum(total for window, total in self._sums.items() if window >= lowest)
-        return (found % MODULUS).to_bytes(32)
-
-    def windows(self, lowest: int) -> dict[int, bytes]:
-        """The sum of each window from `lowest` on, the newest first."""
-        found = sorted((window for window in self._sums if window >= lowest), reverse=True)
-        return {window: self._sums[window].to_bytes(32) for window in found}
 
     def versions(self, window: int, after: PageKey | None = None) -> Iterator[Version]:
         """The versions of a window by key, or those behind `after`."""

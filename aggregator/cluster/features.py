@@ -17,6 +17,7 @@ FEATURES = {
     "ci": "failed CI runs",
     "copies": "stack traces that arrive after their issue",
     "history": "the daily counts of other machines",
+    "light": "the errors of light nodes",
 }
 
 

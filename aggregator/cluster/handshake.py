@@ -36,6 +36,7 @@ class Hello(msgspec.Struct, frozen=True):
     incarnation: str = ""  # of a running node
     sync: int = 1  # the highest version of sync that the sender answers
     name: Decision | None = None  # the host name of the sender
+    takes_light: bool = False  # the sender keeps the pages of light nodes
 
 
 class Refused(msgspec.Struct, frozen=True):
@@ -82,7 +83,7 @@ def admit(
         return Refusal(Reason.FORGED, "it sent no proof of its own membership")
     reason = _learn(roster, shown, hello.path)
     if reason is Reason.NOT_LET_IN and roster.admitted(shown) is None:
-        reason = _check_invitation(roster, replica.peer, shown, now)
+        reason = check_invitation(roster, replica.peer, shown, now)
         if reason is None and not is_synced:
             reason = Reason.NOT_LET_IN
         if reason is None:
@@ -91,29 +92,34 @@ def admit(
     member = roster.admitted(shown) or roster.member(peer)  # another invitation is as good
     if member is None or banned:
         return Refusal(reason or banned or Reason.NOT_A_MEMBER)
-    replica.on_hello(peer, hello.version, hello.sync)
+    replica.on_hello(peer, hello.version, hello.sync, hello.takes_light)
     return member
 
 
 def _learn(roster: Roster, shown: Member, path: Sequence[bytes]) -> Reason | None:
     """Add this membership and its vouchers to the roster, from the fleet key on. Others are not remembered.
 
-    It stops at the first voucher that is refused. Otherwise, a stranger could make this node check 200 signatures.
     A banned voucher can sign any time into a membership, so only other members can pass on its earlier ones.
     """
-    for voucher in filter(None, map(decode_member, reversed(path))):
-        if _has_trusted_voucher(roster, voucher) and roster.add(voucher) is not None:
-            return Reason.FORGED
+    if not learn_vouchers(roster, list(filter(None, map(decode_member, path)))):
+        return Reason.FORGED
     if _has_trusted_voucher(roster, shown):
         return roster.add(shown)
     return check_request(shown, roster.fleet, roster.verify) or Reason.NOT_A_MEMBER
+
+
+def learn_vouchers(roster: Roster, path: Sequence[Member]) -> bool:
+    """Returns False at the first one that is refused. Otherwise, a stranger could make this node check 200 sigs."""
+    return not any(
+        _has_trusted_voucher(roster, each) and roster.add(each) is not None for each in reversed(path)
+    )
 
 
 def _has_trusted_voucher(roster: Roster, member: Member) -> bool:
     return member.voucher == FLEET_KEY or roster.why_not(member.voucher) is None
 
 
-def _check_invitation(roster: Roster, voucher: str, request: Member, now: float) -> Reason | None:
+def check_invitation(roster: Roster, voucher: str, request: Member, now: float) -> Reason | None:
     """Why `voucher` cannot admit a node with this invitation now; None if it can."""
     invitation = request.invitation
     if invitation.key.hex() in roster.bans or request.peer in roster.bans:

@@ -6,7 +6,9 @@ An invitation is one line of text with which machines join the fleet:
 
 Earlier releases refuse unlimited uses. Such an invitation begins with `ea2_`, so that they ask for an upgrade. Its
 `Token` is a map, which may grow: a reader ignores unknown fields, and asks for an upgrade if it cannot use the others.
-The first field must stay `name`, because redaction recognises the line by it.
+The first field must stay `name`, because redaction recognises the line by it. Two forms lack a field that 78dc6cca
+needs, so that release asks for an upgrade, too: a light invitation has `light` in place of `marker_key`. And if an
+address has no peer id, the field `addresses` is called `seeds`.
 
 It holds everything that a new node must know, also secrets: treat it like a password until it expires or is used up.
 The signature covers every byte, so a damaged line is refused as a whole. White space is ignored, because terminals and
@@ -126,7 +128,7 @@ class Token(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=
     invitation: Invitation
     seed: Key  # private half of the invitation's key
     network_keys: NetworkKeys
-    marker_key: Key
+    marker_key: Key | None  # a light node gets none
     length: Annotated[int, msgspec.Meta(ge=1, le=86_400)]  # seconds of a window
     addresses: Annotated[list[str], msgspec.Meta(max_length=ADDRESSES)]
     successions: Successions = []  # left out if empty, because 1705ea18 refuses the field
@@ -135,14 +137,24 @@ class Token(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=
     def fleet(self) -> bytes:
         return self.invitation.fleet
 
+    @property
+    def light(self) -> bool:
+        return self.marker_key is None
+
     def __repr__(self) -> str:
         return f"Token(fleet={self.fleet.hex()[:8]})"
 
 
 def write_token(token: Token, sign: Sign) -> str:
     """The line of text; `sign` signs with the fleet key."""
-    if token.invitation.uses == UNLIMITED:
+    has_names = not all("/p2p/" in each for each in token.addresses)
+    if token.invitation.uses == UNLIMITED or has_names:
         prefix, content = PREFIX_2, asdict(token)
+        if token.light:
+            del content["marker_key"]
+            content["light"] = True
+        if has_names:
+            content["seeds"] = content.pop("addresses")
     else:
         prefix, content = PREFIX, token if token.successions else astuple(token)[:-1]
     body = msgspec.msgpack.encode(content)
@@ -172,7 +184,7 @@ def read_token(text: str, verify: Verify, is_address: Callable[[str], bool]) -> 
         raise _damaged("it is not correctly signed")
     genuine = all(each.is_genuine(token.fleet, verify) for each in token.network_keys)
     has_uses = 1 <= token.invitation.uses <= USES or token.invitation.uses == UNLIMITED
-    if not genuine or not token.invitation.is_genuine(verify) or not has_uses:
+    if not genuine or not token.invitation.is_genuine(verify, light=token.light) or not has_uses:
         raise _damaged("a part of it is not correctly signed")
     if not all(map(is_address, token.addresses)):
         raise _damaged("it contains an invalid address")
@@ -186,6 +198,9 @@ def _decode_map(body: bytes) -> Token | None:
             "successions": [],
             **msgspec.msgpack.decode(body, type=dict[str, object]),
         }
+        if ("marker_key" in given) == (given.get("light") is True):
+            return None
+        given.setdefault("addresses", given.get("seeds"))
         fields = [given.get(name) for name in Token.__struct_fields__]
         return msgspec.convert(fields, Token, builtin_types=[bytes])
     except msgspec.ValidationError:

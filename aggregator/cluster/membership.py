@@ -29,6 +29,7 @@ from aggregator.state.archive import MachineArchive, MemberSummary
 from aggregator.text import UNREADABLE
 
 INVITATION = b"error-aggregator invitation 1\0"
+LIGHT_INVITATION = b"error-aggregator light invitation 1\0"
 ADMISSION = b"error-aggregator admission 1\0"
 MEMBERSHIP = b"error-aggregator member 1\0"
 BAN = b"error-aggregator ban 1\0"
@@ -56,9 +57,9 @@ class Invitation(msgspec.Struct, frozen=True, array_like=True):
     uses: int
     signature: bytes = b""
 
-    def is_genuine(self, verify: Verify) -> bool:
-        """Whether the fleet key that it names signed it."""
-        return verify(self.fleet, INVITATION + unsigned(self), self.signature)
+    def is_genuine(self, verify: Verify, *, light: bool = False) -> bool:
+        """Whether the fleet key that it names signed it for this role."""
+        return verify(self.fleet, _invitation(self, light), self.signature)
 
 
 class Member(msgspec.Struct, frozen=True, array_like=True):
@@ -72,10 +73,12 @@ class Member(msgspec.Struct, frozen=True, array_like=True):
     signature: bytes = b""  # by the voucher
 
 
-def invite(fleet: bytes, key: bytes, expires: float, uses: int, sign: Sign) -> Invitation:
+def invite(
+    fleet: bytes, key: bytes, expires: float, uses: int, sign: Sign, *, light: bool = False
+) -> Invitation:
     """Make an invitation; `sign` signs with the fleet key."""
     bare = Invitation(fleet, key, expires, uses)
-    return replace(bare, signature=sign(INVITATION + unsigned(bare)))
+    return replace(bare, signature=sign(_invitation(bare, light)))
 
 
 def request_admission(peer: str, invitation: Invitation, sign: Sign) -> Member:
@@ -89,22 +92,28 @@ def vouch(request: Member, voucher: str, now: float, sign: Sign) -> Member:
     return replace(bare, signature=sign(MEMBERSHIP + unsigned(bare)))
 
 
-def check_request(request: Member, fleet: bytes, verify: Verify) -> Reason | None:
+def check_request(
+    request: Member, fleet: bytes, verify: Verify, *, light: bool = False
+) -> Reason | None:
     """Why this node has no invitation to this fleet; None if it has one."""
     invitation = request.invitation
     # An invitation of f80939c may name a successor of the fleet key, which `verify` then accepts in its place.
     if invitation.fleet != fleet and not verify(
-        fleet, INVITATION + unsigned(invitation), invitation.signature
+        fleet, _invitation(invitation, light), invitation.signature
     ):
         return Reason.OTHER_FLEET
     message = _admission(request.peer, invitation)
-    genuine = invitation.is_genuine(verify) and verify(invitation.key, message, request.admission)
+    genuine = invitation.is_genuine(verify, light=light) and verify(
+        invitation.key, message, request.admission
+    )
     return None if genuine else Reason.FORGED
 
 
-def check_member(member: Member, fleet: bytes, verify: Verify, verify_peer: VerifyPeer) -> Reason | None:
+def check_member(
+    member: Member, fleet: bytes, verify: Verify, verify_peer: VerifyPeer, *, light: bool = False
+) -> Reason | None:
     """Why a signature or a time in this membership is wrong; None if all are right. The voucher may be anybody."""
-    reason = check_request(member, fleet, verify)
+    reason = check_request(member, fleet, verify, light=light)
     if reason is not None:
         return reason
     if not member.signature:
@@ -252,6 +261,10 @@ class Roster:
         """Add to `lacking` the vouchers that these peers need."""
         for peer in peers:
             self._valid(peer)
+
+    def note_vouchers(self, members: Iterable[Member]) -> None:
+        """Add to `lacking` the unknown vouchers of these light members."""
+        self.lacking.update([each.voucher for each in members if not self.is_vouched(each)])
 
     def latest(self, also: Iterable[str] = (), *, only: bool = False) -> dict[str, MemberSummary]:
         """A bounded number of members with the latest signs of life, and those in `also`, or `only` those.
@@ -401,6 +414,10 @@ def find_bans(decisions: Iterable[Decision]) -> Bans:
 
 def _ban(decision: Decision, start: int | None) -> bytes:
     return BAN + encode((decision.subject, start, decision.version, decision.origin))
+
+
+def _invitation(invitation: Invitation, light: bool) -> bytes:
+    return (LIGHT_INVITATION if light else INVITATION) + unsigned(invitation)
 
 
 def _admission(peer: str, invitation: Invitation) -> bytes:

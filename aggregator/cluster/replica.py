@@ -15,6 +15,9 @@ import msgspec
 from msgspec.structs import replace
 
 from aggregator.cluster.changes import Changes
+from aggregator.cluster.digest import Offer
+from aggregator.cluster.light.members import LightMembers, find_authors
+from aggregator.cluster.light.proof import LightProof, is_light
 from aggregator.cluster.membership import (
     BAN_KIND,
     LATEST,
@@ -46,6 +49,7 @@ from aggregator.state import (
     join,
 )
 from aggregator.state.legacy import LEGACY_VERSION
+from aggregator.state.light import LightMachine
 
 DECISION_BYTES = 4 * 1024  # decisions are never purged; a large membership has an eighth of it
 
@@ -63,19 +67,38 @@ class Validated(NamedTuple):
     decisions: Sequence[Decision] = ()
     refused: Sequence[Refusal] = ()
     complete: bool = False  # after a sync: this node now has everything that the other one has
+    light: Sequence[LightMachine] = ()  # the authors of its light pages
+    refused_pages: Sequence[tuple[PageKey, Reason]] = ()
+
+    @staticmethod
+    def join(parts: Sequence["Validated"]) -> "Validated":
+        """For one commit."""
+        return Validated(
+            [each for part in parts for each in part.pages],
+            [each for part in parts for each in part.facts],
+            [each for part in parts for each in part.decisions],
+            [each for part in parts for each in part.refused],
+            light=[each for part in parts for each in part.light],
+        )
 
 
 def validate_page(
-    page: Page, roster: Roster, length: int, horizon: int, now: float
+    page: Page, roster: Roster, length: int, horizon: int, now: float, light_until: float = 0.0
 ) -> list[Tally] | Refusal:
-    """The tallies of a page, or why it is refused. `length`: seconds of a window."""
+    """The tallies of a page, or why it is refused. `length`: seconds of a window.
+
+    `light_until`: `LightMembers.counts_until` of its author, if a proof came with the page.
+    """
     peer = page.key.origin.peer
     window = page.key.window
     if window < horizon:
         return Refusal(Reason.BELOW_HORIZON)
     if window > now + FUTURE:
         return Refusal(Reason.IN_THE_FUTURE)
-    if window >= roster.counts_until(peer):
+    if is_light(page.key):
+        if window >= light_until:
+            return Refusal(Reason.BANNED if light_until else Reason.NOT_A_MEMBER)
+    elif window >= roster.counts_until(peer):
         return Refusal(roster.why_not(peer) or Reason.BANNED)
     try:
         return check(page, roster.fleet, length, roster.verify_peer)
@@ -111,6 +134,16 @@ def is_host_decision(decision: Decision, now: float) -> bool:
     )
 
 
+class _Ends(NamedTuple):
+    """By peer id: the first moment whose window does not count."""
+
+    full: dict[str, float]
+    light: dict[str, float]
+
+    def allows(self, key: PageKey) -> bool:
+        return key.window < (self.light if is_light(key) else self.full).get(key.origin.peer, NEVER)
+
+
 class LocalNode(NamedTuple):
     origin: Origin
     length: int  # seconds of a window
@@ -134,6 +167,8 @@ class Replica:
         self._unsigned: dict[PageKey, None] = {}
         self.changes = Changes()
         self.followed: set[str] = set()  # neighbours whose last hello offered `sync/2`
+        self.takes_light: set[str] = set()  # neighbours that keep the pages of light nodes
+        self.light = LightMembers(state.light, lambda: self.roster)
         roster.read_from(state.archive)
         for decision in [*state.kept(MEMBER_KIND), *state.kept(BAN_KIND)]:
             if not roster.belongs(decision):  # this node was in another fleet before
@@ -156,15 +191,21 @@ class Replica:
     def is_member(self, peer: str) -> bool:
         return self.why_not(peer) is None
 
-    def on_hello(self, peer: str, version: str, sync: int = 1) -> None:
-        if sync >= 2:
-            self.followed.add(peer)
-        else:
-            self.followed.discard(peer)
-        if version == LEGACY_VERSION:
-            self.legacy.add(peer)
-        else:
-            self.legacy.discard(peer)
+    def on_hello(self, peer: str, version: str, sync: int = 1, takes_light: bool = False) -> None:
+        kinds = (
+            (self.followed, sync >= 2),
+            (self.legacy, version == LEGACY_VERSION),
+            (self.takes_light, takes_light),
+        )
+        for peers, belongs in kinds:
+            if belongs:
+                peers.add(peer)
+            else:
+                peers.discard(peer)
+
+    def offer_to(self, neighbour: str) -> Offer:
+        """The pages for `sync/2` with this peer."""
+        return self.digest if neighbour in self.takes_light else self.digest.without_light
 
     # This node's own pages.
 
@@ -174,8 +215,7 @@ class Replica:
         Pages that others would refuse stay out: this node had another key or another fleet when it got them.
         """
         self.expire()
-        ends = self.roster.find_ends(self.ledger.origins())
-        self.digest.follow(self.ledger, lambda key: key.window < ends.get(key.origin.peer, NEVER))
+        self.digest.follow(self.ledger, self._find_ends(self.ledger.origins()).allows)
         for page in map(self.ledger.page, self.ledger.keys_of(self.peer)):
             if page and page.key.window >= self.digest.horizon:
                 self.digest.put(self.sign(page))
@@ -214,16 +254,26 @@ class Replica:
             return []
         if roster.bans is not self._purged:
             peers = self.digest.origins()
-        ends = {
-            peer: end
-            for peer, end in sorted(roster.find_ends(peers).items())
-            if self.why_not(peer) is Reason.BANNED
-        }
+        full, light = self._find_ends(peers)
+        ends = _Ends(
+            {peer: end for peer, end in full.items() if self.why_not(peer) is Reason.BANNED}, light
+        )
         keys = [
-            key for peer, end in ends.items() for key in self.digest.keys_of(peer) if key.window >= end
+            key for peer in sorted(ends.full) for key in self.digest.keys_of(peer) if not is_light(key)
         ]
+        # An invitation may have thousands of machines, but few windows follow its ban.
+        first = min(light.values(), default=NEVER)
+        for window in (each for each in self.ledger.windows() if each >= first):
+            keys += filter(is_light, self.ledger.cache.ranks(window))
+        keys = [key for key in keys if not ends.allows(key)]
         self._purged = None if keys else roster.bans
         return keys
+
+    def _find_ends(self, peers: set[str]) -> _Ends:
+        light = self.light.find_ends(peers)
+        both = (each.peer for each in self.state.archive.summaries(light))
+        full = self.roster.find_ends(peers.difference(light).union(both))
+        return _Ends(full, {peer: end for peer, end in light.items() if end < NEVER})
 
     def forget_pages(self, keys: Iterable[PageKey]) -> None:
         for key in keys:
@@ -240,14 +290,14 @@ class Replica:
         except BadMessage as error:
             return Validated(refused=[Refusal(Reason.BAD_MESSAGE, str(error))])
         if isinstance(message, PageMessage):
-            return self._validate(message.pages, StateMessage(), now)
+            return self._validate_news(message.pages, StateMessage(), now)
         if isinstance(message, StateMessage):
-            return self._validate([], message, now)
+            return self._validate_news([], message, now)
         self.peers.receive(peer, message, elapsed)
         return Validated()
 
-    def receive_sync(self, pulled: Pulled, now: float) -> Validated:
-        validated = self._validate(pulled.pages, pulled.state, now)
+    def receive_sync(self, pulled: Pulled, now: float, light: Sequence[LightProof] = ()) -> Validated:
+        validated = self._validate_news(pulled.pages, pulled.state, now, light)
         has_strangers = any(each.reason is Reason.NOT_A_MEMBER for each in validated.refused)
         return validated._replace(complete=pulled.complete and not has_strangers)
 
@@ -272,26 +322,42 @@ class Replica:
             self.changes.add_page(page.key)
         self.outbox.discard_state(validated.facts, validated.decisions)
 
-    def _validate(self, pages: Iterable[Page], state: StateMessage, now: float) -> Validated:
-        """Decisions come first, because they may make the authors of the pages members."""
-        decisions: list[Decision] = []
-        refused: list[Refusal] = []
-        for decision in state.decisions:
+    def _validate_news(
+        self, pages: Iterable[Page], state: StateMessage, now: float, light: Sequence[LightProof] = ()
+    ) -> Validated:
+        news = [page for page in pages if newer(page, self.digest.page(page.key))]
+        facts = [(key, fact) for key, fact in state.facts if self._is_news(key, fact)]
+        return self.validate(news, state.decisions, light, now)._replace(facts=facts)
+
+    def validate(
+        self,
+        pages: Iterable[Page],
+        decisions: Iterable[Decision],
+        light: Iterable[LightProof],
+        now: float,
+    ) -> Validated:
+        """Decisions and proofs come first, because they may make the authors of the pages members."""
+        taken, refused = list[Decision](), list[Refusal]()
+        for decision in decisions:
             if reason := check_decision(decision, self.roster, now):
                 refused.append(Refusal(reason, f"{decision.kind} {decision.subject}"[:100]))
             else:
-                decisions.append(decision)
-        facts = [(key, fact) for key, fact in state.facts if self._is_news(key, fact)]
-        accepted: list[tuple[Page, list[Tally]]] = []
+                taken.append(decision)
+        machines = [each for each in map(self.light.check, light) if not isinstance(each, Reason)]
+        ends = {each.peer: self.light.counts_until(each) for each in machines}
+        accepted, refused_pages = list[tuple[Page, list[Tally]]](), list[tuple[PageKey, Reason]]()
         for page in pages:
-            if not newer(page, self.digest.page(page.key)):
-                continue
-            result = validate_page(page, self.roster, self.node.length, self.digest.horizon, now)
+            end = ends.get(page.key.origin.peer, 0.0)
+            result = validate_page(page, self.roster, self.node.length, self.digest.horizon, now, end)
             if isinstance(result, Refusal):
                 refused.append(result)
+                refused_pages.append((page.key, result.reason))
             else:
                 accepted.append((page, result))
-        return Validated(accepted, facts, decisions, refused)
+        validated = Validated(accepted, [], taken, refused)
+        return validated._replace(
+            light=tuple(find_authors(machines, accepted)), refused_pages=tuple(refused_pages)
+        )
 
     def _is_news(self, key: FactKey, fact: Fact) -> bool:
         known = self.state.fact(key)

@@ -25,6 +25,7 @@ from msgspec.msgpack import encode
 from msgspec.structs import replace
 
 from aggregator.cluster.digest import Digest as Digest
+from aggregator.cluster.digest import Offer
 from aggregator.cluster.digest import mark as mark
 from aggregator.cluster.digest import version_of as version_of
 from aggregator.cluster.messages import (
@@ -148,7 +149,7 @@ def _bucket(entry: StateEntry) -> int:
 
 
 def pull(
-    digest: Digest,
+    digest: Offer,
     state: SharedState,
     now: float,
     legacy: bool = False,
@@ -178,7 +179,7 @@ def pull(
     return Pulled(pages, entries, complete)
 
 
-def _find_missing(digest: Digest, windows: list[int]) -> Generator[Question, Answer, list[PageKey]]:
+def _find_missing(digest: Offer, windows: list[int]) -> Generator[Question, Answer, list[PageKey]]:
     """Pages that this node lacks, or has in an older version. Stops when there are enough."""
     missing: list[PageKey] = []
     after: PageKey | None = None
@@ -219,7 +220,7 @@ def _expect(kind: type[A], given: Answer) -> A:
 
 def answer(
     question: Question,
-    digest: Digest,
+    digest: Offer,
     state: SharedState,
     legacy: bool = False,
     feed: StateFeed | None = None,
@@ -238,12 +239,12 @@ def answer(
             return (feed or StateFeed(state)).answer(question.sums, legacy)
 
 
-def has_same_pages(question: Compare, digest: Digest) -> bool:
+def has_same_pages(question: Compare, digest: Offer) -> bool:
     """Whether this node has the same pages as the asking one, and compares as many windows."""
     return question.horizon >= digest.horizon and question.pages == digest.total(question.horizon)
 
 
-def list_versions(question: ListVersions, digest: Digest) -> Iterable[Version]:
+def list_versions(question: ListVersions, digest: Offer) -> Iterable[Version]:
     after = question.after
     for window in question.windows:
         yield from digest.versions(window, after)

@@ -72,16 +72,21 @@ def is_muted(
 
 def machine_name(shared: SharedState, peer: str) -> str:
     """The host name of a machine, or `machine ` and the end of its peer id if the name is unknown."""
-    return shared.value("machine", peer) or _unnamed(peer)
+    return shared.value("machine", peer) or _light_names(shared, [peer]).get(peer) or _unnamed(peer)
 
 
 def machine_names(shared: SharedState, peers: Iterable[str]) -> dict[str, str]:
     """`machine_name` of many peers."""
     names = {peer: _unnamed(peer) for peer in peers}
+    names |= _light_names(shared, names)
     for each in chain(shared.kept("machine"), shared.archive.names(names)):
         if each.subject in names and is_host_name(each.value):
             names[each.subject] = each.value
     return names
+
+
+def _light_names(shared: SharedState, peers: Iterable[str]) -> dict[str, str]:
+    return {each.peer: each.name for each in shared.light.find(peers) if each.name}
 
 
 def _unnamed(peer: str) -> str:
@@ -90,7 +95,8 @@ def _unnamed(peer: str) -> str:
 
 def peers_named(shared: SharedState, name: str) -> set[str]:
     """The machines with this host name, in any case. Former ones count, too."""
-    return {
+    light = {each.peer for each in shared.light.like(name) if each.name.casefold() == name.casefold()}
+    return light | {
         each.subject
         for each in chain(shared.kept("machine"), shared.archive.named_like(name))
         if is_host_name(each.value) and each.value.casefold() == name.casefold()

@@ -8,6 +8,7 @@ from aggregator.state.archive import MachineArchive
 from aggregator.state.entries import Decision, Fact, FactKey, IssueState, join
 from aggregator.state.kinds import is_valid_decision
 from aggregator.state.legacy import legacy_accepts
+from aggregator.state.light import LightArchive
 from aggregator.state.sums import Sums, bucket_of
 
 T = TypeVar("T")
@@ -40,8 +41,9 @@ class Place(NamedTuple):
 class SharedState:
     """All facts and decisions that this node knows. Commit a change before you put it here."""
 
-    def __init__(self, archive: MachineArchive | None = None) -> None:
+    def __init__(self, archive: MachineArchive | None = None, light: LightArchive | None = None) -> None:
         self.archive = archive or MachineArchive()
+        self.light = light or LightArchive()  # no part of the sums
         self.kept_sums = Sums()  # over the entries in memory
         self._legacy_sums = Sums()  # over those of them that version 0.1.0 accepts
         self._names: dict[tuple[int, int], set[Name]] = {}  # by rank and bucket

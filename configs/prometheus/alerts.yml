@@ -38,6 +38,11 @@ groups:
         for: 10m
         annotations:
           summary: "{{ $labels.instance }}: is not connected to any other machine (aggregator doctor: machines)"
+      - alert: NotDelivering
+        expr: error_aggregator_undelivered{state="waiting"} > 0 and on (instance) time() - error_aggregator_delivery_time_seconds > 300
+        for: 10m
+        annotations:
+          summary: "{{ $labels.instance }}: no full node takes this light node's errors (aggregator doctor: machines)"
       - alert: Behind
         expr: error_aggregator_lag_seconds > 120
         for: 5m

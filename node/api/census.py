@@ -9,13 +9,13 @@ from aggregator.issues.due import threshold_for
 from aggregator.issues.knowledge import Policy, known_total
 from aggregator.reason import Reason
 from aggregator.steps import Slowly
-from node.api.error_index import ErrorIndex
+from node.api.error_index import ErrorIndex, OwnErrors
 from node.api.schemas import Held, Listed
 
 NAMED = 5  # errors below their threshold; further ones are counted
 
 
-def count_listed(errors: ErrorIndex) -> Slowly[Listed]:
+def count_listed(errors: OwnErrors) -> Slowly[Listed]:
     """This looks only at errors that are merged, muted or part of an outage."""
     ledger, _, shared = errors.known
     rows = yield from errors.find_shared_rows()

@@ -12,6 +12,7 @@ from aggregator.pulls.figures import FixReport
 from aggregator.text import brief
 from node.api.ci_schemas import CiHealth
 from node.api.schemas import (
+    NOTE_HEADER,
     Action,
     Ban,
     Banned,
@@ -26,6 +27,8 @@ from node.api.schemas import (
     FleetSetting,
     IssueRow,
     Leading,
+    LightRow,
+    LightSummary,
     Notified,
     Panic,
     PeerRow,
@@ -50,7 +53,6 @@ BUNDLE_SECONDS = 600.0  # the node talks to GitHub, which may ask for a pause
 DOCTOR_SECONDS = 120.0  # the node asks GitHub about each repository
 NOTIFY_SECONDS = 900.0  # the node may try several times
 ROTATE_SECONDS = 60.0  # the node waits for the members to confirm
-NOTE_HEADER = "aggregator-note"
 REMEDY = "start a node with `aggregator node`, or specify its socket with --socket"
 OTHER_USER = "run this as the user that runs the node, or as root"
 SEE_LOG = "read the node's log (service: journalctl -u error-aggregator), and restart the node if this continues"
@@ -78,6 +80,10 @@ class Forbidden(Silent):
 
 class Refused(Exception):
     """The node refused the request. The text is its own."""
+
+
+class NeedsFullNode(Refused):
+    """A light node cannot answer this. The text names a full node."""
 
 
 class Client:
@@ -155,6 +161,13 @@ class Client:
         """`brief`: only the latest absent machines. A fleet with a past has hundreds of thousands."""
         return self._ask("GET", "peers?brief=1" if brief else "peers", list[PeerRow])
 
+    def light_summary(self) -> LightSummary:
+        return self._ask("GET", "light", LightSummary)
+
+    def light_machines(self, *, brief: bool = False) -> list[LightRow]:
+        """`brief`: only a few, with the latest errors."""
+        return self._ask("GET", "light/machines?brief=1" if brief else "light/machines", list[LightRow])
+
     def leader(self) -> list[Leading]:
         return self._ask("GET", "leader", list[Leading])
 
@@ -184,7 +197,7 @@ class Client:
         body = msgspec.json.encode(content) if content is not None else b""
         status, received = self._exchange(method, path, body, seconds)
         if status >= 400:
-            raise Refused(_error_in(received))
+            raise (NeedsFullNode if status == 421 else Refused)(_error_in(received))
         if status >= 300:
             raise Refused("that name does not exist")  # an empty name leads to another address
         try:

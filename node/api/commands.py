@@ -16,7 +16,7 @@ import math
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from aggregator.cluster.membership import BAN_KIND, Roster
+from aggregator.cluster.membership import BAN_KIND
 from aggregator.counts.tally import counted_name
 from aggregator.issues.due import Verdict
 from aggregator.issues.orders import Change, merge_groups, mute_groups, mute_until
@@ -31,13 +31,14 @@ from aggregator.state import (
     joined,
     machine_name,
     machine_names,
-    peers_named,
 )
 from aggregator.state.outages import is_outage
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
-from node.api.error_index import ErrorIndex, UnknownNameError
+from node.api.bans import find_affected, find_subject
+from node.api.error_index import ErrorIndex
 from node.api.queries import NoFleetError, summary_of
+from node.api.refusals import BadRequestError as BadRequestError
 from node.api.remote_runs import run_everywhere
 from node.api.schemas import (
     Ban,
@@ -58,16 +59,9 @@ from node.api.settings import change_setting
 from node.clock import run_in_slices
 from node.config.live import needs_restart
 
-# characters that may stand for a peer (its end; all begin alike) or an invitation (its beginning)
-SHORTEST = 6
-
 ACTIONS = ("mute", "unmute", "forget", "refile", "merge", "split", "approve", "reset")
 FOR_MANY = ("mute", "unmute", "forget", "merge")
 Examine = Callable[[list[str], bool], Awaitable[list[Finding]]]
-
-
-class BadRequestError(ValueError):
-    """A request that makes no sense. The text says why."""
 
 
 class Commands:
@@ -244,10 +238,8 @@ class Commands:
         context, cluster = self._services.context, self._services.cluster
         if cluster is None:
             raise NoFleetError
-        roster = cluster.replica.roster
-        subject = self._find_member(request.subject, roster)
-        named = [subject] if self._state.value("machine", subject) else []
-        banned = sorted(roster.search(subject).get(subject, named))
+        subject = find_subject(cluster.replica, request.subject, request.lift)
+        banned = find_affected(cluster.replica, subject)
         if context.peer in banned and not request.lift:
             raise BadRequestError(
                 "this machine cannot ban itself: copy fleet.key to another machine, and run the command there"
@@ -262,25 +254,6 @@ class Commands:
         return Banned(
             subject=subject, members=banned, machines=machines, since=rfc3339(since) if since else ""
         )
-
-    def _find_member(self, name: str, roster: Roster) -> str:
-        """The peer id or the invitation that `name` stands for. Raises `UnknownNameError`."""
-        if self._state.value(BAN_KIND, name) is not None:
-            return name
-        names = machine_names(self._state, peers_named(self._state, name))
-        if name.startswith("machine "):  # stands for an unknown host name
-            names |= machine_names(self._state, roster.search(name.removeprefix("machine ")))
-        found = {peer for peer, each in names.items() if each == name}
-        # history also names machines that retired before this one joined
-        found = set(filter(roster.member, found)) or found
-        if not found and len(name) >= SHORTEST:
-            found = set(roster.search(name))
-        if len(found) != 1:
-            raise UnknownNameError(
-                f"{name} does not match exactly one machine or invitation: `aggregator machines --json` lists them; "
-                f"the last {SHORTEST} characters of an ID or the first {SHORTEST} of an invitation are enough"
-            )
-        return found.pop()
 
     async def rotate_key(self, request: Rotate) -> Rotated:
         """Make a new network key. Raises `NoFleetError` and `IdentityError`."""

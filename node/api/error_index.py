@@ -7,9 +7,11 @@ all of them does little for each one, in small steps (see `aggregator.steps`).
 from collections.abc import Iterable
 
 from aggregator import limits
+from aggregator.counts.summary import Brief
+from aggregator.counts.tally import Total
 from aggregator.counts.writer import OVERFLOW_NAME
 from aggregator.issues import schedule
-from aggregator.issues.due import Verdict, judge
+from aggregator.issues.due import Verdict, judge, threshold_for
 from aggregator.issues.knowledge import Policy, filed_number, find_issue
 from aggregator.issues.orders import groups_of_issue, read_issue_name
 from aggregator.reason import Reason
@@ -17,7 +19,7 @@ from aggregator.state import FactKey, canonical, generation_of, is_stopped, issu
 from aggregator.state.outages import all_outages, cover_of, outage_of
 from aggregator.steps import Slowly
 from node.api.schemas import IssueRef
-from node.api.services import Services
+from node.api.services import CommonServices, Services
 from node.config.live import issue_address
 
 SHORTEST = 4  # characters of a name that may stand for it
@@ -28,15 +30,27 @@ class UnknownNameError(LookupError):
     """A name that stands for nothing, or for several things. The text says so."""
 
 
-class ErrorIndex:
-    def __init__(self, services: Services) -> None:
-        self.known = services.known
-        self._issues, self._context = services.issues, services.context
-        self._cluster, self._filers = services.cluster, services.filers
+class OwnErrors:
+    """The errors as a light node sees them: it knows neither thresholds nor issues."""
+
+    usual = Verdict("counted", Reason.LIGHT_NODE)  # of each error that is not `notable`
+
+    def __init__(self, services: CommonServices) -> None:
+        self.known, self._context = services.known, services.context
 
     @property
     def policy(self) -> Policy:
-        return self._filers.policy
+        return Policy()
+
+    def threshold_of(self, _total: Total | Brief, /) -> int:
+        return 0
+
+    def judge(self, group: str) -> Slowly[list[Verdict]]:
+        yield
+        return [self.usual]
+
+    def notable(self) -> set[str]:
+        return set()
 
     def find(self, name: str) -> str:
         """The group of a signature, a group, their unambiguous beginning, or an issue. Raises `UnknownNameError`."""
@@ -77,11 +91,6 @@ class ErrorIndex:
     def canonical(self, group: str) -> str:
         return canonical(self.known.shared, group)
 
-    def judge(self, group: str) -> Slowly[list[Verdict]]:
-        """State and reason of a canonical group, for each repository, the most important first. At least one."""
-        verdicts = yield from judge(group, self.known, self.policy)
-        return [self._with_outcome(group, verdict) for verdict in verdicts]
-
     def outage_of(self, group: str, repository: str) -> str:
         """The outage that stands for a canonical group; empty if it is muted or has an issue of its own."""
         shared = self.known.shared
@@ -115,6 +124,29 @@ class ErrorIndex:
 
     def issue_url(self, repository: str, number: int) -> str:
         return issue_address(self._context.settings.config, repository, number)
+
+
+class ErrorIndex(OwnErrors):
+    """The errors of the fleet, judged as the filer judges them."""
+
+    usual = Verdict("new", Reason.BELOW_THRESHOLD)
+
+    def __init__(self, services: Services) -> None:
+        super().__init__(services)
+        self._issues = services.issues
+        self._cluster, self._filers = services.cluster, services.filers
+
+    @property
+    def policy(self) -> Policy:
+        return self._filers.policy
+
+    def threshold_of(self, total: Total | Brief, /) -> int:
+        return threshold_for(total, self.policy)
+
+    def judge(self, group: str) -> Slowly[list[Verdict]]:
+        """State and reason of a canonical group, for each repository, the most important first. At least one."""
+        verdicts = yield from judge(group, self.known, self.policy)
+        return [self._with_outcome(group, verdict) for verdict in verdicts]
 
     def due(self) -> Slowly[list[tuple[FactKey, Verdict]]]:
         """Everything that is due and has no issue, including what became due since the last tick."""

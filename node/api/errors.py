@@ -3,7 +3,7 @@
 import contextlib
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Sequence
-from functools import cached_property, partial
+from functools import partial
 from itertools import islice
 from typing import NamedTuple, TypeVar
 
@@ -17,7 +17,7 @@ from aggregator.counts.catalog import Entry, entry_of
 from aggregator.counts.history import DAY
 from aggregator.counts.trend import UNNAMED, Bins, Part, Scope, most_frequent, parts_of
 from aggregator.issues.content import related_to
-from aggregator.issues.due import Verdict, threshold_for
+from aggregator.issues.due import Verdict
 from aggregator.issues.filed import is_closed
 from aggregator.issues.knowledge import known_brief, known_total, signatures_of
 from aggregator.reason import Reason
@@ -28,6 +28,7 @@ from aggregator.state.outages import is_outage
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
 from node.api.census import count_listed
+from node.api.error_index import OwnErrors
 from node.api.reader import Reader
 from node.api.schemas import (
     DecisionRow,
@@ -37,7 +38,8 @@ from node.api.schemas import (
     ErrorRow,
     Stats,
 )
-from node.api.search import Search, cut_page, sum_up
+from node.api.search import Search, Selection, cut_page, sum_up
+from node.api.services import CommonServices, Services
 from node.api.timeline import decisions_of, events_of, name_machines, series_of, shares_of
 from node.clock import run_in_slices
 from node.store.store import count_actions, newest_samples
@@ -48,7 +50,6 @@ CLOSED = (Reason.CLOSED_QUIET, Reason.FLAPPING, Reason.NOT_PLANNED, Reason.DUPLI
 TOP = 10  # errors that the statistics list
 RECORDS = 5  # samples in one answer
 NAMING = 2.0  # seconds that a list waits for the samples that name its outages
-RARE = [Verdict("new", Reason.BELOW_THRESHOLD)]
 
 
 class Listing(NamedTuple):
@@ -60,10 +61,13 @@ class Listing(NamedTuple):
     names: dict[int, tuple[str, str]]  # peer id and host name of the machines that were read so far
 
 
-class ErrorQueries(Reader):
-    @cached_property
-    def _search(self) -> Search:
-        return Search(self._services, self._errors)
+class ErrorList:
+    """Answers from the counts and samples on this machine."""
+
+    def __init__(self, services: CommonServices, errors: OwnErrors) -> None:
+        self._known, self._state = services.known, services.known.shared
+        self._clock, self._store = services.context.clock, services.context.store
+        self._index, self._search = errors, Search(services, errors)
 
     async def errors(self, wanted: ErrorFilter) -> list[msgspec.Raw]:
         """An `ErrorRow` as JSON for each error. Raises `BadFilterError`.
@@ -79,7 +83,7 @@ class ErrorQueries(Reader):
                 min(wanted.limit, ledger.count_signatures()) or None,
             )
         else:
-            found, scope, bins = await self._search.select(wanted, folded=False)
+            found, scope, bins = await self._select(wanted, folded=False)
             entries, _ = await run_in_slices(cut_page(found, wanted, self._clock.now()))
         return await run_in_slices(
             self._list(entries, Listing(scope, bins, wanted.list_machines, {}), _encode_row)
@@ -87,31 +91,31 @@ class ErrorQueries(Reader):
 
     async def search(self, wanted: ErrorFilter) -> ErrorPage:
         """Raises `BadFilterError`."""
-        found, scope, bins = await self._search.select(wanted, folded=True)
+        found, scope, bins = await self._select(wanted, folded=True)
         entries, total = await run_in_slices(cut_page(found, wanted, self._clock.now()))
         page = await run_in_slices(sum_up(found, bins, self._clock.now()))
         rows = await run_in_slices(
             self._list(entries, Listing(scope, bins, wanted.list_machines, {}), lambda row: row)
         )
-        with trio.move_on_after(NAMING):
-            for index, row in enumerate(rows):
-                if row.outage and row.members > 1:
-                    cause = await self._issues.outages.name_cause(row.outage)
-                    rows[index] = replace(row, title=cause or row.title)
         return replace(page, rows=rows, total=total)
+
+    async def _select(self, wanted: ErrorFilter, *, folded: bool) -> Selection:
+        return await self._search.select(wanted, folded=folded)
 
     def _list(
         self, entries: Iterable[Entry], listing: Listing, convert: Callable[[ErrorRow], T]
     ) -> Slowly[list[T]]:
-        notable = self._errors.notable()
+        notable = self._index.notable()
         rows: list[T] = []
         verdicts: dict[str, list[Verdict]] = {}
         for entry in entries:
             yield
-            group = self._errors.canonical(entry.group)
+            group = self._index.canonical(entry.group)
             if group not in verdicts:
                 is_rare = entry.group not in notable and entry.signature in self._known.ledger
-                verdicts[group] = RARE if is_rare else (yield from self._errors.judge(group))
+                verdicts[group] = (
+                    [self._index.usual] if is_rare else (yield from self._index.judge(group))
+                )
             for row in (yield from self._rows([entry.signature], group, verdicts[group], listing)):
                 rows.append(convert((yield from self._with_trend(row, entry, listing))))
         return rows
@@ -196,8 +200,8 @@ class ErrorQueries(Reader):
         self, signatures: Iterable[str], group: str, verdicts: Sequence[Verdict], listing: Listing
     ) -> Slowly[list[ErrorRow]]:
         """The known ones of these signatures. All belong to the same canonical group."""
-        issues = self._errors.issues_of(group, [each.repository for each in verdicts if each.repository])
-        outage = group if is_outage(group) else self._errors.outage_of(group, verdicts[0].repository)
+        issues = self._index.issues_of(group, [each.repository for each in verdicts if each.repository])
+        outage = group if is_outage(group) else self._index.outage_of(group, verdicts[0].repository)
         is_held = verdicts[0].reason is Reason.BELOW_THRESHOLD and len(joined(self._state, group)) > 1
         merged = self._known.ledger.brief(signatures_of(group, self._known)) if is_held else None
         rows: list[ErrorRow] = []
@@ -225,7 +229,7 @@ class ErrorQueries(Reader):
                 first_seen=rfc3339(summary.first),
                 last_seen=rfc3339(summary.last),
                 severity=limits.SEVERITIES[known.severity],
-                threshold=threshold_for(merged or known, self._errors.policy),
+                threshold=self._index.threshold_of(merged or known),
                 state=verdicts[0].state,
                 reason=verdicts[0].reason.name,
                 issue=issues[0] if issues else None,
@@ -243,15 +247,11 @@ class ErrorQueries(Reader):
 
     async def show(self, name: str) -> Detail:
         """Raises `UnknownNameError`."""
-        group = self._errors.canonical(self._errors.find(name))
-        verdicts = await run_in_slices(self._errors.judge(group))
-        total = await run_in_slices(known_total(group, self._known))
+        group = self._index.canonical(self._index.find(name))
+        verdicts = await run_in_slices(self._index.judge(group))
         signatures, repository = signatures_of(group, self._known), verdicts[0].repository
         related = await run_in_slices(related_to(group, repository, self._known))
-        records = await self._read_samples(signatures)
-        if not records and total:
-            sample = await self._issues.read_sample(total)  # another node may have one
-            records = [sample] if sample else []
+        records = await self._read_samples(signatures) or await self._fetch_samples(group)
         # redaction keeps the first items of a list, but the last log lines matter most
         records = [replace(each, logs=each.logs[-limits.CONTEXT_ITEMS :]) for each in records]
         plain = map(msgspec.to_builtins, records)  # redacting a crafted one takes up to a second
@@ -284,6 +284,10 @@ class ErrorQueries(Reader):
                     return records
         return records
 
+    async def _fetch_samples(self, _group: str, /) -> list[ErrorRecord]:
+        """Samples from other nodes."""
+        return []
+
     async def decisions(self) -> list[DecisionRow]:
         """What people have decided on any machine, as far as it is in force."""
         rows: list[DecisionRow] = []
@@ -302,13 +306,13 @@ class ErrorQueries(Reader):
             by_service=await run_in_slices(self._count_services()),
             top=[msgspec.json.decode(row, type=ErrorRow) for row in top],
             actions=await self._store.read(count_actions),
-            listed=await run_in_slices(count_listed(self._errors)),
+            listed=await run_in_slices(count_listed(self._index)),
         )
         return stats if brief else await run_in_slices(self._complete(stats))
 
     def _complete(self, stats: Stats) -> Slowly[Stats]:
         """`stats` with the fields that take a look at every error."""
-        ledger, notable = self._known.ledger, self._errors.notable()
+        ledger, notable = self._known.ledger, self._index.notable()
         states: dict[str, str] = {}  # by canonical group
         by_state, total = Counter[str](), 0
         for signature in ledger.signatures():
@@ -316,9 +320,11 @@ class ErrorQueries(Reader):
             if signature not in ledger:  # it has left the lookback meanwhile
                 continue
             total += sum(sum(times.values()) for _, times in ledger.summaries[signature].all_counts())
-            group = self._errors.canonical(ledger.group_of(signature))
+            group = self._index.canonical(ledger.group_of(signature))
             if group not in states:
-                verdicts = (yield from self._errors.judge(group)) if group in notable else RARE
+                verdicts = (
+                    (yield from self._index.judge(group)) if group in notable else [self._index.usual]
+                )
                 states[group] = verdicts[0].state
             by_state[states[group]] += 1
         return replace(stats, roots=len(states), total=total, by_state=dict(by_state))
@@ -331,6 +337,29 @@ class ErrorQueries(Reader):
             for kind, count in summary.recent.items():
                 services[kind.service] += count
         return {name: count for name, count in services.most_common() if name}
+
+
+class ErrorQueries(ErrorList, Reader):
+    """A full node also asks other nodes for samples."""
+
+    def __init__(self, services: Services) -> None:
+        Reader.__init__(self, services)
+        ErrorList.__init__(self, services, self._errors)
+
+    async def search(self, wanted: ErrorFilter) -> ErrorPage:
+        page = await super().search(wanted)
+        rows = page.rows
+        with trio.move_on_after(NAMING):
+            for index, row in enumerate(rows):
+                if row.outage and row.members > 1:
+                    cause = await self._issues.outages.name_cause(row.outage)
+                    rows[index] = replace(row, title=cause or row.title)
+        return page
+
+    async def _fetch_samples(self, group: str, /) -> list[ErrorRecord]:
+        total = await run_in_slices(known_total(group, self._known))
+        sample = await self._issues.read_sample(total) if total else None
+        return [sample] if sample else []
 
 
 def _encode_row(row: ErrorRow) -> msgspec.Raw:

@@ -34,6 +34,7 @@ def find_fleet_problems(cluster: "Cluster", clock: Clock) -> list[Finding]:
         *twins,
         *_find_offline(cluster),
         *_find_incompatible(cluster, clock.elapsed()),
+        *_find_blind_to_light(cluster, clock.elapsed()),
         *_find_outdated_filers(cluster, clock.elapsed()),
     ]
 
@@ -113,6 +114,19 @@ def _find_incompatible(cluster: "Cluster", elapsed: float) -> list[Finding]:
         return []
     found = f"this machine cannot share errors with {_name(cluster, peers)}, whose version is too old"
     return [_problem(found, "upgrade all machines")]
+
+
+def _find_blind_to_light(cluster: "Cluster", elapsed: float) -> list[Finding]:
+    online = cluster.replica.peers.here(elapsed)
+    peers = [peer for peer, presence in online.items() if "light" not in presence.features]
+    if not peers or not cluster.replica.state.light.latest(1):
+        return []
+    names = _name(cluster, peers)
+    found = (
+        f"the version on {names} is too old for light nodes. "
+        "It does not see their errors, and creates no issues for them"
+    )
+    return [_problem(found, f"upgrade {names}")]
 
 
 def _find_outdated_filers(cluster: "Cluster", elapsed: float) -> list[Finding]:

@@ -6,6 +6,7 @@ only the names of services, and further ones are counted together.
 
 import socket
 import threading
+from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from datetime import datetime
@@ -17,8 +18,7 @@ from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamil
 from prometheus_client.registry import Collector
 
 from aggregator import __version__
-from node.api.ci import read_health
-from node.api.services import Services
+from node.api.services import CommonServices, Services
 from node.http_server import BadRequest, HttpServer, Request, Response
 from node.identity import remedy_for_copy
 from node.store import StoreError
@@ -71,6 +71,16 @@ METRICS: Mapping[str, Kind] = {
     "sync_pages": Kind("counter", "Pages fetched from neighbours."),
     "sync_bytes": Kind("counter", "Bytes that the node fetched from neighbours because gossip had lost them."),
     "refused": Kind("counter", "Messages from other nodes that this node refused.", ("reason",)),
+    "light_machines": Kind("gauge", "Light machines that this full node knows."),
+    "light_machines_last_error_seconds": Kind("gauge", "Unix time of the last error on these machines, or 0."),
+    "light_machines_lost": Kind("gauge", "Occurrences that expired on these machines before a full node had them."),
+    "light_requests": Kind("counter", "Requests that light nodes sent to this full node."),
+    "light_requests_uncopied": Kind("counter", "Those that it stored, but could not copy to a neighbour."),
+    # a light node
+    "light": Kind("gauge", "1 if this is a light node."),
+    "delivery_time_seconds": Kind("gauge", "Unix time of the last call that a full node answered, or 0."),
+    "undelivered": Kind("gauge", "Occurrences by state: waiting, uncopied or lost.", ("state",)),
+    "full_nodes": Kind("gauge", "Full nodes that this light node knows: reachable or unreachable.", ("state",)),
     # filing
     "filing_enabled": Kind("gauge", "1 if the settings and the token allow this node to create issues."),
     "candidate": Kind("gauge", "1 for each repository in which this node may create issues.", ("repository",)),
@@ -144,11 +154,11 @@ class Families(Collector):
 Add = Callable[..., None]
 
 
-class Metrics:
+class CommonMetrics(ABC):
     """Reads the numbers of the running node when somebody asks for them."""
 
-    def __init__(self, services: Services) -> None:
-        self._services = services
+    def __init__(self, services: CommonServices) -> None:
+        self._common = services
         self._started = services.context.clock.now()
 
     async def serve(
@@ -168,7 +178,7 @@ class Metrics:
 
     async def exposition(self) -> bytes:
         """The text that Prometheus reads."""
-        services, families = self._services, Families()
+        services, families = self._common, Families()
         add = families.add
         ledger, store = services.known.ledger, services.context.store
         for name in ("errors", "signatures"):
@@ -177,7 +187,6 @@ class Metrics:
         add("pages", ledger.archive.count_pages())
         add("commits", store.commits)
         add("copied", bool(remedy_for_copy(store.path.parent)))
-        add("settled", services.cluster.election.is_synced() if services.cluster else True)
         add("database_bytes", await store.size())
         add("loop_delay_seconds", services.loop.worst)
         add("tasks", trio.lowlevel.current_statistics().tasks_living)
@@ -185,29 +194,11 @@ class Metrics:
         add("start_time_seconds", self._started)
         add("build", 1, __version__)
         self._add_ingest(add)
-        self._add_cluster(add)
-        self._add_filing(add)
-        self._add_notifications(add)
-        self._add_workflows(add)
+        self._add_role(add)
         return families.text()
 
-    def _add_workflows(self, add: Add) -> None:
-        for row in read_health(self._services).workflows:
-            values = {
-                "ci_red_since_seconds": datetime.fromisoformat(row.red_since).timestamp()
-                if row.red_since
-                else 0,
-                "ci_success_ratio": row.success_rate,
-                "ci_flaky_ratio": row.flaky_rate,
-                "ci_duration_seconds": row.usual_seconds,
-                "ci_time_to_green_seconds": row.seconds_to_green,
-            }
-            for name, value in values.items():
-                if value is not None:
-                    add(name, value, row.repository, row.path)
-
     def _add_ingest(self, add: Add) -> None:
-        counters = self._services.ingest.statistics()
+        counters = self._common.ingest.statistics()
         for name in (
             "records",
             "records_repeated",
@@ -223,11 +214,48 @@ class Metrics:
         add("queue_length", counters["records_waiting"], "ingest")
         for name, reason in ENDED.items():
             add("connections_ended", counters[name], reason)
-        for (service, reason), loss in self._services.ingest.losses.items():
+        for (service, reason), loss in self._common.ingest.losses.items():
             if reason == "dropped":
                 add("errors_dropped", loss.count, service)
             else:
                 add("records_refused", loss.count, service, reason)
+
+    @abstractmethod
+    def _add_role(self, add: Add) -> None: ...
+
+
+class Metrics(CommonMetrics):
+    """The metrics of a full node."""
+
+    def __init__(self, services: Services) -> None:
+        super().__init__(services)
+        self._services = services
+
+    def _add_role(self, add: Add) -> None:
+        cluster = self._services.cluster
+        add("light", 0)
+        add("settled", cluster.election.is_synced() if cluster else True)
+        self._add_cluster(add)
+        self._add_filing(add)
+        self._add_notifications(add)
+        self._add_workflows(add)
+
+    def _add_workflows(self, add: Add) -> None:
+        from node.api.ci import read_health  # a light node does without
+
+        for row in read_health(self._services).workflows:
+            values = {
+                "ci_red_since_seconds": datetime.fromisoformat(row.red_since).timestamp()
+                if row.red_since
+                else 0,
+                "ci_success_ratio": row.success_rate,
+                "ci_flaky_ratio": row.flaky_rate,
+                "ci_duration_seconds": row.usual_seconds,
+                "ci_time_to_green_seconds": row.seconds_to_green,
+            }
+            for name, value in values.items():
+                if value is not None:
+                    add(name, value, row.repository, row.path)
 
     def _add_cluster(self, add: Add) -> None:
         cluster, elapsed = self._services.cluster, self._services.context.clock.elapsed()
@@ -239,6 +267,12 @@ class Metrics:
         states += Counter(unknown=replica.roster.count_members() - len(heard))
         for state, count in states.items():
             add("members", count, state)
+        light = replica.state.light.totals()
+        add("light_machines", light.machines)
+        add("light_machines_last_error_seconds", light.last_error)
+        add("light_machines_lost", light.lost)
+        add("light_requests", cluster.light.counts["requests"])
+        add("light_requests_uncopied", cluster.light.counts["uncopied"])
         add("links", network.links)
         add("lag_seconds", max((elapsed - at for at in cluster.sync.compared.values()), default=0.0))
         add("gossip_messages", cluster.gossip.sent, "sent")

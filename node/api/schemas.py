@@ -11,6 +11,7 @@ import msgspec
 from aggregator import limits
 from node.upgrade.fields import OldGroup, OldRotate, OldRotated, OldRow, OldRuled, OldRunner
 
+NOTE_HEADER = "aggregator-note"
 NOT_JOINED = "this machine has not joined"  # begins a warning
 
 
@@ -96,8 +97,8 @@ class ErrorRow(OldRow, msgspec.Struct, frozen=True, kw_only=True):
     first_seen: str
     last_seen: str
     severity: str
-    threshold: int
-    state: str  # new, due, waiting, filed, muted, refused
+    threshold: int  # 0 on a light node
+    state: str  # new, due, waiting, filed, muted, refused; on a light node: counted
     reason: str
     issue: IssueRef | None
     further_issues: list[IssueRef] = []  # in other repositories, whose services report the error as well
@@ -360,13 +361,35 @@ class Finding(msgspec.Struct, frozen=True):
     about: str  # a repository, a path, a service; empty if the check has only one subject
     state: str  # ok, problem, unknown
     found: str
-    mend: str = ""  # what to do
+    mend: str = ""  # what to do; with the state ok, it is only advice
+
+
+class LightSummary(msgspec.Struct, frozen=True):
+    """The light machines whose counts or signs of life have not expired yet."""
+
+    machines: int = 0
+    with_errors: int = 0
+    last_error: str = ""
+    lost: int = 0  # occurrences that expired before a full node had them
+
+
+class DeliveryStatus(msgspec.Struct, frozen=True, kw_only=True):
+    """How far a light node has handed its errors to the fleet."""
+
+    last_call: str = ""  # that a full node answered; empty: there was none
+    holder: str = ""  # the host name of that node
+    waiting: int = 0  # occurrences that no full node has
+    uncopied: int = 0  # occurrences that only one full node has
+    lost: int = 0  # occurrences that expired before a full node had them
+    full_nodes: int = 0  # that this node knows
+    reachable: int = 0  # of these: they answered their last call, or were not called yet
 
 
 class Status(msgspec.Struct, frozen=True, kw_only=True):
     node: str
     machines: dict[str, str]  # host names by peer id, of all nodes that are named here
     version: str
+    deliveries: DeliveryStatus | None = None  # None: this is a full node
     started: str
     errors: int  # different errors within the lookback
     peers: list[str]  # nodes that this one is linked with
@@ -395,6 +418,7 @@ class Status(msgspec.Struct, frozen=True, kw_only=True):
     online: int = 1  # machines, including this one
     offline: int = 0  # machines that fell silent within a day, without a goodbye
     stopped: int = 0  # machines that said goodbye within a day
+    light_machines: LightSummary = LightSummary()  # they are neither online, offline nor stopped
     listed: Listed | None = None  # the number of errors that people see
 
 
@@ -461,6 +485,18 @@ class PeerRow(msgspec.Struct, frozen=True, kw_only=True):
     features: list[str] = []
     outdated: bool = False  # it lacks a feature of this node
     settings: list[Difference] = []  # known while it is online
+
+
+class LightRow(msgspec.Struct, frozen=True, kw_only=True):
+    """One light machine, as a full node sees it."""
+
+    peer: str
+    machine: str
+    joined: str
+    invitation: str  # its key, in hex
+    last_error: str  # empty: none
+    lost: int  # occurrences that expired before a full node had them
+    banned: bool
 
 
 class Runner(OldRunner, msgspec.Struct, frozen=True, kw_only=True):

@@ -17,9 +17,9 @@ from aggregator.state.outages import all_outages, is_outage
 from aggregator.steps import Slowly
 from aggregator.text import BREAK, rfc3339
 from aggregator.times import BadTimeError, seconds_since
-from node.api.error_index import ErrorIndex
+from node.api.error_index import OwnErrors
 from node.api.schemas import ErrorFilter, ErrorPage
-from node.api.services import Services
+from node.api.services import CommonServices
 from node.clock import run_in_slices
 from node.store.sample_index import SampleIndex
 
@@ -42,7 +42,7 @@ class Selection(NamedTuple):
 
 
 class Search:
-    def __init__(self, services: Services, errors: ErrorIndex) -> None:
+    def __init__(self, services: CommonServices, errors: OwnErrors) -> None:
         self._known, self._context, self._errors = services.known, services.context, errors
         self._samples = SampleIndex(services.context.store)
 
@@ -135,7 +135,7 @@ class Search:
         else:
             doubtful = self._errors.notable()
         doubtful.update((yield from self._errors.find_shared_rows()))
-        usual, exceptions = is_wanted("new"), set[str]()
+        usual, exceptions = is_wanted(self._errors.usual.state), set[str]()
         if doubtful:
             for group in {
                 entry.group for entry in (yield from keep(entries, lambda each: each.group in doubtful))

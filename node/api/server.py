@@ -1,7 +1,8 @@
 """The control server: HTTP with JSON over a Unix socket that only the owner and root may use.
 
 Every answer is a struct of `schemas.py`, or `{"error": text}`. Then the status names the cause: 400 the request, 404 an
-unknown name, 409 the settings, 507 the disk, 500 a bug. A request that fails ends no other one.
+unknown name, 409 the settings, 421 it needs a full node, 507 the disk, 500 a bug.
+A request that fails ends no other one.
 """
 
 import os
@@ -9,7 +10,7 @@ import socket
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import aclosing
 from itertools import islice
-from typing import Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 from urllib.parse import quote
 
 import msgspec
@@ -26,17 +27,22 @@ from starlette.types import Receive, Scope, Send
 
 from aggregator.steps import Slowly
 from aggregator.text import UNREADABLE, brief
-from node.api.client import NOTE_HEADER
-from node.api.commands import BadRequestError, Commands
 from node.api.error_index import UnknownNameError
-from node.api.metrics import CONTENT_TYPE, Metrics
-from node.api.queries import NoFleetError, Queries
-from node.api.schemas import Ban, DecisionRequest, ErrorFilter, Panic, Rotate, SettingChange
+from node.api.metrics import CONTENT_TYPE, CommonMetrics
+from node.api.refusals import BadRequestError, LightNodeError, NoFleetError
+from node.api.schemas import NOTE_HEADER, Ban, DecisionRequest, ErrorFilter, Panic, Rotate, SettingChange
 from node.api.search import BadFilterError
 from node.clock import run_in_slices
 from node.config import SetupError
 from node.store import StoreError
 
+if TYPE_CHECKING:
+    from node.api.commands import Commands
+    from node.api.errors import ErrorList
+    from node.api.light import LightAnswers
+    from node.api.queries import Queries
+
+ONLY_OWN = "This light node shows only the errors of this machine."
 BODY_BYTES = 64 * 1024  # of a request; a decision is far smaller
 GRACE = 2.0  # seconds that open requests get at the end
 PART = 100  # rows of a list that are encoded and sent at once
@@ -53,6 +59,7 @@ ABOUT_ERRORS = (
 )  # get the filer's answer
 
 Handler = Callable[[Request], Awaitable[object]]
+Handlers = dict[tuple[str, str], Handler]  # by method and path; the first match wins
 Serve = Callable[..., Awaitable[None]]  # hypercorn's own type leaves parts unknown
 T = TypeVar("T")
 
@@ -77,7 +84,7 @@ async def serve(
     await cast("Serve", hypercorn_serve)(application, config, task_status=task_status)
 
 
-def control_application(queries: Queries, commands: Commands, metrics: Metrics) -> Starlette:
+def control_application(queries: "Queries", commands: "Commands", metrics: CommonMetrics) -> Starlette:
     async def bundle(request: Request) -> object:
         if request.query_params.get("dry_run"):
             return await as_filer(lambda _: queries.dry_run())(request)
@@ -90,10 +97,7 @@ def control_application(queries: Queries, commands: Commands, metrics: Metrics) 
     def as_filer(run: Handler) -> Handler:
         async def handler(request: Request) -> object:
             note = await queries.consult_filers()
-            response = await _respond(await run(request))
-            if note:
-                response.headers[NOTE_HEADER] = quote(note, safe=" ,:;'")
-            return response
+            return await _with_note(await run(request), note)
 
         return handler
 
@@ -106,16 +110,14 @@ def control_application(queries: Queries, commands: Commands, metrics: Metrics) 
             return await queries.peers()
         return StreamedList(await queries.all_peers())
 
-    async def exposition(_request: Request) -> object:
-        return Response(await metrics.exposition(), media_type=CONTENT_TYPE)
+    async def light_machines(request: Request) -> object:
+        return StreamedList(await queries.light_machines(bool(request.query_params.get("brief"))))
 
-    handlers: dict[tuple[str, str], Handler] = {
+    handlers: Handlers = {
         ("GET", "status"): lambda _: queries.status(),
-        ("GET", "errors"): lambda request: queries.errors(_filter_of(request)),
-        ("GET", "search"): lambda request: queries.search(_filter_of(request)),
         ("GET", "decisions"): lambda _: queries.decisions(),
         ("GET", "errors/{name}/preview"): lambda request: queries.preview(request.path_params["name"]),
-        ("GET", "errors/{name}"): lambda request: queries.show(request.path_params["name"]),
+        **_error_handlers(queries),
         ("GET", "bundles"): lambda _: queries.bundles(),
         ("GET", "issues"): lambda _: queries.issues(),
         ("GET", "ci"): lambda _: queries.ci(),
@@ -124,9 +126,10 @@ def control_application(queries: Queries, commands: Commands, metrics: Metrics) 
         ("GET", "causes"): lambda _: queries.proven_causes(),
         ("GET", "actions"): lambda _: queries.actions(),
         ("POST", "panic"): _with_body(Panic, commands.panic),
-        ("GET", "stats"): lambda request: queries.stats(bool(request.query_params.get("brief"))),
         ("GET", "notify"): lambda _: queries.notifications(),
         ("GET", "peers"): peers,
+        ("GET", "light"): lambda _: queries.light_summary(),
+        ("GET", "light/machines"): light_machines,
         ("GET", "leader"): lambda _: queries.leader(),
         ("GET", "settings"): lambda _: queries.settings(),
         ("POST", "settings"): _with_body(SettingChange, commands.change_setting),
@@ -138,16 +141,60 @@ def control_application(queries: Queries, commands: Commands, metrics: Metrics) 
         ("POST", "reload"): lambda _: commands.reload(),
         ("POST", "doctor"): lambda request: commands.doctor(bool(request.query_params.get("offline"))),
     }
+    about_errors = {
+        key: as_filer(run) for key, run in handlers.items() if key[1].startswith(ABOUT_ERRORS)
+    }
+    return _make_application(handlers | about_errors, metrics)
+
+
+def light_application(answers: "LightAnswers", metrics: CommonMetrics) -> Starlette:
+    async def refuse(_request: Request) -> object:
+        raise answers.make_refusal()
+
+    def as_own(run: Handler) -> Handler:
+        async def handler(request: Request) -> object:
+            return await _with_note(await run(request), ONLY_OWN)
+
+        return handler
+
+    handlers: Handlers = {
+        ("GET", "status"): lambda _: answers.status(),
+        ("GET", "errors/{name}/preview"): refuse,
+        **{key: as_own(run) for key, run in _error_handlers(answers).items()},
+        ("POST", "reload"): lambda _: answers.reload(),
+        ("POST", "doctor"): lambda _: answers.doctor(),
+        ("GET", "{name}"): refuse,
+        ("POST", "{name}"): refuse,
+    }
+    return _make_application(handlers, metrics)
+
+
+def _error_handlers(errors: "ErrorList") -> Handlers:
+    return {
+        ("GET", "errors"): lambda request: errors.errors(_filter_of(request)),
+        ("GET", "search"): lambda request: errors.search(_filter_of(request)),
+        ("GET", "errors/{name}"): lambda request: errors.show(request.path_params["name"]),
+        ("GET", "stats"): lambda request: errors.stats(bool(request.query_params.get("brief"))),
+    }
+
+
+def _make_application(handlers: Handlers, metrics: CommonMetrics) -> Starlette:
+    async def exposition(_request: Request) -> object:
+        return Response(await metrics.exposition(), media_type=CONTENT_TYPE)
+
     routes = [
         # the name of an issue may have slashes
-        Route(
-            f"/v1/{path}".replace("{name}", "{name:path}"),
-            _endpoint(as_filer(run) if path.startswith(ABOUT_ERRORS) else run),
-            methods=[method],
-        )
+        Route(f"/v1/{path}".replace("{name}", "{name:path}"), _endpoint(run), methods=[method])
         for (method, path), run in handlers.items()
     ]
     return Starlette(routes=[*routes, Route("/metrics", _endpoint(exposition))])
+
+
+async def _with_note(answer: object, note: str) -> Response:
+    response = await _respond(answer)
+    if note:
+        response.headers[NOTE_HEADER] = quote(note, safe=" ,:;'")
+    return response
 
 
 def _filter_of(request: Request) -> ErrorFilter:
@@ -177,6 +224,8 @@ def _endpoint(run: Handler) -> Callable[[Request], Awaitable[Response]]:
             status, text = 400, brief(error)
         except SetupError as error:
             status, text = 409, str(error)
+        except LightNodeError as error:
+            status, text = 421, str(error)
         except StoreError as error:
             status, text = 507, str(error)
         except ClientDisconnect:

@@ -1,16 +1,17 @@
 """The services of the running node that the API reads and commands."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING
 
 from aggregator.issues.knowledge import Knowledge
-from node.api.filers import Filers
 from node.clock import LoopDelay
 from node.context import Context
-from node.store.state import StateStore
 
 if TYPE_CHECKING:
+    from node.api.filers import Filers
+    from node.cluster.light.sender import LightSender
     from node.cluster.service import Cluster
     from node.cluster.unattended import Joiner
     from node.ingest.sentry import SentryReceiver
@@ -18,6 +19,7 @@ if TYPE_CHECKING:
     from node.jobs.ci import CiService
     from node.jobs.issues import IssueService
     from node.notify import Notifier
+    from node.store.state import StateStore
 
 
 @dataclass(frozen=True)
@@ -26,7 +28,7 @@ class Services:
 
     context: Context
     known: Knowledge
-    state: StateStore
+    state: "StateStore"
     issues: "IssueService"
     cluster: "Cluster | None"
     ingest: "IngestService"
@@ -37,5 +39,24 @@ class Services:
     joiner: "Joiner | None" = None
 
     @cached_property
-    def filers(self) -> Filers:
+    def filers(self) -> "Filers":
+        from node.api.filers import Filers  # a light node does without
+
         return Filers(self.context, self.issues, self.cluster, self.ci)
+
+
+@dataclass(frozen=True)
+class LightServices:
+    """`sender` is None while the node waits to join."""
+
+    context: Context
+    known: Knowledge
+    sender: "LightSender | None"
+    ingest: "IngestService"
+    loop: LoopDelay
+    sentry: "SentryReceiver"
+    joiner: "Joiner"
+    seeds: Sequence[str]  # addresses of full nodes
+
+
+CommonServices = Services | LightServices

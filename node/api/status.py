@@ -1,14 +1,11 @@
 """Queries about the node and its fleet: status, machines, filers and notifications."""
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
-from shlex import quote
+from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from aggregator import __version__
-from aggregator.counts.history import DAY
 from aggregator.counts.writer import OVERFLOW_NAME
 from aggregator.issues.due import Verdict
 from aggregator.pulls.restraint import records, why_off, why_rest
@@ -20,14 +17,19 @@ from node.api.census import count_listed
 from node.api.ci import find_ci_problems
 from node.api.fleet import MemberList
 from node.api.fleet_health import examine_filers, find_fleet_problems, find_join_problems
+from node.api.light_machines import list_all_light, list_latest_light, sum_up_light
 from node.api.obstacles import name_absent
+from node.api.own_status import HOUR, read_own_status
+from node.api.own_status import find_losses as find_losses
 from node.api.reader import Reader
+from node.api.refusals import NoFleetError as NoFleetError
 from node.api.schemas import (
     Delivery,
     Filing,
-    Finding,
     FleetSetting,
     Leading,
+    LightRow,
+    LightSummary,
     Notified,
     PeerRow,
     Runner,
@@ -37,93 +39,34 @@ from node.api.schemas import (
 )
 from node.api.settings import find_differences, find_setting_problems, list_settings
 from node.clock import run_in_slices
-from node.identity import COPIED, remedy_for_copy
 from node.upgrade.fields import with_old_keys
 
 if TYPE_CHECKING:
-    from node.ingest.batcher import Loss
     from node.jobs.issues import BundleResult
-
-HOUR = 3_600  # seconds
-
-
-def find_losses(losses: Mapping[tuple[str, str], "Loss"], now: float) -> list[Finding]:
-    """The programs that lost errors within the last 24 hours, and what to do about it."""
-    dropped = Counter[str]()
-    refused = Counter[str]()
-    answers: dict[str, str] = {}
-    for (service, reason), loss in sorted(losses.items(), key=lambda item: item[1].last):
-        if now - loss.last <= DAY:
-            (dropped if reason == "dropped" else refused)[service] += loss.count
-            answers[service] = loss.answer or answers.get(service, "")
-    found: list[Finding] = []
-    for service, count in sorted(dropped.items()):
-        text = f"dropped {plural(count, 'error')}, because too many were waiting or the node was down"
-        only = f" --service {quote(service)}" if service else ""
-        remedy = f"run `aggregator errors{only}` and fix the most frequent error"
-        found.append(Finding("program", service, "problem", text, remedy))
-    for service, count in sorted(refused.items()):
-        text = f"lost {plural(count, 'error')}, which this node refused: {answers[service]}"
-        remedy = "correct what the program sends (docs/ingest.md), or update its library"
-        if answers[service].startswith("key "):
-            remedy = "set that DSN in the program's Sentry SDK"
-        found.append(Finding("program", service, "problem", text, remedy))
-    return found
-
-
-class NoFleetError(ValueError):
-    """The request is about a fleet, but this node is alone."""
-
-    def __init__(self) -> None:
-        super().__init__(
-            "this machine is not in a fleet. To start one: `aggregator init`, then `aggregator invite`. "
-            "To join one: `aggregator join`"
-        )
 
 
 class StatusQueries(Reader):
     async def status(self) -> Status:
         config, cluster, token_source = self._settings.config, self._cluster, self._github.token_source
-        node, counters = self._services.context.peer, self._services.ingest.statistics()
-        refused = {
-            name.removeprefix("refused_"): count
-            for name, count in counters.items()
-            if name.startswith("refused_")
-        }
+        own = read_own_status(self._services, self._started)
         neighbours = cluster.neighbours() if cluster else []
         leaders = {each.repository: each.leader for each in await self.leader() if each.leader}
         due = await run_in_slices(self._errors.due())
         listed = await run_in_slices(count_listed(self._errors))
-        remedy, sentry = remedy_for_copy(self._store.path.parent), self._services.sentry
         problems = find_fleet_problems(cluster, self._clock) if cluster else []
         problems += find_join_problems(self._services.joiner)
         problems += find_setting_problems(self._services)
         problems += [each for each in examine_filers(self._services) if each.state == "problem"]
         obstacles = self._services.filers.find_obstacles()
-        return Status(
-            node=node,
-            machines={peer: self._machine(peer) for peer in (node, *neighbours, *leaders.values())},
-            version=__version__,
-            started=rfc3339(self._started),
-            errors=self._known.ledger.count_signatures(),
+        return replace(
+            own,
+            machines={peer: self._machine(peer) for peer in (own.node, *neighbours, *leaders.values())},
             peers=neighbours,
             settled=cluster.election.is_synced() if cluster else True,
             leader=leaders,
-            received=counters["records"] - counters["not_stored"] + sum(refused.values()),
-            acknowledged=counters["acknowledged"],
-            refused=refused,
-            dropped=counters["dropped"],
-            losses=find_losses(self._services.ingest.losses, self._clock.now()),
-            told_to_wait={
-                name: counters[name]
-                for name, at in self._services.ingest.ended_at.items()
-                if self._clock.now() - at < HOUR
-            },
-            storage=str(self._store.trouble or ""),
             warnings=[
                 *([Reason.STOPPED.value] if is_stopped(self._state) else []),
-                *([f"{COPIED}. {remedy}"] if remedy else []),
-                *([sentry.trouble] if sentry and sentry.trouble else []),
+                *own.warnings,
                 *([cluster.network.trouble] if cluster and cluster.network.trouble else []),
                 *(f"{each.found}. To fix it: {each.mend}" for each in problems),
                 *(f"{found}. To fix it: {mend}" for found, mend in find_ci_problems(self._services)),
@@ -148,12 +91,11 @@ class StatusQueries(Reader):
             repository=config.github.repository,
             github_token=TokenStatus(bool(token_source), token_source),
             auto_create_issues=config.filing.issues,
-            max_log_lines=config.client.max_log_lines,
             issue_labels=list(config.filing.labels),
-            config_files=[str(each) for each in self._settings.loaded.places],
             online=len(cluster.replica.peers.here(self._clock.elapsed())) + 1 if cluster else 1,
             offline=len(cluster.attendance.offline()) if cluster else 0,
             stopped=cluster.attendance.count_stopped() if cluster else 0,
+            light_machines=sum_up_light(self._state.light),
             listed=listed,
         )
 
@@ -228,6 +170,15 @@ class StatusQueries(Reader):
         if self._cluster is None:
             raise NoFleetError
         return MemberList(self._cluster, self._clock).with_older(await self.peers())
+
+    async def light_machines(self, brief: bool) -> Iterator[LightRow]:
+        """Raises `NoFleetError`."""
+        if self._cluster is None:
+            raise NoFleetError
+        return (list_latest_light if brief else list_all_light)(self._cluster.replica)
+
+    async def light_summary(self) -> LightSummary:
+        return sum_up_light(self._state.light)
 
     async def leader(self) -> list[Leading]:
         """The node that files, for each repository."""

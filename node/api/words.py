@@ -8,7 +8,16 @@ from typing import Any, cast
 
 from aggregator.reason import Reason
 from aggregator.text import clock_time, count_machines, plural
-from node.api.schemas import DecisionRow, ErrorRow, Listed, Runner, Shares, Status
+from node.api.schemas import (
+    DecisionRow,
+    ErrorRow,
+    LightRow,
+    LightSummary,
+    Listed,
+    Runner,
+    Shares,
+    Status,
+)
 
 NAME = 11  # characters of the name of an error that people see
 UNITS = (("d", 86_400), ("h", 3_600), ("min", 60))
@@ -145,6 +154,20 @@ def name_machines(machines: Iterable[str]) -> str:
     return text if shown == names else f"{text} and {plural(len(names) - len(shown), 'other machine')}"
 
 
+def light_text(light: LightSummary) -> str:
+    """Such as `12 light machines, 3 with errors, the last 5 min ago`."""
+    errors = f"{light.with_errors:,} with errors, the last {ago(light.last_error)}"
+    lost = f"; {plural(light.lost, 'error')} lost while no full node was reachable" if light.lost else ""
+    return (
+        f"{plural(light.machines, 'light machine')}, {errors if light.last_error else 'no errors'}{lost}"
+    )
+
+
+def light_remark(row: LightRow) -> str:
+    lost = f"lost {plural(row.lost, 'error')}" if row.lost else ""
+    return ", ".join(filter(None, ["banned" if row.banned else "", lost]))
+
+
 def obstacle_text(cause: str, machines: str) -> str:
     return OBSTACLES[cause].format(machines) if cause in OBSTACLES else f"on {machines}, {why(cause)}"
 
@@ -199,6 +222,11 @@ def state_text(row: ErrorRow) -> str:
 def _is_quiet(row: ErrorRow) -> bool:
     """A job's error can reach its threshold while no repository takes it. Old counts alone do not make it due."""
     return row.reason == Reason.BELOW_THRESHOLD.name and not row.count and row.counted >= row.threshold
+
+
+def threshold_text(row: ErrorRow) -> str:
+    """Follows a count. A light node knows no threshold."""
+    return f"; threshold {row.threshold:,}" if row.threshold else ""
 
 
 def why_state(row: ErrorRow) -> str:

@@ -255,15 +255,15 @@ def add_fleet(verbs: Verbs) -> None:
     verb = verbs.add("invite", "invite.invite", "print an invitation for another machine")
     verb.text(
         "--expires",
-        "how long the invitation is valid, such as 30m or a date (default: 24h)",
-        default="24h",
+        "how long the invitation is valid, such as 30m or a date (default: 24h; with --light: 90d)",
+        default=None,
         metavar="TIME",
     )
     verb.text(
         "--uses",
         "the number of machines that may use it, or `unlimited` (default: 1)",
         type=parse_uses,
-        default=1,
+        default=None,
         metavar="N",
     )
     verb.text(
@@ -272,6 +272,9 @@ def add_fleet(verbs: Verbs) -> None:
         action="append",
         default=None,
     )
+    text = "a DNS name at which any full node may answer; may be repeated"
+    verb.text("--dns", text, action="append", default=None, metavar="NAME[:PORT]")
+    verb.flag("--light", "invite any number of workers, which keep only their own errors")
     verb.flag("--allow-loopback", "allow loopback addresses, for several nodes on one machine")
     verb = verbs.add("join", "join.join", "join a fleet; asks for the invitation")
     verb.add_argument("arguments", nargs=argparse.REMAINDER, help=argparse.SUPPRESS)
@@ -280,15 +283,19 @@ def add_fleet(verbs: Verbs) -> None:
     verb = verbs.add_query(
         "machines", "status.machines", "list the machines in the fleet", aliases=["peers"]
     )
-    verb.flag("--all", "also list the machines that left more than a day ago")
+    verb.flag("--all", "also list light machines, and those that left more than a day ago")
+    verb.flag("--light", "list only the light machines; also with --json")
     verbs.add_query(
         "leader", "status.leader", "show which machine creates the issues, and why the others do not"
     )
     verb = verbs.add("ban", "operate.ban", "exclude a machine from the fleet")
-    verb.text("name", "an ID from `aggregator machines`, or a prefix of an invitation ID", metavar="ID")
+    verb.text(
+        "name", "a name or ID from `aggregator machines`, or a prefix of an invitation ID", metavar="ID"
+    )
     verb.flag("--lift", "lift the ban")
     verb = verbs.add("rotate-key", "operate.rotate_key", "replace the fleet's network key in one hour")
-    verb.flag("--now", "replace the key immediately (if it was stolen)")
+    verb.epilog = "Images, and workers that are offline for that hour, then need a new invitation."
+    verb.flag("--now", "replace the key immediately (if it was stolen); locks out all light nodes")
 
 
 def add_operation(verbs: Verbs) -> None:

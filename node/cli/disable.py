@@ -7,6 +7,7 @@ from node.api.client import Refused, Unreachable
 from node.cli import settings
 from node.cli.command import Answer, Cli
 from node.cli.fleet_settings import change_fleet, is_in_fleet
+from node.cli.role import require_full_node
 from node.cli.settings import change
 
 SHARED_PORT = "Sentry and OpenTelemetry SDKs share one port, so this turns off both."
@@ -29,6 +30,7 @@ def disable(cli: Cli, ci: bool = False, sentry: bool = False, otlp: bool = False
 
 def stop_watching(cli: Cli) -> Answer:
     """`enable --ci` may have written the file, which overrides the fleet. So this changes both."""
+    require_full_node(cli)
     own = change(cli, {"ci.enabled": False}) if cli.loaded.config.ci.enabled else None
     try:
         shared = change_fleet(cli, "ci.enabled", "false")

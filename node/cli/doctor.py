@@ -11,6 +11,7 @@ from node.api.client import OTHER_VERSION, SEE_LOG, Forbidden, Refused, Silent, 
 from node.api.schemas import Finding
 from node.cli.command import DONE, PROBLEM, Answer, Cli
 from node.cli.doctor_live import doctor_live
+from node.cli.role import why_file_is_not_full
 from node.cli.tables import paint, safe, wrap
 from node.clock import SystemClock
 from node.config import ConfigError
@@ -18,6 +19,7 @@ from node.config.live import LiveSettings
 from node.github.access import GitHubAccess
 from node.ops.doctor import case, examine, make_case
 from node.ops.doctor.case import ok, problem, unknown
+from node.ops.doctor.light import examine_light_machine
 from node.ops.doctor.machine import WILL_BE_UPGRADED
 from node.ops.doctor.sockets import check_client, check_client_spool
 
@@ -94,6 +96,8 @@ def belongs_to_other_user(cli: Cli, error: Unreachable | Refused) -> bool:
 async def examine_offline(cli: Cli, offline: bool) -> list[Finding]:
     # the findings say it
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.CRITICAL))
+    if why_file_is_not_full(cli):
+        return await examine_light_machine(cli.loaded, cli.environment, cli.places)
     access = GitHubAccess(LiveSettings(cli.loaded, cli.environment), SystemClock())
     await access.find_token()
     return await examine(make_case(access, cli.places, offline))
@@ -107,17 +111,22 @@ def hang(label: str, text: str) -> str:
 def findings_text(found: list[Finding], verbose: bool) -> str:
     """Problems first, with their remedies. Checks without a problem are only named, unless `verbose`."""
     lines: list[str] = []
+    advised = [each for each in found if each.state == case.OK and each.mend]
     for state in (case.PROBLEM, case.UNKNOWN, case.OK):
-        shown = [each for each in found if each.state == state]
+        shown = [each for each in found if each.state == state and each not in advised]
         label = paint(f"{state:<9}", STYLES[state])
         if state == case.OK and shown and not verbose:
-            lines.append(hang(label, ", ".join(dict.fromkeys(each.check for each in shown))))
+            failed = {each.check for each in found if each.state == case.PROBLEM}
+            if passed := dict.fromkeys(each.check for each in shown if each.check not in failed):
+                lines.append(hang(label, ", ".join(passed)))
             shown = [each for each in shown if each.found == WILL_BE_UPGRADED]
         for each in shown:
             about = f" {safe(each.about)}" if each.about else ""
             lines.append(hang(label, f"{each.check}{about}: {safe(each.found)}"))
             if each.mend:
                 lines.append(f"         To fix it: {safe(each.mend)}")
+    for each in advised:
+        lines += [hang("advice   ", f"{each.check}: {safe(each.found)}"), f"{'':9}{safe(each.mend)}"]
     count = sum(each.state == case.PROBLEM for each in found)
     end = f"{plural(count, 'problem')} found." if count else "No problems found."
     if not count and any(each.found == NOT_RUNNING for each in found):

@@ -28,6 +28,7 @@ from node.api.words import (
     safe,
     share_texts,
     state_text,
+    threshold_text,
 )
 from node.cli.command import Answer, Cli
 from node.cli.tables import BOLD, fields, paint, table
@@ -212,7 +213,7 @@ def error_text(row: ErrorRow) -> str:
             ("Severity", row.severity),
             (
                 "Times",
-                f"{row.count:,} recently, {row.total:,} in total; threshold {row.threshold:,}",
+                f"{row.count:,} recently, {row.total:,} in total{threshold_text(row)}",
             ),
             ("Seen", f"first {ago(row.first_seen)}, last {ago(row.last_seen)}"),
             *([("Trend", change_text(row))] if change_text(row) else []),
@@ -220,7 +221,7 @@ def error_text(row: ErrorRow) -> str:
             *([("Affected", users(row.affected))] if row.affected else []),
             *([("Outage", row.outage)] if row.outage else []),
             ("State", reason_text(row)),
-            ("Issue", [issue.url for issue in row.issues]),
+            *([("Issue", [issue.url for issue in row.issues])] if row.threshold else []),
         ]
     )
 

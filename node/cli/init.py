@@ -64,6 +64,8 @@ def init(cli: Cli, name: str = "", window: str = "") -> Answer:
         fleet.length,
         running,
     )
+    if fleet.light:
+        return Answer(made, f"This machine is ready. It is a light node of the fleet {made.name}.")
     return Answer(made, made_text)
 
 

@@ -8,20 +8,28 @@ from collections.abc import Sequence
 import ifaddr
 import msgspec
 
-from aggregator.cluster.invitation import ADDRESSES
+from aggregator.cluster.invitation import ADDRESSES, read_token
 from aggregator.cluster.membership import UNLIMITED
-from aggregator.text import plural, rfc3339
+from aggregator.text import escape_controls, plural, rfc3339
 from aggregator.times import BadTimeError, seconds_until
 from node.api.client import Refused, Unreachable
+from node.api.schemas import PeerRow
 from node.cli.command import Answer, Cli, Problem, Usage, become_owner
+from node.cli.role import why_file_is_not_full, why_not_full
 from node.cluster.fleet_file import NODE_KEY
 from node.cluster.join import make_invitation, own_fleet
 from node.config.schema import Network
-from node.config.values import checked, multiaddr_of, split_peer
-from node.identity import load_or_make
+from node.config.values import checked, is_seed, multiaddr_of, split_peer
+from node.identity import load_or_make, verify_key
 from node.upgrade.fleet import keep_port
 
 OTHERS = 3  # online members in an invitation
+EXPIRES = "24h"
+LIGHT_EXPIRES = "90d"  # an image is in use for longer
+UNCHECKED = (
+    "This node is not running, so it cannot check the releases of the other machines.\n"
+    "Older ones do not see the errors of light nodes.\n"
+)
 
 
 class Invited(msgspec.Struct, frozen=True):
@@ -32,15 +40,27 @@ class Invited(msgspec.Struct, frozen=True):
     expires: str
     uses: int
     addresses: list[str]
+    light: bool = False
+    id: str = ""  # for `aggregator ban`; no secret
 
 
 def invite(
     cli: Cli,
-    expires: str = "24h",
-    uses: int = 1,
+    expires: str | None = None,
+    uses: int | None = None,
     address: list[str] | None = None,
     allow_loopback: bool = False,
+    light: bool = False,
+    dns: list[str] | None = None,
 ) -> Answer:
+    if light and uses not in (None, UNLIMITED):
+        raise Usage(
+            f"--uses {uses}: any number of machines can use a light invitation: "
+            "leave out --uses, and limit it with --expires"
+        )
+    uses = UNLIMITED if light else uses or 1
+    if expires is None:
+        expires = LIGHT_EXPIRES if light else EXPIRES
     directory = cli.places.directory
     become_owner(directory)
     now = time.time()
@@ -52,25 +72,53 @@ def invite(
         raise Problem(f"{directory}: does not exist: `aggregator init` creates it")
     node = load_or_make(directory / NODE_KEY)
     fleet = own_fleet(directory, node)
+    if fleet.light:
+        raise Problem(why_not_full(cli) or why_file_is_not_full(cli))
+    if light:
+        require_light_support(cli)
     network = keep_port(cli.loaded, fleet.port).network
-    own = addresses_to_offer(network, address or [], node.peer, allow_loopback)
+    own = [check_name(each, network, allow_loopback) for each in dns or []]
+    if address or not own:
+        own += addresses_to_offer(network, address or [], node.peer, allow_loopback)
+    if light:  # no earlier release reads it, so each name can outlive this machine
+        own = [each if each in (address or []) else unpin_name(each) for each in own]
+    own = list(dict.fromkeys(own))
     known = dict.fromkeys(
         (*online_addresses(cli, allow_loopback), *map(str, network.seeds), *fleet.seeds)
     )
     others = [each for each in known if each not in own]
     offered = [*own[: ADDRESSES - min(len(others), OTHERS + 1)], *others][:ADDRESSES]
-    token = make_invitation(directory, fleet, end, uses, offered)
-    invited = Invited(token, fleet.name, rfc3339(end), uses, offered)
+    token = make_invitation(directory, fleet, end, uses, offered, light=light)
+    key = read_token(token, verify_key, is_seed).invitation.key
+    invited = Invited(token, fleet.name, rfc3339(end), uses, offered, light, key.hex())
     return Answer(invited, invited_text)
+
+
+def online_members(cli: Cli) -> list[PeerRow]:
+    """This node, too. Empty if it does not run."""
+    try:
+        rows = cli.node.peers(brief=True)
+    except (Unreachable, Refused):
+        return []
+    return [row for row in rows if row.state in ("self", "here") and not row.reason]
+
+
+def require_light_support(cli: Cli) -> None:
+    online = online_members(cli)
+    if not online:
+        print(UNCHECKED, file=sys.stderr)
+    if old := sorted(row.machine or row.peer for row in online if "light" not in row.features):
+        names = "".join(f"  {escape_controls(name)}\n" for name in old)
+        raise Problem(
+            f"these machines would not see the errors of light nodes:\n{names}"
+            "Upgrade and restart their nodes, or invite without --light."
+        )
 
 
 def online_addresses(cli: Cli, loopback: bool) -> list[str]:
     """The oldest members that are online. With them, the invitation also works while this machine is down."""
-    try:
-        rows = sorted(cli.node.peers(brief=True), key=lambda row: row.joined)
-    except (Unreachable, Refused):
-        return []
-    addresses = [row.listens for row in rows if row.state == "here" and row.listens and not row.reason]
+    rows = sorted(online_members(cli), key=lambda row: row.joined)
+    addresses = [row.listens for row in rows if row.state == "here" and row.listens]
     return [each for each in addresses if is_reachable(each, loopback)][:OTHERS]
 
 
@@ -78,10 +126,17 @@ def invited_text(invited: Invited) -> str:
     """Only the token goes to standard output, so that it can be piped: aggregator invite | ssh b aggregator join"""
     addresses = "\n".join(f"  {each}" for each in invited.addresses)
     machines = "any number of machines" if invited.uses == UNLIMITED else plural(invited.uses, "machine")
+    grants = (
+        f"It lets light nodes report errors to the fleet {invited.fleet}.\n"
+        f"Keep its id, with which `aggregator ban` shuts them all out:\n  {invited.id}"
+        if invited.light
+        else f"It gives access to the fleet {invited.fleet} and all its data."
+    )
     print(
-        f"This invitation is a secret. It gives access to the fleet {invited.fleet} and all its data.\n"
-        f"It is valid for {machines} until {invited.expires}, and is not shown again.\n"
-        "On the other machine, run `aggregator join`, and paste the invitation. Do not pass it as an argument.\n"
+        f"This invitation is a secret, and is not shown again.\n{grants}\n"
+        f"It is valid for {machines} until {invited.expires}.\n"
+        "On the other machine, run `aggregator join`, and paste the invitation.\n"
+        "Do not pass it as an argument.\n"
         f"The other machine must be able to reach one of these addresses:\n{addresses}\n",
         file=sys.stderr,
     )
@@ -126,6 +181,28 @@ def check_given(text: str, peer: str, loopback: bool) -> str:
             f"--address {text}: other machines cannot reach this address (for a demo: --allow-loopback)"
         )
     return whole
+
+
+def check_name(text: str, network: Network, loopback: bool) -> str:
+    """The address of whichever full node answers at `NAME[:PORT]`. The default port is this node's."""
+    ports = [multiaddr_of(each).rpartition("/")[2] for each in network.announce or network.listen]
+    has_port = ":" in text or text.startswith("/")
+    address = multiaddr_of(text if has_port or not ports else f"{text}:{ports[0]}")
+    if not is_seed(address) or is_node_address(address):
+        raise Usage(
+            f"--dns {text}: expected a name such as errors.example.org:4718 (for an IP address, use --address)"
+        )
+    if not is_reachable(address, loopback):
+        raise Usage(
+            f"--dns {text}: other machines cannot reach this address (for a demo: --allow-loopback)"
+        )
+    return address
+
+
+def unpin_name(address: str) -> str:
+    """A DNS name loses its peer id. An IP address keeps it."""
+    bare = address.partition("/p2p/")[0]
+    return bare if is_seed(bare) else address
 
 
 def own_addresses(network: Network, loopback: bool) -> list[str]:

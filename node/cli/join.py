@@ -6,18 +6,22 @@ import sys
 import termios
 import time
 from collections.abc import Sequence
+from contextlib import redirect_stdout
+from pathlib import Path
 
 import msgspec
 import trio
 
 from aggregator.cluster.invitation import PREFIXES, BadToken, Token
+from aggregator.text import plural
 from node.cli.command import Answer, Cli, Problem, Usage, become_owner
 from node.cli.init import find_missing, is_running, make_config, make_directory
 from node.cli.settings import target
 from node.cli.tables import fields
-from node.cluster.admission import INPUT_BYTES, Tested, ask_members, read_invitation, test_addresses
-from node.cluster.fleet_file import NODE_KEY
-from node.cluster.join import check_joinable, membership_for, save_fleet
+from node.cluster.admission import INPUT_BYTES, ask_fleet, read_invitation
+from node.cluster.fleet_file import NODE_KEY, FleetFile
+from node.cluster.join import Tested, check_joinable, write_fleet
+from node.cluster.role import adopt_role, changes_role, count_stranded, name_role
 from node.config.typed import decode_file
 from node.identity import (
     KEY_BYTES,
@@ -27,6 +31,7 @@ from node.identity import (
     remember_machine,
     save_identity,
 )
+from node.store import StoreError, Trouble, open_store
 
 PASTE_SECONDS = 1.0  # without a further character, until the last line is believed to be complete
 CTRL_D = b"\x04"
@@ -48,7 +53,9 @@ class Joined(msgspec.Struct, frozen=True):
     running: bool  # a node runs here, and must be restarted
     member_before: bool
     let_in_by: str  # peer id; empty: the first member that the running node meets will do it
-    new_identity: bool = False  # because its disk is a copy
+    new_identity: bool = False  # because its disk is a copy, or its role has changed
+    light: bool = False
+    new_role: bool = False
 
 
 def join(
@@ -64,22 +71,20 @@ def join(
     missing = find_missing(directory, config)
     make_directory(directory)
     is_copy = new_identity or bool(remedy_for_copy(directory))
-    # A copy keeps its old key until the fleet has accepted the new one.
-    node = from_seed(os.urandom(KEY_BYTES)) if is_copy else load_or_make(directory / NODE_KEY)
-    tested = trio.run(test_addresses, token, node)
-    if not untested:
-        require_answer(tested)
-    member = membership_for(node, token, before)
-    if not member.signature:
-        member = trio.run(ask_members, member, token, node, tested)
-    seeds = sorted(tested, key=lambda each: not each.answered)
-    fleet = save_fleet(directory, token, member, [each.address for each in seeds], time.time())
-    if is_copy:
-        save_identity(directory / NODE_KEY, node)
+    new_role = changes_role(directory, before, token.light)
+    with redirect_stdout(sys.stderr):  # the store logs its work
+        fleet, tested = trio.run(
+            change_role if new_role else enter_fleet, directory, token, before, is_copy, untested
+        )
+        if fleet.member.signature and not fleet.light and (before is None or new_role):
+            from node.cluster.network.probe import copy_address_book  # a light node needs no libp2p
+
+            key = load_or_make(directory / NODE_KEY).private_bytes()
+            trio.run(copy_address_book, fleet.seeds[0], fleet.psk(time.time()), key, directory)
     remember_machine(directory)
     make_config(config)
     joined = Joined(
-        node=node.peer,
+        node=fleet.member.peer,
         fleet=fleet.id.hex(),
         name=fleet.name,
         window=fleet.length,
@@ -88,11 +93,61 @@ def join(
         made=[str(each) for each in missing if each.exists()],
         addresses=tested,
         running=is_running(cli),
-        member_before=before is not None and not is_copy,
-        new_identity=is_copy,
+        member_before=before is not None and not is_copy and not new_role,
+        new_identity=is_copy or new_role,
+        light=fleet.light,
+        new_role=new_role,
         let_in_by=fleet.member.voucher,
     )
     return Answer(joined, joined_text)
+
+
+async def enter_fleet(
+    directory: Path, token: Token, before: FleetFile | None, new_identity: bool, untested: bool
+) -> tuple[FleetFile, list[Tested]]:
+    # The machine keeps its old key until the fleet has accepted the new one.
+    node = from_seed(os.urandom(KEY_BYTES)) if new_identity else load_or_make(directory / NODE_KEY)
+    fleet, tested = await ask_fleet(token, node, before)
+    if not untested:
+        require_answer(tested)
+    fleet = write_fleet(directory, token, fleet, time.time())
+    if new_identity:
+        save_identity(directory / NODE_KEY, node)
+    return fleet, tested
+
+
+async def change_role(
+    directory: Path, token: Token, before: FleetFile | None, is_copy: bool, untested: bool
+) -> tuple[FleetFile, list[Tested]]:
+    """The open store locks the directory, so no node counts an error between the check and the change."""
+    was_light, peer = not token.light, load_or_make(directory / NODE_KEY).peer
+    try:
+        async with open_store(directory) as store:
+            stranded = 0 if is_copy else await store.read(lambda db: count_stranded(db, peer, was_light))
+            if stranded:
+                raise Problem(explain_stranded(stranded, was_light))
+            fleet, tested = await enter_fleet(directory, token, before, True, untested)
+            await adopt_role(store, fleet)
+            return fleet, tested
+    except StoreError as error:
+        if error.trouble is not Trouble.IN_USE:
+            raise Problem(str(error)) from None
+        raise Problem(
+            f"a running node cannot become a {name_role(token.light)} node ({error.detail}).\n"
+            "Stop it, so that it hands over its errors, and join again. With systemd:\n"
+            "  systemctl stop 'error-aggregator*.socket' error-aggregator"
+        ) from None
+
+
+def explain_stranded(count: int, was_light: bool) -> str:
+    role = name_role(was_light)
+    return (
+        f"a change of role would lose {plural(count, 'occurrence')} of errors.\n"
+        "No other machine has confirmed them. Start this node while a full node is\n"
+        "online, stop it, and join again. If this machine has left its fleet or is\n"
+        f"locked out, first join with an invitation for {role} nodes.\n"
+        "To give up these errors: aggregator join --new-identity"
+    )
 
 
 def read_input() -> str:
@@ -150,14 +205,19 @@ def require_answer(tested: Sequence[Tested]) -> None:
         "start the node on the inviting machine (aggregator node) and open its port, "
         "or create an invitation with an address that this "
         "machine can reach (aggregator invite --address). For other causes, run `aggregator doctor` there. "
-        "To join anyway: --untested"
+        "An invitation from before `rotate-key` no longer works. To join anyway: --untested"
     )
 
 
 def joined_text(joined: Joined) -> str:
     state = "was already in" if joined.member_before else "has joined"
-    lines = [f"This machine {state} the fleet {joined.name}."]
-    if joined.new_identity:
+    role = f" as a {name_role(joined.light)} node" if joined.light or joined.new_role else ""
+    lines = [f"This machine {state} the fleet {joined.name}{role}."]
+    if joined.member_before:
+        lines.append("It now uses this invitation, with its addresses and network key.")
+    if joined.new_role:
+        lines.append("It has a new identity, and the data of its old role is removed.")
+    elif joined.new_identity:
         lines.append("It has a new identity, because its disk was copied from another machine.")
     lines += [
         f"No answer from {each.address}: {each.why}" for each in joined.addresses if not each.answered

@@ -19,6 +19,7 @@ from node.api.schemas import ErrorFilter
 from node.api.words import change_text, state_text
 from node.cli.command import DONE, Answer, Cli, Problem, format_json
 from node.cli.preview import explain, explained_text
+from node.cli.role import require_full_node
 
 ROWS = 20  # on one page
 WARNING = (
@@ -28,6 +29,7 @@ WARNING = (
 
 
 def mcp(cli: Cli) -> int:
+    require_full_node(cli)
     if find_spec("mcp") is None:
         raise Problem(
             "the MCP library is missing: run `pip install '.[node,mcp]'` in a clone of error-aggregator"
@@ -40,7 +42,13 @@ def mcp(cli: Cli) -> int:
     server = MCPServer(
         "error-aggregator", instructions=instructions, version=__version__, log_level="WARNING"
     )
-    for tool in (tools.search_errors, tools.show_error, tools.explain_error, tools.ci_health):
+    for tool in (
+        tools.search_errors,
+        tools.show_error,
+        tools.explain_error,
+        tools.ci_health,
+        tools.count_machines,
+    ):
         server.add_tool(tool, annotations=ToolAnnotations(read_only_hint=True), structured_output=False)
     server.run()
     return DONE
@@ -92,6 +100,15 @@ class Tools:
     def ci_health(self) -> str:
         """List each GitHub Actions workflow: red since when, success and flaky rates, and names for show_error."""
         return as_data(lambda: format_json(self._cli.node.ci(), -1))
+
+    def count_machines(self) -> str:
+        """Count the full nodes by state, and sum up the light machines: their last error, and errors that they lost."""
+        return as_data(self._count_machines)
+
+    def _count_machines(self) -> str:
+        status = self._cli.node.status()
+        full = {"online": status.online, "offline": status.offline, "stopped": status.stopped}
+        return format_json({"full": full, "light": status.light_machines}, -1)
 
     def _explain(self, name: str) -> str:
         answer = name and explain(self._cli, name)  # without a name, it would read standard input

@@ -19,7 +19,7 @@ from node.api.schemas import (
     Rotated,
     Summary,
 )
-from node.api.words import mute_text, muted_text
+from node.api.words import mute_text, muted_text, name_machines
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage, become_owner
 from node.cli.status import problem_text
 from node.cli.tables import NAME, fields, safe, table, why, wrap
@@ -196,10 +196,19 @@ def ban(cli: Cli, name: str, lift: bool = False) -> Answer:
 
 
 def banned_text(banned: Banned) -> str:
-    names = ", ".join(banned.machines) or banned.subject
+    names = safe(name_machines(banned.machines)) if banned.machines else banned.subject
+    if banned.members and banned.subject not in banned.members:
+        names += f" (all machines of the invitation {banned.subject[-8:]})"
     if not banned.since:
         return f"No longer banned: {names}"
-    return f"Banned: {names}. Banned machines keep the network key; to replace it: aggregator rotate-key"
+    unknown = (
+        "" if banned.members else "No known machine has this ID or invitation, so check it for typos.\n"
+    )
+    return (  # the name of a light machine expires, so the command has the ID
+        f"Banned: {names}\n{unknown}"
+        "Banned machines keep the network key; to replace it: aggregator rotate-key\n"
+        f"To undo the ban: aggregator ban --lift {banned.subject[-8:]}"
+    )
 
 
 def rotate_key(cli: Cli, now: bool = False) -> Answer:
@@ -219,4 +228,10 @@ def rotated_text(rotated: Rotated, now: bool) -> str:
             lines.append(
                 "Start their nodes before the switch. Otherwise they need a new invitation (aggregator invite)."
             )
+    if now:
+        lines.append("All light nodes are locked out, and earlier invitations no longer work.")
+        lines.append("Give each worker and image a new invitation (aggregator invite --light).")
+    else:
+        lines.append("Earlier invitations then stop working. Images, and light nodes that are offline")
+        lines.append("until then, need a new invitation (aggregator invite --light).")
     return "\n".join(lines)

@@ -26,7 +26,7 @@ from aggregator.signature import Signed, sign
 from aggregator.signature import explain as explain_steps
 from aggregator.text import plural
 from node.api.schemas import ErrorRow, Planned
-from node.api.words import reason_text
+from node.api.words import reason_text, threshold_text
 from node.cli.command import PROBLEM, Answer, Cli, Usage
 from node.cli.fleet_settings import in_force, read_fleet
 from node.cli.operate import planned_text
@@ -118,7 +118,7 @@ def explain_record(record: ErrorRecord | BadRecord) -> Answer:
 def explained_text(explained: Explained) -> str:
     parts = [fields([*explained.steps, ("severity", explained.severity)])]
     for row in explained.decision:
-        seen = f"{plural(row.count, 'time')}; threshold {row.threshold:,}"
+        seen = f"{plural(row.count, 'time')}{threshold_text(row)}"
         issues = [("issue", [issue.url for issue in row.issues])] if row.issues else []
         parts.append(
             fields([("error", row.signature), ("seen", seen), ("state", reason_text(row)), *issues])

@@ -13,6 +13,7 @@ from aggregator import limits
 from aggregator.redact import redact_text
 from node.api.client import Unreachable
 from node.cli.command import Answer, Cli, Problem, Usage
+from node.cli.role import why_file_is_not_full
 from node.cli.tables import safe
 
 SECONDS = 5.0  # for an answer
@@ -58,7 +59,8 @@ def report(
     }
     record |= {name: value for name, value in given.items() if value}
     reported = send(cli.places.ingest, record)
-    return Answer(reported, safe(f"{reported.signature}: {reported.issue or 'no issue yet'}"))
+    outlook = "counted" if why_file_is_not_full(cli) else "no issue yet"  # a light node knows no issues
+    return Answer(reported, safe(f"{reported.signature}: {reported.issue or outlook}"))
 
 
 def read_input() -> dict[str, Any]:

@@ -25,6 +25,7 @@ from node.cli.fleet_settings import (
     offer_repository,
     read_fleet,
 )
+from node.cli.role import require_full_node, why_file_is_not_full, why_no_effect
 from node.cli.tables import literal, safe, table
 from node.config import SETTINGS, ConfigError, Loaded, Setting, value_of
 from node.config.edit import check, find_place, set_values
@@ -48,6 +49,7 @@ NO_TOKEN = (
     "user, then `aggregator reload`. For other ways: aggregator doctor"
 )
 FLEET_UNKNOWN = "The node does not answer, so this list lacks the settings of the fleet."
+LIGHT_SETTINGS = "A light node does not have the settings of the fleet."
 NEXT_RUN = "To create the first issues without waiting: aggregator bundle --now"
 NO_REPOSITORY = "no repository is configured yet: aggregator enable --github-repo owner/repository"
 
@@ -87,7 +89,7 @@ def show_settings(cli: Cli) -> Answer:
         shared = [(each.key, each.author, each.at, literal(each.value)) for each in fleet.values()]
         parts.append(table(("FLEET SETTING", "SET ON", "DATE", "VALUE"), shared, ""))
     elif fleet is None and is_in_fleet(cli):
-        parts.append(FLEET_UNKNOWN)
+        parts.append(LIGHT_SETTINGS if why_file_is_not_full(cli) else FLEET_UNKNOWN)
     return Answer(entries, "\n\n".join(parts))
 
 
@@ -110,7 +112,7 @@ def get_setting(cli: Cli, key: str) -> Answer:
                 f"{key} is not set. {setting.key} has entries for: {', '.join(entry.value) or 'nothing'}"
             )
         entry = msgspec.structs.replace(entry, key=key, value=entry.value[name])
-    for warning in cli.loaded.warnings:
+    for warning in (*cli.loaded.warnings, why_no_effect(cli, setting.key)):
         if warning.startswith(f"{setting.key} "):
             print(f"warning: {warning}", file=sys.stderr)  # scripts read standard output
     return Answer(entry, literal(entry.value))
@@ -125,6 +127,8 @@ def set_setting(cli: Cli, key: str, value: str, fleet: bool = False) -> Answer:
         return Answer(unchanged, f"warning: {retired}\nNothing was changed.")
     answer = change(cli, {key: value})
     whole = find_entry(key)[0]
+    if warning := why_no_effect(cli, whole.key):
+        answer.value.warnings.append(warning)
     shared = (read_fleet(cli) or {}).get(whole.key) if whole.key in SHARED else None
     if shared and answer.value.node == RELOADED:
         theirs = f"the fleet's value ({safe(literal(shared.value))})"
@@ -168,6 +172,7 @@ def enable(
                 f"{flag} cannot be combined with GitHub options: run `aggregator enable` once for each"
             )
         return enable_sentry(cli, sentry, otlp)
+    require_full_node(cli)
     if ci:
         return enable_ci(
             cli, enable(cli, github_repo, github_token) if github_repo or github_token else None
@@ -274,6 +279,7 @@ def let_systemd_keep_port(address: str) -> bool:
 
 
 def pause(cli: Cli) -> Answer:
+    require_full_node(cli.for_writing())
     return change(cli.for_writing(), {"filing.paused": True})
 
 
@@ -281,6 +287,7 @@ disable = pause  # programs import it from here
 
 
 def resume(cli: Cli) -> Answer:
+    require_full_node(cli.for_writing())
     return change(cli.for_writing(), {"filing.paused": False})
 
 

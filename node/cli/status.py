@@ -6,12 +6,15 @@ from collections.abc import Sequence
 from aggregator import limits
 from aggregator.reason import Reason
 from aggregator.text import plural
-from node.api.schemas import NOT_JOINED, Leading, Listed, Status
+from node.api.client import Refused
+from node.api.schemas import NOT_JOINED, DeliveryStatus, Leading, LightRow, Listed, Status
 from node.api.words import (
     MACHINE_STATES,
     TURN_ON,
     ago,
     issues_text,
+    light_remark,
+    light_text,
     muted_text,
     name_machines,
     problems_in,
@@ -41,6 +44,9 @@ def status_text(status: Status, lookback: str) -> str:
         head = paint("Working, but something needs your attention.", "1;33")
     else:
         head = paint("Working.", "1;32")
+    if status.deliveries:
+        facts = wrap_fields(light_fields(status, status.deliveries, lookback))
+        return "\n".join([head, *map(problem_text, problems), "", facts])
     due = f", {status.filing.pending:,} without an issue yet" if status.filing.pending else ""
     listed = status.listed or Listed(status.errors, 0)
     issues = issues_text(status)
@@ -55,6 +61,7 @@ def status_text(status: Status, lookback: str) -> str:
                 ("Errors", f"{listed.errors:,} in the last {lookback}{due}{muted_text(listed)}"),
                 ("Issues", issues),
                 ("Machines", machines_text(status)),
+                *([("", light_text(light))] if (light := status.light_machines).machines else []),
             ]
         ),
         wrap_fields(
@@ -67,6 +74,33 @@ def status_text(status: Status, lookback: str) -> str:
         ),
     ]
     return "\n\n".join(parts)
+
+
+def light_fields(status: Status, found: DeliveryStatus, lookback: str) -> list[tuple[str, object]]:
+    errors = status.listed.errors if status.listed else status.errors
+    waiting = plural(found.waiting, "occurrence") if found.waiting else "nothing"
+    if found.uncopied:
+        waiting += f"; {found.uncopied:,} delivered to only one full node"
+    lost = f"{plural(found.lost, 'occurrence')}, too old to be delivered"
+    silent = found.full_nodes - found.reachable
+    return [
+        ("Role", "light node; issues are up to the full nodes"),
+        ("Errors", f"{errors:,} on this machine in the last {lookback}"),
+        (
+            "Delivered",
+            f"{ago(found.last_call)}, to {found.holder or 'a full node'}"
+            if found.last_call
+            else "not yet",
+        ),
+        ("Waiting", waiting),
+        ("Lost", lost if found.lost else "nothing"),
+        (
+            "Full nodes",
+            f"{found.full_nodes:,} known" + (f", {silent:,} not answering" if silent else ""),
+        ),
+        ("Max log lines", status.max_log_lines),
+        ("Configuration", " or ".join(status.config_files)),
+    ]
 
 
 def setup_fields(status: Status) -> list[tuple[str, object]]:
@@ -117,7 +151,9 @@ def wrap_fields(pairs: Sequence[tuple[str, object]]) -> str:
     )
 
 
-def machines(cli: Cli, all: bool = False) -> Answer:
+def machines(cli: Cli, all: bool = False, light: bool = False) -> Answer:
+    if light:
+        return Answer(cli.node.light_machines(), light_table)
     is_brief = not (all or cli.as_json)
     found = cli.node.peers(brief=is_brief)
     columns = ("MACHINE", "ID", "STATE", "LAST SEEN", "VERSION", "REMARK")
@@ -138,7 +174,31 @@ def machines(cli: Cli, all: bool = False) -> Answer:
         more = "\n\nThese are the latest machines. To list all: aggregator machines --all"
     elif len(rows) < len(found):
         more = f"\n\n{former} left more than a day ago: aggregator machines --all"
-    return Answer(found, lambda _: table(columns, rows, "No machines.") + more)
+    return Answer(found, lambda _: table(columns, rows, "No machines.") + more + light_part(cli, all))
+
+
+def light_part(cli: Cli, all: bool) -> str:
+    """Follows the table of full nodes."""
+    try:
+        light = cli.node.light_summary()
+    except Refused:  # the node still runs an earlier release
+        return ""
+    if not light.machines:
+        return ""
+    summary = "\n".join(wrap(f"{light_text(light)}.", 0))
+    if all:
+        return f"\n\n{light_table(cli.node.light_machines())}\n\n{summary}"
+    return f"\n\n{summary}\nTo list them: aggregator machines --light"
+
+
+def light_table(found: Sequence[LightRow]) -> str:
+    by_name = sorted(found, key=lambda row: row.machine)
+    rows = (
+        (row.machine, row.peer[-6:], row.invitation[:6], ago(row.last_error), light_remark(row))
+        for row in sorted(by_name, key=lambda row: row.last_error, reverse=True)
+    )
+    columns = ("LIGHT MACHINE", "ID", "INVITATION", "LAST ERROR", "REMARK")
+    return table(columns, rows, "No light machines. To add some: aggregator invite --light")
 
 
 def leader(cli: Cli) -> Answer:

@@ -31,6 +31,7 @@ from aggregator.text import escape_controls, restore
 from node import sandbox
 from node.cli.command import Answer, Cli, Problem, Usage
 from node.cli.preview import LINE_BYTES
+from node.cli.role import require_full_node
 from node.clock import SystemClock
 from node.config import SetupError
 from node.config.live import LiveSettings, policy_of
@@ -60,6 +61,8 @@ def try_fix(cli: Cli, name: str = "", checkout: str = "", no_check: bool = False
     if checkout and not Path(checkout).is_dir():
         raise Usage(f"--checkout: {checkout} is not a directory; give the folder of the repository")
     if name:
+        if not checkout:
+            require_full_node(cli)
         detail = cli.node.show(name)
         if not detail.records:
             return Answer(Tried(None, NO_SAMPLE), tried_text)

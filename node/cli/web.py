@@ -11,6 +11,7 @@ from starlette.applications import Starlette
 
 from node.api.server import serve
 from node.cli.command import DONE, Answer, Cli, Problem, Usage, become_owner, print_answer
+from node.cli.role import require_full_node
 from node.web.access import Access, load_or_make_key
 from node.web.app import web_application
 
@@ -35,6 +36,7 @@ def web(
             f"{host} would send the secret over the network unencrypted: add --tls-cert and --tls-key, "
             "or name your reverse proxy with --proxy https://NAME"
         )
+    require_full_node(cli)
     directory = cli.places.directory
     become_owner(directory)
     if show_address:

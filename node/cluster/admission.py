@@ -5,28 +5,36 @@ import time
 from collections.abc import Sequence
 from itertools import accumulate, islice
 
-import msgspec
 import trio
+from msgspec.structs import replace
 
-from aggregator.cluster.invitation import PREFIXES, BadToken, Token, key_in_use, read_token
-from aggregator.cluster.membership import Member
-from node.cluster.join import ask_to_join
-from node.cluster.voucher import rank_vouchers
-from node.config.values import split_peer
-from node.identity import Identity, verify_key
+from aggregator.cluster.handshake import Hello, decode_hello
+from aggregator.cluster.invitation import (
+    PREFIXES,
+    BadToken,
+    Token,
+    key_in_use,
+    read_token,
+    trust_successors,
+)
+from aggregator.cluster.light.proof import proves_full_member
+from aggregator.cluster.membership import Member, Roster, decode_member
+from node.cluster import NetworkError
+from node.cluster.fleet_file import FleetFile
+from node.cluster.join import (
+    RETRIES,
+    TEST_SECONDS,
+    UNPROVED,
+    Tested,
+    ask_to_join,
+    draft_fleet,
+    membership_for,
+)
+from node.config.values import is_seed, split_peer
+from node.identity import Identity, verify, verify_key
 
-TEST_SECONDS = 10.0  # for one address; all are tested at once
-RETRIES = 5  # a second apart: a node that has just started admits nobody until it has synced
 INPUT_BYTES = 64 * 1024
 PIECES = 500  # into which a mail program may have cut an invitation
-
-
-class Tested(msgspec.Struct, frozen=True):
-    """One address of the invitation."""
-
-    address: str
-    answered: bool
-    why: str  # it did not answer
 
 
 def read_invitation(text: str) -> Token:
@@ -34,7 +42,7 @@ def read_invitation(text: str) -> Token:
     errors: list[BadToken] = []
     for candidate in find_invitations(text) or [text]:
         try:
-            return read_token(candidate, verify_key, lambda each: split_peer(each) is not None)
+            return read_token(candidate, verify_key, is_seed)
         except BadToken as error:
             errors.append(error)
     raise errors[-1]
@@ -50,6 +58,34 @@ def find_invitations(text: str) -> list[str]:
     for start in islice(starts, 3):
         found += accumulate(re.findall(r"[A-Za-z0-9_-]+", text[start.start() :])[:PIECES])
     return found
+
+
+async def ask_fleet(
+    token: Token, node: Identity, before: FleetFile | None
+) -> tuple[FleetFile, list[Tested]]:
+    """The new fleet file, whose membership has no sig if nobody admits the node now, and the tested addresses.
+
+    Raises `IdentityError` if the fleet refuses the node.
+    """
+    others = [each for each in token.addresses if not each.endswith(node.peer)]
+    file = draft_fleet(token, membership_for(node, token, before), others, before)
+    if token.light:
+        from node.cluster.light.admission import call_full_nodes
+
+        file, tested = await call_full_nodes(file, node)
+    else:
+        tested = await test_addresses(token, node)
+        if not file.member.signature:
+            strangers: set[str] = set()
+            file = replace(file, member=await ask_members(file.member, token, node, tested, strangers))
+            tested = [
+                Tested(each.address, False, f"{each.address} {UNPROVED}")
+                if each.address in strangers
+                else each
+                for each in tested
+            ]
+    answered = {each.address for each in tested if each.answered}
+    return replace(file, seeds=sorted(file.seeds, key=lambda each: each not in answered)), tested
 
 
 async def test_addresses(token: Token, node: Identity) -> list[Tested]:
@@ -68,13 +104,35 @@ async def test_addresses(token: Token, node: Identity) -> list[Tested]:
     return [Tested(each, errors[each] is None, errors[each] or "") for each in others]
 
 
-async def ask_members(request: Member, token: Token, node: Identity, tested: Sequence[Tested]) -> Member:
-    """Join through one of the nodes that answered. Raises `IdentityError` if it refuses."""
+async def ask_members(
+    request: Member,
+    token: Token,
+    node: Identity,
+    tested: Sequence[Tested],
+    strangers: set[str] | None = None,
+) -> Member:
+    """Join through one of the nodes that answered. Raises `IdentityError` if it refuses.
+
+    `strangers` gets the DNS names at which the last answer came from a node without a membership.
+    """
     from node.cluster.network import ask_address
+    from node.cluster.network.call import find_node
+    from node.cluster.voucher import rank_vouchers
+
+    unproved = set[str]() if strangers is None else strangers
 
     async def ask(address: str, protocol: str, question: bytes) -> bytes:
-        key = node.private_bytes()
-        return await ask_address(address, psk_of(token), key, TEST_SECONDS, protocol, question)
+        dial = psk_of(token), node.private_bytes(), TEST_SECONDS
+        if split_peer(address):  # the fleet key has signed this peer id
+            return await ask_address(address, *dial, protocol, question)
+        found, peer = await find_node(address, *dial)
+        answer = await ask_address(f"{found}/p2p/{peer}", *dial, protocol, question)
+        hello = decode_hello(answer)
+        if hello and not _shows_membership(peer, hello, token):
+            unproved.add(address)
+            raise NetworkError(f"{address} {UNPROVED}")
+        unproved.discard(address)
+        return answer
 
     answered = await rank_vouchers([each.address for each in tested if each.answered], ask)
     member = await ask_to_join(request, token.length, answered, ask)
@@ -84,6 +142,12 @@ async def ask_members(request: Member, token: Token, node: Identity, tested: Seq
         await trio.sleep(1)
         member = await ask_to_join(request, token.length, answered, ask)
     return member
+
+
+def _shows_membership(peer: str, hello: Hello, token: Token) -> bool:
+    roster = Roster(token.fleet, trust_successors(token.fleet, token.successions, verify_key), verify)
+    path = filter(None, map(decode_member, (hello.chain, *hello.path)))
+    return proves_full_member(peer, list(path), roster)
 
 
 def psk_of(token: Token) -> str:

@@ -60,6 +60,8 @@ class FleetFile(msgspec.Struct, frozen=True, kw_only=True):
     member: Member  # this node's membership; without a signature until it has joined
     successions: Successions = []
     port: int = 0  # replaces the port in the default of `network.listen`
+    light: bool = False  # then `marker` is empty
+    path: list[Member] = []  # of a light member: the memberships from its voucher to the fleet key
 
     @property
     def verify_key(self) -> Verify:
@@ -77,8 +79,8 @@ class FleetFile(msgspec.Struct, frozen=True, kw_only=True):
     def why_not(self) -> Reason | None:
         """Why this node can neither be a member nor join; None if it can."""
         if self.member.signature:
-            return check_member(self.member, self.id, self.verify_key, verify)
-        return check_request(self.member, self.id, self.verify_key)
+            return check_member(self.member, self.id, self.verify_key, verify, light=self.light)
+        return check_request(self.member, self.id, self.verify_key, light=self.light)
 
     def __repr__(self) -> str:
         return f"FleetFile({self.name}, {self.id.hex()[:8]})"
@@ -104,6 +106,8 @@ def load_fleet(directory: Path, peer: str) -> FleetFile | None:
             "(its key was replaced, or the file was copied): "
             f"restore {directory / NODE_KEY}, or move {path} away and join again"
         )
+    if file.light:
+        return file
     marker_path = directory / MARKER_KEY
     copy = "copy the file from another node in the fleet, or join again with a new invitation"
     if not marker_path.exists():

@@ -54,8 +54,10 @@ class Intake:
             self.refused[reason.name] += 1
             if self.refused[reason.name] == 1:
                 log.warning("refused a message from another node", reason=reason.value, what=text)
+        if validated.light and validated.decisions:  # a stored light page must have its voucher
+            await self._state.merge([], validated.decisions)
         if validated.pages:
-            await self._counts.merge(validated.pages)
+            await self._counts.merge(validated.pages, validated.light)
         if validated.facts or validated.decisions:
             await self._state.merge(validated.facts, validated.decisions)
         self._replica.on_commit(validated)

@@ -21,9 +21,9 @@ from node.cluster.sync import Sync
 from node.context import Context
 from node.store import StoreError
 from node.store.copies import list_sources
+from node.store.role import HANDED_OVER as NAME
 from node.store.store import list_samples, put_value, read_value
 
-NAME = "handed_over"  # in the store
 QUIET = 2.0  # seconds without a new count until a running node asks
 LOOK = 0.2  # seconds between two questions of a node that stops
 

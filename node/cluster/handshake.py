@@ -52,6 +52,7 @@ class Handshake:
     ) -> None:
         self.refused: Counter[str] = Counter()  # by name of the reason
         self.refusal: Reason | None = None  # why another node refused this one, until one accepts it
+        self.last_neighbour = ""  # the member that accepted this node last; its link may have ended
         self.own = replica.roster.admitted(file.member) or file.member
         self._replica = replica
         self._network = network
@@ -79,7 +80,7 @@ class Handshake:
                 linked = [link.peer_id for link in self._network.peers()]
                 self._accepted = {peer: None for peer in self._accepted if peer in linked}
                 self._strangers.intersection_update(linked)
-                for peers in (self._replica.followed, self._replica.legacy):
+                for peers in (self._replica.followed, self._replica.legacy, self._replica.takes_light):
                     peers.intersection_update([*linked, *greeting])
                 for peer in linked:
                     if peer not in greeting and peer not in self._accepted:
@@ -116,6 +117,9 @@ class Handshake:
             refused = await self._exchange_memberships(peer)
         except OSError as error:
             log.debug("membership handshake failed", peer=peer, reason=str(error))
+            if self._replica.is_member(peer):  # a pause would use up its next visit as a guest
+                greeting.discard(peer)
+                return
         except StoreError as error:
             log.error(
                 "could not save a node's membership",
@@ -140,6 +144,7 @@ class Handshake:
         if hello and isinstance(found, Member):
             await self._join(decode_member(hello.member))
             self._accepted[peer] = self.refusal = None
+            self.last_neighbour = peer
             self._first_sync.on_neighbour()
         return ""
 
@@ -211,6 +216,7 @@ class Handshake:
             member=member,
             incarnation=self._replica.node.origin.incarnation,
             sync=2,
+            takes_light=True,
             name=self._replica.state.decision("machine", self._replica.peer),
         )
         return encode(hello)

@@ -7,7 +7,9 @@ import secrets
 from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
 
+import msgspec
 from msgspec.msgpack import encode
+from msgspec.structs import replace
 
 from aggregator import __version__
 from aggregator.cluster.handshake import PROTOCOL, Hello, decode_hello, read_refusal
@@ -45,9 +47,20 @@ from node.identity import (
 SEED_BYTES = 32
 # seconds that the first node's own invitation lasts, in case its clock is set back
 OWN_INVITATION = 3_600.0
+TEST_SECONDS = 10.0  # for one address; all are tested at once
+RETRIES = 5  # a second apart: a node that has just started admits nobody until it has synced
+UNPROVED = "has not proved that it is a full node of this fleet"
 
 # (address, protocol, question); raises an error without an answer
 Ask = Callable[[str, str, bytes], Awaitable[bytes]]
+
+
+class Tested(msgspec.Struct, frozen=True):
+    """One address of the invitation."""
+
+    address: str
+    answered: bool
+    why: str  # it did not answer
 
 
 def make_fleet(directory: Path, node: Identity, name: str, length: int, now: float) -> FleetFile:
@@ -69,20 +82,26 @@ def make_fleet(directory: Path, node: Identity, name: str, length: int, now: flo
 
 
 def make_invitation(
-    directory: Path, file: FleetFile, expires: float, uses: int, addresses: Sequence[str]
+    directory: Path,
+    file: FleetFile,
+    expires: float,
+    uses: int,
+    addresses: Sequence[str],
+    *,
+    light: bool = False,
 ) -> str:
     """A new invitation as a line of text, good until `expires` (Unix seconds). Raises `IdentityError`."""
     key = load_fleet_key(directory, file.id)
     seed = secrets.token_bytes(SEED_BYTES)
     token = Token(
         name=file.name,
-        invitation=invite(file.id, from_seed(seed).public, expires, uses, key.sign),
+        invitation=invite(file.id, from_seed(seed).public, expires, uses, key.sign, light=light),
         seed=seed,
         network_keys=[
             each if each.signature else make_key(each.generation, each.starts, each.secret, key.sign)
             for each in file.network_keys
         ],
-        marker_key=load_or_make_marker_key(directory / MARKER_KEY),
+        marker_key=None if light else load_or_make_marker_key(directory / MARKER_KEY),
         length=file.length,
         addresses=list(addresses)[:ADDRESSES],
         successions=file.successions,
@@ -102,7 +121,12 @@ def check_joinable(directory: Path, token: Token, now: float) -> FleetFile | Non
     if now > token.invitation.expires:
         raise IdentityError(
             f"the invitation expired at {rfc3339(token.invitation.expires)} by this machine's clock: ask for a new one "
-            "(aggregator invite), or set the clock"
+            f"({_invite_command(token.light)}), or set the clock"
+        )
+    if token.light and (directory / KEY_NAME).exists():
+        raise IdentityError(
+            f"{directory / KEY_NAME}: a machine with a fleet's key cannot run a light node: "
+            "move the file to a full node, or use an invitation without --light"
         )
     return before
 
@@ -125,12 +149,8 @@ async def ask_to_join(request: Member, length: int, addresses: Sequence[str], as
             answer = await ask(address, PROTOCOL, question)
         except Exception:  # noqa: S112  # whatever is wrong with this address, the next one may do
             continue
-        reason = read_refusal(answer)
-        if reason in Reason.__members__ and reason != Reason.NOT_LET_IN.name:
-            text = f"the fleet refused this node: it {Reason[reason].value}"
-            if reason != Reason.OTHER_PROTOCOL.name:  # that reason names its own remedy
-                text += "; ask for a new invitation (aggregator invite)"
-            raise IdentityError(text)
+        if refusal := explain_refusal(read_refusal(answer)):
+            raise refusal
         hello = decode_hello(answer)
         member = decode_member(hello.member) if hello else None
         if member and member.admission == request.admission:
@@ -138,27 +158,58 @@ async def ask_to_join(request: Member, length: int, addresses: Sequence[str], as
     return request
 
 
-def save_fleet(
-    directory: Path, token: Token, member: Member, seeds: Sequence[str], now: float
+def _invite_command(light: bool) -> str:
+    return "aggregator invite --light" if light else "aggregator invite"
+
+
+def explain_refusal(reason: str, *, light: bool = False) -> IdentityError | None:
+    """None if another attempt may succeed. `reason`: its name."""
+    if reason not in Reason.__members__ or reason == Reason.NOT_LET_IN.name:
+        return None
+    text = f"the fleet refused this node: it {Reason[reason].value}"
+    if reason != Reason.OTHER_PROTOCOL.name:  # that reason names its own remedy
+        text += f"; ask for a new invitation ({_invite_command(light)})"
+    return IdentityError(text)
+
+
+def draft_fleet(
+    token: Token, member: Member, seeds: Sequence[str], before: FleetFile | None
 ) -> FleetFile:
-    """Write the files of a member, or of a node that will join when it runs. Raises `IdentityError`."""
-    before = check_joinable(directory, token, now)
-    file = FleetFile(
+    return FleetFile(
         name=token.name,
         id=token.fleet,
         network_keys=merge_keys(token.network_keys, before.network_keys if before else ()),
-        marker=fingerprint(token.marker_key),
+        marker=fingerprint(token.marker_key) if token.marker_key else b"",
         length=token.length,
         seeds=list(seeds),
         member=member,
         successions=token.successions,
         port=before.port if before else 0,
+        light=token.light,
+        path=before.path if before and before.member == member else [],
     )
+
+
+def save_fleet(
+    directory: Path, token: Token, member: Member, seeds: Sequence[str], now: float
+) -> FleetFile:
+    """Write the files of a node that will join when it runs. Raises `IdentityError`."""
+    file = draft_fleet(token, member, seeds, read(directory / NAME))
+    return write_fleet(directory, token, file, now)
+
+
+def write_fleet(directory: Path, token: Token, file: FleetFile, now: float) -> FleetFile:
+    """Write the fleet file, and the marker key of its role. Raises `IdentityError`."""
+    if before := check_joinable(directory, token, now):  # a running node may have learned a key
+        file = replace(file, network_keys=merge_keys(file.network_keys, before.network_keys))
     reason = file.why_not()
     if reason is not None:
         raise IdentityError(f"this node cannot join: it {reason.value}; ask for a new invitation")
-    write_key(directory / MARKER_KEY, token.marker_key, "marker key")
+    if token.marker_key:
+        write_key(directory / MARKER_KEY, token.marker_key, "marker key")
     save(directory, file)
+    if token.light:
+        (directory / MARKER_KEY).unlink(missing_ok=True)
     return file
 
 

@@ -16,6 +16,7 @@ import trio
 from aggregator import __version__
 from aggregator.cluster.features import FEATURES
 from aggregator.cluster.handshake import PROTOCOL as HANDSHAKE
+from aggregator.cluster.invitation import NetworkKey
 from aggregator.cluster.messages import Presence
 from aggregator.cluster.presence import FirstSync, pulse_of
 from aggregator.cluster.replica import LocalNode, Replica
@@ -28,7 +29,10 @@ from node.cluster.gossip import Gossip, Intake
 from node.cluster.handover import Handover
 from node.cluster.handshake import Handshake
 from node.cluster.key_rotation import KeyRotation
+from node.cluster.light import keeper
+from node.cluster.light.answers import CallAnswers
 from node.cluster.network import Network, NetworkSettings
+from node.cluster.network.addressbook import BOOK_NAME
 from node.cluster.network.requests import Handler
 from node.cluster.samples import SampleExchange
 from node.cluster.sync import Sync
@@ -189,6 +193,14 @@ class Cluster:
             context, network, counts, state, self._neighbours_with_history, self.election.is_synced
         )
         self.rotation = KeyRotation(directory, file, self.replica, self.handshake, network, clock)
+        self.keeper = keeper.ParcelKeeper(
+            context, self.replica, network, self.intake, self._neighbours_by_age
+        )
+        self.light = CallAnswers(self.replica, network, self.keeper, clock, self._keys_for_light)
+
+    def _keys_for_light(self) -> list[NetworkKey]:
+        """A node that has not synced may know a new key, but not the ban that came before it."""
+        return self.rotation.keys if self.election.is_synced() else []
 
     def answers_directly(self, peer: str) -> bool:
         """Whether the version of another node knows direct requests."""
@@ -218,6 +230,8 @@ class Cluster:
         self.network.handle(direct.PROTOCOL, self._for_members(self.direct.handle))
         self.network.handle(samples.PROTOCOL, self._for_members(self.samples.handle))
         self.network.handle(sample_fetcher.PROTOCOL, self._for_members(self.fetcher.handle))
+        self.network.handle(keeper.PROTOCOL, self._for_members(self.keeper.handle))
+        self.network.handle_light(self.light.handle)
         async with trio.open_nursery() as outer:
             network_scope = await outer.start(self._run_network)
             if len(self.replica.roster.latest()) == 1 and not self.network.others:
@@ -228,6 +242,7 @@ class Cluster:
                         nursery.start_soon(part.run)
                     nursery.start_soon(self.fetcher.run)
                     nursery.start_soon(self.history.run)
+                    nursery.start_soon(self.keeper.run)
                     nursery.start_soon(self._purge_banned)
                     nursery.start_soon(self._keep_current)
                     log.info("listening", addresses=self.network.addresses)
@@ -238,16 +253,22 @@ class Cluster:
 
     async def leave(self, deadline: float) -> None:
         """Hand counts, history and samples to a neighbour, until `deadline` on trio's clock. Then cancel `run`."""
+        self.light.close()
         self.gossip.hurry()
-        absences = self.attendance.absences().values()
-        if not (self.neighbours() or absences or self.network.others):
+        self.network.hurry()
+        # Members still count as online for a while after this node's last link was cut.
+        online = self.neighbours() or self.replica.peers.here(self._clock.elapsed())
+        absences = self.attendance.absences()
+        if not (online or absences or self.network.others):
             return
-        may_come = not self.attendance.has_listened() or any(each.is_expected for each in absences)
+        # A node without a lasting link may never have heard the presence of the member that it visits.
+        may_come = not self.attendance.has_listened() or any(
+            each.is_expected or (each.state == "unknown" and peer == self.handshake.last_neighbour)
+            for peer, each in absences.items()
+        )
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self.history.hand_over, deadline)
-            await self.handover.finish(
-                deadline if self.neighbours() or may_come else trio.current_time()
-            )
+            await self.handover.finish(deadline if online or may_come else trio.current_time())
         await self.attendance.say_goodbye()
 
     def _neighbours_by_age(self) -> list[str]:
@@ -326,6 +347,7 @@ class Cluster:
         found |= {f"sync_{name}": count for name, count in self.sync.counts.items()}
         found |= {f"samples_{name}": count for name, count in self.fetcher.counts.items()}
         found |= {f"history_{name}": count for name, count in self.history.counts.items()}
+        found |= {f"light_{name}": count for name, count in self.light.counts.items()}
         found |= {f"refused_{name.lower()}": count for name, count in self.refused().items()}
         for name, count in self.network.statistics().rejected.items():
             found[f"rejected_{name.replace(' ', '_')}"] = count
@@ -333,7 +355,7 @@ class Cluster:
 
     def refused(self) -> Counter[str]:
         """Refused nodes and messages, by name of the reason."""
-        return self.intake.refused + self.handshake.refused
+        return self.intake.refused + self.handshake.refused + self.light.refused
 
     def clocks(self) -> dict[str, float]:
         """By how many seconds this clock is ahead of that of each node that is there."""
@@ -359,4 +381,4 @@ def make_network(membership: Membership, config: Config, now: float) -> Network:
         mdns=network.mdns,
         max_links=network.max_links,
     )
-    return Network(settings, identity.private_bytes(), directory / "addresses.json")
+    return Network(settings, identity.private_bytes(), directory / BOOK_NAME)

@@ -111,13 +111,14 @@ class Sync:
         if peer not in self._neighbours:
             feed = StateFeed(self._replica.state, self._find_live)
             self._neighbours[peer] = Neighbour(
-                Follower(self._replica, self._claims), StateReader(), feed
+                Follower(self._replica, self._claims, peer), StateReader(), feed
             )
         return self._neighbours[peer]
 
     def _find_live(self) -> set[str]:
         replica = self._replica
-        return {replica.peer, *replica.peers.here(self._clock.elapsed()), *replica.ledger.origins()}
+        authors = (each.peer for each in replica.state.archive.summaries(replica.ledger.origins()))
+        return {replica.peer, *replica.peers.here(self._clock.elapsed()), *authors}
 
     def _count_nodes(self) -> int:
         return len(self._replica.peers.here(self._clock.elapsed())) + 1
@@ -128,7 +129,7 @@ class Sync:
         self.counts["answered"] += 1
         if isinstance(question, Poll):
             self._on_question(peer, self._neighbour(peer).follower.on_poll(question, self._clock.now()))
-        return pack(answer_2(question, replica))
+        return pack(answer_2(question, replica, peer))
 
     async def handle(self, peer: str, request: bytes) -> bytes:
         """Answer a member by `sync/1`. Raises ValueError if it cannot be understood."""
@@ -142,8 +143,12 @@ class Sync:
             has_same_state = question.state == sums_for(replica.state, legacy).total()
             if has_same_state:
                 feed.restart()
-            self._on_question(peer, has_same_state and has_same_pages(question, replica.digest))
-        return msgspec.msgpack.encode(answer(question, replica.digest, replica.state, legacy, feed))
+            self._on_question(
+                peer, has_same_state and has_same_pages(question, replica.digest.without_light)
+            )
+        return msgspec.msgpack.encode(
+            answer(question, replica.digest.without_light, replica.state, legacy, feed)
+        )
 
     def _on_question(self, peer: str, is_same: bool) -> None:
         """A neighbour compares. If both have the same, this node is up to date, as if it had asked itself.
@@ -220,7 +225,13 @@ class Sync:
         """One round of `sync/1`. Returns whether it was complete."""
         await self._intake.prepare_sums()
         replica, reader = self._replica, self._neighbour(peer).reader
-        steps = pull(replica.digest, replica.state, self._clock.now(), peer in replica.legacy, reader)
+        steps = pull(
+            replica.digest.without_light,
+            replica.state,
+            self._clock.now(),
+            peer in replica.legacy,
+            reader,
+        )
         try:
             pages, state, is_complete = await self._ask(peer, steps)
             self.counts["pages"] += len(pages)

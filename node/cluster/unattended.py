@@ -1,7 +1,7 @@
 """Join a fleet without an operator: with the invitation in a file, or in a systemd credential.
 
 The node counts alone until a member has admitted it. It never changes or removes the invitation, because
-configuration management would put it back.
+configuration management would put it back. It never changes the role of a member, because that removes data.
 """
 
 import math
@@ -9,6 +9,7 @@ import os
 import random
 import stat
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -19,8 +20,9 @@ from aggregator.cluster.invitation import BadToken, Token
 from aggregator.reason import Reason
 from node.clock import Clock, wait_beat
 from node.cluster import NetworkError, fleet_file
-from node.cluster.admission import INPUT_BYTES, ask_members, read_invitation, test_addresses
-from node.cluster.join import check_joinable, membership_for, save_fleet
+from node.cluster.admission import INPUT_BYTES, ask_fleet, read_invitation
+from node.cluster.join import check_joinable, membership_for, save_fleet, write_fleet
+from node.cluster.role import changes_role, name_role
 from node.config import Loaded
 from node.config.load import SYSTEM_FILE, find_credential, service_user, standard_files
 from node.config.typed import decode_file
@@ -37,13 +39,19 @@ log = structlog.get_logger("join")
 
 NAME = "invitation"  # of the credential, and of the file beside the settings
 LOOK = 2.0  # seconds between two looks at the files
+LIGHT_LOOK = 30.0  # the same for a light member, which hardly ever wakes otherwise
 AT_START = 15.0  # seconds that the first attempt may delay the start
+AT_STOP = 3.0  # seconds that the last attempt may delay the stop
 LONGEST_PAUSE = 30.0  # seconds between two attempts while nobody answers
 AFTER_REFUSAL = 300.0  # seconds; a wrong clock or a full disk may have been the cause
 
 
 class NotAdmittedYet(NetworkError):
     """A member that has just started does not know yet which invitations are used up."""
+
+
+class OtherRole(IdentityError):
+    """The invitation would change the role of this machine."""
 
 
 @dataclass
@@ -66,12 +74,18 @@ def find_sources(loaded: Loaded, environment: Mapping[str, str]) -> list[Source]
     # A user's node may read the system's settings, but the invitation there is for the service.
     if settings == SYSTEM_FILE and not is_service:
         settings = standard_files(environment)[0]
-    path = settings.absolute().with_name(NAME)
-    sources = [Source(path, f"put a new invitation into {path}")]
+    paths = [settings.absolute().with_name(NAME)]
+    if (
+        is_service and not loaded.path and service_user() is None
+    ):  # root, as in a container, may use either folder
+        paths.append(standard_files(environment)[0].absolute().with_name(NAME))
+    sources = [Source(path, f"put a new invitation into {path}") for path in paths]
     if credential := find_credential(environment, NAME):
         remedy = (
             "put a new invitation into /etc/credstore/error-aggregator.invitation, and restart the node"
         )
+        if "credentials" not in credential.parts:  # not systemd's folder, but a mounted secret
+            remedy = f"put a new invitation into {credential}"
         sources.append(Source(credential, remedy))
     return sources
 
@@ -81,6 +95,8 @@ class Joiner:
         self._directory, self._sources, self._clock = directory, sources, clock
         self._new_identity = from_seed(os.urandom(KEY_BYTES))  # for a disk that is a copy
         self.window = 0  # seconds, of the fleet that invites; 0 if unknown
+        self.fleet_id = b""  # of that fleet
+        self.expects_light = False  # the invitation that this node tries is a light one
 
     def troubles(self) -> list[tuple[str, str]]:
         """The cause and the remedy for each invitation that has not worked."""
@@ -100,18 +116,39 @@ class Joiner:
             await self._try_sources()
 
     async def wait_joined(self, stop: trio.Event) -> bool:
-        """True when the node has joined, and must start its services again. False when `stop` is set."""
+        """True when the node must start its services again, as after a join. Else False when `stop` is set.
+
+        A light node tries once more at its stop, because its disk may be gone afterwards.
+        """
+        joined = is_light = waits_as_light = False
+        with suppress(IdentityError):
+            fleet = fleet_file.read(self._directory / fleet_file.NAME)
+            is_light = bool(fleet and fleet.light)
+            waits_as_light = not fleet and self.expects_light
 
         async def keep_trying() -> None:
-            while not await self._try_sources():  # no event tells of a new file
-                await wait_beat(LOOK)
+            nonlocal joined
+            while not (joined := await self._try_sources()):  # no event tells of a new file
+                if waits_as_light and not (self.expects_light and self.troubles()):
+                    break  # the light invitation has gone
+                await wait_beat(LIGHT_LOOK if is_light else LOOK)
             nursery.cancel_scope.cancel()
 
         async with trio.open_nursery() as nursery:
             nursery.start_soon(keep_trying)
             await stop.wait()
             nursery.cancel_scope.cancel()
+        if stop.is_set() and (is_light or self.expects_light):
+            return joined or await self._try_at_stop()
         return not stop.is_set()
+
+    async def _try_at_stop(self) -> bool:
+        for source in self._sources:
+            if source.due < math.inf:
+                source.due = 0.0
+        with trio.move_on_after(AT_STOP):
+            return await self._try_sources()
+        return False
 
     async def _try_sources(self) -> bool:
         for source in self._sources:
@@ -128,12 +165,15 @@ class Joiner:
         pause, trouble, joined = AFTER_REFUSAL, None, False
         try:
             token = _read_token(source.path)
-            if self._needs(token):
-                self.window = token.length
+            fleet = fleet_file.read(self._directory / fleet_file.NAME)
+            spare_for = fleet if fleet and self._is_spare(token, fleet) else None
+            if self._needs(token, fleet) or (spare_for and await self._is_shut_out(spare_for)):
+                self.window, self.expects_light = token.length, token.light
+                self.fleet_id = token.fleet
                 source.trouble = source.trouble or ("no machine has answered yet", "wait a moment")
                 await self._join(token)
                 joined = True
-            pause = math.inf
+            pause = AFTER_REFUSAL if spare_for else math.inf
         except NetworkError as error:
             remedy = "start a node of the fleet, and open its port"
             if isinstance(error, NotAdmittedYet):
@@ -142,6 +182,9 @@ class Joiner:
             # Machines that boot together must not return together.
             pause = source.pause * random.uniform(0.5, 1)  # noqa: S311
             source.pause = min(2 * source.pause, LONGEST_PAUSE)
+        except OtherRole as error:
+            remedy = "remove the file. To change the role, stop the node and run aggregator join"
+            trouble = f"{source.path} {error}", remedy
         except IdentityError as error:
             trouble = str(error), source.remedy
         except (OSError, BadToken) as error:
@@ -152,15 +195,37 @@ class Joiner:
         source.due, source.trouble = self._clock.elapsed() + pause, trouble
         return joined
 
-    def _needs(self, token: Token) -> bool:
-        """A member uses an invitation only if its disk is a copy, or if it is locked out."""
-        fleet = fleet_file.read(self._directory / fleet_file.NAME)
-        if fleet is None or fleet.id != token.fleet or remedy_for_copy(self._directory):
+    def _needs(self, token: Token, fleet: fleet_file.FleetFile | None) -> bool:
+        """A member uses an invitation only if its disk is a copy, or if it is locked out. Raises `OtherRole`."""
+        if (fleet and fleet.id != token.fleet) or remedy_for_copy(self._directory):
+            return True
+        if changes_role(self._directory, fleet, token.light):
+            raise OtherRole(
+                f"invites {name_role(token.light)} nodes, "
+                f"but this machine joined as a {name_role(not token.light)} node"
+            )
+        if fleet is None:
             return True
         if fleet.member.invitation == token.invitation:
             return False
         newest = max(key.generation for key in fleet.network_keys)
         return not fleet.member.signature or any(key.generation > newest for key in token.network_keys)
+
+    def _is_spare(self, token: Token, fleet: fleet_file.FleetFile) -> bool:
+        """Whether a light member could use this invitation in place of its own."""
+        is_other = token.invitation != fleet.member.invitation
+        return fleet.light and is_other and self._clock.now() <= token.invitation.expires
+
+    async def _is_shut_out(self, fleet: fleet_file.FleetFile) -> bool:
+        """A light member knows no bans, so it asks. If it took any other invitation, two of them would take turns."""
+        from node.cluster.light.admission import call_full_nodes
+
+        node = load_or_make(self._directory / fleet_file.NODE_KEY)
+        try:
+            _, tested = await call_full_nodes(fleet, node)
+        except IdentityError:
+            return True
+        return not any(each.answered for each in tested)
 
     async def _join(self, token: Token) -> None:
         """Raises `NetworkError` if nobody admits the node now, and `IdentityError` if the invitation is refused."""
@@ -168,17 +233,24 @@ class Joiner:
         before = check_joinable(directory, token, self._clock.now())
         is_copy = bool(remedy_for_copy(directory))
         node = self._new_identity if is_copy else load_or_make(key)
-        tested = sorted(await test_addresses(token, node), key=lambda each: not each.answered)
-        if not (tested and tested[0].answered):
+        if is_copy and token.light and not changes_role(directory, before, token.light):
+            # A light node delivers only the pages of its own identity, so it must not count under the old one.
+            save_fleet(
+                directory, token, membership_for(node, token, before), token.addresses, self._clock.now()
+            )
+            save_identity(key, node)
+            log.info("took a new identity", reason="this disk is a copy", peer=node.peer)
+            return
+        file, tested = await ask_fleet(token, node, before)
+        if not any(each.answered for each in tested):
             why = tested[0].why if tested else "the invitation has no address"
             raise NetworkError(f"no machine answers ({why})")
-        member = await ask_members(membership_for(node, token, before), token, node, tested)
-        if not member.signature:
+        if not file.member.signature:
             raise NotAdmittedYet("the machines that answer have not caught up with their fleet yet")
-        save_fleet(directory, token, member, [each.address for each in tested], self._clock.now())
+        write_fleet(directory, token, file, self._clock.now())
         if is_copy:
             save_identity(key, node)
-        log.info("joined the fleet", fleet=token.name, peer=node.peer)
+        log.info("joined the fleet", fleet=token.name, peer=node.peer, role=name_role(token.light))
 
 
 def _version_of(path: Path) -> tuple[int, int, int] | None:

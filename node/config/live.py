@@ -1,6 +1,6 @@
 """The settings of a running node, which a reload changes, in the types that `aggregator` uses."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from aggregator.ci.runs import Scope
@@ -96,11 +96,15 @@ class LiveSettings:
         self.fleet: Mapping[str, Any] = {}  # the fleet's values by key
         self._followed: tuple[FleetValue, ...] = ()
         self._at_start = loaded.config
+        self._on_reload: list[Callable[[], object]] = []
         self._replace(loaded)
 
     @property
     def config(self) -> Config:
         return self.loaded.config
+
+    def on_reload(self, listener: Callable[[], object]) -> None:
+        self._on_reload.append(listener)
 
     def reload(self) -> list[str]:
         """Read file and environment again. Raises `ConfigError`; then nothing changes.
@@ -110,6 +114,8 @@ class LiveSettings:
         new = load(self.loaded.path, self.environment)
         in_use = {key: self._at_start if needs_restart(key) else self.config for key in SETTINGS}
         self._replace(new)
+        for listener in self._on_reload:
+            listener()
         return [key for key in SETTINGS if value_of(self.config, key) != value_of(in_use[key], key)]
 
     def follow_fleet(self, shared: SharedState) -> None:

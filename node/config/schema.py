@@ -365,7 +365,8 @@ class Network(Struct, frozen=True):
     ] = ()
     seeds: Annotated[
         tuple[NodeAddress, ...],
-        'Nodes to contact first, such as "/ip4/192.0.2.1/tcp/4718/p2p/12D3KooW…", besides those in the invitation.',
+        'Nodes to contact first, such as "/ip4/192.0.2.1/tcp/4718/p2p/12D3KooW…", besides those in the invitation. '
+        'A DNS name needs no peer id: "/dns/errors.example.org/tcp/4718".',
     ] = ()
     mdns: Annotated[bool, "Look for nodes on the local network."] = False
     max_links: Annotated[int, Meta(ge=2, le=32), "Maximum connections to other nodes, 2 to 32."] = 16

@@ -79,6 +79,16 @@ def split_peer(text: str) -> tuple[str, str] | None:
     return address, peer_id
 
 
+def is_seed(text: str) -> bool:
+    """Whether `text` is an address with a peer id, or a DNS name without one, which stands for any node behind it."""
+    return bool(split_peer(text) or (text.startswith("/dns") and checked(text)))
+
+
+def host_and_port(address: str) -> tuple[str, int]:
+    _, _, host, _, port = address.split("/")
+    return host, int(port)
+
+
 def multiaddr_of(text: str) -> str:
     """The multiaddr of `host:port`, `[v6]:port`, or of a text that already is one."""
     if text.startswith("/"):
@@ -193,12 +203,12 @@ class ListenAddress(str):
 
 
 class NodeAddress(str):
-    """An address with a peer id."""
+    """An address with a peer id, or a DNS name without one."""
 
     def __new__(cls, given: object) -> Self:
-        if not split_peer(str(given)):
+        if not is_seed(str(given)):
             raise ValueError(
-                'expected an address with a peer id, such as "/ip4/192.0.2.1/tcp/4718/p2p/12D3KooW…"'
+                'expected "/ip4/192.0.2.1/tcp/4718/p2p/<peer id>" or "/dns/example.org/tcp/4718"'
             )
         return super().__new__(cls, given)
 

@@ -19,7 +19,7 @@ from node.ingest.delivery import pack
 from node.ingest.envelope import BODY_BYTES, read_pieces
 from node.ingest.otlp_batch import Item, Signal, encode_failure, encode_success, read_batch
 from node.ingest.python_modules import ModuleNames
-from node.ingest.sentry import BUSY, NOT_STORED, PATIENCE, RETRY_AFTER, SentryReceiver, find_key
+from node.ingest.sentry import BUSY, NOT_STORED, PATIENCE, RETRY_AFTER, Salt, SentryReceiver, find_key
 
 JSON, PROTOBUF = "application/json", "application/x-protobuf"
 # None: accepted and ignored
@@ -55,7 +55,7 @@ class Echoes:
 class SdkReceiver(SentryReceiver):
     """Answers the SDKs of both OpenTelemetry and Sentry."""
 
-    def __init__(self, batcher: Batcher, directory: Path, salt: bytes) -> None:
+    def __init__(self, batcher: Batcher, directory: Path, salt: Salt) -> None:
         super().__init__(batcher, directory, salt)
         self._echoes = Echoes()
         self._modules = ModuleNames()
@@ -119,7 +119,7 @@ class SdkReceiver(SentryReceiver):
             yield number, None
             for event in find_events(item.fields):
                 number += 1
-                record = read_exception(event, item.fields, item.resource, self._salt)
+                record = read_exception(event, item.fields, item.resource, self._salt())
                 yield number, None if self._echoes.is_echo(record, item.fields, signal, user) else record
 
     async def _count(self, record: ErrorRecord, name: str, request: Request) -> BadRecord | None:

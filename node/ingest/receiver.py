@@ -22,7 +22,7 @@ import trio
 from aggregator import limits
 from aggregator.records.record import BadRecord, not_a_record
 from aggregator.text import UNREADABLE
-from node.clock import Slice
+from node.clock import Slice, wait_beat
 from node.ingest.batcher import Batcher, Reply
 from node.ingest.defences.descriptors import call_with_alarms
 from node.ingest.defences.fair_queue import FairQueue
@@ -416,7 +416,7 @@ class Receiver:
 
     async def _end_slow_clients(self) -> None:
         while True:
-            await trio.sleep(SWEEP)
+            await wait_beat(SWEEP)
             self._epoll.modify(self._stream.socket, select.EPOLLIN)
             for connection in list(self._connections.values()):
                 if connection.stuck and trio.current_time() - connection.since > PATIENCE:

@@ -12,7 +12,7 @@ import os
 import re
 import secrets
 from collections import OrderedDict, defaultdict
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing, asynccontextmanager
 from functools import partial
 from pathlib import Path
@@ -45,6 +45,7 @@ NUMBERS = 30_000  # an event with more commas keeps its decimal numbers as text,
 DIGITS = 500  # in a row, also in strings; converting a number takes quadratic time
 REMEMBERED = 100_000  # ids of events
 Map = dict[str, Any]
+Salt = bytes | Callable[[], bytes]
 
 UNKNOWN = "address is unknown: this node accepts only envelopes, events and OTLP"
 BUSY, NOT_STORED = 429, 503  # the SDK is not at fault
@@ -78,12 +79,12 @@ def load_key(directory: Path) -> str:
 class SentryReceiver:
     """Call `load_key`, then `answer` each request. `salt`: hides the users of programs."""
 
-    def __init__(self, batcher: Batcher, directory: Path, salt: bytes) -> None:
+    def __init__(self, batcher: Batcher, directory: Path, salt: Salt) -> None:
         self.trouble = ""  # why SDKs cannot connect now
         self._batcher = batcher
         self._directory = directory
         self._key = b""
-        self._salt = salt
+        self._salt = salt if callable(salt) else lambda: salt
         self._places = defaultdict[int, trio.Semaphore](lambda: trio.Semaphore(READ_AT_ONCE))  # by user
         self._events = OrderedDict[tuple[int, str], Delivery | None]()  # by user and id; None: counted
 
@@ -217,7 +218,7 @@ class SentryReceiver:
         event = decode_map(payload)
         if event.get("type") == "transaction":
             return "", None
-        record = read_event(event, service, self._salt)
+        record = read_event(event, service, self._salt())
         name = record.id.replace("-", "").lower()
         if not _ID.fullmatch(name):
             name = secrets.token_hex(16)

@@ -26,7 +26,7 @@ import structlog
 import trio
 
 from aggregator.counts.history import DAY
-from node.clock import Slice
+from node.clock import Slice, until_beat
 from node.identity import UNKNOWN_USER, user_behind
 from node.ingest.batcher import Batcher
 from node.ingest.record_stream import RecordStream
@@ -39,6 +39,7 @@ FILE_BYTES = 64 * 1024 * 1024  # more than any client writes
 CHUNK = 256 * 1024  # bytes that are read at once
 FILES = 1024  # of one user that wait at a time
 PAUSE_EVERY = 500  # names of a directory
+LONGEST_BEAT = 60.0  # seconds; a longer pause is kept in full, because the first beat may come at once
 AGAIN = 0.1  # seconds between two looks of a node that stops
 STUCK = 4096  # paths that could not be removed and are left alone; then all are tried again
 SHARED = stat.S_IWGRP | stat.S_IWOTH
@@ -74,7 +75,7 @@ class SpoolReader:
             while True:
                 self.looks += not self._users
                 await self._look(nursery)
-                await trio.sleep(interval)
+                await trio.sleep(until_beat(interval) if interval <= LONGEST_BEAT else interval)
                 # one line: users decide how many files there are
                 for event, (count, first) in self._problems.items():
                     log.warning(event, files=count, first=first)

@@ -14,8 +14,8 @@ from collections.abc import Callable, Generator, Mapping, MutableMapping
 from pathlib import Path
 
 import structlog
-import trio
 
+from node.clock import wait_beat
 from node.ingest.sockets import Bound, SocketError, adopt
 
 FIRST = 3  # the lowest descriptor that is passed
@@ -138,7 +138,7 @@ class Manager:
         while self._address:
             line = " ".join(status().split())
             self._send(f"STATUS={line}\nWATCHDOG=1")
-            await trio.sleep(pause)
+            await wait_beat(pause)
 
     def _send(self, lines: str) -> None:
         """Never waits and never fails."""

@@ -25,6 +25,7 @@ from aggregator.counts.page import (
 )
 from aggregator.counts.tally import Seen
 from aggregator.counts.writer import PageWriter
+from aggregator.state.light import LightMachine
 from node.clock import Clock, run_in_slices
 from node.config.schema import Retention
 from node.store.count_tables import (
@@ -36,6 +37,7 @@ from node.store.count_tables import (
     remove_pages,
     save_counts,
 )
+from node.store.light import put_light_machines, remove_light_machines
 from node.store.store import (
     FastLock,
     Mark,
@@ -130,8 +132,8 @@ class CountStore:
         for listener in self._on_samples:
             listener(samples)
 
-    async def merge(self, others: Sequence[Content]) -> None:
-        """Take over pages of other nodes, which were checked. Raises `StoreError`."""
+    async def merge(self, others: Sequence[Content], light: Sequence[LightMachine] = ()) -> None:
+        """Take over pages of other nodes, which were checked, with their `light` authors. Raises `StoreError`."""
         if len(self.ledger.cache) > UNSAVED_PAGES or len(self.ledger.unsaved_sums) > UNSAVED_SUMS:
             await self.save()
         async with self._lock:
@@ -142,7 +144,7 @@ class CountStore:
                     newest[page.key] = page, tallies
             if not newest:
                 return
-            await self._commit(list(newest.values()))
+            await self._commit(list(newest.values()), put_light_machines(light))
             if any(key.origin == self.origin for key in newest):
                 self._begin_incarnation()
                 log.warning(
@@ -244,6 +246,7 @@ class CountStore:
         for start in range(0, len(gone), ROWS_AT_ONCE):
             self.history.remove(gone[start : start + ROWS_AT_ONCE])
             await trio.lowlevel.checkpoint()
+        await self._store.commit([remove_light_machines(self.ledger.horizon)])
         self._pruned = self.ledger.horizon
         if early := [key for key in gone if key.day >= now // DAY - KEPT_DAYS]:
             log.warning(

@@ -24,7 +24,7 @@ from node.upgrade.migrations import MIGRATIONS, remove_strict
 
 log = structlog.get_logger("store")
 
-VERSION = 7  # of `schema.sql`; `node/upgrade/migrations.py` has the steps that lead to it
+VERSION = 8  # of `schema.sql`; `node/upgrade/migrations.py` has the steps that lead to it
 KNOWS_STRICT = sqlite3.sqlite_version_info >= (3, 37)
 NAME = "state.db"
 BUSY = 5.0  # seconds that an operation waits for a lock of another process
@@ -154,6 +154,21 @@ def open_writer(path: Path) -> sqlite3.Connection:
 def open_reader(path: Path) -> sqlite3.Connection:
     """A connection that can only read. Raises `sqlite3.Error`."""
     return _connect(path, "ro")
+
+
+def open_unchanged(path: Path) -> sqlite3.Connection:
+    """Like `open_reader`, but it leaves no log beside a database that was closed in order."""
+    return _connect(path, "ro" if path.with_name(path.name + "-wal").exists() else "ro&immutable=1")
+
+
+def shrink(path: Path) -> None:
+    """Remove the traces of deleted rows from the file and its log. Raises `StoreError`."""
+    try:
+        with contextlib.closing(_connect(path, "rw")) as connection:
+            connection.execute("VACUUM")
+            connection.execute("PRAGMA wal_checkpoint(TRUNCATE)")
+    except sqlite3.Error as error:
+        raise explain(error, path) from error
 
 
 def why_not(path: Path) -> StoreError | None:

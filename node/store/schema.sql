@@ -4,7 +4,7 @@
 
 -- One row. The node upgrades an older database, and refuses a newer one.
 CREATE TABLE version (number INTEGER NOT NULL);
-INSERT INTO version VALUES (7);
+INSERT INTO version VALUES (8);
 
 -- Values by name, in MessagePack.
 CREATE TABLE meta (name TEXT PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID;
@@ -131,6 +131,20 @@ WHEN new.kind = 'decision' AND substr(new.name, 1, instr(new.name, ' ')) IN ('me
 BEGIN
     REPLACE INTO unindexed SELECT substr(subject, 1, instr(subject, ' ') - 1)
     FROM (SELECT substr(new.name, instr(new.name, ' ') + 1) || ' ' AS subject); END;
+
+-- The light machines that have pages here. A row is committed with them, and expires with the last one.
+CREATE TABLE light_machines (
+    peer       TEXT PRIMARY KEY,
+    name       TEXT NOT NULL,   -- of the host
+    invitation BLOB NOT NULL,   -- its key
+    voucher    TEXT NOT NULL,
+    joined     REAL NOT NULL,
+    window     INTEGER NOT NULL, -- of its newest page
+    last_error REAL NOT NULL,   -- 0: none
+    lost       INTEGER NOT NULL, -- occurrences that expired before a full node had them
+    proof      BLOB NOT NULL    -- MessagePack
+);
+CREATE INDEX light_machines_by_error ON light_machines (last_error, lost);
 
 -- Every decision of an operator. The triggers refuse changes.
 CREATE TABLE audit (

@@ -16,6 +16,7 @@ from aggregator.state.archive import peer_of
 from node.clock import Clock
 from node.store.archive import CHUNK, StoredArchive, keep_current, read_other_decisions, read_unindexed
 from node.store.database import StoreError
+from node.store.light import StoredLight
 from node.store.store import Operation, Store, add_to_audit_log, put_entry, read_entries
 
 log = structlog.get_logger("state")
@@ -29,7 +30,7 @@ class StateStore:
 
     def __init__(self, store: Store, peer: str, clock: Clock) -> None:
         self._archive = StoredArchive(store)
-        self.shared = SharedState(self._archive)
+        self.shared = SharedState(self._archive, StoredLight(store))
         self._store = store
         self._peer = peer
         self._clock = clock

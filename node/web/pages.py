@@ -95,13 +95,15 @@ def machines(node: Client, request: Request) -> View:
             key=lambda row: (row.state != "self", row.state != "here", row.machine),
         )
     shown = [row for row in peers if not row.former or request.query_params.get("all")]
+    status = node.status()
     return View(
         "machines",
         {
             "is_partial": len(peers) >= limits.LATEST_MACHINES,
             "hidden": len(peers) - len(shown),
             "settings": node.settings(),
-            "status": node.status(),
+            "status": status,
+            "light": node.light_machines(brief=True) if peers and status.light_machines.machines else [],
             "peers": shown,
             "leading": node.leader(),
         },

@@ -34,6 +34,11 @@ class Machine(FleetNode):
         assert not check or done.returncode == 0, done.stderr
         return done.stdout
 
+    def named(self):
+        """Its node takes the name of its directory as the host name."""
+        self.program = ("-m", "tests.fleet.named_node")
+        return self
+
     def found(self):
         self.peer = json.loads(self.run("init", "--json"))["node"]
         self.start()

@@ -8,6 +8,7 @@ from contextlib import ExitStack
 import pytest
 
 from node.identity import MACHINE
+from tests.fleet.founding import reserve
 from tests.fleet.machines import Machine, wait_for
 
 
@@ -43,6 +44,25 @@ def test_machine_that_stops_leaves_its_errors_and_is_no_problem(new):
     assert (first.warnings(), first.problems()) == ("", "")
     worker.start()
     first.wait_linked(worker)
+
+
+@pytest.mark.long
+def test_machine_behind_nat_without_a_free_link_leaves_its_last_error(new):
+    first = new("first")
+    first.environment["AGGREGATOR_NETWORK_MAX_LINKS"] = "2"
+    invitation = first.found().invite("--uses", "3")
+    workers = [new(name).join(invitation) for name in ("one", "two", "three")]
+    with ExitStack() as stack:
+        closed = f"/ip4/127.0.0.1/tcp/{reserve(stack)}"
+        for worker in workers:
+            worker.environment["AGGREGATOR_NETWORK_ANNOUNCE"] = closed
+            worker.start()
+            worker.crash(worker.directory.name)
+        wait_for(lambda: first.lines("too many links"))
+        cut_off = wait_for(lambda: [each for each in workers if not each.control.status().peers])[0]
+        for worker in sorted(workers, key=lambda each: each is not cut_off):
+            assert worker.stop() == 0
+            assert first.has_stack_trace(worker.directory.name)
 
 
 @pytest.mark.long

@@ -34,6 +34,7 @@ def test_long_list_of_machines_is_complete_for_programs_and_brief_for_people(tmp
         assert sum(not row["former"] for row in others) in (24, 25)
         assert node.run("machines", "--all").count("\nip-10-") >= 1_700
         assert "To list all: aggregator machines --all" in node.run("machines")
+        assert any("invite --light" in each.mend for each in node.control.doctor(offline=True))
 
         transport = httpx.HTTPTransport(uds=str(node.directory / "control.sock"))
         with httpx.Client(transport=transport, base_url="http://node", timeout=PATIENCE) as http:

@@ -192,3 +192,38 @@ def test_old_node_that_returns_with_former_members_and_old_pages_does_no_harm(tm
         assert shown(one) == shown(late) == recent
         assert totals(one) == totals(old) == every
         wait_for(lambda: totals(late) == every)
+
+
+@pytest.mark.parametrize("release", ["125679bd", "78dc6cca"])
+def test_old_node_blocks_light_invitations_and_gets_no_light_pages_when_it_returns(tmp_path, release):
+    with ExitStack() as stack:
+        full = one, two, old = [Machine(tmp_path / each, stack) for each in ("one", "two", "old")]
+        old.environment["PYTHONPATH"] = str(unpack_release(release, tmp_path / "source"))
+        invitation = one.found().invite("--uses", "2")
+        for machine in (two, old):
+            machine.join(invitation).start()
+            machine.wait_linked(one)
+        with pytest.raises(AssertionError, match=r"(?i)upgrade"):
+            one.invite("--light")
+        assert "too old for light nodes" not in one.problems()
+        old.stop()
+        wait_for(lambda: not one.sees(old))
+
+        worker = Machine(tmp_path / "worker", stack).join(one.invite("--light"))
+        worker.start()
+        worker.report_now([error(1)])
+        wait_for(lambda: shown(one) == shown(two) == {name(1): 1})
+        old.start()
+        old.wait_linked(one)
+        old.wait_linked(two)
+        for number, machine in enumerate((worker, one, old), 2):
+            machine.report_now([error(number)] * number)
+        wait_for(lambda: shown(one) == shown(two) == {name(number): number for number in (1, 2, 3, 4)})
+        wait_for(lambda: shown(old) == {name(3): 3, name(4): 4})
+        wait_for(lambda: all(each.control.status().settled for each in full))
+        wait_until_sync_is_calm(full)
+        assert select(old, "SELECT peer FROM pages WHERE peer = ?", worker.peer) == []
+        assert not {key: n for key, n in old.control.status().gossip.items() if n and "refused" in key}
+        assert all("too old for light nodes" in each.problems() for each in (one, two))
+        old.stop()
+        wait_for(lambda: "too old" not in one.problems())

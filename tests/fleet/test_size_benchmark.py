@@ -19,3 +19,23 @@ def test_benchmark_measures_every_figure_and_a_new_node_accepts_its_pages():
     assert figures["new node: mutes, of 1"] == 1
     assert figures["new node: uncompressed data in `pages`"] > 0.9 * figures["disk: data in `pages`"] > 0
     assert figures["new node: download"] > 0
+
+
+def test_imitated_light_nodes_deliver_exact_counts_and_samples():
+    options = parse(["--light-nodes=6", "--minutes=2", "--errors=40", "--hurry"])
+    with ExitStack() as stack:
+        figures = {each.name: each.value for each in Benchmark(options, stack).measure_crowd()}
+    assert figures["crowd: occurrences"] >= 6 * 2 * 30
+    assert figures["crowd: wrong counts, on all nodes"] == 0
+    assert figures["crowd: machines that a node does not know"] == 0
+    assert any(value for name, value in figures.items() if name.endswith("with a sample"))
+
+
+@pytest.mark.slow
+def test_light_node_joins_a_fleet_of_any_age_with_little_traffic():
+    options = parse(["--machines=5", "--hours=200", "--errors=50", "--idle-seconds=1", "--hurry"])
+    with ExitStack() as stack:
+        figures = list(Benchmark(options, stack).measure_light())
+    young, old = (each.value for each in figures if each.name.endswith("traffic to join"))
+    assert 0 < young < 100
+    assert 0 < old < 100

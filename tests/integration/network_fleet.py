@@ -1,9 +1,11 @@
 """Nodes called alice, bob and carol in one process, with real libp2p on loopback and short pauses."""
 
 import hashlib
+import socket
 from collections.abc import AsyncGenerator, Callable, MutableMapping
 from contextlib import asynccontextmanager
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import trio
@@ -34,6 +36,22 @@ def id_of(name: str) -> str:
 def address_of(network: Network) -> str:
     """The address of a node, without its peer id."""
     return network.addresses[0].partition("/p2p/")[0]
+
+
+def port_of(network: Network) -> int:
+    return int(address_of(network).rpartition("/")[2])
+
+
+def resolve_to(hosts: list[str]) -> None:
+    """For the rest of this test, every name has the IPv4 addresses that are in `hosts` at that moment."""
+
+    async def getaddrinfo(_name: object, port: int | None, *_: object) -> list[Any]:
+        if not hosts:
+            raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
+        return [(socket.AF_INET, socket.SOCK_STREAM, 0, "", (host, port or 0)) for host in hosts]
+
+    resolver: Any = SimpleNamespace(getaddrinfo=getaddrinfo)
+    trio.socket.set_custom_hostname_resolver(resolver)
 
 
 def stack_of(network: Network) -> Stack:

@@ -46,6 +46,8 @@ ERROR_KEYS = {
     *("outage", "counted", "merged_count"),
 }
 STATUS_KEYS = {
+    "light_machines",
+    "deliveries",
     *(
         "node",
         "machines",

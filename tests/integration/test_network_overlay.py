@@ -171,3 +171,17 @@ async def test_an_unreachable_seed_is_logged_once_and_tried_again(tmp_path: Path
         ]
         assert "nothing is listening" in warnings[0]
         assert len(warnings) == len(set(warnings))
+
+
+async def test_node_that_stops_dials_despite_its_pause_whenever_its_link_is_cut(tmp_path: Path) -> None:
+    async with fleet_in(tmp_path) as fleet:
+        alice = await fleet.start("alice", dials=0)
+        bob = await fleet.start(
+            "bob", seeds=tuple(alice.addresses), redial_first=1e4, redial_longest=1e4
+        )
+        await linked(alice, bob)
+        bob.hurry()
+        await until(lambda: alice.peers() and not alice._links.staying())  # pyright: ignore[reportPrivateUsage]
+        for dials in (2, 3):
+            await alice.disconnect(bob.peer_id)
+            await until(lambda least=dials: bob.statistics().dials["reached"] >= least and alice.peers())

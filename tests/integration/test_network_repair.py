@@ -10,7 +10,7 @@ import trio.testing
 from libp2p.pubsub.pb import rpc_pb2
 
 from node.cluster.network.addressbook import AddressBook
-from node.cluster.network.links import Links
+from node.cluster.network.links import LEAVING_SECONDS, Links
 from node.cluster.network.overlay import TICK_SECONDS, Dialler, Overlay
 from node.cluster.network.settings import NetworkSettings
 from tests.integration.network_fleet import PSK, id_of
@@ -92,6 +92,22 @@ async def test_strangers_with_an_old_invitation_displace_no_member(
         await trio.sleep(2 * settings.guest)
         nursery.cancel_scope.cancel()
     assert stack.cuts == []
+
+
+async def test_guest_that_stops_keeps_its_link_for_a_while_and_takes_no_place(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
+    stack = FakeStack()
+    overlay, links = overlay_of(stack, NetworkSettings(psk=PSK, max_links=1, repair_after=1000.0))
+    stack.connect(id_of("carol"))
+    stack.connect(BOB)
+    assert links.why_refuse(id_of("dave")) == "full"
+    links.keep_leaving(BOB)
+    assert links.why_refuse(id_of("dave")) is None
+    with trio.move_on_after(2 * LEAVING_SECONDS):
+        await overlay.run()
+    (cut,) = stack.cuts
+    assert cut >= LEAVING_SECONDS
 
 
 async def test_silent_peer_that_reconnects_gets_the_full_time_again(

@@ -100,6 +100,20 @@ earlier=$(first errors --json | python3 -c "import json, sys; print(sum(row['ser
 load 'first invite --allow-loopback 2>/dev/null | install -o error-aggregator -m 600 /dev/stdin /etc/error-aggregator/invitation
     await online 2; before=$earlier' 1
 [ "$(property MainPID)" = "$pid" ] || fail "the node has failed"
+
+say "the same service becomes a light node"
+first invite --light --allow-loopback >/etc/credstore/error-aggregator.invitation 2>/dev/null
+systemctl stop 'error-aggregator*.socket' error-aggregator
+rm /etc/error-aggregator/invitation
+aggregator join </etc/credstore/error-aggregator.invitation
+[ ! -e /var/lib/error-aggregator/marker.key ] || fail "it has kept the marker key"
+
+say "a new worker joins from a light credential, and delivers its last error"
+rm -r /var/lib/error-aggregator
+systemctl start error-aggregator
+aggregator report --service worker 'no butter today'
+systemctl stop 'error-aggregator*'
+await 'first errors | grep -c butter' 1
 aggregator units uninstall
 await 'pgrep -c -u error-aggregator' 0
 [ -z "$(find /etc/systemd -name '*error-aggregator*')" ] || fail "units are left"

@@ -26,6 +26,7 @@ if TYPE_CHECKING:
 
 
 CODEC = choose_codec()
+FUNCTION = "train_one_epoch"  # in each stack trace
 
 
 class SimClient(Transport):
@@ -43,11 +44,13 @@ class SimClient(Transport):
     def settled(self) -> bool:
         return not self.outbox.held()
 
-    def report(self, number: int, count: int = 1, text: str = "") -> None:
+    def report(self, number: int, count: int = 1, text: str = "", with_trace: bool = False) -> None:
         """Report occurrences of error `number`. `text` may name a cause."""
         self._reports += 1
         uid = f"{self.title} #{self._reports}"
         record = {"message": f"{number} {text}", "count": count, "time": self.world.now, "uid": uid}
+        if with_trace:
+            record["exceptions"] = [{"type": "ValueError", "frames": [{"function": FUNCTION}]}]
         self.node.truth.reported(uid, name(number), count)
         self.outbox.add(record, cast("Answer", Report(self.node.truth, uid)))
         self.go_on()

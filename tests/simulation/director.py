@@ -23,6 +23,7 @@ from tests.simulation.node import WINDOW, Arm, SimNode
 from tests.simulation.plan import CALLERS, Step
 from tests.simulation.truth import Truth
 from tests.simulation.turnover import Turnover
+from tests.simulation.workforce import Workforce
 from tests.simulation.world import World
 from tests.unit.factories import name, seen
 
@@ -40,13 +41,22 @@ class Stage:
     backups: dict[str, list[Disk]] = field(default_factory=dict[str, list[Disk]])
     calm: bool = False  # no further faults
 
+    def __post_init__(self) -> None:
+        self.workforce = Workforce(self)
+
+    @property
+    def machines(self) -> dict[str, SimNode]:
+        """Full nodes and workers."""
+        return {**self.nodes, **self.workforce.workers}
+
     @property
     def nodes(self) -> dict[str, SimNode]:
         return self.wires.nodes
 
     def on_disk_lost(self) -> None:
         nodes = self.nodes.values()
-        self.truth.disk_lost([node.disk.versions() for node in nodes], min(map(horizon_of, nodes)))
+        left = [node.disk.versions() for node in nodes] + self.workforce.safe_versions()
+        self.truth.disk_lost(left, min(map(horizon_of, nodes)))
         self.truth.orders &= {order for node in nodes for order in node.disk.orders()}
 
 
@@ -74,14 +84,15 @@ class Director:
             {"all": 0.0, "writes": 0.0},
         )
         stage.github.faults = Faults()
-        for node in stage.nodes.values():
+        for node in stage.machines.values():
             node.armed.clear()
             node.skew = node.lag = node.process.lag = 0.0
             node.full = node.revoked = node.no_refs = False
+        for node in stage.nodes.values():
             node.configure(issues=True)
 
     def _node(self, step: Step) -> SimNode:
-        return self.stage.nodes[step.who]
+        return self.stage.machines[step.who]
 
     def _later(self, step: Step, end: Callable[[], None]) -> None:
         """Schedule the end of a fault."""
@@ -95,12 +106,14 @@ class Director:
     def report(self, step: Step) -> None:
         stage = self.stage
         if step.who not in stage.clients:
-            node = stage.nodes[step.who.partition("/")[0]]
+            node = stage.machines[step.who.partition("/")[0]]
             title = step.who.replace(node.place, node.name) if node.is_newcomer else step.who
             stage.clients[step.who] = SimClient(stage.world, node, title)
         database = int(step.what) // CALLERS
         text = f"connect ECONNREFUSED db{database}:5432" if database else ""
-        stage.clients[step.who].report(int(step.what), int(step.amount), text)
+        stage.clients[step.who].report(
+            int(step.what), int(step.amount), text, with_trace=bool(stage.workforce.workers)
+        )
 
     def crash(self, step: Step) -> None:
         node = self._node(step)
@@ -140,6 +153,16 @@ class Director:
 
     def ban(self, step: Step) -> None:
         self._turnover.ban_last(self._node(step))
+
+    def dismiss(self, step: Step) -> None:
+        """A new worker replaces this one."""
+        workforce = self.stage.workforce
+        workforce.replace(workforce.workers[step.who], step.what == "cleanly")
+
+    def expel(self, step: Step) -> None:
+        """An operator bans a worker, on the full node `what`."""
+        workforce = self.stage.workforce
+        workforce.ban(workforce.workers[step.who], self.stage.nodes[step.what], step.seconds)
 
     # Disks.
 

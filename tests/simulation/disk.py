@@ -5,16 +5,13 @@ from pathlib import Path
 from sqlite3 import Connection, connect
 from typing import Any
 
+from aggregator.cluster.light.proof import mark_light
 from aggregator.counts.page import Origin, PageKey, read_body
 from node import store
 from node.store import Operation
 from tests.simulation.truth import Commit, Truth
 
 SCHEMA = Path(store.__file__).with_name("schema.sql").read_text()
-
-
-def key_of(peer: str, incarnation: str, window: int, number: int) -> PageKey:
-    return PageKey(Origin(peer, incarnation), window, number)
 
 
 class Database(Connection):
@@ -24,12 +21,18 @@ class Database(Connection):
         super().__init__(*args, **options)
         self.counted: dict[str, Commit] = {}  # the newest own page of each signature
         self.settled: list[tuple[bytes, int]] = []  # session and number of each record
+        self.is_light = False
+
+    def key_of(self, peer: str, incarnation: str, window: int, number: int) -> PageKey:
+        """The key under which the fleet has a stored page."""
+        key = PageKey(Origin(peer, incarnation), window, number)
+        return mark_light(key) if self.is_light else key
 
     def executemany(self, query: str, rows: Any) -> Any:
         if query.startswith("REPLACE INTO pages"):
             for *key, sequence, body, signature, _ in rows:
                 if not signature:  # pages of others are signed
-                    commit = Commit(key_of(*key), sequence)
+                    commit = Commit(self.key_of(*key), sequence)
                     self.counted |= {tally.signature: commit for tally in read_body(body)}
         return super().executemany(query, rows)
 
@@ -68,7 +71,7 @@ class Disk:
     def versions(self) -> dict[PageKey, int]:
         """The sequence of each page."""
         rows = self.database.execute("SELECT peer, incarnation, window, number, sequence FROM pages")
-        return {key_of(*key): sequence for *key, sequence in rows}
+        return {self.database.key_of(*key): sequence for *key, sequence in rows}
 
     def orders(self) -> set[tuple[str, str]]:
         """Kind and subject of each mute and ban."""

@@ -3,6 +3,8 @@
 import hashlib
 from collections.abc import Callable
 
+from msgspec.structs import replace
+
 from aggregator.cluster.invitation import make_key
 from aggregator.cluster.membership import FLEET_KEY, Roster, invite, request_admission, vouch
 from node.cluster.fleet_file import FleetFile
@@ -24,6 +26,7 @@ def verify_peer(peer: str, message: bytes, signature: bytes) -> bool:
 FLEET = b"f" * 32
 INVITATION = invite(FLEET, b"i" * 32, 1e12, 100_000, sign_as(FLEET))
 UNLIMITED = invite(FLEET, b"u" * 32, 1e12, 2**31, sign_as(FLEET))  # its members can retire
+LIGHT = invite(FLEET, b"l" * 32, 1e12, 2**31, sign_as(FLEET), light=True)
 NETWORK_KEY = make_key(1, 0.0, b"n" * 32, sign_as(FLEET))
 
 
@@ -33,6 +36,9 @@ class Identity(RealIdentity):
 
     def sign(self, message: bytes) -> bytes:
         return sign_as(self.peer.encode())(message)
+
+    def private_bytes(self) -> bytes:
+        return b""
 
 
 class SimulatedFile(FleetFile, frozen=True, kw_only=True):
@@ -51,3 +57,8 @@ def fleet_file(peer: str, length: int, is_newcomer: bool = False) -> FleetFile:
     return SimulatedFile(
         name="simulated", id=FLEET, network_keys=keys, marker=b"", length=length, member=member
     )
+
+
+def light_file(peer: str, length: int, seeds: list[str]) -> FleetFile:
+    request = request_admission(peer, LIGHT, sign_as(LIGHT.key))
+    return replace(fleet_file(peer, length), member=request, seeds=seeds, light=True)

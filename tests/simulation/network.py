@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from node.cluster.network import Handler, NetworkError, PeerLink
+from node.cluster.network.call import PROTOCOL as LIGHT
 from node.store import StoreError
 from tests.simulation.world import World
 
@@ -85,6 +86,11 @@ class VirtualNetwork:
 
     def handle(self, protocol: str, handler: Handler) -> None:
         self._handlers[protocol] = handler
+
+    def handle_light(self, handler: Handler) -> None:
+        self._handlers[LIGHT] = handler
+
+    def hurry(self) -> None: ...
 
     async def run(self, *, task_status: trio.TaskStatus[None]) -> None:
         task_status.started()

@@ -6,6 +6,7 @@ CreateIssue"). A plan can kill or stop the process at a point.
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from sqlite3 import Connection
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar, cast
@@ -13,6 +14,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar, cast
 import trio
 from msgspec.structs import replace
 
+from aggregator.cluster.membership import sign_ban
 from aggregator.github import Call, Failure, NotSent, ReadRights, Unsure
 from aggregator.issues.due import Knowledge
 from aggregator.issues.task import Outcome
@@ -35,7 +37,7 @@ from node.store.store import FastLock
 from tests.simulation.checks import KEY
 from tests.simulation.disk import Disk
 from tests.simulation.github import BOT, WRITES, VirtualGitHub
-from tests.simulation.membership import Identity, fleet_file
+from tests.simulation.membership import FLEET, Identity, fleet_file, sign_as
 from tests.simulation.network import VirtualNetwork, Wires
 from tests.simulation.truth import Truth
 from tests.simulation.world import START, Process, World
@@ -264,6 +266,15 @@ class SimNode:
 
         self.process.call(decide)
 
+    def ban(self, peer: str, start: int) -> None:
+        async def decide() -> None:
+            with suppress(StoreError):
+                seal = partial(sign_ban, fleet=FLEET, sign=sign_as(FLEET))
+                await self.state.decide_for_operator("ban", peer, [("ban", peer, start)], seal)
+                self.truth.orders.add(("ban", peer))
+
+        self.process.call(decide)
+
 
 class VirtualStore(Store):
     """The disk of a machine, as one of its processes uses it."""
@@ -285,7 +296,7 @@ class VirtualStore(Store):
         return query(self._disk.database)
 
     async def commit(self, operations: Sequence[Operation]) -> None:
-        names = {operation.__qualname__.partition(".")[0] for operation in operations}
+        names = {getattr(each, "__qualname__", "").partition(".")[0] for each in operations}
         what = next((TRANSACTIONS[name] for name in TRANSACTIONS if name in names), "expiry")
         async with self._turn:
             await trio.sleep(COMMIT)

@@ -12,6 +12,7 @@ import msgspec
 ERRORS = 6  # number of different errors
 CALLERS = 100  # from this number on, each hundred errors call one database
 NAMES = ("alice", "bob", "carol", "dave", "erin")
+WORKERS = ("worker-a", "worker-b", "worker-c", "worker-d")
 HOUR = 3600.0  # seconds
 TROUBLE = 1.5 * HOUR  # with reports and faults
 
@@ -72,6 +73,7 @@ class Plan(msgspec.Struct, frozen=True, array_like=True):
     steps: tuple[Step, ...]
     trouble: float = TROUBLE  # seconds until all faults end
     lookback: float = 24 * HOUR
+    workers: tuple[str, ...] = ()  # they run light nodes
 
 
 def single(seed: int) -> Plan:
@@ -186,6 +188,43 @@ def replace(draw: random.Random, nodes: tuple[str, ...], who: str, at: float) ->
     return steps
 
 
+def light(seed: int) -> Plan:
+    """Workers with light nodes come and go among faults. One is banned, and one full node loses its disk."""
+    draw = random.Random(f"light {seed}")
+    plan = drawn(seed, draw, draw.randint(2, 4), [crash, sleep, slow, full, restart], draw.randint(1, 6))
+    nodes, steps = plan.nodes, list(plan.steps)
+
+    def moment() -> float:
+        return draw.uniform(300, TROUBLE - 400)
+
+    def report(worker: str, at: float, error: int) -> Step:
+        return Step(at, "report", f"{worker}/0", str(error), 0, draw.choice([1, 3, 5]))
+
+    for worker in WORKERS:
+        steps.append(Step(draw.uniform(0, 300), "start", worker))
+        steps += [
+            report(worker, moment(), draw.randint(1, ERRORS + 2)) for _ in range(draw.randint(0, 25))
+        ]
+        point = draw.choice(["now", "before counts", "after counts", "before expiry", "after expiry"])
+        steps.append(Step(moment(), "crash", worker, point, draw.choice([1.0, 60.0, 1200.0])))
+    steps += [draw.choice([full, clock, restart])(draw, WORKERS, moment()) for _ in range(3)]
+    steps += [draw.choice([cut, deaf, weather])(draw, nodes + WORKERS, moment()) for _ in range(6)]
+    for number in range(draw.randint(2, 8)):  # each has a last error of its own
+        worker, at = draw.choice(WORKERS), moment()
+        steps.append(report(worker, at - draw.choice([0.3, 2.0, 30.0]), 20 + number))
+        steps.append(Step(at, "dismiss", worker, draw.choice(["cleanly", "cleanly", "killed"])))
+    steps.append(Step(moment(), "expel", draw.choice(WORKERS), draw.choice(nodes), 300.0))
+    loss = lose(draw, nodes, moment())
+    steps += [report(each, loss.at - draw.uniform(0, 5), 30 + n) for n, each in enumerate(WORKERS)]
+    if draw.random() < 0.5:  # it has no neighbour for its last pages
+        steps.append(Step(loss.at - 100, "cut", " ".join([loss.who, *WORKERS[:2]]), "", 200.0))
+    if len(nodes) > 2 and draw.random() < 0.5:  # its successor never met the voucher of some workers
+        loss = Step(loss.at, "replace", loss.who, "killed", 60.0)
+    return Plan(
+        seed, nodes, 20, tuple(sorted([*steps, loss], key=lambda step: step.at)), workers=WORKERS
+    )
+
+
 Fault = Callable[[random.Random, tuple[str, ...], float], Step]
 
 
@@ -213,6 +252,7 @@ SCENARIOS = {
     "outages": outages,
     "replacement": replacement,
     "generations": generations,
+    "light": light,
 }
 
 

@@ -22,9 +22,21 @@ from aggregator.records.record import ErrorRecord
 from aggregator.signature import Signed
 from aggregator.steps import Slowly
 from node import clock
-from node.cluster import attendance, gossip, handover, handshake, history, key_rotation, service, sync
+from node.cluster import (
+    attendance,
+    fleet_file,
+    gossip,
+    handover,
+    handshake,
+    history,
+    key_rotation,
+    service,
+    sync,
+)
+from node.cluster.light import conversation, credentials
 from node.ingest import known_errors
 from node.jobs import issues
+from tests.simulation.membership import verify, verify_peer
 from tests.simulation.world import PROCESS, World, trio_loop
 from tests.unit.factories import name
 
@@ -36,8 +48,8 @@ def sign(record: ErrorRecord) -> Slowly[Signed]:
     return Signed(name(number), name(number), f"ValueError: number {number}", "0" * 16, "")
 
 
-async def run_without_thread(work: Callable[[], object]) -> object:
-    return work()
+async def run_without_thread(work: Callable[..., object], *args: object) -> object:
+    return work(*args)
 
 
 @contextmanager
@@ -65,6 +77,12 @@ def replaced(world: World) -> Generator[None]:
         (known_errors, "sign_in_steps", sign),
         (trio, "sleep", world.sleep),
         (trio.to_thread, "run_sync", run_without_thread),
+        (fleet_file, "read", lambda path: world.fleet_files.get(path.parent)),
+        (fleet_file, "save", world.fleet_files.__setitem__),
+        (fleet_file, "verify_key", verify),
+        (fleet_file, "verify", verify_peer),
+        (credentials, "verify", verify_peer),
+        (conversation, "is_seed", bool),
         (presence, "PULSE", 15.0),
         (issues, "pulse_of", half_a_minute),
         (sync_rules, "EVERY", 20.0),

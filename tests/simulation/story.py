@@ -61,6 +61,8 @@ def make(plan: Plan) -> Stage:
         if any(step.kind == "away" for step in plan.steps):  # a ring with two gaps would fall apart
             node.neighbours = sorted(set(plan.nodes) - {name})
         stage.nodes[name] = node
+    for place in plan.workers:
+        stage.workforce.add(place)
     github.on_change = lambda: at_a_change(stage)
     return stage
 
@@ -106,6 +108,8 @@ async def _perform(stage: Stage, plan: Plan) -> None:
         await world.run(world.now + WINDOW)
     await world.run(world.now + WINDOW + 120)  # one more tick must change nothing
     in_the_end(stage)
+    if plan.workers:
+        await stage.workforce.leaves_nothing_behind()
 
 
 def every(world: World, seconds: float, check: Callable[[], None]) -> None:
@@ -147,6 +151,9 @@ def in_the_end(stage: Stage) -> None:
     due = due_numbers(stage)
     for node in nodes:
         checks.all_are_filed(node, stage.github, due)
+    if stage.workforce.workers:
+        stage.workforce.all_is_delivered()
+        stage.workforce.issues_have_stack_traces()
     during(stage)
 
 

@@ -1,13 +1,9 @@
 """Machines that come and go. The successor of a machine has its place in the network, a new key and an empty disk."""
 
-from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
-from aggregator.cluster.membership import sign_ban
-from node.store import StoreError
 from tests.simulation import checks
-from tests.simulation.membership import FLEET, sign_as
 from tests.simulation.node import LEAVING, WINDOW, SimNode
 
 if TYPE_CHECKING:
@@ -79,14 +75,7 @@ class Turnover:
         if self._world.now - self._left < WINDOW:
             start = int(max(self._left // WINDOW * WINDOW, self._joined + 1))
         stage.truth.banned(peer, start)
-
-        async def decide() -> None:
-            with suppress(StoreError):
-                seal = partial(sign_ban, fleet=FLEET, sign=sign_as(FLEET))
-                await node.state.decide_for_operator("ban", peer, [("ban", peer, start)], seal)
-                stage.truth.orders.add(("ban", peer))
-
-        node.process.call(decide)
+        node.ban(peer, start)
 
 
 def runs_as_member(node: SimNode) -> bool:

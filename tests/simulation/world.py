@@ -15,9 +15,12 @@ import random
 from collections.abc import Awaitable, Callable
 from contextvars import ContextVar, copy_context
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Any
 
 import trio
+
+from node.cluster.fleet_file import FleetFile
 
 START = 1_700_000_000.0 - 1_700_000_000.0 % 900  # Unix seconds, at the start of a window
 
@@ -37,6 +40,7 @@ class World(trio.abc.Clock, trio.abc.Instrument):
         self.now = START
         self.timeline: list[str] = []
         self.processes: list[Process] = []  # that were started
+        self.fleet_files: dict[Path, FleetFile] = {}  # of light nodes, by directory
         self.random = random.Random(seed)
         self._streams: dict[str, random.Random] = {}
         self._queue: list[tuple[float, int, Callable[[], object]]] = []

@@ -8,14 +8,19 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from aggregator.cluster.invitation import CONTEXTS, PREFIX, BadToken, Token, read_token
-from aggregator.cluster.membership import UNLIMITED
+from aggregator.cluster.membership import UNLIMITED, invite
 from aggregator.redact import REDACTED, redact_text
 from node.cluster.admission import read_invitation
 from node.identity import verify_key
-from tests.unit.people import FLEET, GUEST, invitation, key, line, network_key, token
+from tests.unit.people import FLEET, GUEST, NOW, invitation, key, line, network_key, token
 
 LINE = line()
 OPEN = token(invitation=invitation(uses=UNLIMITED))
+LIGHT = token(
+    invitation=invite(FLEET.public, GUEST.public, NOW, UNLIMITED, FLEET.sign, light=True),
+    marker_key=None,
+)
+NAMED = token(addresses=["/dns/errors.example.org/tcp/4718"])
 SECRETS = (GUEST.private_bytes(), b"n" * 32, b"m" * 32)
 
 
@@ -141,3 +146,25 @@ def test_unlimited_invitation_is_redacted_and_similar_words_are_not() -> None:
         assert redact_text(f"got x{text} and {text[:50]}") == f"got x{REDACTED} and {REDACTED}"
     similar = "no table ea2_" + "orders_" * 30
     assert redact_text(similar) == similar
+
+
+@pytest.mark.parametrize(("given", "missing"), [(LIGHT, "marker_key"), (NAMED, "addresses")])
+def test_new_forms_are_read_and_redacted_and_lack_a_field_that_earlier_releases_need(given, missing):
+    text = line(given)
+    assert read_invitation(text) == given
+    assert redact_text(f"got {text}") == f"got {REDACTED}"
+    assert missing not in msgspec.msgpack.decode(base64.urlsafe_b64decode(text[4:] + "==")[:-64])
+
+
+def test_invitation_of_one_role_is_refused_in_a_token_of_the_other():
+    for mixed in (
+        token(invitation=LIGHT.invitation),
+        token(invitation=OPEN.invitation, marker_key=None),
+    ):
+        with pytest.raises(BadToken, match="not correctly signed"):
+            parse(line(mixed))
+
+
+def test_ip_address_needs_a_peer_id():
+    with pytest.raises(BadToken, match="invalid address"):
+        read_invitation(line(token(addresses=["/ip4/192.0.2.1/tcp/4718"])))

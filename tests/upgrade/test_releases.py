@@ -14,7 +14,7 @@ from tests.fleet.workflows import Workflows
 from tests.integration.standin import started
 from tests.upgrade.machine import ERRORS, Machine
 from tests.upgrade.record import SESSION
-from tests.upgrade.stored import FIRST_RELEASES, RELEASES, unpack
+from tests.upgrade.stored import RELEASES, unpack
 
 SAME = (
     "signature",
@@ -79,7 +79,7 @@ def check_list(machine, rows):
 
 @pytest.mark.parametrize(
     "release",
-    [pytest.param(each, marks=[pytest.mark.long] * (each in FIRST_RELEASES)) for each in RELEASES],
+    [pytest.param(each, marks=[pytest.mark.long] * (each != "78dc6cc")) for each in RELEASES],
 )
 def test_an_upgraded_fleet_keeps_everything_and_files_nothing_twice(release, tmp_path):
     before = unpack(release, tmp_path)

@@ -18,6 +18,8 @@ from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, encode
 from aggregator.signature import sign
 from aggregator.state import Decision
 from aggregator.state.ci import Result, Summary
+from aggregator.state.light import LightMachine
+from node.identity import from_seed
 from node.store.store import Sample, put_entry, put_history, put_pages, put_samples
 
 WINDOW = 900
@@ -273,3 +275,21 @@ def outage():
         for thing in THINGS[service]:
             bug = Bug(service, f"{thing}s.connect", error, "connection = pool.acquire()", 0)
             yield msgspec.to_builtins(record_of(bug)) | {"count": 9 * len(thing)}
+
+
+def light_machines(count, voucher, now):
+    """Rows without pages or proofs. Every second machine has errors, and the first one has lost some."""
+    return [
+        LightMachine(
+            peer=from_seed(number.to_bytes(32)).peer,
+            name=f"worker-{number}",
+            invitation=from_seed(bytes(32)).public,
+            voucher=voucher,
+            joined=now - 80_000,
+            window=int(now),
+            last_error=0 if number % 2 else now - 7_300 - number,
+            lost=0 if number else 7,
+            proof=b"",
+        )
+        for number in range(count)
+    ]

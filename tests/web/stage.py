@@ -12,11 +12,12 @@ import trio
 from playwright.sync_api import sync_playwright
 
 from node.store import open_store
+from node.store.light import put_light_machines
 from tests.fleet.fleet import SETTINGS, make_node, new_repository
 from tests.fleet.founding import found
 from tests.fleet.harness import PATIENCE
 from tests.integration.standin import started
-from tests.web.month import WINDOW, month
+from tests.web.month import WINDOW, light_machines, month
 
 # All nodes run on one machine, so each gets a host name of its own.
 NAMED = """import os, runpy
@@ -44,9 +45,10 @@ def shop_fleet(directory, names, threshold=20):
             month(time.time(), founded.peers, hub.repository),
             {"login": "errors", "permission": "push"},
         )
+        workers = put_light_machines(light_machines(40, founded.peers[names[0]], time.time()))
         nodes = [make_node(founded, hub, directory, name, settings, False, token) for name in names]
         for node in nodes:
-            trio.run(fill, node.database.parent, operations)
+            trio.run(fill, node.database.parent, [*operations, workers])
             node.program = ("-c", NAMED.format(node.name))
             stack.callback(node.kill)
         with ThreadPoolExecutor() as pool:

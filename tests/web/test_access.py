@@ -253,12 +253,14 @@ async def test_official_mcp_client_lists_the_tools_and_reads_an_error(node):
             "show_error",
             "explain_error",
             "ci_health",
+            "count_machines",
         }
         assert all(tool.annotations.read_only_hint for tool in tools)
         [found] = json.loads(await read("search_errors", text=name(1)))["errors"]
         assert error(1)["message"] in await read("show_error", name=found["name"])
         assert "has not reached its threshold" in await read("explain_error", name=found["name"])
         assert json.loads(await read("ci_health"))["enabled"] is False
+        assert json.loads(await read("count_machines"))["light"]["machines"] == 0
         unknown = await agent.call_tool("show_error", {"name": "s1-none"})
         assert unknown.is_error
         assert "there is no error" in unknown.content[0].text

@@ -261,6 +261,16 @@ def test_strangers_readers_and_other_sites_change_nothing(visit, nodes, tmp_path
     assert state_on(nodes[0], "cart.totals") != "muted"
 
 
+def test_light_machines_are_summed_up_and_the_latest_lead_to_their_errors(visit):
+    page = visit(java_script_enabled=False)
+    page.goto("/machines")
+    card = page.locator("section", has_text="Light machines")
+    expect(card).to_contain_text("40 light machines, 20 with errors, the last 2 h ago; 7 errors lost")
+    expect(card.locator("tbody tr")).to_have_count(10)
+    card.get_by_role("link", name="worker-0").click()
+    expect(page.locator(".chips")).to_contain_text("worker-0")
+
+
 @pytest.mark.parametrize(("scheme", "width"), [("light", 1440), ("dark", 390)])
 def test_pages_fit_the_screen_and_axe_finds_no_fault(visit, packages, scheme, width):
     page = visit(color_scheme=scheme, viewport={"width": width, "height": 900})

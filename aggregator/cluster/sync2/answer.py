@@ -6,6 +6,7 @@ from msgspec.msgpack import encode
 
 from aggregator.cluster import sync
 from aggregator.cluster.changes import Wanted
+from aggregator.cluster.light.proof import is_light
 from aggregator.cluster.messages import ListVersions, StateEntry, VersionList, pack_state
 from aggregator.cluster.replica import Replica
 from aggregator.cluster.sync2.messages import (
@@ -32,14 +33,14 @@ from aggregator.counts.page import PageKey
 from aggregator.state.archive import HOUR
 
 
-def find_totals(replica: Replica, scope: Scope) -> Totals:
-    state, digest = replica.state, replica.digest
+def find_totals(replica: Replica, scope: Scope, neighbour: str = "") -> Totals:
+    state, digest = replica.state, replica.offer_to(neighbour)
     machines = sum(state.archive.hours(scope.hour).values())
     return Totals(state.kept_sums.total(), machines, digest.total(max(scope.horizon, digest.horizon)))
 
 
-def find_digests(replica: Replica, scope: Scope) -> Digests:
-    state, digest = replica.state, replica.digest
+def find_digests(replica: Replica, scope: Scope, neighbour: str = "") -> Digests:
+    state, digest = replica.state, replica.offer_to(neighbour)
     hours = state.archive.hours(scope.hour).items()
     windows = digest.windows(max(scope.horizon, digest.horizon)).items()
     return Digests(state.kept_sums.all(), list(islice(hours, SUMS)), list(islice(windows, SUMS)))
@@ -49,13 +50,13 @@ def find_end(replica: Replica) -> Cursor:
     return Cursor(replica.node.origin.incarnation, replica.changes.last)
 
 
-def answer(question: Question, replica: Replica) -> Answer:
-    state, digest = replica.state, replica.digest
+def answer(question: Question, replica: Replica, neighbour: str = "") -> Answer:
+    state, digest = replica.state, replica.offer_to(neighbour)
     match question:
         case Poll():
-            return _list_changes(question, replica)
+            return _list_changes(question, replica, neighbour)
         case Survey(scope):
-            return find_digests(replica, scope)
+            return find_digests(replica, scope, neighbour)
         case ListEntries(buckets, after):
             entries, places = tee(state.in_order(set(buckets), after))
             message = pack_state((entry for _, entry in entries), sync.ANSWER_BYTES // 4)
@@ -69,12 +70,14 @@ def answer(question: Question, replica: Replica) -> Answer:
             return VersionList(list(islice(sync.list_versions(question, digest), LISTED)))
         case Fetch(peers, keys):
             proofs = [each for peer in peers[:FETCHED] for each in state.archive.proof(peer)]
-            return Fetched(proofs, sync.pack_pages(map(digest.page, keys[:FETCHED])))
+            pages = sync.pack_pages(map(digest.page, keys[:FETCHED]))
+            authors = {page.key.origin.peer for page in pages if is_light(page.key)}
+            return Fetched(proofs, pages, replica.light.proofs(authors))
 
 
-def _list_changes(poll: Poll, replica: Replica) -> Changed:
+def _list_changes(poll: Poll, replica: Replica, neighbour: str) -> Changed:
     """Leaves out the changes of a part whose total is the same on both sides."""
-    totals, end = find_totals(replica, poll.scope), find_end(replica)
+    totals, end = find_totals(replica, poll.scope, neighbour), find_end(replica)
     changes = None
     if poll.after and poll.after.incarnation == end.incarnation:
         changes = replica.changes.since(poll.after.number)
@@ -108,5 +111,5 @@ def _list_changes(poll: Poll, replica: Replica) -> Changed:
         more=cursor != end,
         state=pack_state(entries, size) if entries else None,
         machines=machines,
-        versions=[version for key in keys if (version := replica.digest.version(key))],
+        versions=[version for key in keys if (version := replica.offer_to(neighbour).version(key))],
     )

@@ -18,6 +18,7 @@ from dataclasses import dataclass, field
 from typing import Literal, NamedTuple, TypeVar
 
 from aggregator.cluster.changes import Wanted
+from aggregator.cluster.light.proof import LightProof, is_light
 from aggregator.cluster.membership import BAN_KIND
 from aggregator.cluster.messages import BadAnswer, ListVersions, StateMessage, Version, VersionList
 from aggregator.cluster.replica import Replica, Validated
@@ -49,6 +50,9 @@ from aggregator.state.archive import HOUR, peer_of
 
 REPAIR_EVERY = 10.0  # seconds at least
 REPAIR_PER_NODE = 0.5  # seconds; the list of a window grows with the fleet
+REPAIR_PER_VERSION = (
+    0.05  # seconds; light nodes have no presence, but their pages lengthen that list, too
+)
 BATCHES = 64  # after so many a repair pauses, so that new changes and other neighbours get their turn
 
 T = TypeVar("T")
@@ -72,9 +76,9 @@ class Claims:
 class Follower:
     """This node's place in the data of one neighbour."""
 
-    def __init__(self, replica: Replica, claims: Claims) -> None:
+    def __init__(self, replica: Replica, claims: Claims, neighbour: str = "") -> None:
         self.is_repairing = False
-        self._replica, self._claims = replica, claims
+        self._replica, self._claims, self._neighbour = replica, claims, neighbour
         self._cursor: Cursor | None = None
         self._has_gap = True  # since the last survey
         self._is_behind = True  # from a gap to the end of its repair
@@ -85,20 +89,23 @@ class Follower:
         self._asked: set[str] = set()  # vouchers
         self._now = 0.0
         self._batches = self._refusals = 0
+        self._listed = 0  # versions in the longest window since the last pause began
 
     def on_poll(self, poll: Poll, now: float) -> bool:
         """The neighbour asks. Returns whether both have the same: then this node need not ask."""
         replica, scope = self._replica, self._scope(now)
         if self._is_behind or replica.roster.lacking or poll.own != self._cursor:
             return False
-        return poll.scope == scope and poll.totals == find_totals(replica, scope)
+        return poll.scope == scope and poll.totals == find_totals(replica, scope, self._neighbour)
 
     def follow(self, now: float, elapsed: float) -> Steps[bool]:
         """One round. Returns whether this node has what the neighbour offered at its start. Raises `BadAnswer`."""
         replica, scope = self._replica, self._scope(now)
         self._now, self._batches = now, 0
         while True:
-            poll = Poll(scope, find_totals(replica, scope), find_end(replica), self._cursor)
+            poll = Poll(
+                scope, find_totals(replica, scope, self._neighbour), find_end(replica), self._cursor
+            )
             changed = yield from _ask(poll, Changed)
             if changed.gap:
                 self._has_gap = self._is_behind = True
@@ -115,10 +122,11 @@ class Follower:
         is_due = elapsed >= self._next_repair
         if is_due:
             pause = REPAIR_PER_NODE * len(replica.peers.here(elapsed))
-            self._next_repair = elapsed + max(REPAIR_EVERY, pause)
+            self._next_repair = elapsed + max(REPAIR_EVERY, pause, REPAIR_PER_VERSION * self._listed)
+            self._listed = 0
             self._asked.clear()
         yield from self._take_vouchers()
-        totals = changed.totals, find_totals(replica, scope)
+        totals = changed.totals, find_totals(replica, scope, self._neighbour)
         if totals[0] == totals[1] or totals == self._surveyed:
             self._todo.clear()
             self._has_gap = False
@@ -162,7 +170,7 @@ class Follower:
                 self._todo.append((part, total))
 
     def _find_sums(self, scope: Scope) -> dict[Part, Sum]:
-        return _by_part(find_digests(self._replica, scope))
+        return _by_part(find_digests(self._replica, scope, self._neighbour))
 
     def _read_parts(self, parts: Sequence[Part]) -> Steps[bool]:
         """Some buckets, or one other part. Returns False if it must be tried again."""
@@ -201,9 +209,11 @@ class Follower:
         if not self._is_kept(window):
             self._refusals += 1
             return True
-        after = None
+        after, listed = None, 0
         while True:
             versions = (yield from _ask(ListVersions([window], after), VersionList)).versions
+            listed += len(versions)
+            self._listed = max(self._listed, listed)
             if not (yield from self._take_versions(versions)):
                 return False
             if len(versions) < LISTED:
@@ -262,7 +272,7 @@ class Follower:
     def _take_pages(self, keys: list[PageKey]) -> Steps[set[PageKey]]:
         """Returns the keys of those that came. An answer may have no room for all."""
         roster = self._replica.roster
-        peers = sorted({key.origin.peer for key in keys})
+        peers = sorted({key.origin.peer for key in keys if not is_light(key)})
         unknown = [peer for peer in peers if roster.why_not(peer) or self._lacks_proof(peer)]
         self._claims.pages.update(keys)
         try:
@@ -274,9 +284,10 @@ class Follower:
     def _fetch(self, peers: list[str], keys: list[PageKey]) -> Steps[list[Page]]:
         fetched = yield from _ask(Fetch(peers, keys), Fetched)
         yield from self._commit_proofs(fetched)
+        self._replica.roster.note_vouchers(each.member for each in fetched.light)
         yield from self._take_vouchers()
         pages = [page for page in fetched.pages if page.key in keys]
-        yield from self._commit(StateMessage(), pages)
+        yield from self._commit(StateMessage(), pages, fetched.light)
         return pages
 
     def _commit_proofs(self, fetched: Fetched) -> Steps[None]:
@@ -284,9 +295,11 @@ class Follower:
         yield from self._commit(StateMessage(decisions=news))
         self._replica.roster.note_lacking(peer_of(each) for each in fetched.proofs)
 
-    def _commit(self, state: StateMessage, pages: Sequence[Page] = ()) -> Steps[None]:
+    def _commit(
+        self, state: StateMessage, pages: Sequence[Page] = (), light: Sequence[LightProof] = ()
+    ) -> Steps[None]:
         if pages or state.facts or state.decisions:
-            validated = self._replica.receive_sync(Pulled(list(pages), state, False), self._now)
+            validated = self._replica.receive_sync(Pulled(list(pages), state, False), self._now, light)
             self._batches += 1
             self._refusals += len(validated.refused)
             yield validated

@@ -5,6 +5,7 @@ from typing import Annotated, NamedTuple
 import msgspec
 
 from aggregator.cluster.compression import compress, decompress
+from aggregator.cluster.light.proof import LightProof
 from aggregator.cluster.messages import BadAnswer, ListVersions, StateMessage, Version, VersionList
 from aggregator.counts.page import Page, PageKey
 from aggregator.state import Decision
@@ -91,9 +92,10 @@ class Fetch(msgspec.Struct, frozen=True, tag="fetch"):
     keys: list[PageKey]
 
 
-class Fetched(msgspec.Struct, frozen=True, tag="fetched"):
+class Fetched(msgspec.Struct, frozen=True, tag="fetched", omit_defaults=True):
     proofs: list[Decision]
     pages: list[Page]
+    light: list[LightProof] = []  # of the authors of light pages
 
 
 Question = Poll | Survey | ListEntries | ListMachines | ListVersions | Fetch

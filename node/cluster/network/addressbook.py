@@ -19,6 +19,7 @@ from node.config.values import checked, is_peer_id
 from node.identity import IdentityError, write_key
 from node.upgrade.fleet import upgrade_address_book
 
+BOOK_NAME = "addresses.json"  # in the state directory
 MOST_PEERS = 1000
 MOST_GONE = (
     64  # peers that have left or do not answer; the parts of a split fleet meet again through them
@@ -55,14 +56,30 @@ class AddressBook:
         self._own_id = own_id
         self._saved = b""
         self._seeds: dict[str, list[str]] = {}
+        self._named: dict[str, str] = {}  # by seed without a peer id: the peer that answered there last
         for seed in seeds:
             address, _, peer_id = seed.partition("/p2p/")
-            if peer_id != own_id:
+            if peer_id and peer_id != own_id:
                 self._seeds.setdefault(peer_id, []).append(address)
                 self.peers[peer_id] = KnownPeer()
 
     def is_seed(self, peer_id: str) -> bool:
-        return peer_id in self._seeds
+        return peer_id in self._seeds or peer_id in self._named.values()
+
+    def set_named_seed(self, name: str, peer_id: str, address: str) -> None:
+        """This peer answered at `address`, one of the addresses of a seed that is only a name."""
+        self._named[name] = peer_id
+        self.learn(peer_id, [address])  # makes room
+        self.reached(peer_id, address)
+
+    def most_reachable(self, count: int) -> list[str]:
+        """The peers that most likely answer a dial: those reached last, then the seeds."""
+
+        def rank(peer_id: str) -> tuple[bool, float, bool]:
+            is_seed = self.is_seed(peer_id)
+            return is_seed or peer_id not in self.absent, self.peers[peer_id].reached, is_seed
+
+        return sorted(self.peers, key=rank, reverse=True)[:count]
 
     def addresses(self, peer_id: str) -> list[str]:
         """All addresses to try, the best first."""

@@ -23,9 +23,8 @@ import trio
 from node.clock import wait_beat
 from node.cluster import NetworkError
 from node.cluster.network.addressbook import ADDRESSES_PER_PEER, AddressBook
-from node.cluster.network.links import Links
-from node.cluster.network.settings import host_and_port
-from node.config.values import checked, multiaddr_of, split_peer
+from node.cluster.network.links import Links, PeerLink
+from node.config.values import checked, host_and_port, multiaddr_of, split_peer
 
 PROTOCOL = "/error-aggregator/peers/1"
 MOST_TOLD = 32  # peers in an answer
@@ -57,6 +56,7 @@ class Addresses(msgspec.Struct, frozen=True, omit_defaults=True):
 
     addresses: list[str]
     peers: list[Peer] = []
+    leaving: bool = False  # in a question: the sender stops, and needs this link to hand over its errors
 
 
 class PeerExchange:
@@ -66,18 +66,25 @@ class PeerExchange:
         self._book = book
         self._links = links
         self._own_addresses = own_addresses
+        self._ask_at: dict[PeerLink, float] = {}
+        self._is_leaving = False
+
+    def hurry(self) -> None:
+        """Tell the neighbours, and all later ones, that this node stops."""
+        self._is_leaving = True
+        self._ask_at.clear()
 
     async def run(self, request: Request, every: float) -> None:
         """Until cancelled: ask each member as soon as it is linked, and then every `every` seconds."""
-        ask_at: dict[str, float] = {}
+        ask_at = self._ask_at
         async with trio.open_nursery() as nursery:
             while True:
                 now = trio.current_time()
-                members = {link.peer_id: link.age for link in self._links.members()}
-                for peer_id in members:
-                    if now >= ask_at.get(peer_id, 0.0):
-                        ask_at[peer_id] = now + every
-                        nursery.start_soon(self._ask, request, peer_id)
+                members = {link: link.age for link in self._links.members()}
+                for link in members:
+                    if now >= ask_at.get(link, 0.0):
+                        ask_at[link] = now + every
+                        nursery.start_soon(self._ask, request, link.peer_id)
                 for departed in ask_at.keys() - members.keys():
                     del ask_at[departed]
                 is_calm = min(members.values(), default=0) >= CALM_SECONDS
@@ -94,7 +101,7 @@ class PeerExchange:
         return msgspec.json.encode(Addresses(self._own_addresses(), peers[:MOST_TOLD]))
 
     async def _ask(self, request: Request, peer_id: str) -> None:
-        question = msgspec.json.encode(Addresses(self._own_addresses()))
+        question = msgspec.json.encode(Addresses(self._own_addresses(), leaving=self._is_leaving))
         try:
             answer = await request(peer_id, PROTOCOL, question, DEADLINE)
             self._learn(peer_id, answer)
@@ -103,6 +110,8 @@ class PeerExchange:
 
     def _learn(self, peer_id: str, data: bytes) -> None:
         message = msgspec.json.decode(data, type=Addresses)
+        if message.leaving:
+            self._links.keep_leaving(peer_id)
         remotes = {link.peer_id: link.address for link in self._links.all()}
         remote = remotes.get(peer_id, "")
         for peer in (Peer(peer_id, message.addresses), *message.peers):

@@ -30,9 +30,11 @@ from libp2p.tools.anyio_service import background_trio_service
 from multiaddr import Multiaddr
 
 from node.cluster import NetworkError
+from node.cluster.network.light_callers import LightCallers
 from node.cluster.network.links import CONNECTIONS_PER_PEER, Links, close_all
-from node.cluster.network.settings import NetworkSettings, NetworkStatistics, host_and_port
+from node.cluster.network.settings import NetworkSettings, NetworkStatistics
 from node.cluster.network.workarounds import GuardedPubsub, GuardedSwarm, KnownTcp, known_tcp
+from node.config.values import host_and_port
 
 TOPIC = "error-aggregator/1"
 DEGREE_HIGH = 128  # more than there are links: a pruned neighbour would get neither messages nor hints
@@ -70,11 +72,13 @@ async def open_stack(
     links: Links,
     inbox: trio.MemorySendChannel[tuple[str, bytes]],
     statistics: NetworkStatistics,
+    *,
+    callers: LightCallers | None = None,
 ) -> AsyncGenerator[Stack]:
     """Run a stack that listens on all of `listen`. Raises NetworkError if it cannot."""
     host = build_host(settings, keys)
     swarm = swarm_of(host)
-    GuardedSwarm.guard(swarm, links, statistics)
+    GuardedSwarm.guard(swarm, links, statistics, callers)
     router = _build_router()
     pubsub = GuardedPubsub(host, router, links, inbox, statistics)
     links.swarm = swarm

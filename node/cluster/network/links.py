@@ -23,9 +23,11 @@ from libp2p.network.swarm import Swarm
 from libp2p.rcmgr import Direction
 
 from node.cluster import NetworkError
-from node.cluster.network.settings import host_and_port
+from node.cluster.network.connection import HELLO, NONCE_BYTES
+from node.config.values import host_and_port
 
 CONNECTIONS_PER_PEER = 3
+LEAVING_SECONDS = 15.0  # for which a member that stops keeps its link
 
 Rule = Callable[[str], bool]  # of a peer id
 
@@ -58,6 +60,7 @@ class Links:
         # for members; half of them are guests. There are as many for strangers
         self._places = 2 * max_links
         self._described: dict[INetConn, PeerLink] = {}
+        self._leaving: dict[str, float] = {}  # members that stop, and until when on trio's clock
         self.set_rules(accept_all, accept_all)
 
     def set_rules(self, may_link: Rule, is_member: Rule) -> None:
@@ -78,6 +81,18 @@ class Links:
         """The links that count. Somebody with an old invitation opens connections, too, but pushes out nobody."""
         return [link for link in self.all() if self.is_member(link.peer_id)]
 
+    def keep_leaving(self, peer_id: str) -> None:
+        """This member stops. For a while its link takes no place and is not cut, unless too many others stop, too."""
+        leaving = set(self.members()) - set(self.staying())
+        self._leaving = {link.peer_id: self._leaving[link.peer_id] for link in leaving}
+        if len(self._leaving) < 2 * self._places:
+            self._leaving[peer_id] = trio.current_time() + LEAVING_SECONDS
+
+    def staying(self) -> list[PeerLink]:
+        """The links of members that take a place."""
+        now = trio.current_time()
+        return [link for link in self.members() if self._leaving.get(link.peer_id, now) <= now]
+
     def why_refuse(self, peer_id: str) -> str | None:
         """Why this peer may not connect now, or None."""
         if peer_id == self._own_id:
@@ -87,7 +102,7 @@ class Links:
         connections = len(self.connections_of(peer_id))
         if connections >= CONNECTIONS_PER_PEER:
             return "too many connections from one peer"
-        if not connections and self.is_member(peer_id) and len(self.members()) >= self._places:
+        if not connections and self.is_member(peer_id) and len(self.staying()) >= self._places:
             return "full"
         return None
 
@@ -152,9 +167,8 @@ def most_crowded(machines: Sequence[str]) -> int:
 
 # Callers: incoming connections until their handshake has ended
 
-HELLO = b"\x13/multistream/1.0.0\n"  # what a caller sends first, inside the encryption
-NONCE_BYTES = 8
 SHOWN_BYTES = NONCE_BYTES + len(HELLO)
+FIRST_BYTES = 128  # are read at once; a light node sends its protocol with the key
 WAIT_SECONDS = 3.0  # in which a caller must show the key
 PLACES = 256  # callers in one step
 HANDSHAKES = 4  # of one machine that go on in one round of the event loop; a step takes milliseconds
@@ -260,14 +274,14 @@ async def check_key(caller: ReadWriteCloser, psk: str, nonces: deque[bytes]) -> 
     shown = b""
     with trio.move_on_after(WAIT_SECONDS):
         while len(shown) < SHOWN_BYTES:
-            piece = await caller.read(SHOWN_BYTES - len(shown))
+            piece = await caller.read(FIRST_BYTES - len(shown))
             if not piece:
                 break
             shown += piece
     if not shown:
         raise SaidNothing
     nonce = shown[:NONCE_BYTES]
-    encrypted = shown[NONCE_BYTES:]
+    encrypted = shown[NONCE_BYTES:SHOWN_BYTES]
     key = bytes.fromhex(psk)
     if len(shown) < SHOWN_BYTES or Salsa20.new(key, nonce).decrypt(encrypted) != HELLO:
         raise NetworkError(f"{caller.get_remote_address()} did not use the network key")

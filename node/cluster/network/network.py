@@ -3,7 +3,7 @@
     Network ──▶ open_stack (host) ──▶ Overlay (whom to be linked with) ── Dialler
        │              │                   └── PeerExchange (who else is there) ── AddressBook (on disk)
        ├── publish, messages ◀── GuardedPubsub
-       └── request ── Questions, handle ── Answers
+       └── request ── Questions, handle ── Answers, handle_light ── LightCallers
 
 A message is a hint that may be lost, doubled or late. Nodes agree because they also sync over streams. If the library
 fails, everything below this file is built anew.
@@ -21,8 +21,11 @@ from libp2p.network.health.ping_probe import ping_connection
 from node.cluster import NetworkError
 from node.cluster.network import discovery
 from node.cluster.network.addressbook import SAVE_SECONDS, AddressBook
+from node.cluster.network.call import find_node
 from node.cluster.network.host import TOPIC, Stack, check_port, open_stack
+from node.cluster.network.light_callers import LightCallers
 from node.cluster.network.links import Links, PeerLink, Rule, accept_all
+from node.cluster.network.named_seeds import NamedSeed
 from node.cluster.network.overlay import Dialler, Overlay
 from node.cluster.network.requests import MAX_PAYLOAD, STRANGER_PAYLOAD, Answers, Handler, Questions
 from node.cluster.network.settings import (
@@ -66,11 +69,14 @@ class Network:
         self._inbox, self.messages = trio.open_memory_channel[tuple[str, bytes]](settings.message_buffer)
         self._links = Links(self.peer_id, settings.max_links)
         self._book = AddressBook(address_book, self.peer_id, settings.seeds)
+        names = [seed for seed in settings.seeds if "/p2p/" not in seed]
+        self._names = [NamedSeed(name, settings, self._book, self._links) for name in names]
         self._dialler = Dialler(settings, self.peer_id, self._book, self._links)
         self._overlay: Overlay | None = None
         self._exchange = discovery.PeerExchange(self._book, self._links, self._own_addresses)
         self._questions = Questions()
         self._answers = Answers(self._links, self._statistics)
+        self._callers = LightCallers(self._statistics)
         self._handlers: dict[str, Handler] = {discovery.PROTOCOL: self._exchange.answer}
 
     @property
@@ -80,8 +86,12 @@ class Network:
 
     @property
     def others(self) -> list[str]:
-        """The best known address of each other node, with its peer id; seeds first."""
-        return [f"{self._book.addresses(peer)[0]}/p2p/{peer}" for peer in self._book.peers]
+        """The best known address of each other node, with its peer id; seeds first.
+
+        Seeds that are only a name come last and without a peer id, as long as no node answers there.
+        """
+        known = [f"{self._book.addresses(peer)[0]}/p2p/{peer}" for peer in self._book.peers]
+        return known + [seed.name for seed in self._names if seed.is_unanswered]
 
     def accept(self, may_link: Rule, is_member: Rule = accept_all) -> None:
         """Both get a peer id and must not wait. A peer that may not be linked any more is cut within a second.
@@ -100,10 +110,17 @@ class Network:
         The address of a machine that has left may belong to a stranger now, so it counts only if it is a seed.
         """
         book = self._book
-        return any(
+        return any(seed.rejections >= REJECTIONS for seed in self._names) or any(
             peer.rejections >= REJECTIONS and (name not in book.absent or book.is_seed(name))
             for name, peer in book.peers.items()
         )
+
+    def hurry(self) -> None:
+        """This node stops soon. From now on it dials at once whenever it has no link, and asks to keep it."""
+        self._dialler.hurry()
+        self._exchange.hurry()
+        for seed in self._names:
+            seed.hurry()
 
     def set_key(self, psk: str) -> None:
         """Use another network key for new connections. Links that are up stay up."""
@@ -117,6 +134,10 @@ class Network:
         if self.stack is not None:
             serve = self._answers.serve(protocol, handler)
             self.stack.host.set_stream_handler(TProtocol(protocol), serve)
+
+    def handle_light(self, handler: Handler) -> None:
+        """Answer the requests of light nodes, up to 128 at once. Anybody who has the network key can call."""
+        self._callers.set_handler(handler)
 
     async def publish(self, data: bytes) -> None:
         """Tell all members, at most 32 KiB. Waits a little for slow neighbours, and counts what it cannot send."""
@@ -170,6 +191,7 @@ class Network:
             self._statistics,
             dials=self._dialler.outcomes.copy(),
             links=len(self._links.all()),
+            calls=self._callers.calls,
             longest_queue=self.stack.longest_queue() if self.stack else 0,
             messages_waiting=inbox.current_buffer_used,
         )
@@ -212,7 +234,13 @@ class Network:
     async def _run_stack(self, listens: trio.Event) -> None:
         settings = self._settings
         async with open_stack(
-            settings, self._keys, self._listen, self._links, self._inbox, self._statistics
+            settings,
+            self._keys,
+            self._listen,
+            self._links,
+            self._inbox,
+            self._statistics,
+            callers=self._callers,
         ) as stack:
             self._listen = stack.listening()  # port 0 has become a free port
             self._overlay = Overlay(settings, stack, self._dialler, self._links)
@@ -224,6 +252,8 @@ class Network:
                     nursery.start_soon(self._overlay.run)
                     nursery.start_soon(self._exchange.run, self.request, settings.exchange_every)
                     nursery.start_soon(self._book.keep_saved)
+                    for seed in self._names:
+                        nursery.start_soon(seed.run, self._find_node)
                     if settings.mdns:
                         nursery.start_soon(
                             discovery.search_local_network,
@@ -235,6 +265,10 @@ class Network:
                     listens.set()
             finally:
                 self.stack = self._overlay = None
+
+    async def _find_node(self, name: str) -> tuple[str, str]:
+        key = self._keys.private_key.to_bytes()
+        return await find_node(name, self._settings.psk, key, self._settings.dial_deadline)
 
     def _own_addresses(self) -> list[str]:
         if self._settings.announce:

@@ -3,7 +3,8 @@
 Every tick the node looks at its links and its address book:
 
 - It dials, so that it has `dials` links of its own. A random choice keeps the fleet in one piece.
-- It cuts peers that are no longer accepted, and guests beyond `max_links`, the newest first.
+- It cuts peers that are no longer accepted, and guests beyond `max_links`, the newest first. A node that stops
+  keeps its link.
 - It closes one of two connections with the same peer. Each costs both sides a dozen tasks.
 - It repairs peers that are connected but silent in pubsub, by a new stream or else a new connection.
 - Every two minutes it exchanges one link for another, so that two halves that grew apart find each other.
@@ -23,9 +24,9 @@ from multiaddr import Multiaddr
 from node.clock import until_beat
 from node.cluster import NetworkError
 from node.cluster.network.addressbook import AddressBook
+from node.cluster.network.failures import FOREIGN, explain_failure
 from node.cluster.network.host import Stack
 from node.cluster.network.links import Links, PeerLink, close_all
-from node.cluster.network.probe import FOREIGN, explain_failure
 from node.cluster.network.settings import NetworkSettings, library_id
 
 TICK_SECONDS = 0.25
@@ -36,6 +37,7 @@ HIGHER_ID = 3  # times as long the node with the higher peer id waits, so that o
 HELD_SECONDS = 10.0  # a link that ends sooner counts as a failed dial
 LASTED_SECONDS = 120.0  # a link that lasts so long has answered pings, so its address is good
 MOST_REASONS = 8  # different warnings about one peer in an outage
+URGENT_DIALS = 4  # peers that a stopping node without a link dials at every tick
 GROWTH = 1.7  # of the pause after each failed dial
 
 log = structlog.get_logger("network")
@@ -52,6 +54,18 @@ class Dialler:
         self._book = book
         self._links = links
         self._absent_at = 0.0  # when the next absent peer may be dialled
+        self._is_hurried = False
+
+    def hurry(self) -> None:
+        self._is_hurried = True
+
+    def choose_urgent(self) -> list[str]:
+        """A node that stops cannot wait for the end of a pause, or of a dial to a machine behind NAT."""
+        if not self._is_hurried or self._links.members():
+            return []
+        taken = self.in_flight | {link.peer_id for link in self._links.all()}
+        best = self._book.most_reachable(URGENT_DIALS)
+        return [peer_id for peer_id in best if peer_id not in taken and self._links.may_link(peer_id)]
 
     def choose(self, wanted: int) -> list[str]:
         """At most `wanted` peers to dial now: a random choice, but seeds first if there is no link."""
@@ -179,7 +193,7 @@ class Overlay:
                 if trio.current_time() >= shuffle_at:
                     shuffle_at = self._next_shuffle()
                     wanted = max(wanted, 1)
-                for peer_id in self._dialler.choose(wanted):
+                for peer_id in {*self._dialler.choose(wanted), *self._dialler.choose_urgent()}:
                     nursery.start_soon(self._dialler.dial, self._stack.swarm, peer_id)
                 await trio.sleep(until_beat(CALM_TICK_SECONDS) if self._is_calm() else TICK_SECONDS)
             raise NetworkError("a libp2p service stopped")
@@ -229,7 +243,7 @@ class Overlay:
 
     def _surplus(self) -> list[PeerLink]:
         """The oldest own link if a shuffle made one too many, or else the newest guests."""
-        links = [link for link in self._links.members() if self._links.may_link(link.peer_id)]
+        links = [link for link in self._links.staying() if self._links.may_link(link.peer_id)]
         links.sort(key=lambda link: link.connected_since)
         in_pubsub = self._stack.in_pubsub()
         own = [link for link in links if link.direction == "out"]

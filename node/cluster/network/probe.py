@@ -1,39 +1,63 @@
-"""Visits to a node without a running network, and why a node cannot be reached, in words that say what to do.
+"""Visits to a node without a running network.
 
 A wrong private network key looks like an unreachable peer: both sides wait for bytes that make sense. So a visit first
 finds out whether anything listens there at all.
 """
 
-from typing import cast
+from pathlib import Path
 
+import msgspec
 import trio
-from libp2p.security.noise.exceptions import PeerIDMismatchesPubkey
 from multiaddr import Multiaddr
 
 from node.cluster import NetworkError
+from node.cluster.network import discovery
+from node.cluster.network.addressbook import BOOK_NAME, AddressBook
+from node.cluster.network.call import find_node
+from node.cluster.network.failures import ITSELF, explain_failure
 from node.cluster.network.host import build_host, running, swarm_of
 from node.cluster.network.requests import Questions
 from node.cluster.network.settings import (
     NetworkSettings,
-    host_and_port,
     hush,
     key_pair,
     library_id,
     peer_id_of,
 )
-from node.config.values import split_peer
-
-FOREIGN = "something answers there, but not as a node of this fleet"
-_MAYBE = "a different network key, or another program on that port"
+from node.config.values import host_and_port, is_seed, split_peer
 
 
 async def test_address(multiaddr: str, psk: str, key: bytes, timeout: float) -> str | None:
-    """None if the node named in `<address>/p2p/<peer id>` answers, else why not. It need not accept this peer."""
+    """None if the node answers, else why not. It need not accept this peer.
+
+    `multiaddr` is `<address>/p2p/<peer id>`, or a DNS name without a peer id for any node behind it.
+    """
     try:
         await ask_address(multiaddr, psk, key, timeout)
     except NetworkError as error:
         return str(error)
     return None
+
+
+async def copy_address_book(multiaddr: str, psk: str, key: bytes, directory: Path) -> None:
+    """Store the peers that a member knows, if it answers. That member may be gone before this node first runs."""
+    question = msgspec.json.encode(discovery.Addresses([]))
+    try:
+        answer = await ask_address(multiaddr, psk, key, discovery.DEADLINE, discovery.PROTOCOL, question)
+        peers = msgspec.json.decode(answer, type=discovery.Addresses).peers
+    except (NetworkError, msgspec.DecodeError):
+        return
+    book, remote = (
+        AddressBook(directory / BOOK_NAME, peer_id_of(key_pair(key))),
+        multiaddr.partition("/p2p/")[0],
+    )
+    book.load()
+    for peer in peers:
+        book.learn(
+            peer.id, [usable for each in peer.addresses if (usable := discovery.dialable(each, remote))]
+        )
+    if peers:
+        book.save()
 
 
 async def ask_address(
@@ -46,19 +70,19 @@ async def ask_address(
 ) -> bytes:
     """Connect with the identity of `key`, ask if there is a protocol, and return the answer. Raises NetworkError."""
     hush()
-    pair = split_peer(multiaddr)
-    if pair is None:
+    if not is_seed(multiaddr):
         raise NetworkError(
             f"not a node address: {multiaddr!r} (expected /ip4/10.0.0.1/tcp/4718/p2p/<peer id>)"
         )
-    address, peer_id = pair
+    deadline = trio.current_time() + timeout
+    address, peer_id = split_peer(multiaddr) or await find_node(multiaddr, psk, key, timeout)
     keys = key_pair(key)
     if peer_id == peer_id_of(keys):
-        raise NetworkError(f"{address} is this node itself")
+        raise NetworkError(f"{address} {ITSELF}")
     host = build_host(NetworkSettings(psk=psk), keys)
     listens = False
     try:
-        with trio.fail_after(timeout):
+        with trio.fail_at(deadline):
             await (await trio.open_tcp_stream(*host_and_port(address))).aclose()
             listens = True
             async with running(host):
@@ -69,34 +93,3 @@ async def ask_address(
     except Exception as error:
         # The library raises whatever the network and the peer make of it.
         raise NetworkError(explain_failure(error, address, listens=listens)) from error
-
-
-def explain_failure(error: BaseException, address: str, *, listens: bool = False) -> str:
-    """The reason of a failed dial. `listens`: something is known to listen there."""
-    causes = _causes(error)
-
-    def find(*kinds: type[BaseException]) -> BaseException | None:
-        return next((cause for cause in causes if isinstance(cause, kinds)), None)
-
-    if find(PeerIDMismatchesPubkey):
-        return f"another node answers at {address}: its peer id is not the one in the address"
-    if find(ConnectionRefusedError):
-        return f"connection refused: nothing is listening at {address}"
-    if not listens and not find(ConnectionResetError, BrokenPipeError):
-        if failure := find(OSError):
-            return f"{address} cannot be reached: {failure}"
-        if find(trio.TooSlowError):
-            return f"no answer from {address} in time; the cause may be a firewall, {_MAYBE}"
-    return f"{address}: {FOREIGN}: the cause may be {_MAYBE}"
-
-
-def _causes(error: BaseException) -> list[BaseException]:
-    """The error, what caused it, and what is inside groups."""
-    found = [error]
-    for each in found:
-        if isinstance(each, BaseExceptionGroup):
-            found += cast("BaseExceptionGroup[BaseException]", each).exceptions
-        cause = each.__cause__ or each.__context__
-        if cause is not None and cause not in found:
-            found.append(cause)
-    return found

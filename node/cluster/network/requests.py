@@ -1,37 +1,50 @@
 """Questions to other nodes and answers to theirs, over streams that stay open.
 
-    length of the payload, 4 bytes, big endian │ status, 1 byte │ payload │ SHA-256 of status and payload
-
-A stream that a peer resets reads like one that ended. So a frame has its length in front and a checksum at the end.
 A stream carries one question and its answer, then the next one, so neighbours that talk every two seconds negotiate
 once. A question is sent at most once. Any error resets its stream and nothing else.
 """
 
-import hashlib
-import struct
 from collections import Counter
-from collections.abc import Awaitable, Callable
 from contextlib import nullcontext
-from enum import IntEnum
 
 import structlog
 import trio
 from libp2p.abc import INetStream
 from libp2p.custom_types import StreamHandlerFn, TProtocol
 from libp2p.host.basic_host import BasicHost
-from libp2p.network.stream.exceptions import StreamEOF, StreamError
+from libp2p.network.stream.exceptions import StreamError
 
 from node.cluster import NetworkError
+from node.cluster.network.frames import (
+    HEAD,
+    MAX_PAYLOAD,
+    ByteStream,
+    Handler,
+    Status,
+    encode_frame,
+    exchange_frames,
+    read_frame,
+    write_frame,
+)
 from node.cluster.network.links import Links
 from node.cluster.network.settings import NetworkStatistics, describe, library_id
 
-MAX_PAYLOAD = 1024 * 1024  # bytes; larger answers are asked for in pages
-STRANGER_PAYLOAD = 64 * 1024  # bytes; a peer that is not a member yet only says hello
-WRITE_BYTES = 16 * 1024  # larger pieces break on links that deliver tiny segments
-READ_BYTES = 64 * 1024
-DIGEST_BYTES = 32
-HEAD = struct.Struct(">IB")
+__all__ = [
+    "HEAD",
+    "MAX_PAYLOAD",
+    "STRANGER_PAYLOAD",
+    "Answers",
+    "Handler",
+    "Questions",
+    "Status",
+    "answer_question",
+    "encode_frame",
+    "read_frame",
+    "reset_stream",
+    "write_frame",
+]
 
+STRANGER_PAYLOAD = 64 * 1024  # bytes; a peer that is not a member yet only says hello
 STREAMS_PER_PEER = 16
 # the asking side; above the pause of peer exchange, and well below the next one
 KEPT_IDLE_SECONDS = 40.0
@@ -40,57 +53,11 @@ ANSWER_SECONDS = 30.0
 
 log = structlog.get_logger("network")
 
-Handler = Callable[[str, bytes], Awaitable[bytes]]
-
-
-class Status(IntEnum):
-    """The kind of a frame: a question, or one of two answers."""
-
-    OK = 0
-    REQUEST = 1
-    FAILED = 2
-
-
-def encode_frame(status: Status, payload: bytes) -> bytes:
-    return HEAD.pack(len(payload), status) + payload + _digest(status, payload)
-
-
-async def write_frame(stream: INetStream, status: Status, payload: bytes) -> None:
-    frame = encode_frame(status, payload)
-    for start in range(0, len(frame), WRITE_BYTES):
-        await stream.write(frame[start : start + WRITE_BYTES])
-
-
-async def read_frame(stream: INetStream, most: int = MAX_PAYLOAD) -> tuple[int, bytes]:
-    """Status and payload. Raises `StreamEOF` if the stream ends, NetworkError if the frame is damaged."""
-    length, status = HEAD.unpack(await _read(stream, HEAD.size))
-    if length > most:
-        raise NetworkError(f"the frame has {length} bytes: at most {most}")
-    body = await _read(stream, length + DIGEST_BYTES)
-    payload = body[:length]
-    if body[length:] != _digest(status, payload):
-        raise NetworkError("a frame does not match its checksum")
-    return status, payload
-
 
 async def reset_stream(stream: INetStream) -> None:
     """Tell the other side not to wait, even while this one is being cancelled."""
     with trio.move_on_after(1, shield=True):
         await stream.reset()
-
-
-def _digest(status: int, payload: bytes) -> bytes:
-    return hashlib.sha256(bytes([status]) + payload).digest()
-
-
-async def _read(stream: INetStream, count: int) -> bytes:
-    found = bytearray()
-    while len(found) < count:
-        piece = await stream.read(min(READ_BYTES, count - len(found)))
-        if not piece:
-            raise StreamEOF
-        found += piece
-    return bytes(found)
 
 
 class Questions:
@@ -143,14 +110,10 @@ class Questions:
 
 async def _exchange(stream: INetStream, question: bytes, most: int) -> bytes:
     try:
-        await write_frame(stream, Status.REQUEST, question)
-        status, answer = await read_frame(stream, most)
-        if status != Status.OK:
-            raise NetworkError("the peer could not answer")
+        return await exchange_frames(stream, question, most)
     except BaseException:
         await reset_stream(stream)
         raise
-    return answer
 
 
 class Answers:
@@ -190,16 +153,27 @@ class Answers:
         try:
             with trio.fail_after(IDLE_SECONDS):
                 _, question = await read_frame(stream, most)
-        except (StreamError, trio.TooSlowError):
+        except (StreamError, EOFError, trio.TooSlowError):
             return False
-        with trio.fail_after(ANSWER_SECONDS):
-            try:
-                # A stranger's hello costs a check of signatures. Many at once would make programs wait.
-                async with nullcontext() if is_member else self._strangers:
-                    status, answer = Status.OK, await handler(peer_id, question)
-            except Exception as error:
-                # The reason stays here. The peer learns only that there is no answer.
-                log.warning("request failed", peer=peer_id, protocol=protocol, reason=repr(error))
-                status, answer = Status.FAILED, b""
-            await write_frame(stream, status, answer)
+
+        async def handle_in_turn(peer_id: str, question: bytes) -> bytes:
+            # A stranger's hello costs a check of signatures. Many at once would make programs wait.
+            async with nullcontext() if is_member else self._strangers:
+                return await handler(peer_id, question)
+
+        await answer_question(stream, peer_id, protocol, handle_in_turn, question)
         return True
+
+
+async def answer_question(
+    stream: ByteStream, peer_id: str, protocol: str, handler: Handler, question: bytes
+) -> None:
+    """Write the handler's answer. Raises `trio.TooSlowError`, and the errors of the stream."""
+    with trio.fail_after(ANSWER_SECONDS):
+        try:
+            status, answer = Status.OK, await handler(peer_id, question)
+        except Exception as error:
+            # The reason stays here. The peer learns only that there is no answer.
+            log.warning("request failed", peer=peer_id, protocol=protocol, reason=repr(error))
+            status, answer = Status.FAILED, b""
+        await write_frame(stream, status, answer)

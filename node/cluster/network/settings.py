@@ -10,6 +10,8 @@ from libp2p.crypto.ed25519 import Ed25519PrivateKey
 from libp2p.crypto.keys import KeyPair
 from libp2p.peer.id import ID
 
+from node.config.values import host_and_port as host_and_port
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NetworkSettings:
@@ -21,7 +23,7 @@ class NetworkSettings:
     listen: tuple[str, ...] = ()
     # Addresses to tell others instead of those in `listen`, for machines behind NAT.
     announce: tuple[str, ...] = ()
-    # Where to begin: addresses with /p2p/<peer id>. One that answers is enough.
+    # Where to begin: addresses with /p2p/<peer id>, or DNS names without. One that answers is enough.
     seeds: tuple[str, ...] = ()
     # Look for nodes of the same fleet on the local network by multicast. `realm` differs between fleets.
     mdns: bool = False
@@ -67,11 +69,6 @@ def library_id(peer_id: str) -> ID:
     return ID.from_base58(peer_id)
 
 
-def host_and_port(address: str) -> tuple[str, int]:
-    _, _, host, _, port = address.split("/")
-    return host, int(port)
-
-
 # Counters, and the end of the library's own log
 
 log = structlog.get_logger("network")
@@ -81,7 +78,7 @@ KEY_NOT_SHOWN = "handshake failed"
 
 @dataclass(slots=True)
 class NetworkStatistics:
-    """Counters only grow, also when the stack is rebuilt. Links and queues are as they are now."""
+    """Counters only grow, also when the stack is rebuilt. Links, calls and queues are as they are now."""
 
     dropped: int = 0  # messages that did not leave: no stack, or the queue of a neighbour was full
     overflowed: int = 0  # messages that arrived, but their reader was too slow
@@ -90,6 +87,7 @@ class NetworkStatistics:
     dials: Counter[str] = field(default_factory=Counter[str])  # by outcome: reached, failed
     rebuilt: int = 0  # times that the stack ended and was built again
     links: int = 0
+    calls: int = 0  # of light nodes
     longest_queue: int = 0  # messages that wait for the slowest neighbour
     messages_waiting: int = 0
 

@@ -20,9 +20,9 @@ import libp2p.protocol_muxer.multiselect_communicator as multiselect
 import libp2p.pubsub.gossipsub as gossipsub
 import libp2p.pubsub.pubsub as pubsub
 import trio
-from libp2p.abc import IMuxedConn, INetConn, INetStream, IRawConnection
+from libp2p.abc import IMuxedConn, INetConn, INetStream, IRawConnection, ISecureTransport
 from libp2p.connection_types import ConnectionType
-from libp2p.custom_types import THandler
+from libp2p.custom_types import THandler, TProtocol
 from libp2p.exceptions import ParseError
 from libp2p.host.basic_host import BasicHost
 from libp2p.host.ping import PingService
@@ -37,19 +37,23 @@ from libp2p.network.health.ping_probe import ConnectionPingResult, ping_connecti
 from libp2p.network.swarm import Swarm
 from libp2p.network.tag_store import TagStore
 from libp2p.peer.id import ID
+from libp2p.protocol_muxer.multiselect import Multiselect
 from libp2p.pubsub.gossipsub import GossipSub
 from libp2p.pubsub.pb import rpc_pb2
 from libp2p.pubsub.pubsub import Pubsub
 from libp2p.pubsub.rpc_queue import RpcQueue
+from libp2p.security.noise.transport import PROTOCOL_ID as NOISE
 from libp2p.security.pnet.psk_conn import PskConn
 from libp2p.security.secure_session import SecureSession
 from libp2p.stream_muxer.yamux.yamux import YamuxStream
 from libp2p.tools.anyio_service.trio_manager import TrioManager
+from libp2p.transport.exceptions import MuxerUpgradeFailure
 from libp2p.transport.tcp.tcp import TCP, TCPListener
 from libp2p.utils.varint import read_varint_prefixed_bytes_limited
 from multiaddr import Multiaddr
 
 from node.cluster import NetworkError
+from node.cluster.network.light_callers import LightCallers
 from node.cluster.network.links import (
     NONCES,
     HandshakeTurns,
@@ -360,6 +364,7 @@ class GuardedSwarm(Swarm):
     """Made of the library's object by `guard`, because `new_host` always makes its own class."""
 
     _links: Links
+    _callers: LightCallers
     _statistics: NetworkStatistics
     _waiting: WaitingRoom
     _greeting: WaitingRoom
@@ -368,10 +373,17 @@ class GuardedSwarm(Swarm):
     _strangers: StrangerQueue
 
     @classmethod
-    def guard(cls, swarm: Swarm, links: Links, statistics: NetworkStatistics) -> None:
+    def guard(
+        cls,
+        swarm: Swarm,
+        links: Links,
+        statistics: NetworkStatistics,
+        callers: LightCallers | None = None,
+    ) -> None:
         guarded = cast("GuardedSwarm", swarm)
         cast("Any", guarded).__class__ = cls
         guarded._links = links
+        guarded._callers = callers or LightCallers(statistics)
         guarded._statistics = statistics
         guarded._waiting = WaitingRoom()
         guarded._greeting = WaitingRoom()
@@ -414,23 +426,41 @@ class GuardedSwarm(Swarm):
 
         So idle strangers keep members out, and in the end the listener is deaf.
         """
-        caller = read_write_closer
+        caller, psk = read_write_closer, self.psk
+        noise = self.upgrader.security_multistream.transports[NOISE]
         try:
-            if self.psk:
+            if psk:
                 async with self._waiting.enter(caller):
-                    caller = await check_key(caller, self.psk, self._nonces)
+                    caller = await check_key(caller, psk, self._nonces)
+            raw = RawConnection(caller, False)
+            private = PskConn(raw, psk) if psk else raw
             async with self._greeting.enter(caller):
                 with self._handshakes.limit(caller):
-                    connection = await self.upgrade_inbound_raw_conn(RawConnection(caller, False), maddr)
+                    link = await self._accept_link(private, noise)
         except SaidNothing:
             self._statistics.rejected[KEY_NOT_SHOWN] += 1  # without a warning
-            await caller.close()
-            return
+        except MuxerUpgradeFailure:
+            pass  # the caller knew only a name, and wanted to learn the peer id
         except Exception as error:
             self._statistics.reject(KEY_NOT_SHOWN, describe(error))
-            await caller.close()
-            return
-        await cast("Any", connection).event_closed.wait()  # the socket is closed when this method ends
+        else:
+            if link is not None:
+                await cast("Any", link).event_closed.wait()  # the socket is closed when this method ends
+                return
+            await self._callers.serve(private, noise)
+        await caller.close()
+
+    async def _accept_link(self, private: IRawConnection, noise: ISecureTransport) -> IMuxedConn | None:
+        """None if the caller is a light node. The library would make a link of every connection."""
+        offer = Multiselect({TProtocol(name): None for name in (NOISE, *self._callers.protocols())})
+        with trio.fail_after(self.connection_config.inbound_upgrade_timeout):
+            protocol, _ = await offer.negotiate(multiselect.MultiselectCommunicator(private))
+            if protocol != NOISE:
+                return None
+            session = await noise.secure_inbound(private)
+            link = await self.upgrader.upgrade_connection(session, session.get_remote_peer())
+        await self.add_conn(link, "inbound")
+        return link
 
     async def add_conn(self, muxed_conn: IMuxedConn, direction: str = "unknown") -> SwarmConn:
         """Ask about the peer before pubsub hears of it. The library's gate knows only IP addresses."""

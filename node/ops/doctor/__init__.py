@@ -11,7 +11,7 @@ import structlog
 import trio
 
 from node.api.schemas import Finding
-from node.ops.doctor import fleet, github, machine, sockets
+from node.ops.doctor import machine, sockets
 from node.ops.doctor.case import Case, NodeFacts, make_case, unknown
 
 __all__ = ["Case", "NodeFacts", "examine", "make_case"]
@@ -23,7 +23,9 @@ async def check_sandbox(case: Case) -> list[Finding]:
 
 
 # A check returns one finding, a list of them, or None if it does not apply.
-CHECKS: dict[str, Callable[[Case], Any]] = {
+Checks = dict[str, Callable[[Case], Any]]
+
+COMMON_CHECKS: Checks = {
     "directory": machine.check_directory,
     "file": machine.check_files,
     "database": machine.check_database,
@@ -31,24 +33,22 @@ CHECKS: dict[str, Callable[[Case], Any]] = {
     "socket": sockets.check_sockets,
     "program": machine.check_programs,
     "sentry": sockets.check_sentry,
-    "token": github.check_token,
-    "repository": github.check_repositories,
-    "route": github.check_routes,
-    "clock": fleet.check_clock,
-    "key": fleet.check_key,
-    "machines": fleet.check_machines,
-    "notify": fleet.check_notify,
-    "pulls": github.check_pulls,
-    "sandbox": check_sandbox,
 }
 
 log = structlog.get_logger("doctor")
 
 
 async def examine(case: Case) -> list[Finding]:
-    """Run all checks. If one fails, the others still run."""
+    """Run the checks of a full node."""
+    from node.ops.doctor.full import CHECKS  # a light node does without
+
+    return await run_checks(CHECKS, case)
+
+
+async def run_checks(checks: Checks, case: Case) -> list[Finding]:
+    """If one check fails, the others still run."""
     found: list[Finding] = []
-    for name, check in CHECKS.items():
+    for name, check in checks.items():
         try:
             if inspect.iscoroutinefunction(check):
                 result = await check(case)
@@ -62,3 +62,12 @@ async def examine(case: Case) -> list[Finding]:
         elif result:
             found += result
     return found
+
+
+def __getattr__(name: str) -> Checks:
+    """Programs import the checks of a full node from here."""
+    if name != "CHECKS":
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    from node.ops.doctor.full import CHECKS
+
+    return CHECKS

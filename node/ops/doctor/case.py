@@ -8,18 +8,25 @@ import pwd
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from node.api.schemas import Finding
 from node.config import Config, Loaded, Places
 from node.config.load import service_user
-from node.github.access import GitHub, GitHubAccess
 from node.store import StoreError
+
+if TYPE_CHECKING:
+    from node.github.access import GitHub, GitHubAccess
 
 OK, PROBLEM, UNKNOWN = "ok", "problem", "unknown"
 
 
 def ok(check: str, found: str, about: str = "") -> Finding:
     return Finding(check, about, OK, found)
+
+
+def advice(check: str, found: str, suggestion: str) -> Finding:
+    return Finding(check, "", OK, found, suggestion)
 
 
 def problem(check: str, found: str, remedy: str, about: str = "") -> Finding:
@@ -47,6 +54,7 @@ class NodeFacts:
     network: str = ""  # why other machines may not reach it
     others: int = 0  # members besides this node that should be online
     gone: int = 0  # members that said goodbye, or have been absent for a day
+    light_machines: int = 0
     fleet: Sequence[Finding] = ()  # problems that `status` shows, too
     crowded: bool = False  # by strangers that know the network key
     surplus: Sequence[str] = ()  # peer ids of members that joined with a used-up invitation
@@ -63,7 +71,7 @@ class Case:
     user: int  # that the node runs as
     token: str = ""  # its kind and source; empty: there is none
     token_trouble: str = ""  # why the token cannot be used
-    github: GitHub | None = None  # None: there is no token, or GitHub is not to be asked
+    github: "GitHub | None" = None  # None: there is no token, or GitHub is not to be asked
     node: NodeFacts | None = None  # None: no node runs here
 
     @property
@@ -77,7 +85,7 @@ class Case:
 
 
 def make_case(
-    access: GitHubAccess, places: Places, offline: bool, node: NodeFacts | None = None
+    access: "GitHubAccess", places: Places, offline: bool, node: NodeFacts | None = None
 ) -> Case:
     """`offline`: do not ask GitHub. `node`: None if none runs here."""
     token = access.token

@@ -14,9 +14,10 @@ from aggregator.github import Failure
 from node.api.fleet_health import NOBODY_ANSWERS, OFFLINE
 from node.api.schemas import Finding
 from node.cluster.fleet_file import NODE_KEY, load_fleet
-from node.identity import COPIED, IdentityError, load, remedy_for_copy
+from node.identity import IdentityError, load
 from node.notify import find_targets
 from node.ops.doctor.case import OK, Case, ok, problem, unknown
+from node.ops.doctor.machine import check_key as check_key
 
 CLOCK_OFF = 60.0  # seconds; GitHub refuses tokens of an app whose clock is a minute wrong
 LARGE = 200  # members; a fleet works well up to about this size
@@ -76,12 +77,6 @@ def seconds_ahead_of_most(clocks: Iterable[float]) -> float | None:
     median = statistics.median_low(differences)
     agreeing = [each for each in differences if abs(each - median) <= CLOCK_OFF]
     return median if len(agreeing) * 2 > len(differences) else None
-
-
-def check_key(case: Case) -> list[Finding]:
-    """Whether the state directory, and with it the key, came from another machine."""
-    remedy = remedy_for_copy(case.places.directory)
-    return [unknown("key", COPIED, remedy)] if remedy else []
 
 
 async def check_machines(case: Case) -> list[Finding]:
@@ -150,6 +145,8 @@ async def check_connections(case: Case) -> list[Finding]:
     if node and node.others:
         found = f"{node.others} other machines are known, but none is connected, and their addresses are unknown"
         return [problem("machines", found, SET_SEEDS)]
+    if node and node.light_machines:
+        return []  # `check_second_node` reports this case
     return [ok("machines", "no other machine has joined yet (aggregator invite)")]
 
 

@@ -11,8 +11,8 @@ from itertools import islice
 from pathlib import Path
 
 from node.api.schemas import Finding
-from node.ops.doctor.case import Case, no_access, ok, problem, user_name
-from node.sandbox import why_not as why_no_sandbox
+from node.identity import COPIED, remedy_for_copy
+from node.ops.doctor.case import Case, no_access, ok, problem, unknown, user_name
 from node.store import NAME, why_not
 from node.store.database import needs_upgrade
 
@@ -173,6 +173,12 @@ def check_crowd(path: Path) -> Finding | None:
     return problem("spool", found, remedy, str(path))
 
 
+def check_key(case: Case) -> list[Finding]:
+    """Whether the state directory, and with it the key, came from another machine."""
+    remedy = remedy_for_copy(case.places.directory)
+    return [unknown("key", COPIED, remedy)] if remedy else []
+
+
 def check_programs(case: Case) -> list[Finding]:
     """The programs whose errors were lost."""
     if case.node is None:
@@ -184,6 +190,8 @@ async def check_sandbox(repositories: Collection[str], network: bool) -> list[Fi
     """Whether fixes can be checked here. `repositories`: those that get pull requests."""
     if not repositories:
         return []
+    from node.sandbox import why_not as why_no_sandbox  # a light node does without
+
     if reason := await why_no_sandbox(network):
         remedy = "see 'Sandbox' in docs/pulls.md. Until then this machine cannot open pull requests"
         return [problem("sandbox", reason, remedy)]

@@ -10,6 +10,7 @@ from node.api.settings import find_setting_problems
 from node.config import Places
 from node.ops import doctor
 from node.ops.doctor.filing import check_filing
+from node.ops.doctor.roles import advise_light, check_second_node
 
 
 async def examine_node(
@@ -32,6 +33,7 @@ async def examine_node(
             neighbours=cluster.neighbours(),
             others=len(members.keys() - gone - {cluster.replica.peer}),
             gone=len(gone),
+            light_machines=cluster.replica.state.light.totals().machines,
             fleet=find_fleet_problems(cluster, services.context.clock),
             network=cluster.network.trouble,
             surplus=cluster.replica.roster.find_surplus(),
@@ -41,5 +43,10 @@ async def examine_node(
             clocks=cluster.clocks(),
         )
     found = await doctor.examine(doctor.make_case(services.issues.github, paths, offline, facts))
+    if cluster and cluster.is_running:
+        current, everyone = facts.others + 1, cluster.replica.roster.count_members()
+        found += advise_light(current, everyone - current, facts.light_machines)
+        if facts.light_machines:
+            found += await check_second_node(cluster, services.context.clock)
     found += await check_filing(services, offline)
     return found + find_join_problems(services.joiner) + find_setting_problems(services)

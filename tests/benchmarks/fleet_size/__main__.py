@@ -1,4 +1,7 @@
-"""Loads the state of a large fleet into a real node, and prints what it costs beside the goals.
+"""Prints what a large fleet costs, beside the goals. It has three parts:
+
+full: a real node loads the state of a large fleet. light: a real light node joins a young fleet, and that large one.
+crowd: imitated light nodes call three real full nodes.
 
 Machines are replaced every hour. CPU times are those of the node's process. The exit status is 1 if a goal is missed.
 """
@@ -18,11 +21,14 @@ from typing import NamedTuple
 
 from node.api.schemas import ErrorFilter
 from tests.benchmarks.fleet_idle import cpu
-from tests.benchmarks.fleet_size.measured import MeasuredNode
+from tests.benchmarks.fleet_size.crowd import measure_crowd
+from tests.benchmarks.fleet_size.light import measure_light
+from tests.benchmarks.fleet_size.measured import Figure, MeasuredNode
 from tests.benchmarks.fleet_size.state import HOUR, PAGE_HOURS, Size, write_state
 from tests.fleet.founding import KEYS
 from tests.integration import standin
 
+PARTS = ("full", "light", "crowd")
 MB = 1e6
 ABOUT = "generated.json"  # beside a generated database
 STALLED = 90.0  # seconds without a new row after which a new node has all that it will get
@@ -51,35 +57,25 @@ USUAL = Goals(memory=200, start=3, errors=0.5, filing=2)
 LARGE = Goals(memory=400, start=5, errors=2, filing=4)  # above 200 machines
 
 
-class Figure(NamedTuple):
-    name: str
-    value: float
-    unit: str
-    goal: float | None = None  # at most
-
-    @property
-    def is_missed(self) -> bool:
-        return math.isinf(self.value) or (self.goal is not None and self.value > self.goal)
-
-    def __str__(self) -> str:
-        digits = 2 if isinstance(self.value, float) and self.value < 100 else 0
-        goal = "" if self.goal is None else f"goal {self.goal:g} {self.unit}"
-        verdict = "MISSED" if self.is_missed else ""
-        return f"{self.name:58}{self.value:10,.{digits}f} {self.unit:5}{goal:14}{verdict}".rstrip()
-
-
 class Benchmark:
     def __init__(self, options: argparse.Namespace, stack: ExitStack) -> None:
         self._options, self._stack = options, stack
         self._work = Path(options.work or stack.enter_context(tempfile.TemporaryDirectory())).absolute()
         self._generated = options.state or self._work / "generated"
         self._upgraded = self._work / "upgraded"
+
+    def prepare_state(self) -> Size:
+        """Generate the state if it is missing."""
         if not (self._generated / ABOUT).exists():
             self._generate()
         about = json.loads((self._generated / ABOUT).read_text())
-        self.age = time.time() - about.pop("at")
-        self.size = Size(**about)
-        self._goals = LARGE if self.size.machines > Size().machines else USUAL
+        age, size = time.time() - about.pop("at"), Size(**about)
+        print(
+            f"{size.machines:,} machines, replaced hourly for {size.hours} hours; {size.errors:,} errors"
+        )
+        if age > HOUR / 4:
+            print(f"The state has aged: {age / HOUR:.1f} of its {PAGE_HOURS} hours have expired.")
+        return size
 
     def _make_node(self, name: str, settings: str = "") -> MeasuredNode:
         return MeasuredNode(self._work / name, self._stack, settings, self._options.hurry)
@@ -95,6 +91,7 @@ class Benchmark:
         (self._generated / ABOUT).write_text(json.dumps(size._asdict() | {"at": now}))
 
     def measure(self) -> Iterator[Figure]:
+        goals = LARGE if self.prepare_state().machines > Size().machines else USUAL
         if not self._upgraded.exists():
             yield from self._measure_upgrade()
         hub, issues = self._stack.enter_context(standin.started()), self._options.issues
@@ -103,11 +100,32 @@ class Benchmark:
         empty.environment["GITHUB_TOKEN"] = node.environment["GITHUB_TOKEN"] = hub.token
         copy_keys(self._upgraded, empty.state)
         shutil.copytree(self._upgraded, node.state)
-        yield from self._measure_start(node, empty)
-        yield from self._measure_commands(node)
+        yield from self._measure_start(node, empty, goals)
+        yield from self._measure_commands(node, goals)
         yield from measure_disk(node)
         if not self._options.no_newcomer:
-            yield from self._measure_newcomer(node)
+            yield from self._measure_newcomer(node, goals)
+        node.kill()
+
+    def measure_light(self) -> Iterator[Figure]:
+        young, old, idle = self._make_node("young"), self._make_node("old"), self._options.idle_seconds
+        young.run("init")
+        yield from measure_light(
+            "young fleet", young, MeasuredNode(self._work / "light-1", self._stack), idle
+        )
+        if not self._upgraded.exists():
+            self.prepare_state()
+            yield from self._measure_upgrade()
+        shutil.copytree(self._upgraded, old.state)
+        yield from measure_light(
+            "old fleet", old, MeasuredNode(self._work / "light-2", self._stack), idle
+        )
+
+    def measure_crowd(self) -> Iterator[Figure]:
+        options, nodes = self._options, [self._make_node(f"full-{each}") for each in (1, 2, 3)]
+        minute = 1 if options.hurry else 60
+        past = self._upgraded if self._upgraded.exists() else None
+        return measure_crowd(nodes, options.light_nodes, options.errors, options.minutes, minute, past)
 
     def _measure_upgrade(self) -> Iterator[Figure]:
         node = self._make_node("upgrading")
@@ -127,18 +145,18 @@ class Benchmark:
             backup.unlink()
         node.state.rename(self._upgraded)
 
-    def _measure_start(self, node: MeasuredNode, empty: MeasuredNode) -> Iterator[Figure]:
+    def _measure_start(self, node: MeasuredNode, empty: MeasuredNode, goals: Goals) -> Iterator[Figure]:
         empty.measure_start()  # creates the database, and compiles what is imported
         empty.kill()
         yield Figure("empty node: CPU to start", reference := empty.measure_start(), "s")
         yield Figure("empty node: memory", empty.memory(), "MiB")
         empty.kill()
         yield Figure("CPU to start", spent := node.measure_start(), "s")
-        yield Figure("CPU to start, against an empty node", spent / reference, "x", self._goals.start)
+        yield Figure("CPU to start, against an empty node", spent / reference, "x", goals.start)
         yield Figure("memory after the start", node.memory(), "MiB")
 
-    def _measure_commands(self, node: MeasuredNode) -> Iterator[Figure]:
-        goals, cost = self._goals, node.measure_command
+    def _measure_commands(self, node: MeasuredNode, goals: Goals) -> Iterator[Figure]:
+        cost = node.measure_command
         listing, filing = ("errors", "--limit", "50"), ("bundle", "--now")
         yield Figure("CPU for the first `status`", cost("status"), "s", goals.status)
         yield Figure("CPU for the first `errors --limit 50`", cost(*listing), "s", goals.errors)
@@ -160,7 +178,7 @@ class Benchmark:
         yield Figure("CPU for `machines --all`", cost("machines", "--all"), "s")
         yield Figure("peak memory", node.memory("VmHWM"), "MiB")
 
-    def _measure_newcomer(self, node: MeasuredNode) -> Iterator[Figure]:
+    def _measure_newcomer(self, node: MeasuredNode, goals: Goals) -> Iterator[Figure]:
         # In a hurry, it would call itself settled before it has met its neighbour.
         new = MeasuredNode(self._work / "newcomer", self._stack)
         new.run("join", given=node.invite())
@@ -182,8 +200,9 @@ class Benchmark:
         yield Figure("new node: download", received / MB, "MB")
         ratio = received / sum(held.values())
         yield Figure(
-            "download of a new node, against the data that it holds", ratio, "x", self._goals.download
+            "download of a new node, against the data that it holds", ratio, "x", goals.download
         )
+        new.kill()
 
 
 class Download:
@@ -230,6 +249,10 @@ def copy_keys(source: Path, target: Path) -> None:
 def parse(arguments: list[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m tests.benchmarks.fleet_size", description=__doc__)
     add, usual = parser.add_argument, Size()
+    add("--parts", nargs="+", choices=PARTS, default=PARTS, help="to run (default: all)")
+    add("--light-nodes", type=int, default=2_000, help="in the crowd (default: %(default)s)")
+    add("--minutes", type=int, default=10, help="in which the crowd calls (default: %(default)s)")
+    add("--idle-seconds", type=int, default=120, help="of a light node (default: %(default)s)")
     add("--machines", type=int, default=usual.machines, help="at a time (default: %(default)s)")
     add("--hours", type=int, help="of members (default: a month; above 200 machines, 26)")
     add("--errors", type=int, default=usual.errors, help="different ones (default: %(default)s)")
@@ -254,7 +277,8 @@ def parse(arguments: list[str]) -> argparse.Namespace:
     options = parser.parse_args(arguments)
     if options.hours is None:
         options.hours = PAGE_HOURS if options.machines > usual.machines else usual.hours
-    if options.hours < PAGE_HOURS or min(options.machines, options.errors, options.issues) < 1:
+    light = options.light_nodes, options.minutes, options.idle_seconds
+    if options.hours < PAGE_HOURS or min(*light, options.machines, options.errors, options.issues) < 1:
         parser.error(f"--hours must be at least {PAGE_HOURS}, and the other numbers at least 1")
     if options.state and options.state.exists() and not (options.state / ABOUT).exists():
         parser.error(f"{options.state} is not a generated state: name a new directory")
@@ -265,17 +289,15 @@ def main(arguments: list[str]) -> int:
     options, figures = parse(arguments), list[Figure]()
     with ExitStack() as stack:
         benchmark = Benchmark(options, stack)
-        size = benchmark.size
-        print(
-            f"{size.machines:,} machines, replaced hourly for {size.hours} hours; {size.errors:,} errors"
-        )
-        if benchmark.age > HOUR / 4:
-            print(
-                f"The state has aged: {benchmark.age / HOUR:.1f} of its {PAGE_HOURS} hours have expired."
-            )
         if options.generate_only:
+            benchmark.prepare_state()
             return 0
-        for figure in benchmark.measure():
+        parts = {
+            "full": benchmark.measure,
+            "light": benchmark.measure_light,
+            "crowd": benchmark.measure_crowd,
+        }
+        for figure in (each for part in PARTS if part in options.parts for each in parts[part]()):
             print(figure._replace(goal=None), flush=True)
             figures.append(figure)
     print("\nGoals", *(figure for figure in figures if figure.goal is not None), sep="\n")

@@ -1,5 +1,6 @@
 """A real node on loopback, and what it costs as seen from outside."""
 
+import math
 import re
 import shutil
 import sqlite3
@@ -9,6 +10,7 @@ import time
 from collections.abc import Callable
 from contextlib import ExitStack, closing
 from pathlib import Path
+from typing import NamedTuple
 
 from tests.benchmarks.fleet_idle import CONFIG, cpu
 from tests.fleet.fleet import Patient
@@ -32,6 +34,23 @@ runpy.run_module("node", run_name="__main__")
 """
 
 
+class Figure(NamedTuple):
+    name: str
+    value: float
+    unit: str
+    goal: float | None = None  # at most
+
+    @property
+    def is_missed(self) -> bool:
+        return math.isinf(self.value) or (self.goal is not None and self.value > self.goal)
+
+    def __str__(self) -> str:
+        digits = 2 if isinstance(self.value, float) and self.value < 100 else 0
+        goal = "" if self.goal is None else f"goal {self.goal:g} {self.unit}"
+        verdict = "MISSED" if self.is_missed else ""
+        return f"{self.name:58}{self.value:10,.{digits}f} {self.unit:5}{goal:14}{verdict}".rstrip()
+
+
 class MeasuredNode(DaemonProcess):
     """Replaces `directory`. `stack` kills the node. `hurry`: it waits for neither neighbours nor housekeeping."""
 
@@ -51,8 +70,10 @@ class MeasuredNode(DaemonProcess):
     def run(self, *arguments: str, given: str = "") -> str:
         return cli(self.directory, *arguments, given=given)
 
-    def invite(self) -> str:
-        return self.run("invite", "--allow-loopback", "--address", f"/ip4/{HOST}/tcp/{self.port}")
+    def invite(self, *options: str) -> str:
+        return self.run(
+            "invite", "--allow-loopback", "--address", f"/ip4/{HOST}/tcp/{self.port}", *options
+        )
 
     def _wait(self, condition: Callable[[], bool], what: str) -> None:
         self.wait_until(condition, what)  # an upgrade may take longer than a test waits

@@ -1,0 +1,110 @@
+"""A full node's answers to the calls of light nodes."""
+
+import random
+from collections import Counter
+from collections.abc import Callable
+
+import structlog
+from msgspec.structs import replace
+
+from aggregator.cluster.invitation import NetworkKey
+from aggregator.cluster.light.messages import (
+    ADDRESSES,
+    Busy,
+    Deliver,
+    Identified,
+    Identify,
+    LightAnswer,
+    Receipt,
+    Rejected,
+    pack,
+    read_request,
+)
+from aggregator.cluster.light.reception import admit_light
+from aggregator.cluster.replica import Replica
+from aggregator.reason import Reason
+from aggregator.state import machine_name
+from node.clock import Clock
+from node.cluster.light.keeper import ParcelKeeper
+from node.cluster.network import Network
+
+log = structlog.get_logger("light")
+
+
+class CallAnswers:
+    """`find_keys` returns the network keys that a light member may get now."""
+
+    def __init__(
+        self,
+        replica: Replica,
+        network: Network,
+        keeper: ParcelKeeper,
+        clock: Clock,
+        find_keys: Callable[[], list[NetworkKey]],
+    ) -> None:
+        self.counts = Counter[str]()
+        self.refused = Counter[str]()  # by name of the reason
+        self._replica, self._network, self._keeper = replica, network, keeper
+        self._clock, self._find_keys = clock, find_keys
+        self._is_closed = False
+
+    def close(self) -> None:
+        """This node stops soon, and may never return. From now on callers must try another one."""
+        self._is_closed = True
+
+    async def handle(self, peer: str, data: bytes) -> bytes:
+        answer = await self._answer(peer, data)
+        packed = pack(answer)
+        self.counts.update(requests=1, bytes=len(data) + len(packed), busy=int(isinstance(answer, Busy)))
+        return packed
+
+    async def _answer(self, peer: str, data: bytes) -> LightAnswer:
+        replica = self._replica
+        if self._is_closed or replica.roster.why_not(replica.peer):
+            return Busy()
+        request = read_request(data)
+        if isinstance(request, Identify):
+            return Identified(replica.roster.path(replica.peer))
+        return await self._take(peer, request) if request else self._reject(peer, Reason.BAD_MESSAGE)
+
+    async def _take(self, peer: str, request: Deliver) -> LightAnswer:
+        replica = self._replica
+        parcel = admit_light(replica, peer, request, self._clock.now())
+        if isinstance(parcel, Reason):
+            return self._reject(peer, parcel)
+        receipt = Receipt(
+            replica.node.origin.incarnation,
+            machine_name(replica.state, replica.peer),
+            addresses=self._find_addresses(),
+            network_keys=self._find_keys(),
+        )
+        if parcel.proof.member != request.proof.member:
+            receipt = replace(receipt, member=parcel.proof.member, path=parcel.path)
+        if not (parcel.pages or parcel.samples):
+            return replace(receipt, copied=self._keeper.find_partner() is not None)
+        here, there = await self._keeper.keep(parcel)
+        if here is None:
+            return Busy()
+        copied = there is not None and dict(there.refused).keys() <= dict(here.refused).keys()
+        self.counts.update(pages=len(parcel.pages), uncopied=int(not copied))
+        wanted = sorted({*here.wanted, *(there.wanted if there else ())})
+        return replace(receipt, copied=copied, refused=here.refused, wanted=wanted)
+
+    def _reject(self, peer: str, reason: Reason) -> Rejected:
+        self.refused[reason.name] += 1
+        log.warning("refused a light node", peer=peer, reason=reason.value)
+        return Rejected(reason.name)
+
+    def _find_addresses(self) -> list[str]:
+        """Those of the other full nodes that are online and take calls. The caller knows how to reach this one."""
+        replica = self._replica
+        online = replica.peers.here(self._clock.elapsed())
+        peers = replica.takes_light.union(
+            peer for peer, each in online.items() if "light" in each.features
+        )
+        found = [
+            address
+            for address in self._network.others
+            if (peer := address.rpartition("/")[2]) in peers and replica.is_member(peer)
+        ]
+        return random.sample(found, ADDRESSES) if len(found) > ADDRESSES else found

@@ -1,0 +1,144 @@
+"""Tries the addresses of the full nodes until one call succeeds, and notes how each has answered."""
+
+import math
+from collections.abc import Callable, Sequence
+from contextlib import AbstractAsyncContextManager
+from dataclasses import dataclass
+from functools import partial
+from typing import Protocol
+
+import structlog
+import trio
+
+from aggregator.cluster.invitation import NetworkKey
+from aggregator.cluster.light.contacts import peer_in
+from aggregator.cluster.light.schedule import CallResult
+from aggregator.cluster.light.trouble import NO_ADDRESS, CallTrouble, explain_silence
+from aggregator.cluster.messages import BadAnswer
+from node.cluster import NetworkError
+from node.cluster.light.conversation import Conversation, Declined
+from node.cluster.light.credentials import Credentials
+from node.cluster.light.stagger import HEAD_START, Attempt, Stagger
+from node.context import Context
+from node.store import StoreError
+from node.store.delivery import SenderState
+
+log = structlog.get_logger("light")
+
+CONNECT = 8.0  # seconds
+ANSWER = 15.0
+
+
+class OpenedCall(Protocol):
+    @property
+    def peer(self) -> str: ...
+
+    async def ask(self, request: bytes, deadline: float, /) -> bytes: ...
+
+
+# (address, psk, private key, timeout)
+OpenCall = Callable[[str, str, bytes, float], AbstractAsyncContextManager[OpenedCall]]
+
+
+@dataclass
+class Route:
+    """One address with one network key, and its last attempt."""
+
+    address: str
+    key: NetworkKey
+    peer: str  # empty until a node answers at a DNS name
+    is_open: bool = False  # the attempt runs
+    is_connected: bool = False
+    silent_since: float = math.inf  # on trio's clock, while it waits for the node
+    result: CallResult | None = None
+
+
+class CallRound:
+    """Use it once. `result` and `trouble` are also valid if `run` was cancelled."""
+
+    def __init__(
+        self, context: Context, credentials: Credentials, state: SenderState, open_call: OpenCall
+    ) -> None:
+        self.result = CallResult.UNREACHABLE
+        self.trouble: CallTrouble | None = None
+        self._context, self._credentials, self._state = context, credentials, state
+        self._open_call = open_call
+        self._stagger = Stagger()
+        self._keys = state.contacts.order_keys(credentials.file.network_keys, context.clock.now())
+        self._routes: list[Route] = []
+        self._declining: set[str] = set()  # peers; one may have several addresses
+
+    async def run(self, addresses: Sequence[str]) -> None:
+        self._routes = [
+            Route(address, key, peer_in(address)) for key in self._keys for address in addresses
+        ]
+        try:
+            await self._stagger.run(self._list_attempts)
+        finally:
+            self._note_contacts()
+            if self.result.has_failed and not self.trouble:
+                self.trouble = explain_silence(f"{addresses[0]}: timed out") if addresses else NO_ADDRESS
+
+    def _list_attempts(self) -> list[Attempt]:
+        self._declining = {each.peer for each in self._routes if each.result is CallResult.REJECTED}
+        return [partial(self._attempt, each) for each in self._routes if not each.is_open]
+
+    def _is_taken(self, peer: str) -> bool:
+        return peer in self._declining or any(
+            each.peer == peer and each.is_connected for each in self._routes
+        )
+
+    async def _attempt(self, route: Route) -> bool:
+        if self._is_taken(route.peer):
+            return False
+        address, private_key = route.address, self._credentials.identity.private_bytes()
+        route.is_open, route.result, route.silent_since = True, None, trio.current_time()
+        try:
+            async with self._open_call(address, route.key.psk, private_key, CONNECT) as call:
+                await self._converse(call, route)
+        except Declined as declined:
+            route.result = declined.result
+            self._declining.add(route.peer)
+            if self.result in (CallResult.UNREACHABLE, CallResult.REJECTED):
+                self.result, self.trouble = declined.result, declined.trouble
+        except (NetworkError, BadAnswer) as error:
+            route.result, reason = CallResult.UNREACHABLE, str(error)
+            log.debug("could not call a full node", address=address, reason=reason)
+            if self.result.has_failed and not self.trouble:
+                self.trouble = explain_silence(
+                    f"{address}: {reason}" if isinstance(error, BadAnswer) else reason
+                )
+        except StoreError as error:
+            self.trouble = CallTrouble("this machine's database cannot be read", str(error))
+        route.is_open = route.is_connected = False
+        return not self.result.has_failed
+
+    async def _converse(self, call: OpenedCall, route: Route) -> None:
+        async def ask(request: bytes) -> bytes:
+            route.silent_since = trio.current_time()
+            answer = await call.ask(request, ANSWER)
+            route.silent_since = math.inf
+            self._stagger.on_progress()
+            return answer
+
+        route.peer, route.silent_since = call.peer, math.inf
+        if self._is_taken(call.peer):
+            return
+        route.is_connected = True
+        conversation = Conversation(self._context, self._credentials, self._state, call.peer, ask)
+        await conversation.identify()
+        await self._stagger.take_turn()
+        self.result = route.result = await conversation.deliver()
+        self.trouble = conversation.trouble
+
+    def _note_contacts(self) -> None:
+        """Only the right key tells something about an address."""
+        contacts, now = self._state.contacts, self._context.clock.now()
+        answered = [each for each in self._routes if each.result not in (None, CallResult.UNREACHABLE)]
+        key = answered[0].key if answered else self._keys[0]
+        for each in self._routes:
+            is_late = trio.current_time() >= each.silent_since + HEAD_START
+            if each.result and not each.result.has_failed:
+                contacts.on_answer(each.address, each.peer, each.key)
+            elif each.key == key and (each.result or is_late):
+                contacts.on_failure(each.address, now, has_answered=each in answered)

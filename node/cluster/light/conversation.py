@@ -1,0 +1,172 @@
+"""The requests of one call, from the light node's side: identify, join, then pages and their samples."""
+
+import contextlib
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
+from functools import partial
+from typing import TypeVar
+
+import trio
+
+from aggregator.cluster.light.delivery import fill_requests, is_sign_of_life
+from aggregator.cluster.light.messages import (
+    PAGES_SENT,
+    SAMPLES_SENT,
+    Busy,
+    Deliver,
+    Identified,
+    Identify,
+    LightRequest,
+    LightSample,
+    Receipt,
+    Rejected,
+    pack,
+    read_answer,
+)
+from aggregator.cluster.light.proof import LightProof, mark_light
+from aggregator.cluster.light.schedule import SPACING, CallResult
+from aggregator.cluster.light.trouble import BUSY, CLOCK_BEHIND, CallTrouble, explain_rejection
+from aggregator.cluster.messages import BadAnswer
+from aggregator.counts.page import BadPage, Content, Origin, PageKey, read_body
+from aggregator.reason import Reason
+from aggregator.state import MACHINE_CHARS
+from node.cluster.light.credentials import Credentials
+from node.config.values import is_seed
+from node.context import Context
+from node.store.count_tables import StoredCounts
+from node.store.delivery import SenderState, find_newest_samples
+from node.store.store import read_sample
+
+A = TypeVar("A", Identified, Receipt)
+Ask = Callable[[bytes], Awaitable[bytes]]
+
+
+class Declined(Exception):
+    """The node answered, but is busy or rejects this machine."""
+
+    def __init__(self, result: CallResult, trouble: CallTrouble) -> None:
+        super().__init__(trouble.cause)
+        self.result, self.trouble = result, trouble
+
+
+class Conversation:
+    """Its methods raise `Declined`, `BadAnswer`, `NetworkError` or `StoreError`. Earlier receipts stay valid."""
+
+    def __init__(
+        self, context: Context, credentials: Credentials, state: SenderState, peer: str, ask: Ask
+    ) -> None:
+        self.trouble: CallTrouble | None = None  # although the call succeeded
+        self._store, self._clock = context.store, context.clock
+        self._credentials = credentials
+        self._state, self._deliveries = state, state.deliveries
+        self._peer, self._ask = peer, ask
+
+    async def identify(self) -> None:
+        """Let the node prove its full membership, unless it has done so before."""
+        if self._peer not in self._credentials.proved:
+            answer = await self._request(Identify(), Identified)
+            if not self._credentials.check_full_member(self._peer, answer.path):
+                raise BadAnswer("the node there is not a full member of this fleet")
+
+    async def deliver(self) -> CallResult:
+        """Offer each due page once. A long backlog takes several calls, so that new errors need not wait for it."""
+        await self.identify()
+        await self._join()
+        deliveries, end = self._deliveries, trio.current_time() + SPACING
+        deliveries.renew_sign_of_life(self._clock.now(), self._credentials.file.length)
+        due, offered = deliveries.choose(), set[PageKey]()
+        while True:
+            requests = fill_requests(self._read_pages(due), PAGES_SENT, lambda each: len(each[0].body))
+            pages = next(requests, ())
+            offered.update(page.key for page, _ in pages)
+            holder, copied = await self._deliver_pages(pages)
+            due = [key for key in deliveries.choose(holder, can_copy=copied) if key not in offered]
+            if not due:
+                return CallResult.DONE
+            if pages and trio.current_time() > end and not deliveries.pages[due[0]].refusal:
+                return CallResult.UNFINISHED
+
+    async def _join(self) -> None:
+        """It brings no pages. Otherwise a lost answer would leave the fleet with a proof that this node lacks."""
+        if not self._credentials.file.member.signature:
+            await self._send()
+        if not self._credentials.file.member.signature:
+            raise BadAnswer("the node there sent no valid membership")
+
+    async def _deliver_pages(self, pages: Sequence[Content]) -> tuple[Origin, bool]:
+        """Returns their holder, and whether it copied them and their samples."""
+        receipt = await self._send(pages)
+        holder, copied = Origin(self._peer, receipt.incarnation), receipt.copied
+        accepted = self._drop_refused(pages, dict(receipt.refused))
+        wanted = {tally.key for _, tallies in accepted for tally in tallies}.intersection(receipt.wanted)
+        # No await until `on_accepted`: a sample that is stored meanwhile would be neither found nor expected.
+        found = self._store.read_nowait(
+            lambda db: find_newest_samples(db, self._deliveries.peer, sorted(wanted))
+        )
+        absent = wanted.difference(found)
+        for page, tallies in accepted:
+            missing = (tally.signature for tally in tallies if tally.samples and tally.key in absent)
+            self._deliveries.on_accepted(page, tallies, missing)
+        for samples in fill_requests(
+            self._read_samples(found.values()), SAMPLES_SENT, lambda each: len(each.record)
+        ):
+            copied &= (await self._send(samples=samples)).copied
+        for page, tallies in accepted:
+            self._deliveries.on_delivered(page, tallies, holder, copied=copied)
+        return holder, copied
+
+    def _drop_refused(self, pages: Iterable[Content], refused: dict[PageKey, str]) -> list[Content]:
+        now, accepted = self._clock.now(), list[Content]()
+        for page, tallies in pages:
+            reason = refused.get(mark_light(page.key))
+            if reason is None:
+                accepted.append((page, tallies))
+                continue
+            self._deliveries.on_refused(page.key, reason or "?", now)
+            if (
+                reason == Reason.BELOW_HORIZON.name
+                and now < page.key.window + 2 * self._credentials.file.length
+            ):
+                self.trouble = CLOCK_BEHIND
+        return accepted
+
+    def _read_pages(self, keys: Iterable[PageKey]) -> Iterator[Content]:
+        archive, deliveries = StoredCounts(self._store), self._deliveries
+        for key in keys:
+            page = deliveries.make_sign_of_life(key) if is_sign_of_life(key) else archive.page(key)
+            content = None
+            with contextlib.suppress(BadPage):
+                content = page and (page, read_body(page.body))
+            if content:
+                deliveries.on_page(*content)
+                yield content
+            else:
+                deliveries.give_up(key, self._clock.now())
+
+    def _read_samples(self, ids: Iterable[str]) -> Iterator[LightSample]:
+        for name in ids:
+            if sample := self._store.read_nowait(partial(read_sample, sample_id=name)):
+                yield LightSample(sample.origin.incarnation, *sample[1:])
+
+    async def _send(self, pages: Iterable[Content] = (), samples: Iterable[LightSample] = ()) -> Receipt:
+        file, state, own = self._credentials.file, self._state, self._deliveries
+        proof = LightProof(file.member, own.name, own.lost, own.version)
+        signed = [self._credentials.sign(page) for page, _ in pages]
+        receipt = await self._request(Deliver(proof, file.path, signed, list(samples)), Receipt)
+        self._credentials.on_receipt(receipt)
+        if file.member.signature and file.member != self._credentials.file.member:
+            own.on_admitted_again(self._clock.now())
+        state.contacts.learn(filter(is_seed, receipt.addresses))
+        state.last_call = self._clock.now()
+        state.holder = receipt.name[:MACHINE_CHARS] if receipt.name.isprintable() else ""
+        return receipt
+
+    async def _request(self, request: LightRequest, expected: type[A]) -> A:
+        answer = read_answer(await self._ask(pack(request)))
+        if isinstance(answer, expected):
+            return answer
+        if isinstance(answer, Busy):
+            raise Declined(CallResult.BUSY, BUSY)
+        if isinstance(answer, Rejected):
+            result = CallResult.BUSY if answer.reason == Reason.NOT_LET_IN.name else CallResult.REJECTED
+            raise Declined(result, explain_rejection(answer.reason))
+        raise BadAnswer("the answer does not fit the request")

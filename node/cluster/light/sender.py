@@ -1,0 +1,219 @@
+"""Hands the pages and samples of a light node to the full nodes. Between calls it holds no link, and sleeps."""
+
+import math
+import os
+import random
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+import msgspec
+import structlog
+import trio
+
+from aggregator.cluster.light.schedule import FIRST_RETRY, CallResult, CallSchedule
+from aggregator.cluster.light.trouble import SWITCHED_OFF, CallTrouble, explain_refusal, explain_silence
+from aggregator.counts.page import PageKey, horizon_at, keep_seconds
+from aggregator.state import MACHINE_CHARS
+from node.cluster.fleet_file import FleetFile
+from node.cluster.light.call_round import CallRound, OpenCall
+from node.cluster.light.credentials import Credentials
+from node.cluster.network.call import open_call
+from node.context import Context
+from node.identity import Identity
+from node.store import StoreError
+from node.store.counts import CountStore
+from node.store.delivery import NAME, read_sender_state
+from node.store.delivery import count_undelivered as count_undelivered
+from node.store.store import Sample, put_value
+
+log = structlog.get_logger("light")
+
+CHECK = 12.0  # seconds; an attempt to connect gives up sooner, and says why
+LAST_TRY = 3.0  # seconds that a stop spends on a call that is only desirable
+
+
+class SenderStatus(NamedTuple):
+    last_call: float  # Unix seconds; 0: never
+    holder: str  # the host name of the full node that answered it
+    waiting: int  # occurrences that no full node has
+    uncopied: int  # occurrences that a full node has, but could not copy
+    lost: int  # occurrences that expired before a full node had them
+    full_nodes: int  # that are known
+    reachable: int  # of those: they answered, or were not tried
+    trouble: tuple[str, str] | None  # cause and remedy
+
+
+class LightSender:
+    def __init__(
+        self,
+        context: Context,
+        directory: Path,
+        identity: Identity,
+        file: FleetFile,
+        counts: CountStore,
+        open_call: OpenCall = open_call,
+    ) -> None:
+        """Raises `StoreError`."""
+        self._context, self._ledger, self._open_call = context, counts.ledger, open_call
+        self._credentials = Credentials(directory, identity, file)
+        config, now, name = context.settings.local.config, context.clock.now(), os.uname().nodename
+        self._is_enabled = config.network.enabled
+        self._keep = keep_seconds(config.bundle.lookback)
+        self._state = context.store.read_nowait(lambda db: read_sender_state(db, identity.peer, file.id))
+        self._deliveries, self._contacts = self._state.deliveries, self._state.contacts
+        self._deliveries.on_start(name[:MACHINE_CHARS] if name.isprintable() else "", now)
+        self._set_seeds()
+        self._saved = b""
+        self._logged_loss = self._deliveries.lost
+        self._trouble: CallTrouble | None = None if self._is_enabled else SWITCHED_OFF
+        self._chance = random.Random(f"{identity.peer} {now}").random  # noqa: S311  # only jitter
+        self._schedule = CallSchedule(file.length, trio.current_time(), self._chance)
+        self._sleep = trio.CancelScope()
+        self._calling = trio.Lock()
+        counts.on_pages(self._on_pages)
+        counts.on_new_errors(self._on_new_errors)
+        counts.on_samples(self._on_samples)
+
+    async def run(self, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
+        """Call whenever it is due, until cancelled."""
+        await self.expire()
+        task_status.started()
+        while self._is_enabled:
+            with trio.CancelScope(deadline=self._schedule.due) as self._sleep:
+                await trio.sleep_forever()
+            await self._call()
+
+    async def call_now(self) -> None:
+        """Takes at most `CHECK` seconds, also behind a call that hangs. `status` has the result."""
+        if not self._is_enabled:
+            return
+        with trio.move_on_after(CHECK) as limit:
+            await self._call()
+        if limit.cancelled_caught and not self._trouble:
+            self._trouble = explain_silence(f"waited {CHECK:.0f} s")
+
+    async def finish(self, deadline: float) -> None:
+        """Call until a full node has everything, at most until `deadline` on trio's clock. Cancel `run` first."""
+        deliveries = self._deliveries
+        if not self._is_enabled:
+            return
+        with trio.move_on_at(deadline):
+            while deliveries.has_unsent_errors():
+                result = await self._call()
+                if result is CallResult.REJECTED:
+                    break
+                if result.has_failed:
+                    await trio.sleep(FIRST_RETRY * (0.5 + self._chance()))
+            else:
+                # One holder is enough, but a node without a neighbour may be cut off or banned.
+                can_copy = deliveries.count_uncopied() and self._contacts.count_nodes() > 1
+                if can_copy or deliveries.count_waiting() or deliveries.has_unsent_loss():
+                    with trio.move_on_after(LAST_TRY):
+                        await self._call()
+        if waiting := deliveries.count_waiting():
+            reason, _ = self.status().trouble or ("the time ran out", "")
+            log.warning("stopping with errors that no full node has", occurrences=waiting, reason=reason)
+
+    async def expire(self) -> None:
+        """Count what is too old as lost. Call it before `counts.expire`. Raises `StoreError`."""
+        now, length = self._context.clock.now(), self._credentials.file.length
+        horizon = max(self._ledger.horizon, horizon_at(now, self._keep, length))
+        self._deliveries.expire(horizon, set(self._ledger.archive.windows()), length, now)
+        self._report_loss()
+        await self._save()
+
+    def status(self) -> SenderStatus:
+        deliveries, refusal = self._deliveries, self._deliveries.find_refusal()
+        return SenderStatus(
+            last_call=self._state.last_call,
+            holder=self._state.holder,
+            waiting=deliveries.count_waiting(),
+            uncopied=deliveries.count_uncopied(),
+            lost=deliveries.lost,
+            full_nodes=self._contacts.count_nodes(),
+            reachable=self._contacts.count_reachable(),
+            trouble=self._trouble or (explain_refusal(refusal) if refusal else None),
+        )
+
+    # Commits
+
+    def _on_pages(self, keys: Sequence[PageKey]) -> None:
+        for content in filter(None, map(self._ledger.cache.content, keys)):
+            self._deliveries.on_page(*content)
+            self._schedule.on_change(trio.current_time())
+        self._move_wake_up()
+
+    def _on_new_errors(self, _: Mapping[str, PageKey]) -> None:
+        self._schedule.on_new_error(trio.current_time())
+        self._move_wake_up()
+
+    def _on_samples(self, samples: Sequence[Sample]) -> None:
+        if samples and self._deliveries.on_samples({each.signature for each in samples}):
+            self._on_new_errors({})
+
+    def _move_wake_up(self) -> None:
+        self._sleep.deadline = self._schedule.due
+
+    # Calls
+
+    async def _call(self) -> CallResult:
+        async with self._calling:
+            self._set_seeds()
+            self._schedule.on_call(trio.current_time())
+            self._sleep.deadline = math.inf
+            before, now = self.status().trouble, self._context.clock.now()
+            attempts = CallRound(self._context, self._credentials, self._state, self._open_call)
+            try:
+                await attempts.run(
+                    self._contacts.order(self._deliveries.find_holders(), now, self._chance)
+                )
+            finally:
+                self._trouble = attempts.trouble
+                self._plan_next_call(attempts.result)
+                with trio.CancelScope(shield=True):
+                    await self._credentials.save()
+                    await self._save()
+            _log_change(before, self.status().trouble)
+            return attempts.result
+
+    def _set_seeds(self) -> None:
+        configured = self._context.settings.local.config.network.seeds
+        self._contacts.set_seeds([*map(str, configured), *self._credentials.file.seeds])
+
+    def _plan_next_call(self, result: CallResult) -> None:
+        now, deliveries = trio.current_time(), self._deliveries
+        if result.has_failed:
+            self._schedule.on_failure(result, now, errors_wait=deliveries.has_unsent_errors())
+        else:
+            self._schedule.on_success(result, now, needs_repeat=deliveries.needs_repeat())
+        self._report_loss()
+        self._move_wake_up()
+
+    def _report_loss(self) -> None:
+        if lost := self._deliveries.lost - self._logged_loss:
+            log.warning(
+                "lost errors", occurrences=lost, reason="they expired before a full node had them"
+            )
+            self._logged_loss += lost
+            self._schedule.on_change(trio.current_time())
+            self._move_wake_up()
+
+    async def _save(self) -> None:
+        data = msgspec.msgpack.encode(self._state)
+        if data == self._saved:
+            return
+        try:
+            await self._context.store.commit([put_value(NAME, msgspec.Raw(data))])
+        except StoreError as error:
+            log.warning("could not store the receipts of the full nodes", reason=str(error))
+        else:
+            self._saved = data
+
+
+def _log_change(before: tuple[str, str] | None, after: tuple[str, str] | None) -> None:
+    # The cause names one of many addresses, so the remedy tells whether the trouble is new.
+    if after and (not before or before[1] != after[1]):
+        log.warning("could not deliver errors", reason=after[0], remedy=after[1])
+    elif before and not after:
+        log.info("a full node takes this machine's errors again")

@@ -1,0 +1,1 @@
+"""The wiring of a full node and of a light node. `node.app` chooses one, and has the parts that both use."""

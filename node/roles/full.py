@@ -1,0 +1,198 @@
+"""A full node on one page: its services, who tells whom, and in which order they start and stop."""
+
+import contextlib
+from collections.abc import AsyncGenerator
+from functools import partial
+from typing import NamedTuple
+
+import trio
+
+from aggregator.issues.knowledge import Knowledge
+from aggregator.pulls.fixers import search_fix
+from node import sandbox
+from node.api import filers, remote_runs
+from node.api.commands import Commands
+from node.api.metrics import Metrics
+from node.api.queries import Queries
+from node.api.server import control_application
+from node.api.services import Services
+from node.api.settings import offer_repository
+from node.app import Running, expire, open_machine, stop_listening
+from node.clock import Clock, LoopDelay
+from node.cluster.fleet_file import FleetFile
+from node.cluster.last_filer import keep_publishing, publish_filer
+from node.cluster.unattended import Joiner
+from node.config import Places
+from node.config.live import LiveSettings
+from node.context import Context
+from node.github.access import GitHubAccess
+from node.identity import (
+    MARKER_KEY,
+    load_or_make_marker_key,
+)
+from node.ingest.otlp import SdkReceiver
+from node.ingest.service import IngestService
+from node.ingest.sockets import Passed
+from node.jobs.ci import CiService
+from node.jobs.comments import CommentService
+from node.jobs.issues import IssueService, OtherNodes
+from node.jobs.pulls import PullService, Workshop
+from node.notify import Notifier
+from node.ops.doctor.filing import TOKEN_TOPIC, answer_token_check
+from node.ops.doctor.running import examine_node
+from node.ports import serve_control, serve_sentry
+from node.store import Store, StoreError
+from node.store.counts import CountStore
+from node.store.state import StateStore, open_state
+from node.upgrade.fleet import keep_port
+
+TICK_DELAY = 6.0  # seconds after a tick until all nodes know what was counted before it
+
+
+class Parts(NamedTuple):
+    """All that a node runs. The API sees only `services`."""
+
+    services: Services
+    paths: Places
+    counts: CountStore
+    pulls: PullService
+    ci: CiService
+    sentry: SdkReceiver
+    queries: Queries
+    requested_runs: remote_runs.RemoteRuns
+
+
+@contextlib.asynccontextmanager
+async def run_role(
+    settings: LiveSettings, store: Store, clock: Clock, paths: Places, joiner: Joiner, passed: Passed
+) -> AsyncGenerator[Running]:
+    parts = await build(settings, store, clock, paths, joiner)
+    await connect(parts)
+    async with keep_running(parts) as nursery:
+        await start_jobs(nursery, parts)
+        await start_listening(nursery, parts, passed)
+        services = parts.services
+        yield Running(nursery, services.context.peer, services.issues.github, parts.queries.summary_line)
+
+
+async def build(
+    settings: LiveSettings, store: Store, clock: Clock, paths: Places, joiner: Joiner
+) -> Parts:
+    loaded, config = settings.local, settings.local.config
+    issue_key = load_or_make_marker_key(paths.directory / MARKER_KEY)
+    identity, fleet, window, counts = await open_machine(settings, store, clock, paths, joiner)
+    context = Context(settings, store, clock, identity.peer)
+
+    state = await open_state(store, identity.peer, clock)
+    await state.publish_machine_name()
+    settings.follow_fleet(state.shared)
+    known = Knowledge(counts.ledger, counts.history, state.shared)
+    github = GitHubAccess(settings, clock)
+    await github.find_token()
+
+    cluster = None
+    others = OtherNodes(joiner.why_not_file, may_mark_due=joiner.may_mark_due, window=window)
+    if fleet:
+        # libp2p takes half of the time of a start, and a single machine does not need it
+        from node.cluster.service import Cluster, Membership, make_network
+
+        membership = Membership(paths.directory, identity, fleet)
+        network = make_network(membership, keep_port(loaded, fleet.port), clock.now())
+        cluster = Cluster(context, membership, network, counts, state, github)
+        others = OtherNodes(
+            cluster.election.why_not,
+            cluster.samples.read,
+            TICK_DELAY,
+            cluster.election.may_mark_due,
+            window,
+        )
+
+    issues = IssueService(context, known, state, others, github, issue_key)
+    ingest = IngestService(config, paths, store, counts, clock, issues.url_of)
+    notifier = Notifier(context, known, window, cluster, issues.outages.name_cause)
+    workshop = Workshop(sandbox.read_checkout, search_fix, sandbox.check, sandbox.SandboxError)
+    pulls = PullService(context, known, issues, paths.directory, workshop, notifier.on_pull)
+    ci = CiService(context, state, issues, ingest, notifier.on_event)
+    loop = LoopDelay()
+    sentry = SdkReceiver(ingest.batcher, paths.directory, partial(choose_salt, issue_key, fleet, state))
+    services = Services(
+        context, known, state, issues, cluster, ingest, notifier, loop, sentry, ci, joiner
+    )
+    return Parts(
+        services, paths, counts, pulls, ci, sentry, Queries(services), remote_runs.RemoteRuns(services)
+    )
+
+
+def choose_salt(marker_key: bytes, fleet: FleetFile | None, state: StateStore) -> bytes:
+    """All machines must hash a user alike. Earlier releases use the marker key, which light nodes lack."""
+    with contextlib.suppress(StoreError):
+        if fleet and state.shared.light.latest(1):
+            return fleet.id
+    return marker_key
+
+
+async def connect(parts: Parts) -> None:
+    """Subscribe the services to each other."""
+    services, counts, pulls = parts.services, parts.counts, parts.pulls
+    state, issues, notifier = services.state, services.issues, services.notifier
+    state.on_commit(lambda _facts, _decisions: services.context.settings.follow_fleet(state.shared))
+    issues.on_outcomes(notifier.on_outcomes)
+    issues.on_outcomes(pulls.on_outcomes)
+    state.on_commit(pulls.on_commit)
+    if cluster := services.cluster:
+        counts.on_pages(cluster.gossip.add_pages)
+        counts.on_pages(cluster.handover.add_pages)
+        counts.on_samples(cluster.samples.add)
+        state.on_commit(cluster.gossip.add_state)
+        cluster.set_notifier(lambda: bool(notifier.targets))
+        cluster.direct.serve(filers.TOPIC, bytes, services.filers.answer)
+        cluster.direct.serve(remote_runs.TOPIC, str, parts.requested_runs.answer)
+        cluster.direct.serve(TOKEN_TOPIC, type(None), partial(answer_token_check, services, parts.paths))
+        await offer_repository(services)
+
+
+@contextlib.asynccontextmanager
+async def keep_running(parts: Parts) -> AsyncGenerator[trio.Nursery]:
+    """Run the network, and yield the nursery for all other services.
+
+    That nursery stops first. So all accepted records are stored, and the other nodes hear of them.
+    """
+    services, cluster = parts.services, parts.services.cluster
+    config, clock = services.context.settings.local.config, services.context.clock
+    async with trio.open_nursery() as outer:
+        outer.start_soon(expire, parts.counts, services.state, cluster, config, clock)
+        if cluster and config.network.enabled:
+            await outer.start(cluster.run)
+        async with trio.open_nursery() as inner:
+            if cluster and cluster.is_running:
+                await inner.start(cluster.attendance.run)
+                await inner.start(cluster.handover.run)
+                inner.start_soon(keep_publishing, services.context, cluster.election, services.state)
+            yield inner
+            deadline = await stop_listening(inner, services.ingest)
+        if cluster and cluster.is_running:
+            await publish_filer(services.context, cluster.election, services.state)
+            await cluster.leave(deadline)
+        outer.cancel_scope.cancel()
+
+
+async def start_jobs(nursery: trio.Nursery, parts: Parts) -> None:
+    services = parts.services
+    nursery.start_soon(services.loop.run)
+    nursery.start_soon(services.issues.run)
+    nursery.start_soon(parts.requested_runs.run)
+    nursery.start_soon(CommentService(services.context, services.known.shared, services.issues).run)
+    nursery.start_soon(parts.pulls.run)
+    await nursery.start(services.notifier.run)
+
+
+async def start_listening(nursery: trio.Nursery, parts: Parts, passed: Passed) -> None:
+    """Answer questions, and take in errors from programs, SDKs and CI."""
+    services, settings = parts.services, parts.services.context.settings
+    metrics = Metrics(services)
+    commands = Commands(services, partial(examine_node, services, parts.paths))
+    control = control_application(parts.queries, commands, metrics)
+    await serve_control(nursery, settings, parts.paths, passed, control, metrics)
+    await nursery.start(services.ingest.run, passed, parts.pulls.may_fix)
+    await nursery.start(serve_sentry, settings, parts.sentry, passed.get("sentry"))
+    nursery.start_soon(parts.ci.run)

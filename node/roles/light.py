@@ -1,0 +1,85 @@
+"""A light node on one page. It counts the errors of its machine, and hands them to any full node."""
+
+import contextlib
+import os
+from collections.abc import AsyncGenerator
+from functools import partial
+
+import structlog
+import trio
+
+from aggregator.issues.knowledge import Knowledge
+from aggregator.state import MACHINE_CHARS, Decision, SharedState
+from node.api.light import LightAnswers, LightMetrics
+from node.api.server import light_application
+from node.api.services import LightServices
+from node.app import Running, open_machine, stop_listening
+from node.clock import Clock, LoopDelay
+from node.cluster.light.sender import LightSender
+from node.cluster.unattended import Joiner
+from node.config import Config, Places
+from node.config.live import LiveSettings
+from node.context import Context
+from node.ingest.otlp import SdkReceiver
+from node.ingest.service import IngestService
+from node.ingest.sockets import Passed
+from node.ops.doctor.light import examine_light_node
+from node.ports import serve_control, serve_sentry
+from node.store import Store, StoreError
+from node.store.counts import CountStore
+
+log = structlog.get_logger("node")
+
+# To wake up is all that an idle node does, so it does that less often than a full node.
+LOOK = 10.0  # seconds between two looks at the delay of the event loop
+EXPIRE_EVERY = 300.0  # seconds
+
+
+@contextlib.asynccontextmanager
+async def run_role(
+    settings: LiveSettings, store: Store, clock: Clock, paths: Places, joiner: Joiner, passed: Passed
+) -> AsyncGenerator[Running]:
+    config = settings.local.config
+    identity, fleet, _, counts = await open_machine(settings, store, clock, paths, joiner)
+    context = Context(settings, store, clock, identity.peer)
+    known = Knowledge(counts.ledger, counts.history, make_own_state(identity.peer))
+    sender = LightSender(context, paths.directory, identity, fleet, counts) if fleet else None
+    ingest = IngestService(config, paths, store, counts, clock, lambda _group, _service: None)
+    sentry = SdkReceiver(ingest.batcher, paths.directory, fleet.id if fleet else joiner.fleet_id)
+    seeds = fleet.seeds if fleet else ()
+    services = LightServices(context, known, sender, ingest, LoopDelay(LOOK), sentry, joiner, seeds)
+    answers = LightAnswers(services, partial(examine_light_node, services, paths))
+    metrics = LightMetrics(services)
+
+    async with trio.open_nursery() as nursery:
+        if sender:
+            await nursery.start(sender.run)
+        nursery.start_soon(expire, counts, sender, config, clock)
+        nursery.start_soon(services.loop.run)
+        await serve_control(
+            nursery, settings, paths, passed, light_application(answers, metrics), metrics
+        )
+        await nursery.start(ingest.run, passed)
+        await nursery.start(serve_sentry, settings, sentry, passed.get("sentry"))
+        yield Running(nursery, identity.peer, answers, answers.summary_line)
+        deadline = await stop_listening(nursery, ingest)
+    if sender:  # all accepted records are stored by now
+        await sender.finish(deadline)
+
+
+def make_own_state(peer: str) -> SharedState:
+    """A light node has no shared state besides the name of its machine."""
+    shared = SharedState()
+    shared.put_decision(Decision("machine", peer, os.uname().nodename[:MACHINE_CHARS], 1, peer))
+    return shared
+
+
+async def expire(counts: CountStore, sender: LightSender | None, config: Config, clock: Clock) -> None:
+    while True:
+        await trio.sleep(EXPIRE_EVERY)
+        try:
+            if sender:
+                await sender.expire()  # it counts the loss before the pages go
+            await counts.expire(clock.now(), config.retention)
+        except StoreError as error:
+            log.error("could not delete old data", reason=str(error))

@@ -1,0 +1,60 @@
+"""What a light node stores about its calls, and the samples that it sends. `store.py` explains queries."""
+
+import contextlib
+from collections.abc import Iterable
+from pathlib import Path
+from sqlite3 import Connection, Error
+
+import msgspec
+
+from aggregator.cluster.light.contacts import Contacts
+from aggregator.cluster.light.delivery import Deliveries
+from aggregator.counts.page import BadPage, read_body
+from aggregator.counts.tally import Key
+from aggregator.text import UNREADABLE
+from node.store.count_tables import read_pages
+from node.store.database import open_unchanged
+
+NAME = "light_delivery"  # in the table `meta`
+
+
+class SenderState(msgspec.Struct):
+    fleet: bytes
+    deliveries: Deliveries
+    contacts: Contacts = msgspec.field(default_factory=Contacts)
+    last_call: float = 0.0  # Unix seconds
+    holder: str = ""  # the host name in the last receipt
+
+
+def read_sender_state(db: Connection, peer: str, fleet: bytes | None = None) -> SenderState:
+    """With all stored pages of `peer`. Receipts are ignored if they are damaged, or for another identity or fleet."""
+    state = SenderState(fleet or b"", Deliveries(peer))
+    for (value,) in db.execute("SELECT value FROM meta WHERE name = ?", (NAME,)):
+        with contextlib.suppress(*UNREADABLE):
+            stored = msgspec.msgpack.decode(value, type=SenderState)
+            if stored.deliveries.peer == peer and fleet in (None, stored.fleet):
+                state = stored
+    for page in read_pages(db):
+        if page.key.origin.peer == peer:
+            with contextlib.suppress(BadPage):
+                state.deliveries.on_page(page, read_body(page.body))
+    return state
+
+
+def count_undelivered(db: Connection, peer: str) -> int:
+    """Occurrences of this light node that no full node has."""
+    return read_sender_state(db, peer).deliveries.count_waiting()
+
+
+def read_addresses(database: Path, peer: str) -> list[str]:
+    """The full nodes that this light node knows; none if the database cannot be read. Blocks."""
+    with contextlib.suppress(Error), contextlib.closing(open_unchanged(database)) as db:
+        return list(read_sender_state(db, peer).contacts.addresses)
+    return []
+
+
+def find_newest_samples(db: Connection, peer: str, sources: Iterable[Key]) -> dict[Key, str]:
+    """The id of the newest sample that `peer` kept of each source, if it has one."""
+    query = """SELECT id FROM samples WHERE signature = ? AND service = ? AND user = ? AND peer = ?
+        ORDER BY day DESC, rowid DESC LIMIT 1"""
+    return {source: name for source in sources for (name,) in db.execute(query, (*source, peer))}

@@ -1,0 +1,74 @@
+"""The manifests in `configs/containers` are valid, and their commands set up a fleet as the manual says."""
+
+import os
+import re
+import shutil
+import sys
+from contextlib import ExitStack
+
+import pytest
+
+from tests.fleet.fleet import Patient
+from tests.fleet.founding import reserve
+from tests.fleet.harness import ROOT
+from tests.fleet.kubernetes_schema import find_violations
+from tests.fleet.machines import wait_for
+from tests.fleet.pods import EXAMPLES, HOSTS, Cluster, Pod, read_manifests
+
+WORKER = "import aggregator; aggregator.install('crawler'); raise LookupError('no page today')"
+INVITE = re.compile(
+    r"-0 -- (aggregator invite .*) \|\s+kubectl create secret generic (\S+) --from-file=(\w+)="
+)
+
+
+@pytest.mark.parametrize("name", sorted({each.name for each in EXAMPLES.iterdir()} - {"compose.yaml"}))
+def test_manifest_is_valid_by_the_schemas_of_kubernetes(name):
+    for manifest in read_manifests(name):
+        assert find_violations(manifest) == []
+
+
+def test_schemas_refuse_a_misspelled_field_and_a_wrong_type():
+    (job,) = read_manifests("light-sidecar.yaml")
+    (sidecar,) = job["spec"]["template"]["spec"]["initContainers"]
+    assert sidecar["restartPolicy"] == "Always"
+    sidecar |= {"restartPolicies": "Always", "command": "aggregator node"}
+    assert len(find_violations(job)) == 2
+
+
+def wait_control(pod):
+    run = pod.directory / "image" / "run"
+    wait_for(lambda: pod.run("test", "-S", "/run/error-aggregator/ingest.sock").returncode == 0)
+    return Patient(run / "control.sock")
+
+
+@pytest.mark.long
+def test_pods_found_a_fleet_that_gets_the_last_error_of_a_job(tmp_path_factory):
+    if os.geteuid() != 0 or not shutil.which("bwrap"):
+        pytest.skip("needs root and bubblewrap")
+    with ExitStack() as stack:
+        service, full = read_manifests("full-nodes.yaml", reserve(stack))
+        cluster = Cluster(tmp_path_factory.mktemp("k"), stack, service)
+        first, second = (Pod(cluster, full, f"full-{n}", HOSTS[n]).start() for n in range(2))
+        wait_control(first)
+        steps = INVITE.findall((ROOT / "docs" / "autoscaling.md").read_text())
+        assert len(steps) == 2
+        for command, secret, key in steps:
+            invited = first.run(*command.split())
+            assert invited.returncode == 0
+            cluster.create_secret(secret, key, invited.stdout)
+        control = wait_control(second)
+        wait_for(lambda: control.status().peers and control.peers()[0].settled)
+        assert first.run("aggregator", "config", "set", "retention.samples", "9d").returncode == 0
+        first.stop()
+
+        job = Pod(cluster, *read_manifests("light-sidecar.yaml"), "crawler-x7").start()
+        wait_for(lambda: job.run(*job.node["startupProbe"]["exec"]["command"]).returncode == 0)
+        job.run(sys.executable, "-c", WORKER, container=job.spec["containers"][0])
+        job.stop()
+        assert [row.count for row in control.errors()] == [1]
+
+        first.host = HOSTS[2]  # a new pod has the old volume, and another address
+        control = wait_control(first.start())
+        (row,) = wait_for(control.errors)
+        wait_for(lambda: "crawler-x7" in first.run("aggregator", "show", row.signature).stdout)
+        assert "9d" in first.run("aggregator", "config", "show").stdout

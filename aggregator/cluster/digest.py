@@ -23,7 +23,7 @@ def mark(version: Version) -> int:
 
 
 class Offer:
-    """The pages that a neighbour can see."""
+    """The pages that a neighbour can see. This base class keeps their sums; a subclass finds the pages."""
 
     def __init__(self) -> None:
         self._sums: dict[int, int] = {}  # by window

@@ -1,4 +1,4 @@
-"""What a light node stores about its calls, and the samples that it sends. `store.py` explains queries."""
+"""Reads a light node's record of its calls, and finds the samples that it sends. `store.py` explains queries."""
 
 import contextlib
 from collections.abc import Iterable

@@ -1,4 +1,4 @@
-"""Real light nodes and three full ones, of which one is destroyed with its disk."""
+"""Real light nodes call three full ones. The test destroys one full node with its disk."""
 
 import shutil
 from collections import Counter

@@ -1,4 +1,4 @@
-"""What an operator sees of light machines on a full node, and how to ban them."""
+"""A full node shows its light machines, and an operator can ban them."""
 
 import json
 import sqlite3

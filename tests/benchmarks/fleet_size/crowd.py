@@ -1,4 +1,4 @@
-"""What real full nodes spend on a crowd of imitated light nodes."""
+"""Measures real full nodes while a crowd of imitated light nodes calls them."""
 
 import math
 import shutil

@@ -1,4 +1,4 @@
-"""What one real light node costs: bytes to join, memory and idle CPU."""
+"""Measures one real light node: bytes to join, memory and idle CPU."""
 
 import select
 import socket

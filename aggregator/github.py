@@ -112,7 +112,7 @@ _ISSUE = re.compile(  # f80939c wrote `root`
     r" mac=([0-9a-f]{32}) -->"
 )
 _HIDDEN = re.compile(r"<!-- error-aggregator[ -;=?-~]*+>")
-FIRST = 4  # hidden lines of a body that are kept; ours has two
+FIRST = 4  # hidden lines of a body that are kept; ours has two, and one each for mute and pattern
 HIDDEN_CHARS = 2_000  # of these lines together. If a status block is longer, the issue itself is read
 
 
@@ -380,6 +380,7 @@ class EditIssue(Call[None], frozen=True):
     open: bool | None = None
     state_reason: str | None = None
     duplicate_of: int | None = None  # number
+    title: str | None = None
 
 
 class AddComment(Call[None], frozen=True):

@@ -22,6 +22,10 @@ class Reason(Enum):
     NO_FILER = "the machine that creates the issues is not available; to see why: aggregator status"
     NOT_SYNCED = "the node is catching up with the other machines"
     CAP_REACHED = "the limit on new issues was reached; the most severe errors go first"
+    SHARE_REACHED = (
+        "its service has used its share of the limit on new issues; "
+        "wait, or set filing.issues_per_hour and filing.issues_per_day"
+    )
     RATE_LIMITED = "GitHub's rate limit was reached"
     GITHUB_AWAY = "GitHub is not responding"
     DISK_FAILS = "this machine cannot write to its database"

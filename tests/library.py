@@ -27,11 +27,14 @@ end of Django's `settings.py`, beside RQ's jobs, or in a notebook's first cell. 
 `pytest -p aggregator.client.pytest_plugin`.
 
 `make compatibility` runs [46 situations that we chose](../tests/compatibility/results.md) with default settings. The
-library reports the expected number of errors in all of them, sentry-sdk 2.78.0 in 33, and 3.1.0 in 26. Version 3 treats
+library reports the expected number of errors in all of them, sentry-sdk 2.78.0 in 32, and 3.1.0 in 27. Version 3 treats
 logged errors as log lines.
 
 - **Not reported:** Ctrl-C, `sys.exit()`, cancelled tasks, and HTTP responses such as 404 and 403.
 - **An exception counts once**, even if it is logged, raised again, logged by the framework, and ends the program.
+  The same holds if it is wrapped with `raise … from error`: the first report with a stack trace counts.
+  Such a report waits up to two seconds for the outcome. After that, a crash does not raise its severity, and a mere
+  log line counts, too. A signal that kills the program meanwhile loses the report.
 - **A logged error without an exception** is named after its format string. So write
   `logger.error("order %s failed", id)` rather than `logger.error(f"order {id} failed")`.
 - **A failed request** is sent with its method, its route such as `/orders/<id>`, and its status.

@@ -9,12 +9,12 @@ ROOT = Path(__file__).parent.parent
 
 # A package imports only from its own layer and from those above it in this list.
 LAYERS = (
-    {"limits", "reason", "text", "times", "steps", "upgrade"},
+    {"limits", "reason", "shapes", "text", "times", "steps", "upgrade"},
     {"redact", "output"},
     {"records", "counts", "state"},
     {"signature", "cluster", "github"},
-    {"issues", "ci"},
-    {"pulls"},
+    {"issues", "ci", "patterns"},
+    {"pulls", "probes"},
     {"notify"},
 )
 PURE = {
@@ -30,12 +30,13 @@ CLIENT_USES = {
     "aggregator.limits",
     "aggregator.output",
     "aggregator.redact",
+    "aggregator.shapes",
     "aggregator.steps",
     "msgpack",
     "node.cli",
 }
 
-FOR_ALL = {"clock", "config", "context", "http_server", "identity", "store", "upgrade"}
+FOR_ALL = {"clock", "config", "context", "http_server", "identity", "patterns", "store", "upgrade"}
 SERVICES = {"api", "cluster", "github", "ingest", "jobs", "notify", "sandbox"}
 FRONT_ENDS = (
     "node/__main__.py",

@@ -10,6 +10,7 @@ import linecache
 import os
 import sys
 import time
+from functools import lru_cache, partial
 from shlex import quote
 
 import aggregator
@@ -40,6 +41,7 @@ if TYPE_CHECKING:
     Map = dict[str, Any]
 
 FRAMES_KNOWN = 4_096  # remembered; then all are forgotten
+LINES_KNOWN = 128  # of another program; its records share most lines of log and stack trace
 SOURCE_CHARS = 200
 OWN_FILES = os.path.dirname(__file__) + os.sep
 VARIABLE_CHARS = 200
@@ -53,6 +55,7 @@ class Builder:
         self.settings = settings
         self._variables: dict[str, str] = {}
         self._secrets: list[str] = []  # the values of secret variables
+        self._redact_line = lru_cache(LINES_KNOWN)(partial(self._redact, chars=limits.LOG_LINE_CHARS))
         self._read_environment()
         self._process = redact_context(describe_process(settings), home(), self._secrets)
         self._frames: dict[tuple[int, int], tuple[CodeType, Map]] = {}
@@ -77,17 +80,22 @@ class Builder:
             "ended": capture.ended,
             "unless_since": capture.unless_since,
             "want": capture.answer is not None,
+            "shape": capture.answer and capture.answer.shape_version,
             "exceptions": [self._exception(taken) for taken in capture.chain],
-            "messages": [
-                self._redact(taken.message, limits.MESSAGE_CHARS) for taken in capture.chain[1:]
-            ],
-            "stack_trace": "\n".join(self._redact_log(capture.stack_trace)),
+            "messages": [self.redact_message(taken.message) for taken in capture.chain[1:]],
+            "stack_trace": self.redact_trace(capture.stack_trace),
             "logs": self._redact_log(capture.logs[-limits.LOG_LINES :]),
             "context": self._context(capture),
         }
         record = {name: value for name, value in fields.items() if value}
-        record["message"] = self._redact(capture.message, limits.MESSAGE_CHARS)
+        record["message"] = self.redact_message(capture.message)
         return record
+
+    def redact_message(self, message: str) -> str:
+        return self._redact(message, limits.MESSAGE_CHARS)
+
+    def redact_trace(self, lines: Sequence[str]) -> str:
+        return "\n".join(self._redact_log(lines))
 
     def _exception(self, taken: ExceptionSnapshot) -> Map:
         exception: Map = {
@@ -143,6 +151,7 @@ class Builder:
         variables = {name: os.environ.get(name, "") for name in os.environ}
         if variables != self._variables:
             self._variables, self._secrets = variables, find_secret_values(variables)
+            self._redact_line.cache_clear()
 
     def _redact(self, text: str, chars: int) -> str:
         """`text` without secrets and home directories. It is cut last, because half a secret is not recognised."""
@@ -155,7 +164,7 @@ class Builder:
         redacted: list[str] = []
         for line, text in zip(lines, texts, strict=True):
             if isinstance(line, str) or text != line.text:
-                redacted.append(self._redact(text, limits.LOG_LINE_CHARS))
+                redacted.append(self._redact_line(text))
             else:
                 line.sent = line.sent or self._redact(_format_line(line), limits.LOG_LINE_CHARS)
                 redacted.append(line.sent)

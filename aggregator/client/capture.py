@@ -187,6 +187,8 @@ def read_message(exception: BaseException) -> str:
 class Answer:
     """The answer of the node to one record."""
 
+    shape_version = 0  # if it is set, the record asks the node to confirm its shape
+
     def __init__(self) -> None:
         self._given = threading.Event()
         self.accepted = False  # the node has counted the record
@@ -210,8 +212,8 @@ class Capture:
     """An error as it was taken. It holds references, and no formatted text."""
 
     __slots__ = (
-        "answer", "chain", "context", "count", "ended", "fingerprint", "handled", "id", "logs", "message", "release",
-        "service", "severity", "stack_trace", "thread", "time", "type", "unless_since", "user",
+        "answer", "chain", "context", "count", "ended", "fingerprint", "handled", "held_since", "id", "logs",
+        "message", "release", "service", "severity", "stack_trace", "thread", "time", "type", "unless_since", "user",
     )  # fmt: skip
 
     def __init__(self, id: str, time: float, thread: str, message: str, type: str) -> None:
@@ -232,6 +234,7 @@ class Capture:
         self.handled = False
         self.ended = False  # the error ended the program
         self.unless_since: float | None = None  # see `node.ingest.messages.Sent`
+        self.held_since = float("-inf")  # monotonic seconds; see `queue`
         self.count = 1  # occurrences
         self.answer: Answer | None = None  # somebody waits for it
 

@@ -22,13 +22,14 @@ from aggregator.client.capture import (
     find_caller,
     follow_chain,
     hash_places,
-    members_of,
     read_message,
 )
 from aggregator.client.hooks import Hooks
 from aggregator.client.logs import Logs
+from aggregator.client.marks import MARK, find_report, inherit_report, read_mark, take_line
 from aggregator.client.origin import find_origin
 from aggregator.client.reported import FinalAnswer, mark_reported
+from aggregator.client.reraise import is_raised_next
 from aggregator.client.worker import Worker
 
 TYPE_CHECKING = False
@@ -39,7 +40,6 @@ if TYPE_CHECKING:
 
 WAIT_SECONDS = 0.2  # for the node, when the program ends
 NAME_CHARS = 11  # of a signature; enough for `aggregator show`
-MARK = "__aggregator_id__"  # on an exception that was reported, so that no hook reports it again
 
 
 class Client:
@@ -79,7 +79,9 @@ class Client:
             place = id(exception.__traceback__) if explicit else 0
             record_id = find_report(exception)
             # the program may report the same exception at the same place again, as in a loop
-            if record_id and not (explicit and _read_mark(exception)[1] == place):
+            if record_id and not (explicit and read_mark(exception)[1] == place):
+                return record_id
+            if not record_id and (record_id := inherit_report(exception, place)):
                 return record_id
             chain = follow_chain(exception)
             extra = options.pop("extra", {})
@@ -98,8 +100,12 @@ class Client:
                     ExceptionSnapshot(*each, settings.stack_trace, settings.with_variables)
                     for each in zip(chain, messages, strict=True)
                 ]
+                if explicit and is_raised_next(exception):
+                    capture.held_since = time.monotonic()
                 record_id = self.worker.put(key, capture)
             if record_id:
+                if line_id := take_line(exception):
+                    self.worker.withdraw(line_id)
                 object.__setattr__(exception, MARK, (record_id, place))
             return record_id
         except Exception:
@@ -139,7 +145,9 @@ class Client:
     def capture_end(self, exception: BaseException) -> Answer | None:
         """Report what ends the program. Returns the answer to wait for, unless it was reported before."""
         answer = FinalAnswer(1)  # Python always ends with 1 after an exception
-        is_new = not find_report(exception)
+        earlier = find_report(exception) or inherit_report(exception)
+        is_new = not earlier
+        self.worker.mark_ended(earlier)
         if is_new and not self.capture(exception, handled=False, ended=True, answer=answer):
             return None
         if is_new or self._final is None:
@@ -212,23 +220,3 @@ def _grouping(options: dict[str, Any]) -> tuple[object, ...]:
 def _cut(value: object) -> object:
     """The beginning of a long text, so that errors that wait hold no large texts of the program."""
     return value[: limits.CONTEXT_CHARS + 512] if isinstance(value, str) else value
-
-
-def find_report(exception: BaseException) -> str:
-    """The id of the record that contains `exception` already, or "". Another process may have reported it.
-
-    A group in which all members were reported says nothing new.
-    """
-    own = _read_mark(exception)[0]
-    if own or not members_of(exception):
-        return own
-    ids = [find_report(member) for member in members_of(exception)]
-    return ids[0] if all(ids) else ""
-
-
-def _read_mark(exception: BaseException) -> tuple[str, int]:
-    """The id of the record, and the place if the program itself has reported the exception."""
-    try:
-        return exception.__dict__.get(MARK, ("", 0))
-    except Exception:  # it defines its attributes itself
-        return "", 0

@@ -2,43 +2,33 @@
 
 import argparse
 import os
-import re
 import select
 import signal
 import subprocess
 import sys
 import time
 from collections.abc import Iterator, Sequence
-from functools import lru_cache
 
 from aggregator.client import api, journal
 from aggregator.client.client import Client
-from aggregator.client.job import prepare_trace
-from aggregator.client.queue import ALONE
+from aggregator.client.folding import FoldingReporter
 from aggregator.client.settings import read_variable
 from aggregator.output.lines import LINE_BYTES, LineSplitter
 from aggregator.output.stream import Finding, LogReader
-from aggregator.redact import hide_multiline
 
 PAUSE = 1.0  # seconds without a further line, after which a stack trace is complete
-FLUSH_SECONDS = 10.0  # that reading waits for a busy node; then records go to the spool
 PROCESSES = 8  # whose lines are kept apart at one time
-LOG_CHARS = 500
-
-_DIGITS = re.compile(r"\d++")
 
 
 class Follower:
     """Reads the lines of each process apart, so that their stack traces do not mix."""
 
     def __init__(self, client: Client) -> None:
-        self._client = client
+        self._reporter = FoldingReporter(client)
         self._readers: dict[
             tuple[str, str], LogReader
         ] = {}  # by service and process; the idlest is first
         self._counts: dict[LogReader, int] = {}  # of lines, at the last tick
-        self._waiting: set[str] = set()  # ids of records since the last flush
-        self._prepare = lru_cache(maxsize=16)(prepare_trace)  # it reads source files
 
     def feed(self, lines: Sequence[str], service: str, process: str = "") -> None:
         reader = self._readers.pop((service, process), None) or LogReader()
@@ -52,12 +42,12 @@ class Follower:
         for (service, _), reader in self._readers.items():
             self._report(reader.flush(self._counts.get(reader, 0)), service)
             self._counts[reader] = reader.count
-        self._prepare.cache_clear()
+        self._reporter.send_held()
 
     def close(self) -> None:
         while self._readers:
             self._close_idlest()
-        self._client.worker.flush(FLUSH_SECONDS)
+        self._reporter.close()
 
     def _close_idlest(self) -> None:
         key = next(iter(self._readers))
@@ -67,25 +57,7 @@ class Follower:
 
     def _report(self, findings: Sequence[Finding], service: str) -> None:
         for finding in findings:
-            self._waiting.add(self._send(finding, service))
-            # A longer queue would combine or drop errors. A log can wait.
-            if len(self._waiting) >= ALONE // 2:
-                self._client.worker.flush(FLUSH_SECONDS)
-                self._waiting.clear()
-
-    def _send(self, finding: Finding, service: str) -> str:
-        settings, trace = self._client.settings, finding.trace
-        # A cut line may end in half a secret, so long lines are left out.
-        logs = [line for line in hide_multiline(finding.logs) if len(line) <= LOG_CHARS]
-        return self._client.report(
-            trace.raised.message if trace else finding.message,
-            trace.raised.type if trace else None,
-            place=hash(tuple(trace.lines) if trace else _DIGITS.sub("", finding.message)),
-            service=service or None,
-            severity="high" if finding.level == "fatal" and not trace else None,
-            stack_trace=self._prepare(tuple(trace.lines)) if trace and settings.stack_trace else (),
-            logs=logs[-settings.log_lines :] if settings.log_lines else (),
-        )
+            self._reporter.report(finding, service)
 
 
 def main(arguments: Sequence[str]) -> int:

@@ -13,13 +13,21 @@ import re
 import select
 import sys
 import threading
+import time
 from itertools import islice
 from traceback import walk_stack
 from types import FrameType, TracebackType
 
 from aggregator.client.capture import LogLine, find_caller, is_library, members_of
 from aggregator.client.frameworks import Frameworks
-from aggregator.client.reraise import find_reraised, with_callers
+from aggregator.client.marks import find_report, inherit_report, mark_line, take_line
+from aggregator.client.reraise import (
+    find_told,
+    is_raised_again,
+    is_raised_next,
+    is_wrapped_next,
+    with_callers,
+)
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -219,10 +227,21 @@ class Hooks:
                 "extra": extra,
             }
             exception = _find_exception(exc_info, text)
-            if exception is None and (reraised := find_reraised(text)):
-                with with_callers(reraised):
-                    self.capture("logging", reraised, extra=extra)
+            told = find_told(text) if exception is None else None
+            if told is not None and is_raised_again(told):
+                with with_callers(told):
+                    self.capture("logging", told, extra=extra, held_since=time.monotonic())
                 return
+            if told is not None and inherit_report(told):
+                return
+            if told is not None and (line_id := take_line(told)):  # an inner handler has logged it
+                mark_line(told, line_id)
+                return
+            failure = told if exception is None else exception
+            if failure is not None and is_raised_next(failure):
+                options["held_since"] = time.monotonic()
+            if exception is not None and is_wrapped_next(exception):  # it stands for the wrapper
+                options["handled"] = False
             if exception is None:
                 place = TracebackType(None, caller, caller.f_lasti, caller.f_lineno)
                 exception = Error(text).with_traceback(place)
@@ -230,6 +249,8 @@ class Hooks:
                 if re.search(r"\w", re.sub(VALUES, "", template)):
                     options["fingerprint"] = (template, _name_place(caller))
             self.capture("logging", exception, **options)
+            if told is not None:
+                mark_line(told, find_report(exception))
         except Exception:
             return
         finally:

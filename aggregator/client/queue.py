@@ -6,6 +6,8 @@ if their messages differ. So a burst loses nothing if it comes from fewer than `
 
 While the node is away, records go to disk. Errors from lines that are already there are added up for a minute. So a
 program that always fails does not fill the disk. SIGKILL loses at most the repeats of the last minute.
+
+The record of an exception that is raised further is held for a moment, because the program may yet tell more about it.
 """
 
 from __future__ import annotations
@@ -30,6 +32,8 @@ BYTES = 4 * 1024 * 1024  # as `Capture.size` estimates
 RESERVE = 8  # records beyond both bounds, for errors that end the program
 ALONE = 128
 PAUSE_SECONDS = 60.0
+HOLD_SECONDS = 2.0
+HELD = 32  # with so many waiting records, none is held
 PLACES = 512  # that are remembered while the node is away; then all are forgotten
 
 
@@ -83,12 +87,40 @@ class RecordQueue:
             self._bytes += size
             return record.id
 
+    def mark_ended(self, id: str) -> None:
+        """The error of this record has ended the program. If it was sent already, the node does not hear of that."""
+        with self._lock:
+            for record in list(self._records.values()):
+                if record.id == id:
+                    record.ended, record.handled, record.held_since = True, False, -math.inf
+
+    def withdraw(self, id: str) -> None:
+        """Take back one occurrence, unless it was sent already."""
+        with self._lock:
+            for key, record in list(self._records.items()):
+                if record.id == id and key in self._records:
+                    record.count -= 1
+                    self._counters.captured -= 1
+                    if not record.count:
+                        del self._records[key]
+                        self._bytes -= record.size()
+
+    def seconds_held(self, now: float) -> float:
+        """Until the first record may be sent."""
+        with self._lock:
+            return min(
+                (self._hold_left(each, now) for each in list(self._records.values())), default=0.0
+            )
+
+    def _hold_left(self, record: Capture, now: float) -> float:
+        return max(0.0, record.held_since + HOLD_SECONDS - now) if len(self._records) < HELD else 0.0
+
     def _has_room(self, size: int, ended: bool) -> bool:
         if ended:
             return len(self._records) < RECORDS + RESERVE
         return len(self._records) < RECORDS and self._bytes + size <= BYTES
 
-    def take(self, now: float, away: bool) -> Capture | None:
+    def take(self, now: float, away: bool, is_flush: bool = False) -> Capture | None:
         """Remove and return the next record to send. Its count does not change any more. `now`: monotonic seconds.
 
         `away`: the record will be written to disk, so repeats that must wait stay.
@@ -97,6 +129,8 @@ class RecordQueue:
             if not away:
                 self._written.clear()
             for key, record in self._records.items():
+                if not is_flush and self._hold_left(record, now):
+                    continue
                 if not away or record.ended or self._may_write(key[:2], now):
                     del self._records[key]
                     self._bytes -= record.size()

@@ -11,36 +11,50 @@ from aggregator.client.capture import read_message
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Generator
-    from types import FrameType
 
 _VARIABLE = ("LOAD_FAST", "LOAD_NAME", "LOAD_DEREF")
 
 
-def find_reraised(text: str) -> BaseException | None:
-    """The exception that is being handled, if the logged `text` tells of it and a `raise` of it follows."""
-    _, exception, traceback = sys.exc_info()
-    if exception is None or traceback is None:
+def find_told(text: str) -> BaseException | None:
+    """The exception that is being handled, if the logged `text` tells of it."""
+    exception = sys.exc_info()[1]
+    if exception is None:
         return None
     message = read_message(exception)[:200]
     is_told = (message and message in text) or type(exception).__name__ in text
-    return exception if is_told and _raises_again(traceback.tb_frame) else None
+    return exception if is_told else None
 
 
-def _raises_again(frame: FrameType) -> bool:
-    """Whether `raise` or `raise error` comes before the next `except` clause."""
+def is_raised_again(exception: BaseException) -> bool:
+    """Whether `raise` or `raise error` follows in the handler of `exception`."""
+    return any(not count or (count == 1 and is_name) for count, is_name in _find_raises(exception))
+
+
+def is_wrapped_next(exception: BaseException) -> bool:
+    """Whether `raise … from error` follows in the handler of `exception`."""
+    return (2, True) in _find_raises(exception)
+
+
+def is_raised_next(exception: BaseException) -> bool:
+    """Whether `exception` goes on after its handler, alone or within another one."""
+    return is_raised_again(exception) or is_wrapped_next(exception)
+
+
+def _find_raises(exception: BaseException) -> Generator[tuple[int, bool]]:
+    """For each `raise` before the next `except` clause: the number of its operands, and if the last is a variable."""
     from opcode import opname  # few programs get here
 
+    if exception.__traceback__ is None:
+        return
+    frame = exception.__traceback__.tb_frame
     code, before = frame.f_code.co_code, ""
     for at in range(frame.f_lasti, len(code), 2):
         name = opname[code[at]]
-        if name == "RAISE_VARARGS" and (
-            not code[at + 1] or (code[at + 1] == 1 and before.startswith(_VARIABLE))
-        ):
-            return True
+        if name == "RAISE_VARARGS":
+            yield code[at + 1], before.startswith(_VARIABLE)
         if name == "CHECK_EXC_MATCH":
             break
         before = before if name == "CACHE" else name
-    return False
 
 
 @contextlib.contextmanager

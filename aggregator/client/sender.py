@@ -51,7 +51,8 @@ class Sender:
             seconds = min(seconds, max(0.0, flush.deadline - now))
         if self._waiting:
             takes_more = self._transport.is_connected() and not self._outbox.is_full()
-            seconds = 0.0 if takes_more else min(seconds, RETRY_SECONDS)
+            held = 0.0 if self._flushes else self._waiting.seconds_held(now)
+            seconds = min(seconds, held if takes_more else held or RETRY_SECONDS)
         return 0.0 if self._transport.wait_answer(min(seconds, SLICE_SECONDS)) else seconds
 
     def step(self, flushes: Sequence[Flush], now: float) -> None:
@@ -78,7 +79,7 @@ class Sender:
         for _ in range(len(self._waiting)):
             if not self._transport.has_room(now, hurry):
                 return False
-            capture = self._waiting.take(now, is_away and not self._flushes)
+            capture = self._waiting.take(now, is_away and not self._flushes, bool(self._flushes))
             if capture is None:
                 break
             self._add(capture)

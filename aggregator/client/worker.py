@@ -91,6 +91,12 @@ class Worker:
                 self._flush(self._end, closing=True)
         return id
 
+    def mark_ended(self, id: str) -> None:
+        self._waiting.mark_ended(id)
+
+    def withdraw(self, id: str) -> None:
+        self._waiting.withdraw(id)
+
     def flush(self, seconds: float, closing: bool = False) -> bool:
         """See `api.flush`. `closing`: the program ends, so the node gets the spool."""
         is_safe = self._flush(seconds, closing)

@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from aggregator.cluster.outbox import Outbox, RateLimit
 from aggregator.counts.page import Content, PageKey
 from aggregator.state import Decision, Fact, FactKey, IssueState
+from aggregator.state.patterns import is_automatic
 
 SMALL = 20  # nodes that need no turns
 TURN_RATE = 2.0  # turns a second, of all nodes of a very large fleet together
@@ -111,5 +112,7 @@ class Budget:
         self._last_turn, self._jitter = now, self._draw()
 
     def _is_made_everywhere(self, decision: Decision) -> bool:
-        """Every node finds outages, and ends a mute in the name of its author."""
+        """Every node finds outages and the members of patterns, and ends a mute in the name of its author."""
+        if decision.kind == "merge":
+            return is_automatic(decision)
         return decision.kind == "outage" or (decision.kind == "mute" and decision.origin != self._peer)

@@ -18,6 +18,7 @@ FEATURES = {
     "copies": "stack traces that arrive after their issue",
     "history": "the daily counts of other machines",
     "light": "the errors of light nodes",
+    "patterns": "patterns",
 }
 
 

@@ -86,7 +86,12 @@ class PageWriter:
         if self.begins_window(now):  # if the clock was set back a little, the last window goes on
             self._refill((window - self._window) // self._length, memory or {})
             self._begin(window)
-        changed = {self._count(seen, known) for seen in batch}
+        # Without occurrences, it only raises the severity of a tally that exists.
+        changed = {
+            self._count(seen, known)
+            for seen in batch
+            if seen.count or (seen.signature, seen.service, seen.user) in self._places
+        }
         return [self._page(number) for number in sorted(changed)]
 
     def _refill(self, windows: int, memory: Memory) -> None:

@@ -18,5 +18,7 @@ Reading order:
 - `comments`: commands of people; `orders`: the decisions that mute and merge
 - `render`: the text of an issue, and its first line; `outage_text`: the part about an outage
 - `compose`: a new issue from its samples, with a title of its own
+- `allowance`: the limits on new issues, and the share of one service
+- `pattern_issue`: the issue of a member becomes that of its pattern; `pattern_text`: the line that shows it
 - `gap`: the place of a missing stack trace; `late_trace` fills it
 """

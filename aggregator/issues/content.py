@@ -31,12 +31,14 @@ from aggregator.state import (
     read_pull,
 )
 from aggregator.state.ci import CiError
-from aggregator.state.lookups import machine_names
+from aggregator.state.lookups import machine_names, pattern_of
 from aggregator.state.outages import is_outage
+from aggregator.state.patterns import Pattern
 from aggregator.steps import Slowly
 
 SAMPLES = 16  # that a bundle names
 MACHINES = 20  # that are named; further ones are counted
+COMPARED = 20  # signatures of a group that tell its place; a pattern may have a thousand
 RELATED = 5  # other groups that an issue names at most
 
 
@@ -76,6 +78,7 @@ class Bundle(msgspec.Struct, frozen=True):
     source: str = ""  # a link to the line that failed, as Markdown
     ci: CiError | None = None  # if it comes from failed runs
     further_machines: int = 0  # beyond `machines`
+    pattern: Pattern | None = None
 
     @property
     def key(self) -> FactKey:
@@ -126,6 +129,7 @@ def bundle(
         lookback=max(policy.lookback, JOB_LOOKBACK) if is_longer else policy.lookback,
         members=tuple(members),
         ci=ci,
+        pattern=pattern_of(shared, group),
     )
 
 
@@ -179,7 +183,7 @@ def related_to(
         return min(sums, key=lambda each: (each.user, each.first, each.title))
 
     yield
-    own = [] if is_outage(group) else find_ends(signatures_of(group, known))
+    own = [] if is_outage(group) else find_ends(signatures_of(group, known)[:COMPARED])
     if not own or not (related_key := find_first(own).related_key):
         return ()
     others = ledger.groups_related(related_key) - joined(shared, group)

@@ -64,12 +64,16 @@ def find_or_create(work: Work) -> Steps[Outcome]:
     if found is not None:
         return (yield from record_found(work, found))
     if retry.posted_at is None and not work.listed.has_room(task):
-        return task.outcome("waiting", Reason.CAP_REACHED)
+        return wait_for_room(work)
     head = None
     # else there is hardly one, and trying to create it tells
     if retry.has_claim or task.bundle.generation:
         head = yield from ask(ReadClaim(task.repository, task.group))
     return (yield from continue_from(work, head))
+
+
+def wait_for_room(work: Work) -> Outcome:
+    return work.task.outcome("waiting", work.listed.why_no_room(work.task) or Reason.CAP_REACHED)
 
 
 def continue_from(work: Work, head: Claim | None) -> Steps[Outcome]:
@@ -95,7 +99,7 @@ def claim_and_create(work: Work, head: Claim | None, floor: int | None = None) -
     """Create the issue if the caps allow it and this process wins the claim. `floor`: its number will be higher."""
     task = work.task
     if not work.listed.has_room(task):
-        return task.outcome("waiting", Reason.CAP_REACHED)
+        return wait_for_room(work)
     post = yield from compose(
         task.bundle, work.settings, task.now, work.listed.other_titles(task), linked=True
     )

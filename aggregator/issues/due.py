@@ -49,6 +49,7 @@ from aggregator.issues.periods import total_after
 from aggregator.reason import Reason
 from aggregator.state import (
     IssueState,
+    canonical,
     generation_of,
     is_muted,
     issue_subject,
@@ -56,6 +57,7 @@ from aggregator.state import (
 )
 from aggregator.state.lookups import first_name
 from aggregator.state.outages import is_outage, members_of, outage_of
+from aggregator.state.patterns import is_pattern
 from aggregator.steps import Slowly
 
 # Programs also import the names of `content` and `knowledge` from here.
@@ -183,6 +185,9 @@ def _judge_in(
     if outage_of(shared, group) and not refiled:
         return "covered", Reason.OUTAGE
     dropped_at = shared.value("forget", group)
+    if is_pattern(group) and not dropped_at and not refiled:  # it is forgotten if all its members are
+        members = joined(shared, group) - {group}
+        dropped_at = min((shared.value("forget", each) or 0 for each in members), default=0)
     if since is not None and repository and not dropped_at:
         return "due", Reason.DUE
     total = ledger.brief(signatures, services)
@@ -209,8 +214,11 @@ def _judge_outage(
 ) -> Slowly[tuple[str, Reason]]:
     """An outage needs no threshold. It is due wherever one of its errors relies on it."""
     shared = known.shared
-    for group, cover in members_of(shared, outage).items():
+    covers = members_of(shared, outage)
+    for group, cover in covers.items():
         yield
+        if (whole := canonical(shared, group)) != group and whole in covers:
+            continue
         if cover.left or shared.value("mute", group) or filed_number(group, repository, shared):
             continue
         if cover.since <= (shared.value("forget", outage) or 0):

@@ -46,6 +46,7 @@ ANSWERED = frozenset(
         Reason.OLD_RELEASE,
         Reason.FOUND,
         Reason.CAP_REACHED,
+        Reason.SHARE_REACHED,
     }
 )
 ENDS_WITH_ANSWER = frozenset({Reason.GITHUB_AWAY, Reason.BAD_CREDENTIALS})

@@ -5,19 +5,28 @@ a repository may be deleted and made again, and then the number belongs to a str
 one more sign.
 """
 
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import msgspec
 
 from aggregator.counts.tally import Total
 from aggregator.github import Issue, has_marker
 from aggregator.issues.content import Bundle, bundle
-from aggregator.issues.knowledge import Knowledge, Policy, filed_number, known_total, signatures_of
+from aggregator.issues.knowledge import (
+    Knowledge,
+    Policy,
+    all_totals,
+    filed_number,
+    known_total,
+    services_of,
+    signatures_of,
+)
 from aggregator.issues.releases import Span, find_spans
 from aggregator.issues.task import OWN_LABEL
 from aggregator.state import FactKey, SharedState, canonical, generation_of, issue_subject, joined
 from aggregator.state.closing import Closing
 from aggregator.state.outages import outage_of
+from aggregator.state.patterns import is_pattern
 from aggregator.steps import finish
 
 LONGEST_RUN = 900.0  # seconds
@@ -65,14 +74,25 @@ class Filed:
         """The bundle of a group that an outage covers, unless its own issue is known."""
         if not outage_of(self.shared, group) or filed_number(group, self.repository, self.shared):
             return None
+        return self.bundle(group, now)
+
+    def bundle(self, group: str, now: float) -> Bundle | None:
         return finish(bundle(group, self.repository, now, self._known, self._policy))
 
     def has_counts(self, group: str) -> bool:
         return bool(signatures_of(group, self._known))
 
+    def services(self, group: str) -> frozenset[str]:
+        return services_of(group, self._known, self._services)
+
     def total(self, group: str) -> Total | None:
         """The counts of a canonical group, from the services of this repository."""
         return finish(known_total(group, self._known, self._services))
+
+    def own_totals(self, group: str) -> list[Total]:
+        """`all_totals` of this very group, without those that are merged with it."""
+        signatures = sorted(self._known.ledger.all_signatures_of(group))
+        return finish(all_totals(signatures, self._known, self._services))
 
     def is_main(self, group: str, number: int) -> bool:
         """Whether this issue is the one that stands for the group and all that are merged with it."""
@@ -82,7 +102,7 @@ class Filed:
         return issue_subject(canonical(self.shared, group), self.repository)
 
     def closing(self, group: str) -> Closing | None:
-        return msgspec.convert(self.shared.value("closing", self.subject(group)), Closing | None)
+        return msgspec.convert(_find_closing(self.shared, group, self.repository), Closing | None)
 
     def suppressed(self, group: str) -> str:
         """The name of the reason why the group is never filed again; empty: there is none."""
@@ -96,7 +116,21 @@ class Filed:
         )
 
 
+def _find_closing(shared: SharedState, group: str, repository: str) -> Any:
+    """A pattern inherits the closing of its issue, because the counts that it records may have expired."""
+    group = canonical(shared, group)
+    subject = issue_subject(group, repository)
+    if not is_pattern(group) or shared.decision("closing", subject):
+        return shared.value("closing", subject)
+    number = filed_number(group, repository, shared)
+    closings = (
+        shared.value("closing", issue_subject(each, repository))
+        for each in sorted(joined(shared, group))
+    )
+    return next((each for each in closings if each and each["number"] == number), None)
+
+
 def is_closed(shared: SharedState, group: str, repository: str) -> bool:
     """Whether the filer has last seen the group's issue closed. For a duplicate, its original counts."""
-    closing = shared.value("closing", issue_subject(canonical(shared, group), repository))
+    closing = _find_closing(shared, group, repository)
     return closing is not None and closing["number"] == filed_number(group, repository, shared)

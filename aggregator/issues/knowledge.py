@@ -16,9 +16,11 @@ from aggregator.state import (
     FactKey,
     IssueState,
     SharedState,
+    canonical,
     generation_of,
     joined,
 )
+from aggregator.state.lookups import pattern_of
 from aggregator.state.outages import Cover, is_outage, members_of, outage_of
 from aggregator.steps import Slowly
 
@@ -59,10 +61,18 @@ class Policy(msgspec.Struct, frozen=True):
 def signatures_of(group: str, known: Knowledge) -> tuple[str, ...]:
     """All signatures of a canonical group and of those joined with it, also those that have left the lookback."""
     found: set[str] = set()
-    for name in members_of(known.shared, group) if is_outage(group) else [group]:
+    names = members_of(known.shared, group) if is_outage(group) else [group]
+    for name in {canonical(known.shared, each) for each in names}:
         for each in joined(known.shared, name):
             found.update(known.ledger.all_signatures_of(each))
     return tuple(sorted(found))
+
+
+def services_of(
+    group: str, known: Knowledge, services: ServiceFilter = lambda _: True
+) -> frozenset[str]:
+    """Those of `services` that have reported a group or one that is joined with it."""
+    return frozenset(filter(services, known.ledger.all_services(signatures_of(group, known))))
 
 
 def known_total(
@@ -80,12 +90,21 @@ def known_total(
     yield
     recent = yield from known.ledger.total(signatures, services)
     total = recent or (yield from known.history.total(signatures, services))
-    if total is None or not total.ended:
-        return total
-    forgotten = known.shared.value("forget", group) or 0
+    if total and total.ended:
+        forgotten = known.shared.value("forget", group) or 0
+        month = yield from total_after(forgotten, signatures, known.ledger, known.history, services)
+        total = month or total
+    return _with_title(total, group, known.shared)
+
+
+def _with_title(total: Total | None, group: str, shared: SharedState) -> Total | None:
+    """The title of a pattern replaces those of its members."""
+    pattern = pattern_of(shared, group)
     return (
-        yield from total_after(forgotten, signatures, known.ledger, known.history, services)
-    ) or total
+        msgspec.structs.replace(total, title=pattern.title)
+        if total and pattern and pattern.title
+        else total
+    )
 
 
 def known_brief(
@@ -111,7 +130,7 @@ def known_outline(
     is_part = services and not all(map(services, known.ledger.all_services(signatures)))
     if summary is None or is_part or len(signatures) > 1 or len(summary.titles) != 1:
         return (yield from known_total(group, known, services))
-    return Total(
+    outline = Total(
         count=brief.count,
         first=summary.last,
         last=summary.last,
@@ -125,6 +144,7 @@ def known_outline(
         users=brief.users,
         ended=brief.ended,
     )
+    return _with_title(outline, group, known.shared)
 
 
 class Member(NamedTuple):
@@ -138,9 +158,10 @@ class Member(NamedTuple):
 def find_members(outage: str, known: Knowledge, services: ServiceFilter | None) -> Slowly[list[Member]]:
     """The errors of the latest outage of this name that hit these services, the most frequent first."""
     covers, found = members_of(known.shared, outage), list[Member]()
+    first = {canonical(known.shared, each): each for each in sorted(covers, reverse=True)}
     for group, cover in covers.items():
         yield
-        if group != min(each for each in joined(known.shared, group) if each in covers):
+        if group != first.get(canonical(known.shared, group)):
             continue  # merged since then
         if total := (yield from total_of_member(group, cover, known, services)):
             found.append(Member(group, total))
@@ -152,7 +173,10 @@ def find_members(outage: str, known: Knowledge, services: ServiceFilter | None) 
 def total_of_member(
     group: str, cover: Cover, known: Knowledge, services: ServiceFilter | None
 ) -> Slowly[Total | None]:
-    return total_during(cover, signatures_of(group, known), known.ledger, known.history, services)
+    total = yield from total_during(
+        cover, signatures_of(group, known), known.ledger, known.history, services
+    )
+    return _with_title(total, group, known.shared)
 
 
 def all_totals(

@@ -35,15 +35,16 @@ from aggregator.github import (
     read_issue_marker,
     try_ask,
 )
+from aggregator.issues.allowance import DAY, Created, why_no_room
+from aggregator.issues.allowance import HOUR as HOUR
 from aggregator.issues.filed import Filed
 from aggregator.issues.task import FilingSettings, FilingTask, RetryState
 from aggregator.reason import Reason
-from aggregator.state import Fact, FactKey, IssueState
+from aggregator.state import Fact, FactKey, IssueState, canonical
 
 # GitHub tells for each issue how its author is related to the repository. Only these may have the right to triage, and
 # not all of them do, so they are looked up. An app is always NONE: the claims name other apps of the fleet.
 INSIDERS = frozenset({"OWNER", "MEMBER", "COLLABORATOR"})
-HOUR, DAY = 3600.0, 86_400.0  # seconds
 
 
 class OwnIssue(NamedTuple):
@@ -73,15 +74,16 @@ class IssueList:
         self.clock = clock  # Unix seconds on GitHub's clock
         self.by_number: dict[int, Issue] = {}
         self.by_group: dict[str, list[OwnIssue]] = {}  # only issues with a marker that counts
-        # when each issue of this fleet was, also if people removed the marker
-        self._created: dict[int, float] = {}
+        # when each issue of this fleet was, and its group, which is empty if people removed the marker
+        self._created: dict[int, tuple[float, str]] = {}
+        self._services: dict[str, frozenset[str]] = {}  # by canonical group
         self._caps, self._retries = settings.caps, retries
         self._highest: int | None = None
         for issue in issues:
             self.by_number[issue.number] = issue
             found = read_own_issue(settings, issue)
             if found is not None or issue.author == settings.login:
-                self._created[issue.number] = issue.created_at
+                self._created[issue.number] = issue.created_at, found.group if found else ""
             if found is not None:
                 self.by_group.setdefault(found.group, []).append(found)
 
@@ -107,14 +109,28 @@ class IssueList:
 
     def has_room(self, task: FilingTask) -> bool:
         """Whether the caps let an issue be created for this task now."""
-        times = list(self._created.values())
-        for retry in self._retries.values():
+        return self.why_no_room(task) is None
+
+    def why_no_room(self, task: FilingTask) -> Reason | None:
+        issues = list(self._created.values())
+        for group, retry in self._retries.items():
             if retry.posted_at is not None and retry.posted not in self._created:
-                times.append(retry.posted_at)
-        caps = self._caps.for_severity(task.bundle.total.severity)
-        last_hour = sum(self.clock - time < HOUR for time in times)
-        last_day = sum(self.clock - time < DAY for time in times)
-        return last_hour < caps.hour and last_day < caps.day
+                issues.append((retry.posted_at, group))
+        created = [
+            Created(self.clock - at, self._find_services(group))
+            for at, group in issues
+            if self.clock - at < DAY
+        ]
+        return why_no_room(
+            self._caps, created, task.bundle.total.severity, self._find_services(task.group)
+        )
+
+    def _find_services(self, group: str) -> frozenset[str]:
+        """The counts tell them, so every filer finds the same ones."""
+        group = canonical(self.filed.shared, group)
+        if group not in self._services:
+            self._services[group] = self.filed.services(group)
+        return self._services[group]
 
     def other_titles(self, task: FilingTask) -> set[str]:
         """The titles of our issues about other errors. Closed ones count, because they may be reopened."""

@@ -17,6 +17,7 @@ no second issue, because the claim is named after the cause alone. No error wait
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
+from functools import cache
 
 import msgspec
 from msgspec.structs import replace
@@ -56,13 +57,15 @@ class Outages:
 
     def end(self, now: float) -> Slowly[list[Decision]]:
         """End the outages that have calmed down."""
+        find_moments = cache(self._find_moments)  # the members of a pattern have the same ones
         covers: Covers = {}
         for members in all_outages(self._known.shared).values():
             last: dict[str, int] = {}
             for group, cover in members.items():
                 yield
                 if not cover.until:
-                    last[group] = max(self._find_moments(group, cover.cause), default=cover.since)
+                    whole = canonical(self._known.shared, group)
+                    last[group] = max(find_moments(whole, cover.cause), default=cover.since)
             if 2 * sum(moment > now - QUIET for moment in last.values()) < len(last):
                 for group, moment in last.items():
                     covers[group] = replace(members[group], until=int(now), last=moment)
@@ -70,11 +73,17 @@ class Outages:
 
     def release(self) -> Slowly[list[Decision]]:
         """Let the errors leave that have reached their threshold since the end of their outage."""
+        is_back: dict[tuple[str, int], bool] = {}
         covers: Covers = {}
         for members in all_outages(self._known.shared).values():
             for group, cover in members.items():
                 yield
-                if cover.until and not cover.left and (yield from self._is_back(group, cover.until)):
+                if not cover.until or cover.left:
+                    continue
+                key = canonical(self._known.shared, group), cover.until
+                if key not in is_back:
+                    is_back[key] = yield from self._is_back(*key)
+                if is_back[key]:
                     covers[group] = replace(cover, left=True)
         return self._decide(covers)
 

@@ -1,7 +1,7 @@
 """The text of an issue. It is the same on every node.
 
 The title is the one that `aggregator errors` shows. It is written once, when the issue is created, and belongs to its
-readers from then on.
+readers from then on. Only a pattern changes it and adds a line (see `pattern_issue`).
 
 | variable in the template of a title | value |
 |---|---|
@@ -39,6 +39,7 @@ from aggregator.github import issue_marker
 from aggregator.issues.content import Bundle
 from aggregator.issues.gap import NO_TRACE
 from aggregator.issues.outage_text import describe_outage, name_cause
+from aggregator.issues.pattern_text import write_pattern_line
 from aggregator.issues.releases import UNNAMED, Recurrence
 from aggregator.issues.task import OWN_LABEL, FilingSettings
 from aggregator.records.record import ErrorRecord
@@ -265,6 +266,7 @@ def body(bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings, n
     marker = issue_marker(settings.marker_key, bundle.repository, bundle.group, bundle.generation)
     parts = [
         f"{status_line(bundle, status_of(bundle, now))} {marker}",
+        write_pattern_line(bundle.pattern, len(bundle.groups), record),
         _error(record, settings.stack_trace) if record else describe_gap(bundle.total.title),
         _origin(bundle),
         describe_outage(bundle),

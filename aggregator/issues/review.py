@@ -11,6 +11,7 @@ from hashlib import blake2b
 from aggregator.github import EditIssue, Failure, Issue, ReadIssue, SaveDecision, Steps, ask, try_ask
 from aggregator.issues.closings import Case, is_duplicate, is_recorded, read_standing
 from aggregator.issues.filed import Filed, FiledIssue
+from aggregator.issues.knowledge import filed_number
 from aggregator.issues.listing import read_own_issue
 from aggregator.issues.mute_note import shows_mute, with_mute
 from aggregator.issues.task import FilingSettings, RetryState
@@ -58,7 +59,11 @@ def review(
     now: float,
 ) -> Steps[None]:
     """Raises nothing: the next run does what has failed."""
-    main = {each for each in issues if filed.is_main(each.group, each.number)}
+    groups = {each: canonical(filed.shared, each.group) for each in issues}
+    numbers = {
+        group: filed_number(group, filed.repository, filed.shared) for group in set(groups.values())
+    }
+    main = {each for each in issues if each.number == numbers[groups[each]]}
     duplicates = {each for each in main if is_duplicate(issues[each])}
     changed = [each for each in main - duplicates if has_changed(filed, each, issues[each], settings)]
     for each in draw(changed, CHANGED, now) + draw(duplicates, POLLED, now):

@@ -18,6 +18,7 @@ from aggregator.issues.filed import Filed
 from aggregator.issues.knowledge import Knowledge, Policy
 from aggregator.issues.late_trace import add_traces
 from aggregator.issues.listing import DAY, IssueList, Work, close_duplicates, with_numbers, with_triagers
+from aggregator.issues.pattern_issue import release_declined, reopen_oldest, show_patterns
 from aggregator.issues.review import find_filed, review
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome, RetryState
 from aggregator.issues.update import SOON, update_known
@@ -50,6 +51,8 @@ def run(
         ours = yield from find_filed(filed, issues, settings.login, job.now)
         settings = with_numbers(settings, ((ours[each], each.group, each.generation) for each in ours))
         settings = yield from with_triagers(settings, job.repository, issues)
+        outdated = yield from release_declined(filed, ours, settings)
+        ours |= yield from reopen_oldest(filed, ours, settings)
         here = {
             each.number: each for each in (*issues, *ours.values()) if each.repository == job.repository
         }
@@ -67,6 +70,9 @@ def run(
         if stopped is not None:
             outcomes.append(failure_outcome(task, stopped))
             continue
+        if task.group in outdated:
+            outcomes.append(task.outcome("waiting", Reason.DUE, again=SOON))
+            continue
         retry = retries.get(task.group)
         if retry is None or retry.generation != task.bundle.generation:
             retry = retries[task.group] = RetryState(task.bundle.generation)
@@ -80,6 +86,7 @@ def run(
     if stopped is None:
         yield from record_covered(filed, listed, settings, job.now)
         yield from review(filed, ours, settings, retries, job.now)
+        yield from show_patterns(filed, ours, settings, job.now)
         yield from add_traces(filed, ours, settings, job.now)
     return outcomes
 

@@ -20,6 +20,7 @@ from msgspec.structs import replace
 from aggregator.counts.summary import Brief
 from aggregator.counts.tally import Total
 from aggregator.github import STOP
+from aggregator.issues.allowance import CRITICAL
 from aggregator.issues.content import Bundle, bundle, sketch
 from aggregator.issues.due import Verdict, judge
 from aggregator.issues.knowledge import Knowledge, Policy, filed_number, known_brief, signatures_of
@@ -42,6 +43,7 @@ SOONEST = 1.0  # seconds between two runs
 WAITING = 5_000
 # reasons to leave a task to another node for now
 TO_ANOTHER = frozenset({Reason.NOT_ELECTED, Reason.NOT_SYNCED})
+LIMITS = (Reason.CAP_REACHED, Reason.SHARE_REACHED)  # the wider one first
 DECIDING = ("mute", "forget", "suppress", "generation", "merge")  # decisions that may make something due
 
 Place = tuple[str, str]  # repository, group
@@ -146,13 +148,15 @@ class Schedule:
         self._changed |= unsettled(latest.values())
         self.outcomes.update(latest)
         last = {outcome.repository: outcome.reason for outcome in latest.values()}
+        reasons = {(outcome.repository, outcome.reason) for outcome in latest.values()}
         verdicts = yield from pending(self._known, tick.policy)
         self.due = {(key.repository, key.group) for key, verdict in verdicts if verdict.state == "due"}
         for repository, group in sorted(self.due - latest.keys()):
             old = self.outcomes.get((repository, group))
             if old is None or old.state != "refused":
                 reason = last.get(repository)
-                reason = reason if reason in STOP | TO_ANOTHER else Reason.CAP_REACHED
+                if reason is None or reason not in STOP | TO_ANOTHER:
+                    reason = next((each for each in LIMITS if (repository, each) in reasons), LIMITS[0])
                 self.outcomes[repository, group] = Outcome(group, repository, "waiting", reason)
         kept = {key.group for key, _ in self._known.shared.facts()}
         self.outcomes = {
@@ -314,11 +318,14 @@ class Waiting(NamedTuple):
     since: float  # Unix seconds
     group: str
     users: frozenset[int]  # that reported it
+    services: frozenset[str] = frozenset()
 
 
 def waiting(group: str, verdict: Verdict, total: Brief | Total | None) -> Waiting:
     severity, users = (total.severity, total.users) if total else (0, frozenset[int]())
-    return Waiting(-severity, verdict.since or 0.0, group, users)
+    return Waiting(
+        -severity, verdict.since or 0.0, group, users, frozenset(total.services if total else ())
+    )
 
 
 def filing_tasks(
@@ -377,12 +384,24 @@ def in_turns(due: Iterable[Waiting], last: Container[str] = ()) -> list[Waiting]
     """The order of filing: the most urgent error of each user, then the second of each, and so on.
 
     An error that several users reported has the best of its places. So nobody waits for the backlog of another user.
+    The services of one user take turns in the same way, after that user's critical errors.
     `last`: groups that come after all others.
     """
     turns = Counter[int]()
     places: list[tuple[bool, int, Waiting]] = []
-    for each in sorted(due, key=lambda each: (each.group in last, each)):
+    for each in _in_turns_of_services(due, last):
         turn = min((turns[user] for user in each.users), default=0)
         places.append((each.group in last, turn, each))
         turns.update(each.users)
     return [each for _, _, each in sorted(places)]
+
+
+def _in_turns_of_services(due: Iterable[Waiting], last: Container[str]) -> list[Waiting]:
+    turns = Counter[tuple[int, str]]()
+    places: list[tuple[bool, bool, int, Waiting]] = []
+    for each in sorted(due, key=lambda each: (each.group in last, each)):
+        sources = [(user, service) for user in each.users for service in each.services or [""]]
+        turn = min((turns[source] for source in sources), default=0)
+        places.append((each.group in last, -each.mildness < CRITICAL, turn, each))
+        turns.update(sources)
+    return [each for _, _, _, each in sorted(places)]

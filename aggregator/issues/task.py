@@ -1,5 +1,6 @@
 """The settings of filing, the task for one error, what is remembered between runs, and the outcome."""
 
+import math
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple
@@ -22,6 +23,18 @@ class Caps(msgspec.Struct, frozen=True):
 
     hour: int = 20
     day: int = 50
+    # whether one service gets only a share of that limit
+    divides_hour: bool = False
+    divides_day: bool = False
+
+    @property
+    def share(self) -> "Caps":
+        """The part that one service may use for errors that are not critical."""
+        ordinary = self.for_severity(0)
+        return Caps(
+            math.ceil(ordinary.hour * 2 / 3) if self.divides_hour else ordinary.hour,
+            math.ceil(ordinary.day * 2 / 3) if self.divides_day else ordinary.day,
+        )
 
     def for_severity(self, severity: int) -> "Caps":
         """The part that an error may use. The last quarter, rounded down, is kept for critical errors."""

@@ -57,6 +57,7 @@ from aggregator.reason import Reason
 from aggregator.state import issue_subject
 from aggregator.state.closing import Closing
 from aggregator.state.outages import is_outage
+from aggregator.state.patterns import is_pattern
 
 SOON = 1.0  # seconds until an error that is filed anew is looked at again
 
@@ -74,7 +75,11 @@ def update_known(work: Work) -> Steps[Outcome]:
         return (yield from update_issue(work, listed.by_number[task.number]))
     bundle = task.bundle
     known, claimed = dict[int, str](), False  # by number: the login that created it
-    for group in sorted(bundle.groups):
+    holder = listed.filed.find(task.group, task.number)
+    # Of a pattern's members, only the one with the issue is worth a request.
+    for group in sorted(
+        {task.group, holder.group} if is_pattern(task.group) and holder else bundle.groups
+    ):
         head = yield from ask(ReadClaim(bundle.repository, group))
         claimed = claimed or head is not None
         if head is not None and head.state == "filed" and head.generation >= bundle.generation_of(group):
@@ -123,6 +128,8 @@ def refile(work: Work) -> Steps[Outcome]:
     """Make the error due for a new issue."""
     task, bundle = work.task, work.task.bundle
     for group in sorted(bundle.groups, key=lambda each: (bundle.generation_of(each) > 0, each)):
+        if is_pattern(task.group) and group != task.group and not work.listed.filed.issue_of(group):
+            continue
         subject = issue_subject(group, bundle.repository)
         yield from ask(SaveDecision("generation", subject, bundle.generation_of(group) + 1))
     return task.outcome("waiting", Reason.REFILED, again=SOON)

@@ -8,7 +8,7 @@ from aggregator.counts.history import DAY
 from aggregator.counts.writer import OVERFLOW
 from aggregator.issues.knowledge import Knowledge, signatures_of
 from aggregator.notify.events import OFFLINE, Event, harmless, name_machines
-from aggregator.state import canonical, machine_name
+from aggregator.state import canonical, joined, machine_name
 from aggregator.state.outages import cover_of
 from aggregator.steps import Slowly
 from aggregator.text import count_machines, rfc3339
@@ -47,7 +47,7 @@ class Spikes:
             if (cover := cover_of(shared, group)) and not cover.until:
                 continue  # its outage was the news
             if (
-                group not in reported
+                not any(each in reported for each in joined(shared, group))
                 and not group.startswith(OVERFLOW)
                 and (spike := self._examine(group))
             ):

@@ -21,14 +21,15 @@ from aggregator.counts.history import DAY
 from aggregator.counts.writer import OVERFLOW
 from aggregator.issues.content import machines_of
 from aggregator.issues.election import LASTING, ranked
-from aggregator.issues.knowledge import Knowledge, first_release, known_total
+from aggregator.issues.knowledge import Knowledge, first_release, known_total, signatures_of
 from aggregator.issues.outages import FEWEST
 from aggregator.issues.periods import TOGETHER
 from aggregator.issues.task import Outcome
 from aggregator.reason import Reason
 from aggregator.redact import redact_public, redact_strictly
-from aggregator.state import canonical, machine_name
+from aggregator.state import canonical, joined, machine_name
 from aggregator.state.outages import all_outages, is_outage, members_of, outage_of
+from aggregator.state.patterns import is_pattern
 from aggregator.steps import Slowly
 from aggregator.text import one_line, plain, plural, rfc3339, truncate
 
@@ -226,6 +227,10 @@ class NewErrors:
         if not settled:
             return []
         new, since = groups - self._seen, self._since
+        # A pattern is news in the place of its members, unless one of them was known before.
+        patterns = set(filter(is_pattern, (canonical(self._known.shared, each) for each in new)))
+        new -= patterns
+        new |= {each for each in patterns if self._seen.isdisjoint(joined(self._known.shared, each))}
         self._seen, self._since = groups, 0.0
         self._causes = {cause: at for cause, at in self._causes.items() if now - at[-1] <= TOGETHER}
         found: list[str] = []
@@ -253,7 +258,11 @@ class NewErrors:
         is_old = history.signatures_of(group) and not group.startswith(OVERFLOW)  # each storm is news
         if is_old or canonical(shared, group) != group or outage_of(shared, group):
             return False
-        signatures = ledger.signatures_of(group)
+        signatures = (
+            signatures_of(group, self._known) if is_pattern(group) else ledger.signatures_of(group)
+        )
+        if is_pattern(group) and any(each in history for each in signatures):
+            return False
         windows = [window for each in signatures for window in ledger.windows_of(each)]
         total = yield from ledger.total(signatures)
         return total is not None and total.first >= since and now <= min(windows) + self._window + FRESH
@@ -273,6 +282,7 @@ REPOSITORY_PROBLEMS: Mapping[Reason, tuple[str, float]] = {  # kind and delay
     **dict.fromkeys((*LASTING, Reason.REJECTED, Reason.NO_TOKEN), (FAILURE, AGREEMENT)),
     Reason.GITHUB_AWAY: (FAILURE, OUTAGE),
     Reason.CAP_REACHED: (BREAKER, 0.0),
+    Reason.SHARE_REACHED: (BREAKER, 0.0),
     Reason.RATE_LIMITED: (BREAKER, 0.0),
 }
 NEEDS_HUMAN = {  # problems of a single error

@@ -114,8 +114,10 @@ def _parse_json(line: str) -> dict[str, Any]:
 
 
 def _parse_logfmt(line: str) -> dict[str, Any]:
+    if "=" not in line:
+        return {}
     line = line.lstrip("0123456789-/:.,+TZ ")  # a time without a name
-    line = _SPEAKER.sub("", line) if "=" in line else line
+    line = _SPEAKER.sub("", line)
     if not _PAIR.match(line):
         return {}
     return {name.lower(): _unquote(value) for name, value in _PAIR.findall(line)}

@@ -11,6 +11,7 @@ from typing import NamedTuple
 from aggregator.output.log_line import Level, LogLine, read_log_line
 from aggregator.output.prefixes import remove_prefix
 from aggregator.output.traces import Trace, find_last_trace, find_traces
+from aggregator.output.wrapped import RecentFailures, list_causes
 
 LINES = 6_000  # that are read at once
 CHARS = 1024 * 1024
@@ -41,6 +42,7 @@ class LogReader:
         self._lines: list[str] = []
         self._unread: list[str] = []  # the same, but lines of returned findings are empty
         self._chars = 0
+        self._recent = RecentFailures()
 
     def feed(self, lines: Iterable[str]) -> list[Finding]:
         """Add clean lines. Their findings may come from a later call."""
@@ -66,7 +68,10 @@ class LogReader:
                 drop = min(drop, start)
                 continue
             logs = self._lines[max(0, start - LOG_LINES) : start + 1]
-            ready.append(Finding(first + start, first + end, logged.message, logged.level, trace, logs))
+            if not trace or self._recent.add(list_causes(trace.raised)):
+                ready.append(
+                    Finding(first + start, first + end, logged.message, logged.level, trace, logs)
+                )
             for index in indexes:
                 self._unread[index] = ""
         del self._lines[:drop], self._unread[:drop]

@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterable, Iterator
 from itertools import islice
 from typing import NamedTuple
 
-from aggregator.issues.knowledge import Knowledge, known_brief
+from aggregator.issues.knowledge import Knowledge, known_brief, services_of
 from aggregator.pulls import copilot, restraint
 from aggregator.pulls.calls import Pulls
 from aggregator.pulls.requests import requested_groups
@@ -50,19 +50,30 @@ def due_groups(shared: SharedState, repository: str, seen: Collection[str], now:
             yield group
 
 
-def choose(due: Iterable[str], capped: Iterable[str], known: Knowledge) -> Slowly[Choice]:
-    """A user whose errors wait for the limit on new issues (`capped`) probably has an outage, and gets no fixes."""
+def choose(
+    due: Iterable[str], capped: Iterable[str], known: Knowledge, beyond_share: Iterable[str] = ()
+) -> Slowly[Choice]:
+    """A user whose errors wait for the limit on new issues (`capped`) probably has an outage, and gets no fixes.
+
+    If they wait only for the share of their service (`beyond_share`), that service gets none.
+    """
+    noisy = set[str]()
+    for group in beyond_share:
+        yield
+        noisy |= services_of(group, known)
     flooding = set[int]()
     for group in capped:
         flooding |= yield from _users_of(group, known)
-    if not flooding:
+    if not flooding and not noisy:
         return Choice(list(islice(due, AT_ONCE)), [])
     choice = Choice([], [])
     for group in due:
         if len(choice.chosen) == AT_ONCE:
             break
         users = yield from _users_of(group, known)
-        (choice.chosen if users - flooding or not users else choice.held).append(group)
+        services = services_of(group, known)
+        is_held = (users and users <= flooding) or (services and services <= noisy)
+        (choice.held if is_held else choice.chosen).append(group)
     return choice
 
 

@@ -184,12 +184,21 @@ _json_decoder = msgspec.json.Decoder(ErrorRecord, float_hook=float)
 
 def decode(data: bytes | memoryview, *, json: bool = False) -> ErrorRecord:
     """The record in `data`, which is MessagePack or JSON, cut to the limits. Raises `BadRecord`."""
+    return complete(decode_as_sent(data, json=json))
+
+
+def decode_as_sent(data: bytes | memoryview, *, json: bool) -> ErrorRecord:
+    """The first half of `decode`. Raises `BadRecord`."""
     try:
-        record = _decode_json(data) if json else _decoder.decode(_limit_cost(data, json))
+        return _decode_json(data) if json else _decoder.decode(_limit_cost(data, json))
     except UNREADABLE as error:
         if found := _TOO_MANY.match(str(error)):
             raise BadRecord(f"{found[2]}: at most {found[1]}") from None
         raise BadRecord(not_a_record(error)) from None
+
+
+def complete(record: ErrorRecord) -> ErrorRecord:
+    """Read the stack trace of a record, and apply the limits. Raises `BadRecord`."""
     if record.stack_trace:
         record = _read_stack_trace(record)
     return record.check().cut()

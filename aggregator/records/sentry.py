@@ -37,6 +37,7 @@ from aggregator.records.record import (
     Link,
     frames_per_exception,
 )
+from aggregator.records.sentry_crash import is_native_crash
 from aggregator.records.sentry_fingerprint import read_fingerprint
 from aggregator.records.sentry_message import read_message
 from aggregator.records.sentry_native import name_addresses
@@ -107,7 +108,9 @@ def read_event(event: Map, service: str = "", salt: bytes = b"") -> ErrorRecord:
         context=_read_context(event),
         id=as_text(event.get("event_id")),
     )
-    if event.get("level") in FATAL and severity_of(record) == "low":
+    if not record.severity and is_native_crash(event, first, ended):
+        record = replace(record, severity="critical", ended=True)
+    elif event.get("level") in FATAL and severity_of(record) == "low":
         record = replace(record, severity="medium")
     return record.check().cut()
 
@@ -119,6 +122,19 @@ def shorten(record: ErrorRecord) -> ErrorRecord:
         for exception in record.exceptions
     ]
     return replace(record, exceptions=exceptions, context={}, logs=[])
+
+
+def hash_causes(record: ErrorRecord) -> list[int]:
+    """The chain of a record, as `aggregator.output.wrapped.list_causes` gives that of a stack trace."""
+    if any(each.link == "member" for each in record.exceptions):
+        return []
+    chain: list[int] = []
+    for index, each in enumerate(record.exceptions):
+        if not each.frames or (index and each.link != "cause"):
+            break
+        places = [(frame.file, frame.function, frame.line) for frame in each.frames]
+        chain.append(hash((each.type, record.message_of(index), *places)))
+    return chain
 
 
 def count_dropped(report: Map) -> int:

@@ -13,6 +13,7 @@ from itertools import groupby
 from typing import NamedTuple
 
 from aggregator.signature.dumps import fold_dumps
+from aggregator.signature.request_fields import with_ordinary_fields
 from aggregator.signature.values import N, Q, compile_values, replace_identifier
 
 # ruff: noqa: E501 - an expression reads better on one line than in pieces
@@ -268,7 +269,7 @@ def _is_name(text: str, start: int, end: int, name_end: int) -> bool:
 
 def _prepare(message: str) -> str:
     """The beginning of `message` on one line, in the common wording."""
-    text = " ".join(message[:READ].split())
+    text = with_ordinary_fields(" ".join(message[:READ].split()))
     for literal, pattern, replacement in _WORDINGS:
         if literal in text:
             text = pattern.sub(replacement, text)

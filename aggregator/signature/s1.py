@@ -124,6 +124,10 @@ def sign(record: ErrorRecord) -> Signed:
 
 def sign_in_steps(record: ErrorRecord) -> Slowly[Signed]:
     """A step reads one message at most, or a few frames."""
+    return (yield from sign_and_describe(record))[0]
+
+
+def sign_and_describe(record: ErrorRecord) -> Slowly[tuple[Signed, Description]]:
     record = with_worker_frames(record)
     for exception in record.exceptions:
         for number, frame in enumerate(exception.frames, 1):
@@ -142,7 +146,7 @@ def sign_in_steps(record: ErrorRecord) -> Slowly[Signed]:
         related_key = digest([bare_name(record.type_name), module, function], RELATED_KEY_BYTES)
     yield
     title, where = _choose_title(record, described.place)
-    return Signed(name, group, title, related_key, where)
+    return Signed(name, group, title, related_key, where), described
 
 
 def _choose_title(record: ErrorRecord, place: Place) -> tuple[str, str]:

@@ -48,13 +48,13 @@ class Format(NamedTuple):
 
 
 def has_format(source: str) -> bool:
-    return bool(_MAY_FORMAT.search(source) and _find_formats(source))
+    return bool(_MAY_FORMAT.search(source) and find_formats(source))
 
 
 def replace_words(message: str, source: str, placeholder: str) -> str:
     """`message` with `placeholder` for each word that the line `source` has filled in."""
     quote = message[:1] if message[:1] == message[-1:] in "'\"" else ""  # of a KeyError
-    for format in _find_formats(source):
+    for format in find_formats(source):
         values = _read_gaps(message.strip(quote), format.texts) or _read_gaps(message, format.texts)
         if values is None:
             continue
@@ -105,7 +105,7 @@ def _is_word(value: str, gap: str, before: str) -> bool:
 
 
 @lru_cache(maxsize=1_024)
-def _find_formats(source: str) -> list[Format]:
+def find_formats(source: str) -> list[Format]:
     """The strings in a line that have both words and gaps. Strings that are added up are one."""
     formats: list[Format] = []
     literals = list(_LITERAL.finditer(source))

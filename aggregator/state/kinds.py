@@ -17,6 +17,7 @@ from aggregator.state.closing import Closing, Predecessor
 from aggregator.state.entries import Decision
 from aggregator.state.fixes import AgentRun, FixRequest, MergedFix
 from aggregator.state.outages import Cover
+from aggregator.state.patterns import Pattern
 from aggregator.state.pull import PullRecord
 
 MACHINE_CHARS = 64  # of a host name: what Linux allows
@@ -90,6 +91,8 @@ KINDS = {
     "pull-round": Kind(2, has_type(PullRound)),
     # two groups, in order: true if they are one bug
     "merge": Kind(2, has_type(bool)),
+    # its name: the messages that are counted under that name
+    "pattern": Kind(1, has_type(Pattern)),
     # group: the outage that covers it
     "outage": Kind(1, has_type(Cover)),
     # key, and for an entry of a table its quoted name: a setting of the whole fleet

@@ -1,10 +1,12 @@
 """Common questions about decisions: merges, mutes, generations and the names of machines."""
 
-from collections.abc import Container, Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator, Mapping
 from itertools import chain
+from typing import NamedTuple
 
 from aggregator.state.entries import Decision
 from aggregator.state.kinds import is_host_name
+from aggregator.state.patterns import Pattern, index_patterns, is_pattern
 from aggregator.state.shared import SharedState
 
 
@@ -25,24 +27,58 @@ def issue_subject(group: str, repository: str) -> str:
 
 def joined(shared: SharedState, group: str) -> frozenset[str]:
     """All groups that are one bug with `group`, itself included."""
-    return shared.derived("merge", _merged).get(group) or frozenset((group,))
+    merged = shared.derived("merge", _merged).get(group)
+    return merged.groups if merged else frozenset((group,))
 
 
-def _merged(decisions: Iterator[Decision]) -> dict[str, frozenset[str]]:
-    """For each merged group, all groups that are one bug with it."""
-    groups: dict[str, frozenset[str]] = {}
+class _Merged(NamedTuple):
+    groups: frozenset[str]
+    smallest: str
+    patterns: list[str]  # sorted
+
+
+def _merged(decisions: Iterator[Decision]) -> dict[str, _Merged]:
+    """For each merged group, all groups that are one bug with it. A pattern may have a thousand."""
+    neighbours: dict[str, list[str]] = {}
     for decision in decisions:
         if decision.value:
-            whole = frozenset[str]()
-            for name in decision.subject.split(" "):
-                whole |= groups.get(name) or {name}
-            groups.update(dict.fromkeys(whole, whole))
-    return groups
+            a, b = decision.subject.split(" ")
+            neighbours.setdefault(a, []).append(b)
+            neighbours.setdefault(b, []).append(a)
+    found: dict[str, _Merged] = {}
+    while neighbours:
+        first, waiting = neighbours.popitem()
+        whole = {first}
+        while waiting:
+            whole.add(name := waiting.pop())
+            waiting += neighbours.pop(name, ())
+        found |= dict.fromkeys(
+            whole, _Merged(frozenset(whole), min(whole), sorted(filter(is_pattern, whole)))
+        )
+    return found
 
 
 def canonical(shared: SharedState, group: str) -> str:
     """The smallest name among merged groups. Every node uses it for all of them."""
-    return min(joined(shared, group))
+    merged = shared.derived("merge", _merged).get(group)
+    return merged.smallest if merged else group
+
+
+def patterns_of(shared: SharedState) -> Mapping[str, Pattern]:
+    """All patterns by name, also those that were split."""
+    return shared.derived("pattern", index_patterns)
+
+
+def joined_patterns(shared: SharedState, group: str) -> list[str]:
+    """The names of patterns among `joined`."""
+    merged = shared.derived("merge", _merged).get(group)
+    return merged.patterns if merged else [group] if is_pattern(group) else []
+
+
+def pattern_of(shared: SharedState, group: str) -> Pattern | None:
+    """The pattern that describes a group and all that are merged with it: an operator's latest, else a learned one."""
+    found = filter(None, map(patterns_of(shared).get, joined_patterns(shared, group)))
+    return min(found, key=lambda each: (each.split, each.is_learned, -each.at), default=None)
 
 
 def generation_of(shared: SharedState, group: str, repository: str) -> int:

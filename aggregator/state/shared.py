@@ -25,6 +25,7 @@ RANKS = {
     "forget": 2,
     "suppress": 2,
     "merge": 2,
+    "pattern": 2,
     "generation": 2,
 }
 OTHER_RANK, FACT_RANK = 3, 4

@@ -11,6 +11,7 @@ import msgspec
 from aggregator.pulls.figures import FixReport
 from aggregator.text import brief
 from node.api.ci_schemas import CiHealth
+from node.api.pattern_schemas import MatchRequest, PatternMerge, PatternRequest, PatternRow
 from node.api.schemas import (
     NOTE_HEADER,
     Action,
@@ -50,6 +51,7 @@ ALL = ErrorFilter()
 SECONDS = 10.0  # for an answer; the node answers from memory
 LIST_SECONDS = 60.0  # for a list without a limit, which may have 100,000 errors
 BUNDLE_SECONDS = 600.0  # the node talks to GitHub, which may ask for a pause
+MERGE_SECONDS = 300.0  # after a start, the node first reads all its samples
 DOCTOR_SECONDS = 120.0  # the node asks GitHub about each repository
 NOTIFY_SECONDS = 900.0  # the node may try several times
 ROTATE_SECONDS = 60.0  # the node waits for the members to confirm
@@ -137,6 +139,16 @@ class Client:
     def decide(self, decision: DecisionRequest) -> Ruled:
         return self._ask("POST", "decisions", Ruled, decision)
 
+    def patterns(self) -> list[PatternRow]:
+        return self._ask("GET", "patterns", list[PatternRow])
+
+    def merge_like(self, request: PatternRequest) -> PatternMerge:
+        return self._ask("POST", "patterns", PatternMerge, request, seconds=MERGE_SECONDS)
+
+    def match_pattern(self, request: MatchRequest) -> list[PatternRow]:
+        """One at most."""
+        return self._ask("POST", "patterns/match", list[PatternRow], request)
+
     def ci(self) -> CiHealth:
         return self._ask("GET", "ci", CiHealth)
 
@@ -196,6 +208,8 @@ class Client:
     ) -> T:
         body = msgspec.json.encode(content) if content is not None else b""
         status, received = self._exchange(method, path, body, seconds)
+        if (status, received) == (404, b"Not Found"):  # the node lacks the route
+            raise Refused(f"the running node is too old for this: {OTHER_VERSION}")
         if status >= 400:
             raise (NeedsFullNode if status == 421 else Refused)(_error_in(received))
         if status >= 300:

@@ -7,7 +7,7 @@
 | forget | `forget` group: now; only later occurrences can make it due again |
 | refile | in each of its repositories: `suppress` withdrawn; `generation` one higher, so that it gets a new issue |
 | merge | `merge` of two groups: they are one bug |
-| split | `merge` of two groups, or all edges of one: withdrawn |
+| split | `merge` of two groups, or all edges of one: withdrawn; a `pattern` is marked as split |
 | approve | `approve` group and repository: the fix that waits for it may be proposed |
 | reset | `pull` group and repository: withdrawn, so that a fix is looked for again; or `breaker` of a fixer: now |
 """
@@ -37,6 +37,7 @@ from aggregator.steps import Slowly
 from aggregator.text import rfc3339
 from node.api.bans import find_affected, find_subject
 from node.api.error_index import ErrorIndex
+from node.api.pattern_commands import PatternCommands
 from node.api.queries import NoFleetError, summary_of
 from node.api.refusals import BadRequestError as BadRequestError
 from node.api.remote_runs import run_everywhere
@@ -70,6 +71,7 @@ class Commands:
     def __init__(self, services: Services, examine: Examine) -> None:
         self._services, self._examine = services, examine
         self._errors, self._state = ErrorIndex(services), services.known.shared
+        self.patterns = PatternCommands(services)
 
     async def decide(self, request: DecisionRequest) -> Ruled:
         """Raises `UnknownNameError`, `BadRequestError` and `StoreError`."""
@@ -84,6 +86,8 @@ class Commands:
             return await self._decide_on_request(request.action, found)
         if request.further and request.action not in FOR_MANY:
             raise BadRequestError(f"only {', '.join(FOR_MANY)} take further errors")
+        if request.action == "split":
+            return await self.patterns.split(request.subject, request.other)
         groups = await run_in_slices(self._find_groups(request))
         group, changes = groups[0], list[Change]()
         if request.action == "merge":
@@ -111,10 +115,8 @@ class Commands:
         for name in (request.subject, *other, *request.further):
             yield
             group = self._errors.find(name)
-            # these are about the groups as they were before any merge
-            groups.append(
-                group if request.action in ("merge", "split") else self._errors.canonical(group)
-            )
+            # a merge is about the groups as they were before any other
+            groups.append(group if request.action == "merge" else self._errors.canonical(group))
         return list(dict.fromkeys(groups))
 
     def _changes(self, group: str, verdicts: list[Verdict], request: DecisionRequest) -> list[Change]:
@@ -131,8 +133,6 @@ class Commands:
                 return [("forget", group, int(self._services.context.clock.now()))]
             case "refile":
                 return self._refile(group, verdicts)
-            case "split":
-                return self._split(group, self._errors.find(request.other) if request.other else "")
             case "approve" | "reset":
                 return self._change_pull(group, request.action)
             case _:
@@ -164,16 +164,6 @@ class Commands:
                 "no repository is configured for this error: set github.repository or github.routes"
             )
         return [*changes, ("forget", group, None)] if self._state.value("forget", group) else changes
-
-    def _split(self, group: str, other: str) -> list[Change]:
-        changes: list[Change] = []
-        for decision in self._state.decisions("merge"):
-            groups = decision.subject.split(" ")
-            if decision.value and group in groups and (not other or other in groups):
-                changes.append(("merge", decision.subject, None))
-        if not changes:
-            raise BadRequestError(f"{group} was not merged with {other or 'any other error'}")
-        return changes
 
     def _change_pull(self, group: str, action: str, repository: str = "") -> list[Change]:
         """Approve the pull requests of an error that wait, or forget why it has none."""

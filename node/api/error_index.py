@@ -16,7 +16,9 @@ from aggregator.issues.knowledge import Policy, filed_number, find_issue
 from aggregator.issues.orders import groups_of_issue, read_issue_name
 from aggregator.reason import Reason
 from aggregator.state import FactKey, canonical, generation_of, is_stopped, issue_subject, joined
+from aggregator.state.lookups import patterns_of
 from aggregator.state.outages import all_outages, cover_of, outage_of
+from aggregator.state.patterns import is_pattern
 from aggregator.steps import Slowly
 from node.api.schemas import IssueRef
 from node.api.services import CommonServices, Services
@@ -24,6 +26,7 @@ from node.config.live import issue_address
 
 SHORTEST = 4  # characters of a name that may stand for it
 SEE_NAMES = "`aggregator errors` lists the names in its first column"
+SEE_PATTERNS = "`aggregator patterns` lists the names of patterns"
 
 
 class UnknownNameError(LookupError):
@@ -66,13 +69,15 @@ class OwnErrors:
         found = ledger.groups_with([each for each in ledger.signatures() if each.startswith(name)])
         found |= {group for group in ledger.groups() if group.startswith(name)}
         found |= {outage for outage in all_outages(self.known.shared) if outage.startswith(name)}
+        found |= {pattern for pattern in patterns_of(self.known.shared) if pattern.startswith(name)}
         if not found:
             for group in history.groups():
                 names = (group, *history.signatures_of(group))
                 if any(each.startswith(name) for each in names):
                     found.add(group)
         if not found:
-            raise UnknownNameError(f"there is no error {name}: {SEE_NAMES}")
+            where = SEE_PATTERNS if is_pattern(name) or "*" in name else SEE_NAMES
+            raise UnknownNameError(f"there is no error {name}: {where}")
         if len(found) > 1:
             raise UnknownNameError(f"{len(found):,} errors begin with {name}: type more of the name")
         return found.pop()
@@ -105,11 +110,10 @@ class OwnErrors:
         rows = {group: self.canonical(group) for each in merges for group in each.split(" ")}
         repositories = {self.policy.repository, *self.policy.routes.values()}
         for outage, members in all_outages(self.known.shared).items():
-            for group in members:
+            for name in set(map(self.canonical, members)):
                 yield
-                name = self.canonical(group)
                 if all(self.outage_of(name, each) == outage for each in repositories):
-                    rows |= dict.fromkeys(joined(self.known.shared, group), outage)
+                    rows |= dict.fromkeys(joined(self.known.shared, name), outage)
         return rows
 
     def issues_of(self, group: str, repositories: Iterable[str]) -> list[IssueRef]:

@@ -15,6 +15,7 @@ from aggregator import limits
 from aggregator.counts.affected import estimate
 from aggregator.counts.catalog import Entry, entry_of
 from aggregator.counts.history import DAY
+from aggregator.counts.summary import Brief
 from aggregator.counts.trend import UNNAMED, Bins, Part, Scope, most_frequent, parts_of
 from aggregator.issues.content import related_to
 from aggregator.issues.due import Verdict
@@ -24,11 +25,13 @@ from aggregator.reason import Reason
 from aggregator.records.record import BadRecord, ErrorRecord, decode
 from aggregator.redact import redact_value
 from aggregator.state import joined
+from aggregator.state.lookups import pattern_of, patterns_of
 from aggregator.state.outages import is_outage
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
 from node.api.census import count_listed
 from node.api.error_index import OwnErrors
+from node.api.pattern_list import PatternList
 from node.api.reader import Reader
 from node.api.schemas import (
     DecisionRow,
@@ -36,6 +39,7 @@ from node.api.schemas import (
     ErrorFilter,
     ErrorPage,
     ErrorRow,
+    IssueRef,
     Stats,
 )
 from node.api.search import Search, Selection, cut_page, sum_up
@@ -61,6 +65,19 @@ class Listing(NamedTuple):
     names: dict[int, tuple[str, str]]  # peer id and host name of the machines that were read so far
 
 
+class Standing(msgspec.Struct, gc=False):
+    """The values that all rows of a canonical group share. To find them takes a look at each merged error."""
+
+    group: str
+    verdict: Verdict
+    issues: list[IssueRef]
+    outage: str
+    pattern: str
+    merged: Brief | None  # the counts of all its errors, while they are below the threshold
+    is_closed: bool
+    counted: int | None = None  # see `ErrorRow`; the first row that needs it sets it
+
+
 class ErrorList:
     """Answers from the counts and samples on this machine."""
 
@@ -68,6 +85,7 @@ class ErrorList:
         self._known, self._state = services.known, services.known.shared
         self._clock, self._store = services.context.clock, services.context.store
         self._index, self._search = errors, Search(services, errors)
+        self.patterns = PatternList(services)
 
     async def errors(self, wanted: ErrorFilter) -> list[msgspec.Raw]:
         """An `ErrorRow` as JSON for each error. Raises `BadFilterError`.
@@ -95,9 +113,18 @@ class ErrorList:
         entries, total = await run_in_slices(cut_page(found, wanted, self._clock.now()))
         page = await run_in_slices(sum_up(found, bins, self._clock.now()))
         rows = await run_in_slices(
-            self._list(entries, Listing(scope, bins, wanted.list_machines, {}), lambda row: row)
+            self._list(entries, Listing(scope, bins, wanted.list_machines, {}), self._as_pattern)
         )
         return replace(page, rows=rows, total=total)
+
+    def _as_pattern(self, row: ErrorRow) -> ErrorRow:
+        """A shared row under the name of its pattern, if it has one and is not the row of an outage."""
+        pattern = row.pattern and pattern_of(self._state, row.group)
+        if not pattern or (row.outage and row.members > 1):
+            return row
+        signatures = signatures_of(row.group, self._known)
+        count, total = sum(map(self._known.ledger.count, signatures)), self.patterns.count(signatures)
+        return replace(row, signature=row.pattern, title=pattern.title, count=count, total=total)
 
     async def _select(self, wanted: ErrorFilter, *, folded: bool) -> Selection:
         return await self._search.select(wanted, folded=folded)
@@ -107,16 +134,15 @@ class ErrorList:
     ) -> Slowly[list[T]]:
         notable = self._index.notable()
         rows: list[T] = []
-        verdicts: dict[str, list[Verdict]] = {}
+        standings: dict[str, Standing] = {}
         for entry in entries:
             yield
             group = self._index.canonical(entry.group)
-            if group not in verdicts:
+            if group not in standings:
                 is_rare = entry.group not in notable and entry.signature in self._known.ledger
-                verdicts[group] = (
-                    [self._index.usual] if is_rare else (yield from self._index.judge(group))
-                )
-            for row in (yield from self._rows([entry.signature], group, verdicts[group], listing)):
+                verdicts = [self._index.usual] if is_rare else (yield from self._index.judge(group))
+                standings[group] = self._find_standing(group, verdicts)
+            for row in (yield from self._rows([entry.signature], standings[group], listing)):
                 rows.append(convert((yield from self._with_trend(row, entry, listing))))
         return rows
 
@@ -191,19 +217,33 @@ class ErrorList:
         self, signatures: Iterable[str], group: str, verdicts: Sequence[Verdict]
     ) -> Slowly[list[ErrorRow]]:
         rows, listing = list[ErrorRow](), Listing(Scope(), self._search.bins_from(None), "all", {})
-        for row in (yield from self._rows(signatures, group, verdicts, listing)):
+        standing = self._find_standing(group, verdicts)
+        for row in (yield from self._rows(signatures, standing, listing)):
             if entry := self._entry_of(row.signature):
                 rows.append((yield from self._with_trend(row, entry, listing)))
         return rows
 
-    def _rows(
-        self, signatures: Iterable[str], group: str, verdicts: Sequence[Verdict], listing: Listing
-    ) -> Slowly[list[ErrorRow]]:
-        """The known ones of these signatures. All belong to the same canonical group."""
+    def _find_standing(self, group: str, verdicts: Sequence[Verdict]) -> Standing:
         issues = self._index.issues_of(group, [each.repository for each in verdicts if each.repository])
         outage = group if is_outage(group) else self._index.outage_of(group, verdicts[0].repository)
         is_held = verdicts[0].reason is Reason.BELOW_THRESHOLD and len(joined(self._state, group)) > 1
-        merged = self._known.ledger.brief(signatures_of(group, self._known)) if is_held else None
+        pattern = pattern_of(self._state, group)
+        return Standing(
+            group=group,
+            verdict=verdicts[0],
+            issues=issues,
+            outage=outage,
+            pattern=pattern.name if pattern and not pattern.split else "",
+            merged=self._known.ledger.brief(signatures_of(group, self._known)) if is_held else None,
+            is_closed=verdicts[0].reason in CLOSED
+            or any(is_closed(self._state, outage or group, each.repository) for each in issues[:1]),
+        )
+
+    def _rows(
+        self, signatures: Iterable[str], standing: Standing, listing: Listing
+    ) -> Slowly[list[ErrorRow]]:
+        """The known ones of these signatures. All belong to the same canonical group."""
+        group, issues, outage, merged = standing.group, standing.issues, standing.outage, standing.merged
         rows: list[ErrorRow] = []
         ledger, history, _ = self._known
         for signature in signatures:
@@ -213,7 +253,9 @@ class ErrorList:
             if not (known and ever and summary):
                 continue
             is_job = known.ended and not outage
-            month = (yield from known_brief(group, self._known)) if is_job else None
+            if is_job and standing.counted is None:
+                month = yield from known_brief(group, self._known)
+                standing.counted = month.count if month else 0
             row = ErrorRow(
                 signature=signature,
                 group=group,
@@ -230,15 +272,15 @@ class ErrorList:
                 last_seen=rfc3339(summary.last),
                 severity=limits.SEVERITIES[known.severity],
                 threshold=self._index.threshold_of(merged or known),
-                state=verdicts[0].state,
-                reason=verdicts[0].reason.name,
+                state=standing.verdict.state,
+                reason=standing.verdict.reason.name,
                 issue=issues[0] if issues else None,
                 further_issues=issues[1:],
                 outage=outage,
-                counted=month.count if month else 0,
+                counted=(standing.counted or 0) if is_job else 0,
                 merged_count=merged.count if merged else 0,
-                closed=verdicts[0].reason in CLOSED
-                or any(is_closed(self._state, outage or group, each.repository) for each in issues[:1]),
+                closed=standing.is_closed,
+                pattern=standing.pattern,
             )
             if listing.machines != "none":
                 row = yield from self._with_machines(row, *(yield from history.machines(known)), listing)
@@ -247,11 +289,13 @@ class ErrorList:
 
     async def show(self, name: str) -> Detail:
         """Raises `UnknownNameError`."""
-        group = self._index.canonical(self._index.find(name))
+        group = self._index.canonical(named := self._index.find(name))
         verdicts = await run_in_slices(self._index.judge(group))
         signatures, repository = signatures_of(group, self._known), verdicts[0].repository
         related = await run_in_slices(related_to(group, repository, self._known))
-        records = await self._read_samples(signatures) or await self._fetch_samples(group)
+        first = self._known.ledger.all_signatures_of(named) if pattern_of(self._state, group) else ()
+        sampled = dict.fromkeys([*first, *signatures])  # a member of a pattern shows its own sample
+        records = await self._read_samples(sampled) or await self._fetch_samples(group)
         # redaction keeps the first items of a list, but the last log lines matter most
         records = [replace(each, logs=each.logs[-limits.CONTEXT_ITEMS :]) for each in records]
         plain = map(msgspec.to_builtins, records)  # redacting a crafted one takes up to a second
@@ -271,6 +315,7 @@ class ErrorList:
             events=events_of(parts, groups, self._state),
             decisions=decisions_of(self._state, groups),
             titles={other.group: other.title for other in related},
+            pattern=await run_in_slices(self.patterns.describe_group(group, records)),
         )
 
     async def _read_samples(self, signatures: Iterable[str]) -> list[ErrorRecord]:
@@ -292,8 +337,11 @@ class ErrorList:
         """What people have decided on any machine, as far as it is in force."""
         rows: list[DecisionRow] = []
         for row in decisions_of(self._state):
-            total = await run_in_slices(known_total(row.subject.partition(" ")[0], self._known))
-            rows.append(replace(row, title=total.title) if total else row)
+            group = row.subject.partition(" ")[0]
+            about = patterns_of(self._state).get(group) or await run_in_slices(
+                known_total(group, self._known)
+            )
+            rows.append(replace(row, title=about.title) if about else row)
         return rows
 
     async def stats(self, brief: bool = False) -> Stats:

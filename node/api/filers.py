@@ -14,7 +14,7 @@ import trio
 from aggregator.github import STOP
 from aggregator.issues.election import LASTING
 from aggregator.issues.knowledge import Policy
-from aggregator.issues.task import Outcome
+from aggregator.issues.task import Caps, Outcome
 from aggregator.reason import Reason
 from aggregator.state import machine_name
 from aggregator.state.settings import FleetValue
@@ -23,7 +23,7 @@ from node.api.obstacles import find_obstacles, name_absent
 from node.api.schemas import Obstacle
 from node.config import Config, value_of
 from node.config.fleet import SHARED, check_values, with_values
-from node.config.live import policy_of
+from node.config.live import caps_of, policy_of
 from node.config.values import to_toml
 from node.context import Context
 
@@ -55,6 +55,7 @@ class View(msgspec.Struct, frozen=True):
     outcomes: list[SameOutcome] = []
     ci: dict[str, str] = {}  # by repository: why it cannot read the runs
     checks_token: bool = False  # whether it does so on request
+    divides: tuple[bool, bool] = (False, False)  # whether services share the hourly and the daily limit
 
 
 class CheckedView(NamedTuple):
@@ -63,6 +64,7 @@ class CheckedView(NamedTuple):
     outcomes: dict[tuple[str, str], Outcome]  # by repository in lower case, and group
     ci: dict[str, str]
     checks_token: bool
+    divides: tuple[bool, bool] = (False, False)
 
 
 class Filers:
@@ -90,6 +92,14 @@ class Filers:
     @property
     def policy(self) -> Policy:
         return self._combined[1] if self._combined else self._context.settings.policy
+
+    @property
+    def caps(self) -> Caps:
+        config = self.config
+        filer = self._filers.get(config.github.repository.lower()) or min(self._views, default="")
+        if view := self._views.get(filer):
+            return Caps(config.filing.issues_per_hour, config.filing.issues_per_day, *view.divides)
+        return caps_of(self._context.settings.loaded)
 
     def is_remote(self, repository: str) -> bool:
         """Whether another machine creates the issues there."""
@@ -190,15 +200,17 @@ class Filers:
         ]
         outcomes = [
             each
-            for each in _gather(telling[-OUTCOMES:])
+            for each in _gather([*_for_older_nodes(telling), *telling][-OUTCOMES:])
             if not self._is_removed(Outcome("", each.repository, each.state, Reason[each.reason]))
         ]
         ci = {name: brief(text) for name, text in self._ci.troubles.items()} if self._ci else {}
-        digest = hashlib.sha256(msgspec.msgpack.encode((settings, outcomes, ci))).digest()
+        caps = caps_of(self._context.settings.loaded)
+        divides = caps.divides_hour, caps.divides_day
+        digest = hashlib.sha256(msgspec.msgpack.encode((settings, outcomes, ci, divides))).digest()
         return (
             View(digest)
             if digest == known_digest
-            else View(digest, settings, outcomes, ci, checks_token=True)
+            else View(digest, settings, outcomes, ci, checks_token=True, divides=divides)
         )
 
 
@@ -222,6 +234,15 @@ def combine_filers(own: Config, filers: Mapping[str, Config]) -> Config:
     return with_values(main, {"github.routes": routes, "bundle.services": services})
 
 
+def _for_older_nodes(outcomes: Iterable[Outcome]) -> list[Outcome]:
+    """A node takes the last outcome of a group whose reason it knows."""
+    return [
+        each._replace(reason=Reason.CAP_REACHED)
+        for each in outcomes
+        if each.reason is Reason.SHARE_REACHED
+    ]
+
+
 def _gather(outcomes: Iterable[Outcome]) -> list[SameOutcome]:
     numbers: dict[tuple[str, str, str], dict[str, int]] = {}
     for each in outcomes:
@@ -238,4 +259,6 @@ def _check(view: View) -> CheckedView:
         for group, number in numbers.items()
     }
     values = (FleetValue(key, "", value, "", 0) for key, value in view.settings.items())
-    return CheckedView(view.digest, check_values(values), outcomes, view.ci, view.checks_token)
+    return CheckedView(
+        view.digest, check_values(values), outcomes, view.ci, view.checks_token, view.divides
+    )

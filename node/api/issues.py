@@ -1,16 +1,17 @@
 """Queries about GitHub: issues, what waits for one, pull requests, and the audit log."""
 
 import contextlib
-from collections import Counter
+from collections import defaultdict
 
 from msgspec.structs import replace
 
 from aggregator import limits
 from aggregator.counts.tally import Total
+from aggregator.issues.allowance import Created, why_no_room
 from aggregator.issues.compose import compose
 from aggregator.issues.content import bundle
 from aggregator.issues.due import Verdict
-from aggregator.issues.knowledge import known_outline, known_total
+from aggregator.issues.knowledge import known_outline, known_total, services_of
 from aggregator.issues.schedule import Waiting, canonical_names, in_turns, waiting
 from aggregator.issues.task import FilingSettings
 from aggregator.pulls.figures import FixReport
@@ -20,6 +21,7 @@ from aggregator.pulls.restraint import records
 from aggregator.state import Fact, FactKey
 from aggregator.state.lookups import first_name
 from aggregator.state.outages import with_covered
+from aggregator.state.patterns import is_pattern
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
 from node.api.census import count_listed, find_held
@@ -51,12 +53,17 @@ class IssueQueries(Reader):
 
     def _find_issues(self) -> Slowly[list[IssueRow]]:
         rows: list[IssueRow] = []
+        totals: dict[tuple[str, str], Total | None] = {}  # a pattern may have taken in many issues
         for key, fact in self._find_filed():
             yield
             group = self._errors.canonical(key.group)
             accepts = self._errors.policy.routed_to(key.repository)
-            total = yield from known_outline(group, self._known, accepts)
-            total = total or (yield from known_outline(group, self._known))
+            total = totals.get((group, key.repository)) or (
+                yield from known_outline(group, self._known, accepts)
+            )
+            total = totals[group, key.repository] = total or (
+                yield from known_outline(group, self._known)
+            )
             row = IssueRow(
                 repository=key.repository,
                 number=fact.number,
@@ -119,16 +126,17 @@ class IssueQueries(Reader):
             await self._issues.outages.cover_new_errors()
         due = await run_in_slices(self._find_due())
         groups = await run_in_slices(canonical_names(self._state, self._known.ledger.groups()))
-        now, caps = self._clock.now(), self._filing_settings().caps
+        now, caps = self._clock.now(), self._services.filers.caps
         planned: list[Planned] = []
-        by_repository = Counter[str]()
+        created = defaultdict[str, list[Created]](list)  # by repository
         for key, verdict, total in due:
-            most = caps.for_severity(total.severity if total else 0).hour
-            has_room = verdict.state in ("due", "waiting") and by_repository[key.repository] < most
+            services = services_of(key.group, self._known, self._errors.policy.routed_to(key.repository))
+            limit = why_no_room(caps, created[key.repository], total.severity if total else 0, services)
+            has_room = verdict.state in ("due", "waiting") and limit is None
             if has_room and (plan := await self._plan(key.group, verdict)):
                 planned.append(plan)
-                by_repository[key.repository] += 1
-        reached = {key.group for key, *_ in (*self._state.facts(), *due)}
+                created[key.repository].append(Created(0.0, services))
+        reached = {self._errors.canonical(key.group) for key, *_ in (*self._state.facts(), *due)}
         summary = Summary(
             at=rfc3339(now),
             dry_run=True,
@@ -150,6 +158,10 @@ class IssueQueries(Reader):
         verdicts = await run_in_slices(self._errors.judge(group))
         group = self._errors.outage_of(group, verdicts[0].repository) or group
         plan = await self._plan(group, verdicts[0])
+        if plan is None and is_pattern(group):
+            raise UnknownNameError(
+                f"the pattern {name} has no occurrences, so there is no issue to show"
+            )
         if plan is None:
             raise UnknownNameError(f"{name}: the node no longer has data for this error")
         return plan

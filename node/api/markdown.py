@@ -7,6 +7,8 @@ from aggregator.issues.orders import reason_of
 from aggregator.records.record import ErrorRecord
 from aggregator.records.traceback_text import request_and_task, trace
 from aggregator.text import exact_block, exact_span, plural, restore, truncate
+from node.api.pattern_schemas import PatternRow
+from node.api.pattern_words import pattern_facts
 from node.api.schemas import Detail, ErrorRow
 from node.api.words import change_text, literal, reason_text, share_texts
 
@@ -15,10 +17,10 @@ BLOCK_BYTES = 8_000
 ERRORS = 10  # titles of a merged group
 
 
-def heading_row(rows: list[ErrorRow]) -> ErrorRow:
+def heading_row(rows: list[ErrorRow], pattern: PatternRow | None = None) -> ErrorRow:
     """The most frequent error of a group, with the age, trend and severity that the list gives the whole group."""
     earliest = min(rows, key=lambda each: each.first_seen)
-    return msgspec.structs.replace(
+    row = msgspec.structs.replace(
         max(rows, key=lambda each: (each.count, each.total)),
         first_seen=earliest.first_seen,
         first_release=earliest.first_release,
@@ -27,16 +29,35 @@ def heading_row(rows: list[ErrorRow]) -> ErrorRow:
         rise=max(each.rise for each in rows),
         severity=max((each.severity for each in rows), key=limits.SEVERITIES.index),
     )
+    if pattern is None:
+        return row
+    count, total = sum(each.count for each in rows), sum(each.total for each in rows)
+    return msgspec.structs.replace(
+        row,
+        signature=pattern.name,
+        title=pattern.title,
+        count=count,
+        total=total,
+        affected=pattern.affected,
+    )
 
 
 def error_markdown(detail: Detail) -> str:
+    pattern = (
+        [(name, exact_span(text)) for name, text in pattern_facts(detail.pattern)]
+        if detail.pattern
+        else []
+    )
     if not detail.errors:
-        return f"The node has no counts of {exact_span(detail.group)}."
-    row = heading_row(detail.errors)
+        return (
+            f"The node has no counts of {exact_span(detail.group)}.\n\n{_list_facts(pattern)}".rstrip()
+        )
+    row = heading_row(detail.errors, detail.pattern)
     others = [each for each in detail.errors if each.signature != row.signature]
     others.sort(key=lambda each: -each.total)
     facts = [
         ("Error", exact_span(row.signature)),
+        *pattern,
         ("Together with", ", ".join(exact_span(restore(each.title)) for each in others[:ERRORS])),
         ("Severity", row.severity),
         ("Seen", f"{plural(detail.shares.total, 'time')}, first {row.first_seen}, last {row.last_seen}"),
@@ -50,7 +71,7 @@ def error_markdown(detail: Detail) -> str:
     ]
     parts = [
         f"## {exact_span(restore(row.title))}",
-        "\n".join(f"- **{name}:** {text}" for name, text in facts if text),
+        _list_facts(facts),
     ]
     if detail.records:
         record = msgspec.convert(detail.records[0], ErrorRecord)
@@ -65,6 +86,10 @@ def error_markdown(detail: Detail) -> str:
         }
         parts += [f"### {name}\n\n{exact_block(text)}" for name, text in blocks.items() if text]
     return "\n\n".join(parts)
+
+
+def _list_facts(facts: list[tuple[str, str]]) -> str:
+    return "\n".join(f"- **{name}:** {text}" for name, text in facts if text)
 
 
 def _shorten(text: str) -> str:

@@ -9,6 +9,7 @@ from typing import Annotated, Any, Literal
 import msgspec
 
 from aggregator import limits
+from node.api.pattern_schemas import PatternRow
 from node.upgrade.fields import OldGroup, OldRotate, OldRotated, OldRow, OldRuled, OldRunner
 
 NOTE_HEADER = "aggregator-note"
@@ -116,6 +117,7 @@ class ErrorRow(OldRow, msgspec.Struct, frozen=True, kw_only=True):
     first_release: str = ""
     members: int = 1  # errors that share this row of an `ErrorPage`
     machine_count: int = 0  # may exceed `machines`: the history from a neighbour names only 20 a day
+    pattern: str = ""  # the name of the pattern to which it belongs
 
     @property
     def issues(self) -> list[IssueRef]:
@@ -126,6 +128,7 @@ class ErrorPage(msgspec.Struct, frozen=True, kw_only=True):
     """One page of a search. Merged errors share a row, and so do those of an outage.
 
     Such a row is that of its most frequent error, with `matched`, `trend`, times, services and machines of all.
+    The row of a pattern has the pattern's name and title, and also `count` and `total` of all.
     """
 
     rows: list[ErrorRow]
@@ -171,7 +174,7 @@ class DecisionRow(msgspec.Struct, frozen=True):
     kind: str
     subject: str
     value: Any
-    machine: str
+    machine: str  # empty: no person made it
     title: str = ""  # of the error that it is about
 
 
@@ -191,6 +194,7 @@ class Detail(OldRow, msgspec.Struct, frozen=True):
     events: list[Event] = []  # the oldest first
     decisions: list[DecisionRow] = []
     titles: dict[str, str] = {}  # of the `related` groups
+    pattern: PatternRow | None = None
 
 
 class BundleRow(OldRow, msgspec.Struct, frozen=True, kw_only=True):
@@ -528,6 +532,7 @@ class Ruled(OldRuled, msgspec.Struct, frozen=True):
     subject: str
     value: Any
     decisions: list[str]  # "kind subject"
+    pattern: PatternRow | None = None  # split: the one that has ended, or that the subject has left
 
 
 class Reloaded(msgspec.Struct, frozen=True):

@@ -12,8 +12,9 @@ from aggregator.counts.history import DAY, KEPT_DAYS
 from aggregator.counts.sums import machine_id
 from aggregator.counts.tally import counted_name
 from aggregator.counts.trend import HOUR, Bins, Scope
-from aggregator.state.lookups import peers_named
+from aggregator.state.lookups import joined, patterns_of, peers_named
 from aggregator.state.outages import all_outages, is_outage
+from aggregator.state.patterns import is_pattern
 from aggregator.steps import Slowly
 from aggregator.text import BREAK, rfc3339
 from aggregator.times import BadTimeError, seconds_since
@@ -86,13 +87,20 @@ class Search:
         return Selection(entries, scope, self.bins_from(start))
 
     def _with_word(self, entries: list[Entry], word: str, sampled: set[str]) -> Slowly[list[Entry]]:
-        if word.startswith("s1-"):
+        if word.startswith("s1-") or is_pattern(word):
             sampled = sampled | {each.signature for each in entries if each.signature.startswith(word)}
         elif is_outage(word):
             outages = all_outages(self._known.shared)
             groups = {group for name in outages if name.startswith(word) for group in outages[name]}
             sampled = sampled | {each.signature for each in entries if each.group in groups}
-        return keep(entries, lambda each: word in each.text or each.signature in sampled)
+        members = set[str]()
+        for name, pattern in patterns_of(self._known.shared).items():
+            title = pattern.title.replace(BREAK, "").casefold()
+            if word in title or (is_pattern(word) and name.startswith(word)):
+                members |= joined(self._known.shared, name)
+        return keep(
+            entries, lambda each: word in each.text or each.signature in sampled or each.group in members
+        )
 
     def _find_start(self, since: str) -> float | None:
         """The start of the window, or in the history of the day, that was so long ago. None: the lookback."""
@@ -138,11 +146,12 @@ class Search:
         usual, exceptions = is_wanted(self._errors.usual.state), set[str]()
         if doubtful:
             for group in {
-                entry.group for entry in (yield from keep(entries, lambda each: each.group in doubtful))
+                self._errors.canonical(entry.group)
+                for entry in (yield from keep(entries, lambda each: each.group in doubtful))
             }:
-                verdicts = yield from self._errors.judge(self._errors.canonical(group))
+                verdicts = yield from self._errors.judge(group)
                 if is_wanted(verdicts[0].state) != usual:
-                    exceptions.add(group)
+                    exceptions |= joined(self._known.shared, group)
         if not exceptions:
             return entries if usual else []
         return (yield from keep(entries, lambda each: (each.group in exceptions) != usual))

@@ -29,6 +29,7 @@ from aggregator.steps import Slowly
 from aggregator.text import UNREADABLE, brief
 from node.api.error_index import UnknownNameError
 from node.api.metrics import CONTENT_TYPE, CommonMetrics
+from node.api.pattern_schemas import MatchRequest, PatternRequest
 from node.api.refusals import BadRequestError, LightNodeError, NoFleetError
 from node.api.schemas import NOTE_HEADER, Ban, DecisionRequest, ErrorFilter, Panic, Rotate, SettingChange
 from node.api.search import BadFilterError
@@ -136,6 +137,7 @@ def control_application(queries: "Queries", commands: "Commands", metrics: Commo
         ("POST", "bundle"): bundle,
         ("POST", "notify"): notify,
         ("POST", "decisions"): _with_body(DecisionRequest, commands.decide),
+        ("POST", "patterns"): _with_body(PatternRequest, commands.patterns.merge_like),
         ("POST", "bans"): _with_body(Ban, commands.ban),
         ("POST", "keys"): _with_body(Rotate, commands.rotate_key),
         ("POST", "reload"): lambda _: commands.reload(),
@@ -174,6 +176,8 @@ def _error_handlers(errors: "ErrorList") -> Handlers:
         ("GET", "errors"): lambda request: errors.errors(_filter_of(request)),
         ("GET", "search"): lambda request: errors.search(_filter_of(request)),
         ("GET", "errors/{name}"): lambda request: errors.show(request.path_params["name"]),
+        ("GET", "patterns"): lambda _: errors.patterns.rows(),
+        ("POST", "patterns/match"): _with_body(MatchRequest, errors.patterns.match),
         ("GET", "stats"): lambda request: errors.stats(bool(request.query_params.get("brief"))),
     }
 

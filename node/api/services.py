@@ -19,6 +19,8 @@ if TYPE_CHECKING:
     from node.jobs.ci import CiService
     from node.jobs.issues import IssueService
     from node.notify import Notifier
+    from node.patterns.naming import Naming
+    from node.patterns.service import PatternService
     from node.store.state import StateStore
 
 
@@ -37,6 +39,7 @@ class Services:
     sentry: "SentryReceiver | None" = None  # None in tests
     ci: "CiService | None" = None
     joiner: "Joiner | None" = None
+    patterns: "PatternService | None" = None
 
     @cached_property
     def filers(self) -> "Filers":
@@ -57,6 +60,10 @@ class LightServices:
     sentry: "SentryReceiver"
     joiner: "Joiner"
     seeds: Sequence[str]  # addresses of full nodes
+
+    @property
+    def patterns(self) -> "Naming | None":
+        return self.ingest.naming
 
 
 CommonServices = Services | LightServices

@@ -115,6 +115,13 @@ class StatusQueries(Reader):
                 f"holds back {plural(count, 'error')}. "
                 "To fix it: wait, or raise filing.issues_per_hour or filing.issues_per_day"
             )
+        if count := held[Reason.SHARE_REACHED]:
+            share = self._services.filers.caps.share
+            warnings.append(
+                f"the limit on new issues for one service ({share.hour:,} an hour, {share.day:,} a day) "
+                f"holds back {plural(count, 'error')}. "
+                "To fix it: wait, or set filing.issues_per_hour and filing.issues_per_day"
+            )
         if count := held[Reason.RATE_LIMITED]:
             warnings.append(f"GitHub's rate limit holds back {plural(count, 'error')}")
         return warnings

@@ -8,13 +8,15 @@ from aggregator.counts.history import DAY, KEPT_DAYS
 from aggregator.counts.tally import OTHER
 from aggregator.counts.trend import HOUR, Bins, Part, most_frequent
 from aggregator.issues.knowledge import Knowledge
-from aggregator.state import SharedState, machine_name
+from aggregator.state import Decision, SharedState, canonical, machine_name
 from aggregator.state.lookups import machine_names
+from aggregator.state.patterns import is_automatic, is_pattern
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
 from node.api.schemas import DecisionRow, Event, Series, Shares
 
 RELEASES = 5  # that the events of an error name: the newest ones
+STEPS = 5  # of filing that they name: so many of the oldest, and of the newest
 BY_PEOPLE = ("mute", "merge", "forget", "suppress", "approve", "panic", "ban")  # kinds of decisions
 
 
@@ -80,27 +82,41 @@ def events_of(parts: Sequence[Part], groups: Iterable[str], shared: SharedState)
     ]
     later = [name for name in began if name not in (first_release, OTHER)]
     events += [(began[name], f"Seen in release {name}") for name in later[-RELEASES:]]
+    steps = dict[str, float]()  # merged errors have the same ones
     for group in groups:
         for key, fact in shared.facts_about(group):
-            events.append(
-                (
-                    fact.since,
-                    f"Got issue {key.repository}#{fact.number}"
-                    if fact.number
-                    else "Reached its threshold",
-                )
+            text = (
+                f"Got issue {key.repository}#{fact.number}" if fact.number else "Reached its threshold"
             )
+            steps[text] = min(fact.since, steps.get(text, fact.since))
+    filing = sorted((at, text) for text, at in steps.items())
+    del filing[STEPS:-STEPS]
+    events += filing
     events.append((max(each.last for each in counts), "Last seen"))
     return [Event(rfc3339(at), text) for at, text in sorted(events, key=lambda each: each[0])]
 
 
 def decisions_of(shared: SharedState, groups: Container[str] | None = None) -> list[DecisionRow]:
-    """The decisions of people that are in force: about these groups, or all."""
+    """The patterns and the decisions of people that are in force: about these groups, or all."""
     return [
-        DecisionRow(
-            kind, each.subject, None if kind == "ban" else each.value, machine_name(shared, each.origin)
-        )
-        for kind in BY_PEOPLE
+        DecisionRow(kind, each.subject, None if kind == "ban" else each.value, author_of(shared, each))
+        for kind in ("pattern", *BY_PEOPLE)
         for each in shared.decisions(kind)
-        if each.value and (groups is None or any(name in groups for name in each.subject.split(" ")))
+        if each.value
+        and (groups is None or any(name in groups for name in each.subject.split(" ")))
+        and not _is_about_member(shared, each)
     ]
+
+
+def author_of(shared: SharedState, decision: Decision) -> str:
+    """The machine on which a person made a decision; empty if it is automatic."""
+    return "" if is_automatic(decision) else machine_name(shared, decision.origin)
+
+
+def _is_about_member(shared: SharedState, decision: Decision) -> bool:
+    """A pattern stands for its merges, and its mute for those of its members. There may be a thousand of each."""
+    group = decision.subject.partition(" ")[0]
+    if decision.kind == "merge":
+        return is_pattern(group)
+    whole = canonical(shared, group)
+    return decision.kind in ("mute", "suppress") and group != whole and is_pattern(whole)

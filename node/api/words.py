@@ -29,6 +29,7 @@ SHORT_REASONS = {
     Reason.NO_TOKEN.name: "no token",
     Reason.BAD_CREDENTIALS.name: "bad token",
     Reason.CAP_REACHED.name: "limit reached",
+    Reason.SHARE_REACHED.name: "service limit",
     Reason.DROPPED.name: "forgotten",
     Reason.NOT_PLANNED.name: "not planned",
     Reason.GONE.name: "issue deleted",
@@ -304,12 +305,20 @@ def share_texts(shares: Shares) -> list[tuple[str, str]]:
     return texts
 
 
+def author_text(decision: DecisionRow) -> str:
+    return f"decided on {decision.machine}" if decision.machine else "automatic"
+
+
 def decision_text(decision: DecisionRow) -> str:
     match decision.kind:
         case "mute":
             return f"muted {mute_text(decision.value)}"
         case "merge":
             return f"merged {' and '.join(name[:NAME] for name in decision.subject.split(' '))}"
+        case "pattern" if decision.value.get("split"):
+            return "pattern split"
+        case "pattern":
+            return "pattern learned" if decision.value.get("frames") else "pattern added"
         case "suppress":
             return why(decision.value)
         case "panic":

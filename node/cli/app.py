@@ -128,10 +128,25 @@ def add_decisions(verbs: Verbs) -> None:
     )
     verb.further_errors()
     verbs.add_decision("refile", "create an issue below the threshold, or replace a declined one")
-    verb = verbs.add_decision("merge", "treat several errors as one bug, with one issue")
-    verb.text("other", "the other error", metavar="OTHER")
+    verb = verbs.add("merge", "patterns.merge", "treat several errors as one bug, with one issue")
+    verb.usage = (
+        "%(prog)s ERROR OTHER [ERROR ...]\n       %(prog)s --like TEXT [--service SERVICE] [--dry-run]"
+    )
+    # With nargs="?", argparse would refuse an option between the two.
+    verb.text("name", ERROR, metavar="ERROR").required = False
+    verb.text("other", "the other error", metavar="OTHER").required = False
     verb.further_errors()
-    verb = verbs.add_decision("split", "undo `merge`")
+    text = "all errors with this in their message, now and later; * is one word: 'declined for user *'"
+    verb.text("--like", text, metavar="TEXT", default=None)
+    verb.text("--service", "with --like: only errors from this service")
+    verb.flag("--dry-run", "with --like: list the matches, but change nothing")
+    verbs.add_query(
+        "patterns", "patterns.patterns", "list the learned patterns, and those of `merge --like`"
+    )
+    verb = verbs.add(
+        "split", "patterns.split", "undo `merge`, end a pattern, or take one error out of it"
+    )
+    verb.text("name", ERROR, metavar="ERROR")
     verb.text(
         "other", "separate ERROR from this error only (default: from all)", metavar="OTHER", nargs="?"
     )

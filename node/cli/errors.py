@@ -14,6 +14,8 @@ from msgspec.structs import replace
 from aggregator.counts.affected import users
 from aggregator.text import plural
 from aggregator.times import is_bare_number, read_duration
+from node.api.pattern_schemas import PatternRow
+from node.api.pattern_words import pattern_facts
 from node.api.schemas import Detail, ErrorFilter, ErrorPage, ErrorRow, Listed, Series, Stats
 from node.api.words import (
     COUNTING,
@@ -31,7 +33,7 @@ from node.api.words import (
     threshold_text,
 )
 from node.cli.command import Answer, Cli
-from node.cli.tables import BOLD, fields, paint, table
+from node.cli.tables import BOLD, fields, paint, table, wrap_fields
 
 SHOWN = 50  # errors on a terminal without --limit
 LINE = 80  # characters
@@ -39,6 +41,7 @@ WIDE = 120  # columns of a terminal that has room for a whole row
 SERVICE = 16  # characters in a row
 TREND = 9  # bars in a row
 BARS = "·▁▂▃▄▅▆▇█"
+MEMBERS = 10  # of a pattern that `show` prints
 LOG_LINES = 10  # that `show` prints
 
 
@@ -121,6 +124,13 @@ def cells_of(row: ErrorRow) -> tuple[str, ...]:
     service = service if len(service) <= SERVICE else f"{service[: SERVICE - 1]}…"
     outage = row.outage if row.members > 1 else ""
     members = f"{'outage, ' if outage else ''}{row.members:,} errors"
+    remark = (
+        "[pattern] "
+        if row.signature == row.pattern and not outage
+        else f"[{members}] "
+        if row.members > 1
+        else ""
+    )
     return (
         (outage or row.signature)[:NAME],
         f"{'' if row.exact else '≤'}{row.matched or row.count:,}",
@@ -128,7 +138,7 @@ def cells_of(row: ErrorRow) -> tuple[str, ...]:
         state_text(row),
         sparkline(row.trend, TREND) + ("↑" if row.rise else ""),
         f"{service} +{len(others)}" if others else service,
-        f"[{members}] {row.title}" if row.members > 1 else row.title,
+        remark + row.title,
     )
 
 
@@ -168,13 +178,15 @@ def detail_text(detail: Detail) -> str:
 
     if detail.errors and detail.errors[0].outage == detail.group:
         parts = [outage_text(detail.errors), errors_table(detail.errors)]
+    elif detail.pattern:
+        parts = pattern_texts(detail.pattern, detail.errors)
     else:
         parts = [error_text(row) for row in detail.errors]
     links = [
         *share_texts(detail.shares),
         *series_lines("By hour", detail.hours, "%H:%M"),
         *series_lines("By day", detail.days, "%d %b"),
-        ("Merged with", detail.joined),
+        ("Merged with", [] if detail.pattern else detail.joined),
         ("Similar", detail.related),
         ("Muted", mute_text(detail.mute)),
     ]
@@ -193,6 +205,22 @@ def detail_text(detail: Detail) -> str:
     return "\n\n".join(parts)
 
 
+def pattern_texts(pattern: PatternRow, rows: list[ErrorRow]) -> list[str]:
+    """The pattern as one error, and its most frequent members."""
+    from node.api.markdown import heading_row
+
+    facts = wrap_fields(pattern_facts(pattern))
+    if not rows:
+        return [fields([("Error", pattern.name), *facts, ("Times", 0)])]
+    parts = [error_text(heading_row(rows, pattern), facts)]
+    members = [row for row in rows if row.signature != pattern.name]
+    members.sort(key=lambda row: (-row.total, row.title))
+    if cells := [(row.signature[:NAME], row.total, row.title) for row in members[:MEMBERS]]:
+        more = f"\nand {len(members) - MEMBERS:,} more; --json lists all" if members[MEMBERS:] else ""
+        parts.append(table(("MERGED", "TIMES", "TITLE"), cells, "") + more)
+    return parts
+
+
 def outage_text(rows: Sequence[ErrorRow]) -> str:
     first, last = min(row.first_seen for row in rows), max(row.last_seen for row in rows)
     return fields(
@@ -205,11 +233,12 @@ def outage_text(rows: Sequence[ErrorRow]) -> str:
     )
 
 
-def error_text(row: ErrorRow) -> str:
+def error_text(row: ErrorRow, more: Sequence[tuple[str, str]] = ()) -> str:
     return fields(
         [
             ("Error", row.signature),
             ("Title", row.title),
+            *more,
             ("Severity", row.severity),
             (
                 "Times",
@@ -227,7 +256,12 @@ def error_text(row: ErrorRow) -> str:
 
 
 def stats(cli: Cli) -> Answer:
-    return Answer(cli.node.stats(brief=cli.for_people), stats_text)
+    found = cli.node.stats(brief=cli.for_people)
+    if cli.for_people and any(row.pattern for row in found.top):  # its members would fill the list
+        found = replace(
+            found, top=cli.node.search(ErrorFilter(limit=len(found.top), list_machines="none")).rows
+        )
+    return Answer(found, stats_text)
 
 
 def stats_text(found: Stats) -> str:

@@ -90,7 +90,10 @@ class Tools:
         return as_data(lambda: self._search(wanted))
 
     def show_error(self, name: str) -> str:
-        """Show the stack trace, log, counts, machines and releases of one error. `name` is from search_errors."""
+        """Show the stack trace, log, counts, machines and releases of one error. `name` is from search_errors.
+
+        A name with p1- is a pattern: messages that differ in the word at `*`. The answer has some of these words.
+        """
         return as_data(lambda: error_markdown(self._cli.node.show(name)))
 
     def explain_error(self, name: str) -> str:

@@ -55,11 +55,11 @@ class Verb(argparse.ArgumentParser):
         inner = (f"{name} {typed}" for name, verb in self.commands.items() if typed in verb.commands)
         return next(inner, "") or find_similar(typed, self.commands)
 
-    def text(self, name: str, text: str, **options: Any) -> None:
+    def text(self, name: str, text: str, **options: Any) -> argparse.Action:
         """An option or argument that is a text; empty by default."""
         options.setdefault("default", "")
         options.setdefault("type", readable)
-        self.add_argument(name, help=text, **options)
+        return self.add_argument(name, help=text, **options)
 
     def flag(self, name: str, text: str) -> None:
         self.add_argument(name, action="store_true", help=text)

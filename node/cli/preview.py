@@ -9,9 +9,11 @@ import secrets
 import sys
 import time
 from collections.abc import Iterator
+from contextlib import suppress
 from typing import Any
 
 import msgspec
+from msgspec.structs import replace
 
 from aggregator import limits
 from aggregator.counts.affected import bit_of, pack
@@ -19,19 +21,25 @@ from aggregator.counts.tally import Total, counted_name
 from aggregator.issues import render
 from aggregator.issues.content import Bundle
 from aggregator.issues.task import FilingSettings
+from aggregator.patterns.statement import read_statement
 from aggregator.records.record import BadRecord, ErrorRecord, decode
 from aggregator.records.severity import severity_of
 from aggregator.redact import redact_text, redact_value
 from aggregator.signature import Signed, sign
 from aggregator.signature import explain as explain_steps
+from aggregator.steps import finish
 from aggregator.text import plural
+from node.api.client import Refused, Unreachable
+from node.api.markdown import heading_row
+from node.api.pattern_schemas import MatchRequest, PatternRow
+from node.api.pattern_words import pattern_steps
 from node.api.schemas import ErrorRow, Planned
 from node.api.words import reason_text, threshold_text
 from node.cli.command import PROBLEM, Answer, Cli, Usage
 from node.cli.fleet_settings import in_force, read_fleet
 from node.cli.operate import planned_text
-from node.cli.tables import fields
-from node.config import Config
+from node.cli.tables import fields, wrap_fields
+from node.config import Config, SetupError
 from node.config.live import policy_of, settings_of
 from node.upgrade.fields import OldExplained
 
@@ -48,6 +56,7 @@ class Explained(OldExplained, msgspec.Struct, frozen=True, kw_only=True):
     severity: str = ""
     steps: list[tuple[str, str]] = []  # (name, text)
     decision: list[ErrorRow] = []
+    pattern: PatternRow | None = None
     error: str = ""  # why a line is not a record
 
 
@@ -90,13 +99,45 @@ def read_lines() -> Iterator[tuple[bytes, int]]:
 
 def explain(cli: Cli, name: str = "") -> Answer | Iterator[Answer]:
     if not name:
-        return map(explain_record, read_records())
+        return explain_input(cli)
     detail = cli.node.show(name)
-    explained = Explained(signature=detail.errors[0].signature, group=detail.group)
+    signature = detail.errors[0].signature if detail.errors else detail.group
+    explained = Explained(signature=signature, group=detail.group)
     if detail.records:
         explained = explain_record(msgspec.convert(detail.records[0], ErrorRecord)).value
-    explained = msgspec.structs.replace(explained, decision=detail.errors)
-    return Answer(explained, explained_text)
+    if detail.pattern:  # the sample's own name may have no counts
+        is_stored = any(row.signature == explained.signature for row in detail.errors)
+        signature = explained.signature if is_stored else detail.pattern.name
+        explained = replace(explained, signature=signature, group=detail.group)
+    return Answer(replace(explained, decision=detail.errors, pattern=detail.pattern), explained_text)
+
+
+def explain_input(cli: Cli) -> Iterator[Answer]:
+    """Only a running node knows the patterns. If it has none or does not answer, it is not asked again."""
+    has_patterns = False
+    with suppress(Unreachable, Refused, SetupError):
+        has_patterns = bool(cli.node.patterns())
+    for record in read_records():
+        answer = explain_record(record)
+        if has_patterns and isinstance(record, ErrorRecord):
+            try:
+                answer = Answer(replace(answer.value, pattern=find_pattern(cli, record)), explained_text)
+            except (Unreachable, Refused) as error:
+                has_patterns = isinstance(error, Refused)
+        yield answer
+
+
+def find_pattern(cli: Cli, record: ErrorRecord) -> PatternRow | None:
+    _, read = finish(read_statement(record, record.service))
+    request = MatchRequest(
+        group=read.group,
+        service=read.service,
+        type=read.type,
+        frames=read.frames,
+        message=read.message,
+        is_fixed=read.is_fixed,
+    )
+    return next(iter(cli.node.match_pattern(request)), None)
 
 
 def explain_record(record: ErrorRecord | BadRecord) -> Answer:
@@ -116,8 +157,10 @@ def explain_record(record: ErrorRecord | BadRecord) -> Answer:
 
 
 def explained_text(explained: Explained) -> str:
-    parts = [fields([*explained.steps, ("severity", explained.severity)])]
-    for row in explained.decision:
+    rows, pattern = explained.decision, explained.pattern
+    severity = [("severity", explained.severity)] if explained.steps or not pattern else []
+    parts = [fields([*explained.steps, *severity, *wrap_fields(pattern_steps(pattern))])]
+    for row in [heading_row(rows, pattern)] if pattern and rows else rows:
         seen = f"{plural(row.count, 'time')}{threshold_text(row)}"
         issues = [("issue", [issue.url for issue in row.issues])] if row.issues else []
         parts.append(

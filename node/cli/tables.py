@@ -32,6 +32,7 @@ __all__ = [
 BOLD = "1"
 SEVERITIES = {"critical": "1;31", "high": "31"}  # ANSI styles
 GAP = "  "
+LABEL = 15  # columns that the name of a field usually takes at most
 NARROW = 20  # characters that the last column always has
 
 
@@ -79,6 +80,13 @@ def wrap(text: str, indent: int) -> list[str]:
         return [text]
     width = max(shutil.get_terminal_size().columns - indent, NARROW)
     return textwrap.wrap(text, width, break_long_words=False, break_on_hyphens=False)
+
+
+def wrap_fields(pairs: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
+    """For `fields`: a long value continues on lines without a name."""
+    return [
+        pair for name, text in pairs for pair in zip_longest([name], wrap(text, LABEL), fillvalue="")
+    ]
 
 
 def paint(text: str, style: str) -> str:

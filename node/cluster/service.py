@@ -181,7 +181,7 @@ class Cluster:
         self.sync = Sync(self.replica, network, self.intake, clock, self.first_sync, self.neighbours)
         self.samples = SampleExchange(context.store, network, self._neighbours_by_age)
         self.fetcher = sample_fetcher.SampleFetcher(
-            context, counts, network, self._neighbours_with_copies
+            context, counts, network, self._neighbours_by_age, self._lacks_copies
         )
         self.attendance = Attendance(context, self.replica, network, state)
         self.handover = Handover(context, self.replica, self.sync, self.samples)
@@ -196,7 +196,9 @@ class Cluster:
         self.keeper = keeper.ParcelKeeper(
             context, self.replica, network, self.intake, self._neighbours_by_age
         )
-        self.light = CallAnswers(self.replica, network, self.keeper, clock, self._keys_for_light)
+        self.light = CallAnswers(
+            self.replica, network, self.keeper, clock, self._keys_for_light, self.election.is_synced
+        )
 
     def _keys_for_light(self) -> list[NetworkKey]:
         """A node that has not synced may know a new key, but not the ban that came before it."""
@@ -275,10 +277,10 @@ class Cluster:
         members = filter(None, map(self.replica.roster.member, self.neighbours()))
         return [member.peer for member in sorted(members, key=lambda member: member.joined)]
 
-    def _neighbours_with_copies(self) -> list[str]:
-        """A presence may take a minute to arrive, so a neighbour without one is asked, too."""
-        seen, peers = self.replica.peers.seen, self._neighbours_by_age()
-        return [peer for peer in peers if peer not in seen or "copies" in seen[peer].presence.features]
+    def _lacks_copies(self, peer: str) -> bool:
+        """A presence may take a minute to arrive, so a neighbour without one is asked for copies, too."""
+        seen = self.replica.peers.seen.get(peer)
+        return seen is not None and "copies" not in seen.presence.features
 
     async def _run_network(self, task_status: trio.TaskStatus[trio.CancelScope]) -> None:
         """Ends after the others, because the last message says that this node leaves."""

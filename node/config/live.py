@@ -34,8 +34,24 @@ def policy_of(config: Config) -> Policy:
     )
 
 
-def settings_of(config: Config, node: str, login: str, marker_key: bytes) -> FilingSettings:
-    """How issues are created. `login`: the account of the token; empty for a preview."""
+def caps_of(loaded: Loaded) -> Caps:
+    """The limits on new issues. Services share those that the operator has not set."""
+    filing = loaded.config.filing
+    return Caps(
+        filing.issues_per_hour,
+        filing.issues_per_day,
+        divides_hour=not loaded.is_set("filing.issues_per_hour"),
+        divides_day=not loaded.is_set("filing.issues_per_day"),
+    )
+
+
+def settings_of(
+    config: Config, node: str, login: str, marker_key: bytes, caps: Caps | None = None
+) -> FilingSettings:
+    """How issues are created. `login`: the account of the token; empty for a preview.
+
+    Without `caps`, one service may use the whole limits.
+    """
     filing = config.filing
     return FilingSettings(
         node=node,
@@ -48,7 +64,7 @@ def settings_of(config: Config, node: str, login: str, marker_key: bytes) -> Fil
         update_interval=filing.update_interval,
         closing_grace=filing.closing_grace,
         flap_limit=filing.flap_limit,
-        caps=Caps(filing.issues_per_hour, filing.issues_per_day),
+        caps=caps or Caps(filing.issues_per_hour, filing.issues_per_day),
         labels=filing.labels,
         title=filing.title,
         stack_trace=filing.stack_trace,

@@ -19,7 +19,7 @@ from aggregator.client.settings import read_variable, trim
 from aggregator.redact import REDACTED, redact_command, redact_text
 from aggregator.text import brief
 from aggregator.times import is_bare_number
-from node.config.schema import SECTIONS, SETTINGS, Config, Setting
+from node.config.schema import SECTIONS, SETTINGS, Config, Setting, value_of
 from node.config.typed import clean_value, decode_file, explain_line
 from node.config.values import Duration, Secret, decode, to_toml
 from node.upgrade import settings as old
@@ -64,6 +64,15 @@ class Loaded:
     warnings: tuple[str, ...] = ()
     places: tuple[Path, ...] = ()  # absolute; a reload reads the first that exists
     harmless: frozenset[str] = frozenset()  # the warnings that need no action
+    # the first release's `init` wrote the file, with a line for every setting
+    lists_defaults: bool = False
+
+    def is_set(self, key: str) -> bool:
+        """Whether the operator chose the value, even if it equals the default."""
+        source = self.sources.get(key, "default")
+        if source == "default" or (self.lists_defaults and source == str(self.path)):
+            return value_of(self.config, key) != SETTINGS[key].default
+        return True
 
 
 def load(path: Path | None, environment: Mapping[str, str]) -> Loaded:
@@ -73,10 +82,12 @@ def load(path: Path | None, environment: Mapping[str, str]) -> Loaded:
     values: dict[str, Any] = {}
     sources = dict.fromkeys(SETTINGS, "default")
     problems: list[str] = []
+    lists_defaults = False
     warnings = dict.fromkeys(warn_of_variables(environment), False)  # and whether each is harmless
     for key, value, source in [*read_file(path), *read_variables(environment)]:
         if retired := old.explain_retired(key):
             warnings[show(retired)] = old.is_untouched(key, value)
+            lists_defaults |= old.is_untouched(key, value)
             continue
         try:
             values[key] = convert(find(key), value)
@@ -90,7 +101,7 @@ def load(path: Path | None, environment: Mapping[str, str]) -> Loaded:
         raise ConfigError("\n".join(problems))
     absolute = tuple(each.absolute() for each in places)
     harmless = frozenset(filter(warnings.get, warnings))
-    return Loaded(build(values), path, sources, tuple(warnings), absolute, harmless)
+    return Loaded(build(values), path, sources, tuple(warnings), absolute, harmless, lists_defaults)
 
 
 def read_file(path: Path | None) -> Iterator[tuple[str, Any, str]]:

@@ -258,6 +258,8 @@ async def create_issue(session: Session, call: CreateIssue) -> Issue:
 async def edit_issue(session: Session, call: EditIssue) -> None:
     repository = await session.writable(call.repository)
     change: dict[str, Any] = {}
+    if call.title is not None:
+        change["title"] = call.title
     if call.body is not None:
         change["body"] = call.body
     if call.open is not None:

@@ -16,21 +16,24 @@ from typing import Any, Protocol
 
 import structlog
 import trio
+from msgspec.structs import replace
 
 from aggregator import limits
 from aggregator.counts.affected import bit_of
 from aggregator.counts.history import DAY
-from aggregator.counts.tally import OTHER, counted_name
+from aggregator.counts.tally import OTHER, Seen, counted_name
+from aggregator.records.record import BadRecord
 from aggregator.redact import redact_text
+from aggregator.shapes import Freedom
 from aggregator.text import UNREADABLE
 from node.clock import Clock, Load, Slice
 from node.config.schema import Client as ClientSettings
-from node.ingest.defences.long_records import is_long
-from node.ingest.known_errors import KnownError, KnownErrors
-from node.ingest.messages import LENGTH, Sent
+from node.ingest.known_errors import KnownError, KnownErrors, Reservoir
+from node.ingest.messages import LENGTH, Sent, decode
 from node.ingest.repeats import LARGEST, Repeats, decode_head
 from node.ingest.sampler import Sampler
 from node.ingest.sessions import Session, Sessions
+from node.patterns.naming import Naming
 from node.store import Store, StoreError
 from node.store.counts import CountStore
 from node.store.store import Mark
@@ -42,6 +45,7 @@ ROOM = 512  # errors, answers and clients of one batch: to count and answer them
 MEMORY = 30 * DAY
 PAUSE = 0.002  # seconds between two slices of redaction, unless a record arrives
 GATHER = 0.02  # seconds for which a batch may grow while all its clients have a backlog
+LOOK_UP_BYTES = 512  # of identical repeats take as long as one look-up by shape
 
 REPORTED = 4_096  # signatures that are remembered for `unless_since`; then all are forgotten
 SERVICES = 32  # further ones are counted together
@@ -92,6 +96,7 @@ class Reply:
     # without a session; or the reason
     single: list[KnownError | str] = field(default_factory=list[KnownError | str])
     has_backlog: bool = False  # more records of the client were read, and wait for their turn
+    shapes: dict[int, Freedom] = field(default_factory=dict[int, Freedom])  # confirmed, by number
 
 
 class Client(Protocol):
@@ -126,7 +131,13 @@ class Batcher:
     """Takes records, commits batches and answers clients. Use `run`."""
 
     def __init__(
-        self, store: Store, counts: CountStore, clock: Clock, client: ClientSettings, service: str = ""
+        self,
+        store: Store,
+        counts: CountStore,
+        clock: Clock,
+        client: ClientSettings,
+        service: str = "",
+        naming: Naming | None = None,
     ) -> None:
         self.batch = Batch(1)
         self.sessions = Sessions(store)
@@ -143,7 +154,9 @@ class Batcher:
         self._counts = counts
         self._clock = clock
         self._service = service  # of records that name none
-        self._known = KnownErrors(self._service)
+        self._naming = naming or Naming()
+        self._book = self._naming.book  # by which the known errors were named
+        self._known = KnownErrors(self._service, self._naming)
         self._reported: dict[str, float] = {}  # by signature: when it last occurred
         self._committing: Batch | None = None
         self._changed = trio.Event()
@@ -159,6 +172,9 @@ class Batcher:
         if day != self._day:  # each day has its own samples
             self._day = day
             self._forget_errors()
+        if self._book is not self._naming.book:
+            self._book, self.repeats = self._naming.book, Repeats()
+            self._known.forget_names()
         self.repeats.expire(self._now)
 
     def take(
@@ -166,18 +182,21 @@ class Batcher:
     ) -> KnownError | None:
         """Count one record in the growing batch. All entrances call this. Raises `BadRecord`: then it is not counted.
 
-        Returns None if `time` ended before a long record had its name. Then call it again in a later slice.
+        Returns None if `time` ended before the record had its name. Then call it again in a later slice.
         """
-        if is_long(sent, frame) and not self._known.prepare(sent, frame, json, sender["uid"], time):
+        try:
+            error = self._known.find_in_time(sent, frame, json, sender["uid"], time)
+        except BadRecord:
+            self.count_dropped(sent.service, sent.dropped)
+            raise
+        if error is None:
             return None
         if sent.dropped:
             self.count_dropped(sent.service, sent.dropped)
-        error = self._known.find(sent, frame, json, sender["uid"])
-        if (
-            sent.unless_since
-            and self._reported.get(error.template.signature, 0) >= sent.unless_since > 0
-        ):
-            return error
+        if sent.unless_since > 0:
+            self._remember(self.batch)
+            if self._reported.get(error.template.signature, 0) >= sent.unless_since:
+                return error
         batch = self.batch
         batch.records += 1
         at = sent.time
@@ -187,12 +206,12 @@ class Batcher:
             at = min(max(sent.seconds(self._now), self.oldest), self._now)
         if error.batch != batch.number:
             self._add_to_batch(error, at)
-            if not sent.unless_since:
-                self._remember(error.template.signature, at)
         elif at > error.last:
             error.last = at
         elif at < error.first:
             error.first = at
+        if not sent.unless_since and at > error.reported:
+            error.reported = at
         error.count += sent.count
         if sent.user:
             error.affected |= bit_of(sent.user)
@@ -228,7 +247,10 @@ class Batcher:
                 if known == head:
                     break
             else:
-                break
+                error = self._find_repeat(data[start + prefix : stop], user)
+                if error is None:
+                    break
+                enough -= LOOK_UP_BYTES
             reservoir = error.reservoir
             if reservoir.passed + 1 >= reservoir.due or len(affected) > limits.USER_CHARS:
                 break
@@ -237,11 +259,12 @@ class Batcher:
                 if batch.room <= 0:
                     break
                 self._add_to_batch(error, at)
-                self._remember(error.template.signature, at)
             elif at > error.last:
                 error.last = at
             elif at < error.first:
                 error.first = at
+            if at > error.reported:
+                error.reported = at
             error.count += count
             if affected:
                 error.affected |= bit_of(affected)
@@ -250,6 +273,24 @@ class Batcher:
         batch.records += seq - session.next
         session.next = seq
         return start
+
+    def escalate(self, error: Seen, severity: str, ended: bool) -> None:
+        """An occurrence that was just counted has turned out to be worse. This counts no further one."""
+        worse = replace(
+            error, severity=limits.SEVERITIES.index(severity), ended=ended, release="", environment=""
+        )
+        self._add_to_batch(KnownError(worse, Reservoir()), self._now)
+
+    def _find_repeat(self, frame: memoryview, user: int) -> KnownError | None:
+        """The error of a plain repeat whose head is not kept, as when its values differ."""
+        sent = decode(frame)
+        if sent.want or sent.dropped or sent.unless_since:
+            return None
+        error = self._known.look_up(sent, frame, False, user)
+        if not isinstance(error, KnownError):
+            return None
+        self.repeats.add(sent, frame, user, error)
+        return error
 
     def _add_to_batch(self, error: KnownError, at: float) -> None:
         error.batch = self.batch.number
@@ -260,12 +301,15 @@ class Batcher:
         self._changed.set()
 
     def _forget_errors(self) -> None:
-        self._known, self.repeats = KnownErrors(self._service), Repeats()
+        self._known, self.repeats = KnownErrors(self._service, self._naming), Repeats()
 
-    def _remember(self, signature: str, at: float) -> None:
-        if len(self._reported) >= REPORTED and signature not in self._reported:
-            self._reported.clear()
-        self._reported[signature] = at
+    def _remember(self, batch: Batch) -> None:
+        for error in batch.errors:
+            signature = error.template.signature
+            if error.reported > self._reported.get(signature, 0.0):
+                if len(self._reported) >= REPORTED and signature not in self._reported:
+                    self._reported.clear()
+                self._reported[signature] = error.reported
 
     def reply_to(self, client: Client) -> Reply:
         """The answer of the growing batch to `client`."""
@@ -348,6 +392,7 @@ class Batcher:
     async def _commit_batch(self) -> None:
         batch, self.batch = self.batch, Batch(self.batch.number + 1)
         self._committing = batch
+        self._remember(batch)
         self.counters["records"] += batch.records
         with self.load.step():
             samples = self.sampler.redact()
@@ -357,7 +402,10 @@ class Batcher:
                     session.id: Mark(following, session.user)
                     for session, following in batch.sessions.items()
                 }
-                await self._counts.count([error.seen() for error in batch.errors], marks, samples)
+                # The next batch uses these errors as soon as anything is awaited.
+                seen = [error.seen() for error in batch.errors]
+                await self._naming.save()
+                await self._counts.count(seen, marks, samples)
                 self.counters["batches"] += 1
             else:
                 await trio.lowlevel.checkpoint()

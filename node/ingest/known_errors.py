@@ -3,15 +3,13 @@
 A `KnownError` is one way in which a user reports an error: the same stack bytes, message, service and so on. Only its
 first record is decoded completely and signed. The user id comes from the kernel, not from the record.
 
-Local variables differ in each repeat, so the key is made without them.
-
-The key contains hashes instead of texts, because senders choose how long texts are. Python's hashes have a secret, so
-nobody can make two errors collide.
+Local variables differ in each repeat, so the key is made without them. Values in messages may differ, too. When a shape
+has been signed a few times, probes find its free values. Then one `KnownError` takes all records that differ in those.
 """
 
-from collections.abc import Hashable
+from collections.abc import Hashable, Sequence
 from functools import lru_cache
-from typing import Annotated
+from typing import Generic, NamedTuple, TypeVar
 
 import msgspec
 from msgspec.structs import replace
@@ -19,68 +17,34 @@ from msgspec.structs import replace
 from aggregator import limits
 from aggregator.counts.affected import pack
 from aggregator.counts.tally import Key, Seen, counted_name
+from aggregator.patterns.statement import read_statement
+from aggregator.probes import find_freedom
 from aggregator.records.record import (
-    FEW_EXCEPTIONS,
-    FEW_FRAMES,
     BadRecord,
-    ExceptionInfo,
-    Location,
-    decode,
-    without_repeats,
+    complete,
+    decode_as_sent,
 )
 from aggregator.records.severity import severity_of
-from aggregator.signature import sign_in_steps
+from aggregator.shapes import Freedom, Shape
 from aggregator.signature.cause import find_cause
 from aggregator.steps import Slowly, finish
-from aggregator.text import UNREADABLE
 from node.clock import Slice
 from node.ingest.defences.long_records import Unfinished, is_long
+from node.ingest.keys import make_key, make_values_key, shape_of, without_variables
 from node.ingest.messages import Sent
+from node.patterns.naming import Naming
 
 GENERATION = 8192  # errors; as many as a node has room for in a window
 RESERVOIRS = 8192  # of one user
+SHAPES = 2048  # of a generation
+FREEDOMS = 4  # of one shape; a look-up tries them one by one
+# A confirmed shape costs five signatures or more. So probes run at these counts, and then seldom.
+FIRST_PROBES = (4, 32)
+PROBE_EVERY = 256
 
+T = TypeVar("T")
 
-class _Exception(ExceptionInfo, frozen=True):
-    frames: Annotated[tuple[Location, ...], FEW_FRAMES] = ()  # pyright: ignore[reportIncompatibleVariableOverride]
-
-
-_Stack = Annotated[list[_Exception], FEW_EXCEPTIONS]
-_decode = msgspec.msgpack.Decoder(_Stack).decode
-_decode_json = msgspec.json.Decoder(_Stack).decode
 _counted_name = lru_cache(maxsize=256)(counted_name)  # of checked records, so the names are short
-
-
-def _without_variables(stack: bytes, json: bool) -> bytes:
-    """A stack without local variables. This takes a twentieth of the time that a new error takes."""
-    try:
-        return msgspec.msgpack.encode((_decode_json if json else _decode)(without_repeats(stack, json)))
-    except (*UNREADABLE, OverflowError):  # MessagePack has no numbers of more than 64 bits
-        return stack  # it is refused later, with the reason
-
-
-def _key(sent: Sent, stack: bytes, user: int) -> Hashable:
-    fields = (
-        sent.message,
-        stack,
-        bytes(sent.stack_trace) if sent.stack_trace else b"",  # an empty copy takes time, too
-        bytes(sent.messages) if sent.messages else b"",
-        sent.type,
-        sent.service,
-        sent.release,
-        sent.environment,
-        sent.severity,
-        sent.handled,
-        sent.ended,
-        tuple(sent.fingerprint),
-    )
-    return user, len(sent.message), len(stack), hash(fields)
-
-
-def _lasting_key(sent: Sent, json: bool, user: int) -> Hashable | None:
-    """The key without local variables; None if the record has none."""
-    stack = bytes(sent.exceptions)
-    return _key(sent, _without_variables(stack, json), user) if b"variables" in stack else None
 
 
 # The garbage collector need not look at the next two: they have no cycles, and there are very many.
@@ -98,12 +62,15 @@ class KnownError(msgspec.Struct, eq=False, gc=False):
     template: Seen
     reservoir: Reservoir
     has_variables: bool = False  # then the bytes of its stack differ between repeats
-    is_new: bool = True  # `Repeats` has not seen it yet
+    is_new: bool = True  # `Repeats` has not seen the message of its last record yet
     batch: int = 0  # number of the batch to which the next four belong
     count: int = 0
     first: float = 0.0
     last: float = 0.0
     affected: int = 0  # bitmap of the affected users
+    is_probed: bool = False
+    freedom: Freedom | None = None
+    reported: float = 0.0  # its latest occurrence without `unless_since`
 
     def seen(self) -> Seen:
         """Its occurrences in the batch."""
@@ -117,61 +84,158 @@ class KnownError(msgspec.Struct, eq=False, gc=False):
         )
 
 
-class KnownErrors:
-    """Two generations of errors. When the young one is full, the old one is forgotten."""
+class Generations(Generic[T]):
+    """A cache with two generations. When the young one is full, the old one is forgotten."""
 
-    def __init__(self, service: str = "") -> None:
+    def __init__(self, size: int) -> None:
+        self._size = size
+        self._young: dict[Hashable, T] = {}
+        self._old: dict[Hashable, T] = {}
+
+    def get(self, key: Hashable) -> T | None:
+        value = self._young.get(key)
+        if value is None and (value := self._old.get(key)) is not None:
+            self.put(key, value)
+        return value
+
+    def put(self, key: Hashable, value: T) -> None:
+        if len(self._young) >= self._size:
+            self._old, self._young = self._young, {}
+        self._young[key] = value
+
+
+class Miss(NamedTuple):
+    """A record that has to be signed."""
+
+    key: Hashable
+    shape: Shape | None = None  # only if it is to be probed
+    shape_keys: Sequence[Hashable] = ()  # of the shape, and of its values under each known freedom
+
+
+def _check_occurrence(sent: Sent) -> None:
+    if not 1 <= sent.count <= limits.COUNT or len(sent.user) > limits.USER_CHARS:
+        sent.check()
+
+
+class KnownErrors:
+    """Finds the error of a record by its exact texts, else by its shape, else by signing it."""
+
+    def __init__(self, service: str = "", naming: Naming | None = None) -> None:
+        self._naming = naming or Naming()
         self._service = service  # of records that name none
-        self._young: dict[Hashable, KnownError] = {}
-        self._old: dict[Hashable, KnownError] = {}
         self._unfinished: Unfinished[KnownError] = Unfinished()
         self._reservoirs: dict[int, dict[Key, Reservoir]] = {}  # by user
+        self.forget_names()
+
+    def forget_names(self) -> None:
+        """The patterns have changed. The samples of the day stay."""
+        self._errors = Generations[KnownError](GENERATION)
+        self._freedoms = Generations[tuple[Freedom, ...]](SHAPES)
+        self._signed = Generations[int](SHAPES)  # how often, by each of `Miss.shape_keys`
+        self._seen_once: set[Hashable] = set()  # exact keys of records that were found by their shape
 
     def find(self, sent: Sent, frame: memoryview, json: bool, user: int) -> KnownError:
         """The error that `sent` reports; made from `frame` if it is new. Raises `BadRecord`."""
-        if not 1 <= sent.count <= limits.COUNT or len(sent.user) > limits.USER_CHARS:
-            sent.check()  # all other fields with a limit are in the key
-        key = _key(sent, bytes(sent.exceptions), user)
-        known = self._young.get(key)
-        if known is None:
-            key = _lasting_key(sent, json, user) or key
-            known = self._young.get(key)
-        if known is None:
-            known = self._old.get(key) or finish(self._learn(sent, frame, json, user))
-            self._remember(key, known)
-        return known
+        _check_occurrence(sent)
+        found = self.look_up(sent, frame, json, user)
+        return self._learn_now(sent, frame, json, user, found) if isinstance(found, Miss) else found
+
+    def find_in_time(
+        self, sent: Sent, frame: memoryview, json: bool, user: int, time: Slice
+    ) -> KnownError | None:
+        """Like `find`, but None if long texts or probes need more than `time`. Then call it again in a later slice."""
+        _check_occurrence(sent)
+        found = self.look_up(sent, frame, json, user)
+        if not isinstance(found, Miss):
+            return found
+        if not found.shape and not is_long(sent, frame):
+            return self._learn_now(sent, frame, json, user, found)
+        steps = self._learn(sent, frame, json, user, found)
+        is_done = self._unfinished.advance(user, found.key, steps, time, self._errors.put)
+        return self.find(sent, frame, json, user) if is_done else None
 
     def prepare(self, sent: Sent, frame: memoryview, json: bool, user: int, time: Slice) -> bool:
-        """Sign a new error with long texts until `time` is over. Returns whether `find` is quick now.
-
-        If it is not, call this method with the same record in a later slice.
-        """
-        if not is_long(sent, frame):
+        """Sign a new error until `time` is over. Returns whether `find` is quick now."""
+        try:
+            return self.find_in_time(sent, frame, json, user, time) is not None
+        except BadRecord:
             return True
-        key = _lasting_key(sent, json, user) or _key(sent, bytes(sent.exceptions), user)
-        if key in self._young or key in self._old:
-            return True
-        steps = self._learn(sent, frame, json, user)
-        return self._unfinished.advance(user, key, steps, time, self._remember)
 
-    def _remember(self, key: Hashable, error: KnownError) -> None:
-        if len(self._young) >= GENERATION:
-            self._old, self._young = self._young, {}
-        self._young[key] = error
+    def look_up(self, sent: Sent, frame: memoryview, json: bool, user: int) -> KnownError | Miss:
+        """Signs nothing. Of the limits, the caller checks those of `count` and `user`; the others are in the key."""
+        stack = bytes(sent.exceptions)
+        key = make_key(sent, stack, user)
+        known = self._errors.get(key)
+        if known is None and b"variables" in stack:
+            key = make_key(sent, without_variables(stack, json), user)
+            known = self._errors.get(key)
+        is_asked = sent.want and sent.asks_shape(json)
+        if known and (not is_asked or known.is_probed):
+            return known
+        shape = shape_of(sent, frame, json)
+        return self._look_up_shape(key, shape, is_asked) if shape else known or Miss(key)
 
-    def _learn(self, sent: Sent, frame: memoryview, json: bool, user: int) -> Slowly[KnownError]:
+    def _look_up_shape(
+        self, key: tuple[int, int, int], shape: Shape, is_asked: bool
+    ) -> KnownError | Miss:
+        keys: list[Hashable] = [(key[0], key[1], hash(shape.key))]
+        for freedom in self._freedoms.get(keys[0]) or ():
+            keys.append(make_values_key(keys[0], shape, freedom))
+            if known := self._errors.get(keys[-1]):
+                self._note_values(key, known)
+                return known
+        counts = [(self._signed.get(each) or 0) + 1 for each in keys]
+        is_due = any(count in FIRST_PROBES or count % PROBE_EVERY == 0 for count in counts)
+        return Miss(key, shape if is_asked or is_due else None, keys)
+
+    def _note_values(self, key: Hashable, error: KnownError) -> None:
+        """Only values that come again get an exact key, so that a storm does not push out other errors."""
+        error.is_new = key not in self._seen_once
+        if not error.is_new:
+            self._errors.put(key, error)
+        elif len(self._seen_once) < GENERATION:
+            self._seen_once.add(key)
+        else:
+            self._seen_once.clear()
+
+    def _note_shape(self, miss: Miss, error: KnownError) -> None:
+        for key in set(miss.shape_keys):
+            self._signed.put(key, (self._signed.get(key) or 0) + 1)
+        if miss.shape and error.freedom:
+            key = miss.shape_keys[0]
+            freedoms = {error.freedom, *(self._freedoms.get(key) or ())}
+            widest = sorted(freedoms, key=lambda each: (-len(each.free), each.free))
+            self._freedoms.put(key, tuple(widest[:FREEDOMS]))
+            self._errors.put(make_values_key(key, miss.shape, error.freedom), error)
+
+    def _learn_now(self, sent: Sent, frame: memoryview, json: bool, user: int, miss: Miss) -> KnownError:
+        error = finish(self._learn(sent, frame, json, user, miss))
+        self._errors.put(miss.key, error)
+        return error
+
+    def _learn(
+        self, sent: Sent, frame: memoryview, json: bool, user: int, miss: Miss
+    ) -> Slowly[KnownError]:
         """Only the first step reads `frame`."""
         try:
-            record = decode(frame, json=json)
+            as_sent = decode_as_sent(frame, json=json)
+            # Context and logs may be large, and the record may wait.
+            record = replace(complete(as_sent), context={}, logs=[])
+            as_sent = replace(as_sent, context={}, logs=[]) if miss.shape else record
             severity = sent.severity or severity_of(record)
-            record = replace(record, context={}, logs=[])  # they may be large, and the record may wait
             yield
-            signed = yield from sign_in_steps(record)
+            signed, statement = yield from read_statement(
+                record, _counted_name(sent.service or self._service)
+            )
             cause = yield from find_cause(record)
+            freedom = (yield from find_freedom(as_sent, miss.shape)) if miss.shape else None
+            pattern = self._naming.find(statement)
         except BadRecord:
             raise
         except Exception as error:  # one record must not end the counting of all others
             raise BadRecord(f"naming failed: {type(error).__name__}") from error
+        if pattern:
+            signed = replace(signed, name=pattern.name, group=pattern.name, title=pattern.title)
         template = Seen(
             signature=signed.name,
             group=signed.group,
@@ -181,7 +245,7 @@ class KnownErrors:
             first=0.0,
             last=0.0,
             severity=limits.SEVERITIES.index(severity),
-            service=_counted_name(sent.service or self._service),
+            service=statement.service,
             user=user,
             release=_counted_name(sent.release),
             environment=_counted_name(sent.environment),
@@ -190,7 +254,11 @@ class KnownErrors:
         )
         reservoir = self._reservoir_of((signed.name, template.service, user))
         has_variables = any(each.variables for raised in record.exceptions for each in raised.frames)
-        return KnownError(template, reservoir, has_variables)
+        known = KnownError(
+            template, reservoir, has_variables, is_probed=bool(miss.shape), freedom=freedom
+        )
+        self._note_shape(miss, known)
+        return known
 
     def _reservoir_of(self, key: Key) -> Reservoir:
         """The same for all messages of an error. A user with too many errors loses the oldest one."""

@@ -6,7 +6,7 @@ from typing import Any
 
 import msgspec
 
-from aggregator import limits
+from aggregator import limits, shapes
 from aggregator.records.record import REPEAT_BYTES, BadRecord, Head
 from aggregator.records.typed import BOM, tidy
 from aggregator.text import UNREADABLE, brief
@@ -25,6 +25,11 @@ class Sent(Head, frozen=True, kw_only=True, gc=False):
     dropped: int = 0  # errors that the program dropped since it last said so
     # Unix seconds. The record does not count if another reporter has sent the same error since then.
     unless_since: float = 0.0
+    shape: msgspec.Raw = msgspec.Raw()  # a version of `aggregator.shapes`; anything else is ignored
+
+    def asks_shape(self, json: bool) -> bool:
+        """Whether the answer should say which values are free."""
+        return self.want and bytes(self.shape) == (b"%d" if json else b"%c") % shapes.VERSION
 
 
 class _Hello(msgspec.Struct, frozen=True):

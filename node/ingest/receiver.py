@@ -122,6 +122,9 @@ class Connection(RecordStream):
                 answer["refused"] = [{"seq": seq, "reason": reason} for seq, reason in reply.refused]
             if reply.wanted:
                 answer["known"] = [{"seq": seq, **self._names_of(error)} for seq, error in reply.wanted]
+                for known in answer["known"]:
+                    if freedom := reply.shapes.get(known["seq"]):
+                        known["shape"] = freedom.as_answer()
             self.add(answer)
         self._on_answer(self)
 

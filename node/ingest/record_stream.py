@@ -173,9 +173,12 @@ class RecordStream:
             return
         session.next += 1
         if not self.json:
-            self._repeating = self._batcher.repeats.add(sent, frame, self.user, error)
+            has_head = self._batcher.repeats.add(sent, frame, self.user, error)
+            self._repeating = has_head or error.freedom is not None
         if sent.want:
             self._reply().wanted.append((self._last, error))
+            if error.freedom and sent.asks_shape(self.json is True):
+                self._reply().shapes[self._last] = error.freedom
             self._batcher.batch.room -= 1
 
     def _take_unreadable(self, frame: memoryview, reason: str) -> None:

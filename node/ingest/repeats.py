@@ -4,7 +4,7 @@ A storm is a few errors, each very often. To hash the stack of each record and c
 decode it. So the node keeps a copy of a head that has passed all checks. A later head that equals it needs none, and
 one comparison in C tells that.
 
-This is only a cache. A record that it does not know takes the ordinary path, with the same result.
+This is only a cache. A record that it does not know is looked up in `KnownErrors`, with the same result.
 """
 
 from collections.abc import Callable

@@ -22,8 +22,11 @@ from urllib.parse import unquote
 import msgspec
 import trio
 
+from aggregator.counts.tally import Seen
+from aggregator.output.wrapped import RECENT, RecentFailures
 from aggregator.records.record import BadRecord
-from aggregator.records.sentry import count_dropped, read_event
+from aggregator.records.sentry import count_dropped, hash_causes, read_event
+from aggregator.records.severity import severity_of
 from aggregator.text import UNREADABLE, brief
 from node.http_server import BadRequest, Request, Response
 from node.identity import KEY_BYTES, read_key, write_key
@@ -87,6 +90,8 @@ class SentryReceiver:
         self._salt = salt if callable(salt) else lambda: salt
         self._places = defaultdict[int, trio.Semaphore](lambda: trio.Semaphore(READ_AT_ONCE))  # by user
         self._events = OrderedDict[tuple[int, str], Delivery | None]()  # by user and id; None: counted
+        self._recent = RecentFailures()
+        self._counted = OrderedDict[int, Seen]()  # the latest events, by their innermost cause
 
     def load_key(self) -> None:
         """Raises `IdentityError`."""
@@ -190,22 +195,24 @@ class SentryReceiver:
     async def _take(self, payload: bytes, service: str, request: Request) -> str:
         """Count an event in the growing batch, unless it was sent before. Returns its id; empty for a transaction."""
         async with self._compute(request, len(payload)):
-            name, record = self._read(payload, service)
-        if record:
-            await self._count_once(name, record, request)
+            name, record, root = self._read(payload, service, request.user)
+        if record and (seen := await self._count_once(name, record, request)):
+            self._counted[root] = seen
+            self._counted.move_to_end(root)
+            if len(self._counted) > RECENT:
+                self._counted.popitem(last=False)
         return name
 
-    async def _count_once(self, name: str, record: Packed, request: Request) -> None:
+    async def _count_once(self, name: str, record: Packed, request: Request) -> Seen | None:
         """Count a record in the growing batch, unless its user has sent one with this name before."""
         key = request.user, name
         known = self._events.get(key)
         if key in self._events and not (known and known.failure):
-            return
-        delivery = self._events[key] = Delivery(request.user, partial(self._mark_stored, key))
-        if len(self._events) > REMEMBERED:
-            self._events.popitem(last=False)
+            return None
+        delivery = Delivery(request.user, partial(self._mark_stored, key))
+        self._remember(key, delivery)
         try:
-            await deliver(
+            return await deliver(
                 self._batcher, record, delivery, partial(self._compute, request, len(record.whole))
             )
         except BaseException:
@@ -213,16 +220,27 @@ class SentryReceiver:
             delivery.on_failure("not counted")
             raise
 
-    def _read(self, payload: bytes, service: str) -> tuple[str, Packed | None]:
-        """Id and record of an event. The decoded event needs 30 times as much memory, and is forgotten here."""
+    def _read(self, payload: bytes, service: str, user: int) -> tuple[str, Packed | None, int]:
+        """Id, record and a hash of the innermost cause. The decoded event needs 30 times as much memory."""
         event = decode_map(payload)
         if event.get("type") == "transaction":
-            return "", None
+            return "", None, 0
         record = read_event(event, service, self._salt())
         name = record.id.replace("-", "").lower()
         if not _ID.fullmatch(name):
             name = secrets.token_hex(16)
-        return name, pack(record)
+        key, chain = (user, name), hash_causes(record)
+        root = hash((user, record.service, *chain[-1:]))
+        if key not in self._events and not self._recent.add(chain, (user, record.service)):
+            self._remember(key, None)  # its cause was counted
+            if cause := self._counted.get(root):
+                self._batcher.escalate(cause, record.severity or severity_of(record), record.ended)
+        return name, pack(record), root
+
+    def _remember(self, key: tuple[int, str], delivery: Delivery | None) -> None:
+        self._events[key] = delivery
+        if len(self._events) > REMEMBERED:
+            self._events.popitem(last=False)
 
     async def _wait_stored(self, key: tuple[int, str]) -> None:
         delivery = self._events.get(key)

@@ -22,6 +22,7 @@ from node.ingest.messages import Answer
 from node.ingest.receiver import Receiver
 from node.ingest.sockets import NOTHING, Bound, Passed, bind
 from node.ingest.spool import SpoolReader
+from node.patterns.naming import Naming
 from node.store import Store
 from node.store.counts import CountStore
 
@@ -44,13 +45,16 @@ class IngestService:
         counts: CountStore,
         clock: Clock,
         issue_url: IssueUrl,
+        *,
+        naming: Naming | None = None,
     ) -> None:
-        self.batcher = Batcher(store, counts, clock, config.client, config.node.service_default)
+        self.batcher = Batcher(store, counts, clock, config.client, config.node.service_default, naming)
         self.losses = self.batcher.losses.found
         self.ended_at = self.batcher.ended_at
         self.spool = SpoolReader(places.spools, places.directory / "spool-reading", self.batcher)
         self._config = config
         self._places = places
+        self.naming = naming
         self._issue_url = issue_url
 
     def statistics(self) -> dict[str, int]:

@@ -12,7 +12,7 @@ the next one files at once. Watching costs no request.
 
 import contextlib
 from collections import Counter, defaultdict
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from functools import cache, partial
 from typing import TYPE_CHECKING, NamedTuple
@@ -35,7 +35,7 @@ from aggregator.records.record import ErrorRecord
 from aggregator.state import canonical, is_stopped
 from aggregator.state.outages import with_covered
 from node.clock import run_in_slices
-from node.config.live import issue_address, settings_of
+from node.config.live import caps_of, issue_address, settings_of
 from node.context import Context
 from node.jobs.outages import OutageService
 from node.jobs.perform import Performer, SampleReader, draw_nonce
@@ -115,6 +115,7 @@ class IssueService:
         # by repository, by group
         self._retries: defaultdict[str, dict[str, RetryState]] = defaultdict(dict)
         self._listeners: list[Callable[[Sequence[Outcome]], None]] = []
+        self._preparations: list[Callable[[], Awaitable[None]]] = []
         self._hurry = trio.Event()
         self._bundling = trio.Lock()
         self._filing = trio.CapacityLimiter(AT_ONCE)
@@ -131,9 +132,14 @@ class IssueService:
 
     @property
     def filing_settings(self) -> FilingSettings:
+        loaded = self._context.settings.loaded
         return settings_of(
-            self._context.settings.config, self._context.peer, self.github.login, self._marker_key
+            loaded.config, self._context.peer, self.github.login, self._marker_key, caps_of(loaded)
         )
+
+    def before_run(self, prepare: Callable[[], Awaitable[None]]) -> None:
+        """Every run waits for `prepare`, which may raise `StoreError`."""
+        self._preparations.append(prepare)
 
     def on_outcomes(self, listener: Callable[[Sequence[Outcome]], None]) -> None:
         """Call `listener` after every run, with its outcomes."""
@@ -170,6 +176,8 @@ class IssueService:
     async def bundle(self) -> BundleResult:
         """Record what is due, and file it. Raises `StoreError`."""
         async with self._bundling:
+            for prepare in self._preparations:
+                await prepare()
             await self.outages.review()
             calls = self.github.statistics.calls
             settings = self._context.settings
@@ -266,7 +274,7 @@ class IssueService:
     async def _summarise(self, at: float, outcomes: list[Outcome], calls: int) -> BundleResult:
         """Count and log the outcomes."""
         groups = await run_in_slices(canonical_names(self._known.shared, self._known.ledger.groups()))
-        reached = {key.group for key, _ in self._known.shared.facts()}
+        reached = {canonical(self._known.shared, key.group) for key, _ in self._known.shared.facts()}
         meeting = with_covered(self._known.shared, reached).intersection(groups)
         done = BundleResult(at, len(groups), len(meeting), tuple(outcomes), calls)
         reasons = Counter(each.reason.name for each in outcomes)

@@ -102,6 +102,7 @@ class PullService:
         self._config = context.settings.config.pulls
         self._seen: set[Place] = set()  # errors with an open issue
         self._capped: set[Place] = set()  # errors that wait for the limit on new issues
+        self._beyond_share: set[Place] = set()  # those that wait for the share of their service
         self._swept: set[str] = set()  # repositories that `panic --close` has searched for lost drafts
         self._tried: dict[Place, float] = {}  # elapsed time when no fix was found
         self._retries: defaultdict[Place, RetryState] = defaultdict(RetryState)
@@ -113,6 +114,8 @@ class PullService:
         """A run of issues has ended."""
         capped = (each for each in outcomes if each.reason is Reason.CAP_REACHED)
         self._capped = {(each.repository, each.group) for each in capped}
+        beyond = (each for each in outcomes if each.reason is Reason.SHARE_REACHED)
+        self._beyond_share = {(each.repository, each.group) for each in beyond}
         self._seen.update((each.repository, each.group) for each in outcomes if each.reason in OPEN)
         reopened = (each for each in outcomes if each.reason is Reason.REOPENED)
         self._returned.update(
@@ -298,6 +301,7 @@ class PullService:
         now, elapsed = self._clock.now(), self._clock.elapsed()
         seen = {group for place, group in self._seen if place == repository}
         capped = [group for place, group in self._capped if place == repository]
+        beyond = [group for place, group in self._beyond_share if place == repository]
         resting = {place for place, tried in self._tried.items() if elapsed - tried < AGAIN}
         due = due_groups(self._shared, repository, seen, now)
         fresh = (
@@ -305,7 +309,7 @@ class PullService:
             for group in due
             if (repository, group) not in resting and not self._must_wait(repository, group)
         )
-        chosen, held = await run_in_slices(choose(fresh, capped, self._known))
+        chosen, held = await run_in_slices(choose(fresh, capped, self._known, beyond))
         for group in held:
             if self._record((repository, group)) is None:
                 await self._drive(save(group, repository, PullRecord("none", at=int(now), why=OUTAGE)))

@@ -40,6 +40,7 @@ from node.jobs.pulls import PullService, Workshop
 from node.notify import Notifier
 from node.ops.doctor.filing import TOKEN_TOPIC, answer_token_check
 from node.ops.doctor.running import examine_node
+from node.patterns.service import PatternService
 from node.ports import serve_control, serve_sentry
 from node.store import Store, StoreError
 from node.store.counts import CountStore
@@ -60,6 +61,7 @@ class Parts(NamedTuple):
     sentry: SdkReceiver
     queries: Queries
     requested_runs: remote_runs.RemoteRuns
+    patterns: PatternService
 
 
 @contextlib.asynccontextmanager
@@ -108,7 +110,8 @@ async def build(
         )
 
     issues = IssueService(context, known, state, others, github, issue_key)
-    ingest = IngestService(config, paths, store, counts, clock, issues.url_of)
+    patterns = PatternService(known, state, store, clock)
+    ingest = IngestService(config, paths, store, counts, clock, issues.url_of, naming=patterns)
     notifier = Notifier(context, known, window, cluster, issues.outages.name_cause)
     workshop = Workshop(sandbox.read_checkout, search_fix, sandbox.check, sandbox.SandboxError)
     pulls = PullService(context, known, issues, paths.directory, workshop, notifier.on_pull)
@@ -116,10 +119,18 @@ async def build(
     loop = LoopDelay()
     sentry = SdkReceiver(ingest.batcher, paths.directory, partial(choose_salt, issue_key, fleet, state))
     services = Services(
-        context, known, state, issues, cluster, ingest, notifier, loop, sentry, ci, joiner
+        context, known, state, issues, cluster, ingest, notifier, loop, sentry, ci, joiner, patterns
     )
     return Parts(
-        services, paths, counts, pulls, ci, sentry, Queries(services), remote_runs.RemoteRuns(services)
+        services,
+        paths,
+        counts,
+        pulls,
+        ci,
+        sentry,
+        Queries(services),
+        remote_runs.RemoteRuns(services),
+        patterns,
     )
 
 
@@ -136,6 +147,7 @@ async def connect(parts: Parts) -> None:
     services, counts, pulls = parts.services, parts.counts, parts.pulls
     state, issues, notifier = services.state, services.issues, services.notifier
     state.on_commit(lambda _facts, _decisions: services.context.settings.follow_fleet(state.shared))
+    issues.before_run(parts.patterns.catch_up)
     issues.on_outcomes(notifier.on_outcomes)
     issues.on_outcomes(pulls.on_outcomes)
     state.on_commit(pulls.on_commit)
@@ -179,6 +191,9 @@ async def keep_running(parts: Parts) -> AsyncGenerator[trio.Nursery]:
 async def start_jobs(nursery: trio.Nursery, parts: Parts) -> None:
     services = parts.services
     nursery.start_soon(services.loop.run)
+    nursery.start_soon(parts.patterns.run)
+    if services.cluster:
+        nursery.start_soon(services.cluster.light.patterns.run, parts.patterns.catch_up)
     nursery.start_soon(services.issues.run)
     nursery.start_soon(parts.requested_runs.run)
     nursery.start_soon(CommentService(services.context, services.known.shared, services.issues).run)

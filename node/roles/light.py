@@ -44,7 +44,10 @@ async def run_role(
     context = Context(settings, store, clock, identity.peer)
     known = Knowledge(counts.ledger, counts.history, make_own_state(identity.peer))
     sender = LightSender(context, paths.directory, identity, fleet, counts) if fleet else None
-    ingest = IngestService(config, paths, store, counts, clock, lambda _group, _service: None)
+    naming = sender.patterns if sender else None
+    ingest = IngestService(
+        config, paths, store, counts, clock, lambda _group, _service: None, naming=naming
+    )
     sentry = SdkReceiver(ingest.batcher, paths.directory, fleet.id if fleet else joiner.fleet_id)
     seeds = fleet.seeds if fleet else ()
     services = LightServices(context, known, sender, ingest, LoopDelay(LOOK), sentry, joiner, seeds)

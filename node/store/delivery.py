@@ -9,6 +9,7 @@ import msgspec
 
 from aggregator.cluster.light.contacts import Contacts
 from aggregator.cluster.light.delivery import Deliveries
+from aggregator.cluster.light.excerpt import Excerpt
 from aggregator.counts.page import BadPage, read_body
 from aggregator.counts.tally import Key
 from aggregator.text import UNREADABLE
@@ -16,6 +17,7 @@ from node.store.count_tables import read_pages
 from node.store.database import open_unchanged
 
 NAME = "light_delivery"  # in the table `meta`
+PATTERNS_NAME = "light_patterns"  # apart from the receipts, which each call writes
 
 
 class SenderState(msgspec.Struct):
@@ -24,6 +26,23 @@ class SenderState(msgspec.Struct):
     contacts: Contacts = msgspec.field(default_factory=Contacts)
     last_call: float = 0.0  # Unix seconds
     holder: str = ""  # the host name in the last receipt
+
+
+class HeldPatterns(msgspec.Struct, frozen=True):
+    fleet: bytes
+    services: list[str] = []  # that this node has reported, the latest last
+    edition: bytes | None = None  # None: the excerpt is not for all of these services
+    excerpt: Excerpt = Excerpt()
+
+
+def read_held_patterns(db: Connection, fleet: bytes) -> HeldPatterns:
+    """They are ignored if they are damaged, or from another fleet."""
+    for (value,) in db.execute("SELECT value FROM meta WHERE name = ?", (PATTERNS_NAME,)):
+        with contextlib.suppress(*UNREADABLE):
+            stored = msgspec.msgpack.decode(value, type=HeldPatterns)
+            if stored.fleet == fleet:
+                return stored
+    return HeldPatterns(fleet)
 
 
 def read_sender_state(db: Connection, peer: str, fleet: bytes | None = None) -> SenderState:

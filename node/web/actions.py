@@ -4,6 +4,7 @@ from starlette.datastructures import QueryParams
 from starlette.responses import RedirectResponse, Response
 
 from node.api.client import Client, Refused
+from node.api.pattern_schemas import PatternRequest
 from node.api.schemas import DecisionRequest
 from node.web.render import NOTICES, link
 
@@ -14,6 +15,11 @@ def decide(node: Client, form: QueryParams) -> Response:
     names = list(dict.fromkeys(each.strip() for each in form.getlist("error") if each.strip()))
     if action not in NOTICES or (seconds and not (seconds.isdecimal() and len(seconds) < 9)):
         raise Refused("The form names no action. Reload the page and try again.")
+    if action == "like":
+        merged = node.merge_like(
+            PatternRequest(text=form.get("like", ""), service=form.get("service", ""))
+        )
+        return RedirectResponse(link(f"errors/{merged.pattern.name}", done=action), 303)
     if len(names) < (2 if action == "merge" else 1):
         raise Refused(
             "Select at least two errors to merge." if action == "merge" else "Select an error first."
@@ -25,11 +31,13 @@ def decide(node: Client, form: QueryParams) -> Response:
     else:
         length = int(seconds or 0)
         until = "time" if length else "forever"
-        node.decide(
+        ruled = node.decide(
             DecisionRequest(
                 action=action, subject=names[0], further=names[1:], until=until, seconds=length
             )
         )
+        if ruled.pattern:
+            action = "end" if ruled.pattern.name == ruled.subject else "leave"
     path, _, query = form.get("back", "").partition("?")
     return RedirectResponse(link(path, QueryParams(query), done=action), 303)
 

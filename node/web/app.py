@@ -37,6 +37,7 @@ Endpoint = Callable[[Request], Awaitable[Response]]
 PAGES: dict[str, Page] = {
     "/": pages.errors,
     "/errors/{name}": pages.error,
+    "/patterns": pages.patterns,
     "/machines": pages.machines,
     "/ci": pages.ci,
     "/activity": pages.activity,

@@ -15,11 +15,14 @@ from aggregator.records.traceback_text import request_and_task
 from aggregator.signature import explain
 from node.api.client import Client, Refused
 from node.api.markdown import error_markdown, heading_row
+from node.api.pattern_schemas import PatternRequest
+from node.api.pattern_words import pattern_steps
 from node.api.schemas import ErrorFilter, PeerRow
 from node.web.render import View, problem
 from node.web.stack import log_of, stack_of
 
 ROWS = 50  # on one page of errors
+MEMBERS = 10  # of a pattern on one page
 ACTIVITY_ROWS = 15  # on one page of each list
 
 
@@ -64,9 +67,12 @@ def error(node: Client, request: Request) -> View:
         detail = node.show(request.path_params["name"])
     except Refused as refusal:
         return problem(404, "This error cannot be shown", str(refusal))
+    if detail.pattern and not detail.errors:
+        return View("pattern", {"pattern": detail.pattern})
     if not detail.errors:
         return problem(404, "This error cannot be shown", f"Counts are kept for {KEPT_DAYS} days.")
     rows = sorted(detail.errors, key=lambda row: (-row.count, -row.total))
+    members = [row for row in rows if detail.pattern and row.signature != detail.pattern.name]
     samples = paging(request, "sample", len(detail.records), 1)
     shown = detail.records[samples.rows]
     record = msgspec.convert(shown[0], ErrorRecord) if shown else None
@@ -74,17 +80,39 @@ def error(node: Client, request: Request) -> View:
     values = {
         "detail": detail,
         "rows": rows,
-        "row": heading_row(rows),
+        "row": heading_row(rows, detail.pattern),
+        "members": members,
+        "member_pages": paging(request, "members", len(members), MEMBERS),
         "pulls": [each for each in node.pulls() if each.group in (detail.group, *detail.joined)],
         "samples": samples,
         "record": record,
         "stack": stack_of(record, is_whole) if record else [],
         "logs": log_of(record, is_whole) if record else [],
         "doing": request_and_task(record) if record else {},
-        "steps": explain(record).steps if record else [],
+        "steps": [*explain(record).steps, *pattern_steps(detail.pattern)] if record else [],
         "markdown": error_markdown(msgspec.structs.replace(detail, records=shown)),
     }
     return View("error", values)
+
+
+def patterns(node: Client, request: Request) -> View:
+    """With `like`, it also shows what that pattern would merge."""
+    text, service = (request.query_params.get(key, "").strip() for key in ("like", "service"))
+    asked = PatternRequest(text=text, service=service, dry_run=True)
+    try:
+        plan, refusal = node.merge_like(asked) if text else None, ""
+    except Refused as error:
+        plan, refusal = None, str(error)
+    rows = node.patterns()
+    values = {
+        "asked": asked,
+        "plan": plan,
+        "refusal": refusal,
+        "matches": paging(request, "matches", len(plan.matches) if plan else 0, ROWS),
+        "rows": rows,
+        "pages": paging(request, "page", len(rows), ROWS),
+    }
+    return View("patterns", values, 400 if refusal else 200)
 
 
 def machines(node: Client, request: Request) -> View:

@@ -18,7 +18,7 @@ from aggregator import limits
 from aggregator.counts.affected import users
 from aggregator.counts.history import DAY
 from aggregator.text import plural
-from node.api import words
+from node.api import pattern_words, words
 from node.api.schemas import Series
 
 HERE = Path(__file__).parent
@@ -28,6 +28,9 @@ NOTICES = {  # after each action
     "unmute": "No longer muted.",
     "merge": "Merged. These errors now share one issue.",
     "split": "Split. The error is separate again.",
+    "like": "The pattern was added. All machines count later matches under its name.",
+    "end": "The pattern has ended. Its errors are separate again, and counts under its own name stay there.",
+    "leave": "The error has left the pattern, with its own counts. Counts under the pattern's name stay there.",
     "file": "The issue was requested.",
     "approve": "Approved. The fix will be proposed soon.",
 }
@@ -131,6 +134,7 @@ cast("Any", _templates).filters.update(
 )
 cast("Any", _templates).globals.update(
     words=words,
+    pattern_words=pattern_words,
     link=link,
     severities=limits.SEVERITIES,
     static_version=hashlib.sha256(b"".join(STATIC.values())).hexdigest()[:8],

@@ -6,21 +6,22 @@ import platform
 import shutil
 import subprocess
 import tempfile
-import time
 from pathlib import Path
 from statistics import mean, median
 
-from tests.benchmarks import rsyslog
-from tests.benchmarks.fleet_idle import cpu, idle_fleet
+from tests.benchmarks import rsyslog, storm
+from tests.benchmarks.cpu import cpu, cpu_at_rest
+from tests.benchmarks.fleet_idle import idle_fleet
 from tests.benchmarks.ingest import against_ceiling, against_node, pipelined
 from tests.benchmarks.loads import SMALL, WIDE, distinct, stream
 from tests.fleet.harness import ROOT, DaemonProcess
 
-REFERENCE = "f80939c"  # the first release
+REFERENCE = "125679bd"  # a release that signs every message with new values
+STORM = 100_000  # occurrences
+SLOW_STORM = 4_000  # for the reference, and for the Sentry port
 LOADS = (("1 KB", SMALL, 200_000, 1.5), ("4.5 KB", WIDE, 70_000, 1.0))  # with the goal against rsyslog
-NEW_ERRORS = 2_000  # so few that both releases keep a sample of each
+NEW_ERRORS = 2_000  # so few that the node keeps a sample of each
 IDLE_SECONDS = 30.0
-REST = 0.3  # seconds in which a node that has finished takes less than 1 % of a core
 COLUMNS = "| {:<28} | {:>9} | {:>9} | {:>5} | {:<13} |"
 
 
@@ -30,11 +31,42 @@ def show(*cells: str) -> None:
 
 def compare(name: str, ours: list[float], theirs: list[float], unit: str, goal: str) -> None:
     a, b = median(ours), median(theirs)
-    show(name, f"{a:,.0f}{unit}", f"{b:,.0f}{unit}", f"{a / b:.2f}", goal)
+    figures = [f"{each:,.{1 if each < 100 else 0}f}{unit}" for each in (a, b)]
+    show(name, *figures, f"{a / b:.2f}", goal)
+
+
+def measure_socket(rounds: int) -> str:
+    """Like the other parts, it returns a note about what it could not measure."""
+    varied, identical = [], []
+    for _ in range(rounds):
+        identical.append(storm.cost_at_socket(STORM, is_identical=True))
+        varied.append(storm.cost_at_socket(STORM))
+    compare("storm at socket, identical", varied, identical, " µs", "5 or less")
+    return ""
+
+
+def measure_follow(rounds: int) -> str:
+    command = ["git", "archive", REFERENCE, "aggregator", "node"]
+    archive = shutil.which("git") and subprocess.run(command, cwd=ROOT, capture_output=True).stdout
+    if not archive:
+        return f"The comparison with {REFERENCE} needs a clone with its history."
+    ours, theirs = [], []
+    with tempfile.TemporaryDirectory() as directory:
+        subprocess.run(["tar", "x"], cwd=directory, input=archive, check=True)
+        for _ in range(rounds):
+            theirs.append(storm.cost_with_follow(SLOW_STORM, Path(directory)))
+            ours.append(storm.cost_with_follow(STORM))
+    compare(f"storm in follow, {REFERENCE}", ours, theirs, " µs", "0.1 or less")
+    return ""
+
+
+def measure_sentry(rounds: int) -> str:
+    rate = median(storm.rate_at_sentry_port(SLOW_STORM) for _ in range(rounds))
+    show("storm at Sentry port", f"{rate:,.0f}/s", "", "", "")
+    return ""
 
 
 def measure_ingest(rounds: int) -> str:
-    """Like the other parts, it returns a note about what it could not measure."""
     missing = rsyslog.find_missing()
     for name, like, records, goal in LOADS:
         data = stream(like, records)
@@ -50,40 +82,21 @@ def measure_ingest(rounds: int) -> str:
     return missing and f"The comparison with rsyslog needs {missing}."
 
 
-def cpu_at_rest(node: DaemonProcess) -> float:
-    while True:
-        before = cpu(node)
-        time.sleep(REST)
-        if cpu(node) - before < REST / 100:
-            return before
-
-
-def cost_of_new_error(source: Path) -> tuple[float, float]:
+def cost_of_new_error() -> tuple[float, float]:
     """Microseconds of CPU time until the acknowledgement, and until the sample is stored, too."""
-    with (
-        tempfile.TemporaryDirectory() as directory,
-        DaemonProcess(Path(directory), environment={"PYTHONPATH": str(source)}) as node,
-    ):
+    with tempfile.TemporaryDirectory() as directory, DaemonProcess(Path(directory)) as node:
         pipelined(node.socket, stream(SMALL, 20), 20, hello=True)  # this compiles the expressions
         data, began = distinct(NEW_ERRORS), cpu_at_rest(node)
         pipelined(node.socket, data, NEW_ERRORS, hello=True)
         acknowledged, stored = cpu(node) - began, cpu_at_rest(node) - began
+        assert len(node.counts()) >= NEW_ERRORS, "the node has joined different errors"
     return acknowledged / NEW_ERRORS * 1e6, stored / NEW_ERRORS * 1e6
 
 
 def measure_new_errors(rounds: int) -> str:
-    command = ["git", "archive", REFERENCE, "aggregator", "node"]
-    archive = shutil.which("git") and subprocess.run(command, cwd=ROOT, capture_output=True).stdout
-    if not archive:
-        return f"The comparison with {REFERENCE} needs a clone with its history."
-    with tempfile.TemporaryDirectory() as directory:
-        subprocess.run(["tar", "x"], cwd=directory, input=archive, check=True)
-        # so that it starts without the libraries that we do not install
-        shutil.copy(ROOT / "node/cluster/slim_libp2p.py", Path(directory, "node/__init__.py"))
-        costs = [(cost_of_new_error(ROOT), cost_of_new_error(Path(directory))) for _ in range(rounds)]
+    costs = [cost_of_new_error() for _ in range(rounds)]
     for index, name in enumerate(("new error, acknowledged", "new error, with its sample")):
-        ours, theirs = [a[index] for a, _ in costs], [b[index] for _, b in costs]
-        compare(name, ours, theirs, " µs", "1.0 or less")
+        show(name, f"{median(each[index] for each in costs):,.0f} µs", "", "", "")
     return ""
 
 
@@ -94,7 +107,14 @@ def measure_idle(_rounds: int) -> str:
     return ""
 
 
-PARTS = {"ingest": measure_ingest, "new": measure_new_errors, "idle": measure_idle}
+PARTS = {
+    "socket": measure_socket,
+    "follow": measure_follow,
+    "sentry": measure_sentry,
+    "ingest": measure_ingest,
+    "new": measure_new_errors,
+    "idle": measure_idle,
+}
 
 
 def main() -> None:

@@ -15,10 +15,10 @@ from typing import Any
 
 import trio
 
+from tests.benchmarks.cpu import cpu
 from tests.benchmarks.fleet_latency import settled
 from tests.fleet.fleet import FleetNode
 from tests.fleet.founding import NAMES, Founded, found, listening
-from tests.fleet.harness import DaemonProcess
 
 QUIET = 60.0  # seconds of the measurement
 WARM = 10.0  # seconds after all nodes have settled, until work of the start is over
@@ -31,11 +31,6 @@ directory = "{directory}/state"
 socket = "{directory}/ingest.sock"
 spool = ["{directory}/spool"]
 """  # all other settings have their defaults
-
-
-def cpu(node: DaemonProcess) -> float:
-    """CPU time of the process in seconds."""
-    return time.clock_gettime(~node.pid << 3 | 2)  # the clock that `clock_getcpuclockid` returns
 
 
 def memory(node: FleetNode) -> float:

@@ -17,7 +17,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from tests.benchmarks.loads import SMALL, WIDE, distinct, stream
+from tests.benchmarks.loads import DIFFERENT, SMALL, WIDE, distinct, stream
 from tests.fleet.harness import ROOT, DaemonProcess
 from tests.sender import Disconnected, Sender, frame, new_session
 
@@ -50,6 +50,7 @@ def against_node(data: bytes, records: int) -> float:
         rate = pipelined(node.socket, data, records, hello=True)
         node.kill()
         assert sum(node.counts().values()) == 2_000 + records, "acknowledged records are not on disk"
+        assert len(node.counts()) >= DIFFERENT, "the node has joined different errors"
         return rate
 
 

@@ -49,7 +49,6 @@ LOGS = (
     Situation(
         "A logged exception causes another (`raise … from`), which ends the program",
         "log_and_wrap.py",
-        errors=2,
     ),
     Situation("loguru: `error` and `exception`", "log_loguru.py", errors=2),
     Situation(

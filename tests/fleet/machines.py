@@ -9,6 +9,7 @@ import time
 from tests import forked
 from tests.fleet.fleet import PATIENCE, FleetNode
 from tests.fleet.founding import listening, reserve
+from tests.fleet.harness import NO_TICKS, ROOT
 
 
 def wait_for(condition):
@@ -17,6 +18,27 @@ def wait_for(condition):
         assert time.monotonic() < deadline, "the condition never became true"
         time.sleep(0.1)
     return found
+
+
+def let_file(machine, shop):
+    asked = {"login": machine.name, "repository": shop.name, "permission": "push"}
+    machine.environment |= {
+        "GITHUB_TOKEN": shop.hub.steer("/tokens", asked)["token"],
+        "AGGREGATOR_GITHUB_API_URL": shop.hub.url,
+        "AGGREGATOR_GITHUB_REPOSITORY": shop.name,
+        "AGGREGATOR_GITHUB_WRITE_INTERVAL": "1ms",
+        "AGGREGATOR_BUNDLE_INTERVAL": NO_TICKS,
+        "AGGREGATOR_FILING_ISSUES": "true",
+        "AGGREGATOR_FILING_ISSUES_PER_HOUR": "100",
+        "AGGREGATOR_FILING_ISSUES_PER_DAY": "100",
+    }
+
+
+def unpack_release(commit, source):
+    source.mkdir()
+    archive = subprocess.check_output(["git", "archive", commit, "aggregator", "node"], cwd=ROOT)
+    subprocess.run(["tar", "x"], cwd=source, input=archive, check=True)
+    return source
 
 
 class Machine(FleetNode):

@@ -9,26 +9,11 @@ from itertools import combinations
 import pytest
 
 from tests.fleet.fleet import name
-from tests.fleet.harness import NO_TICKS
-from tests.fleet.machines import Machine, wait_for
+from tests.fleet.machines import Machine, let_file, wait_for
 from tests.fleet.shop import count_in
 from tests.sender import error
 
 COMMON, EARLY, LATE = 1, 100, 200  # numbers of errors; each worker has its own early and late one
-
-
-def let_file(machine, shop):
-    asked = {"login": machine.name, "repository": shop.name, "permission": "push"}
-    machine.environment |= {
-        "GITHUB_TOKEN": shop.hub.steer("/tokens", asked)["token"],
-        "AGGREGATOR_GITHUB_API_URL": shop.hub.url,
-        "AGGREGATOR_GITHUB_REPOSITORY": shop.name,
-        "AGGREGATOR_GITHUB_WRITE_INTERVAL": "1ms",
-        "AGGREGATOR_BUNDLE_INTERVAL": NO_TICKS,
-        "AGGREGATOR_FILING_ISSUES": "true",
-        "AGGREGATOR_FILING_ISSUES_PER_HOUR": "100",
-        "AGGREGATOR_FILING_ISSUES_PER_DAY": "100",
-    }
 
 
 def shown(machine):

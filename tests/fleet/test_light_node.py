@@ -21,11 +21,12 @@ from tests.sender import error
 HOST = socket.gethostname()
 ELSEWHERE = "this is a light node: run this on a full node, such as"
 OWN_ROUTES = {"status", "errors", "search", "errors/{name}", "stats", "reload", "doctor"}
+PATTERN_ROUTES = {("GET", "/v1/patterns"): 200, ("POST", "/v1/patterns/match"): 400}  # it needs a body
 # the others only pass on the answer of a route
 FLEET_COMMANDS = (
     "invite", "machines", "rotate-key", "enable --github-repo acme/shop", "enable --ci",
     "disable", "disable --ci", "pause", "resume", "bundle --now", "notify --test",
-    "errors --state due", "show 6", "preview ERROR", "web --listen 0", "mcp", "mute ERROR",
+    "errors --state due", "show 6", "preview ERROR", "web --listen 0", "mcp", "mute ERROR", "merge --like a",
     "panic", "pulls list", "pulls try ERROR", "pulls train", "config set --fleet bundle.threshold 5",
 )  # fmt: skip
 NOT_IMPORTED = {
@@ -96,7 +97,8 @@ def test_light_node_shows_its_own_errors_and_delivers_its_spool_at_a_stop(full, 
         (method,) = route.methods - {"HEAD"}
         is_own = route.path_format.removeprefix("/v1/") in {*OWN_ROUTES, "/metrics"}
         answer = request(worker, method, route.path_format.format(name=name(1)))
-        assert answer.status_code == (200 if is_own else 421), route.path
+        expected = PATTERN_ROUTES.get((method, route.path), 200 if is_own else 421)
+        assert answer.status_code == expected, route.path
 
     worker.crash("last")
     assert worker.stop() == 0

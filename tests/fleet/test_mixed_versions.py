@@ -1,7 +1,6 @@
 """One real node of an earlier release beside nodes of this commit. It needs the git history."""
 
 import sqlite3
-import subprocess
 import time
 from collections import Counter
 from contextlib import ExitStack, closing
@@ -14,7 +13,7 @@ from node.api.schemas import ErrorFilter
 from tests.benchmarks.fleet_size.state import DAY, HOUR, Size, write_state
 from tests.fleet.fleet import name
 from tests.fleet.harness import ROOT
-from tests.fleet.machines import Machine, wait_for
+from tests.fleet.machines import Machine, unpack_release, wait_for
 from tests.sender import error
 
 pytestmark = pytest.mark.slow
@@ -33,13 +32,6 @@ def add_unknown_decisions(machine):
                 "INSERT INTO shared_state VALUES ('decision', ?, ?)",
                 (f"future s{number}", encode(decision)),
             )
-
-
-def unpack_release(commit, source):
-    source.mkdir()
-    archive = subprocess.check_output(["git", "archive", commit, "aggregator", "node"], cwd=ROOT)
-    subprocess.run(["tar", "x"], cwd=source, input=archive, check=True)
-    return source
 
 
 def test_old_and_new_nodes_share_a_fleet(tmp_path, shop):

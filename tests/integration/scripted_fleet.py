@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from aggregator.cluster.invitation import make_key
 from aggregator.cluster.light import messages
+from aggregator.cluster.light.excerpt import Edition
 from aggregator.cluster.light.messages import Deliver, Identified, LightAnswer, LightSample, Receipt
 from aggregator.cluster.light.proof import is_light
 from aggregator.cluster.membership import FLEET_KEY, UNLIMITED, invite, request_admission, vouch
@@ -51,6 +52,7 @@ class FullNode:
         self.refuses: Reason | None = None
         self.receipt = {"incarnation": "first", "copied": True}  # fields of each receipt
         self.copies_samples = True
+        self.edition: Edition | None = None
         self.requests: list[Deliver] = []
         self.pages: dict[PageKey, Page] = {}
         self.samples: dict[Key, LightSample] = {}
@@ -74,6 +76,9 @@ class FullNode:
             member = vouch(request.proof.member, self.identity.peer, START, self.identity.sign)
             receipt = replace(receipt, member=member, path=self.path)
         receipt = replace(receipt, **self.receipt)
+        if self.edition:
+            excerpt = request.excerpt and self.edition.answer(request.excerpt)
+            receipt = replace(receipt, edition=self.edition.tag, excerpt=excerpt)
         if self.refuses:
             return replace(receipt, refused=[(page.key, self.refuses.name) for page in request.pages])
         self.pages |= {page.key: page for page in request.pages}

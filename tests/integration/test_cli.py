@@ -141,7 +141,9 @@ async def test_errors_as_json_have_a_stable_schema(tmp_path: Path):
     async with node(tmp_path) as (home, _):
         rows = (await home.run("errors", "--json")).json
     assert [row["state"] for row in rows] == ["due", "filed", "muted", "new"]
-    assert all(row.keys() == ERROR_KEYS | {"root", "kept_by", "machine_count"} for row in rows)
+    assert all(
+        row.keys() == ERROR_KEYS | {"root", "kept_by", "machine_count", "pattern"} for row in rows
+    )
     assert rows[0]["first_seen"].endswith("Z")
     assert rows[1]["issue"] == {
         "repository": REPOSITORY,

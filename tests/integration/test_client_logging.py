@@ -93,14 +93,14 @@ def test_an_exception_counts_once_however_often_it_is_logged_and_raised(node: Fa
     assert len(counted(node)) == 2
 
 
-def test_an_exception_that_another_one_caused_counts_apart(node: FakeNode) -> None:
+def test_the_wrapper_of_a_logged_exception_does_not_count_again(node: FakeNode) -> None:
     aggregator.install("shop")
     error = raised(lambda: KeyError("price"))
     logger.error("no price", exc_info=error)
     wrapped = raised(lambda: RuntimeError("the order failed"))
     wrapped.__cause__ = error
     logger.error("failed", exc_info=wrapped)
-    assert [record["type"] for record in counted(node)] == ["KeyError", "RuntimeError"]
+    assert [record["type"] for record in counted(node)] == ["KeyError"]
 
 
 def test_capture_in_a_loop_counts_one_exception_each_time(node: FakeNode) -> None:

@@ -311,7 +311,7 @@ async def test_a_dry_run_applies_the_limit_to_each_repository(tmp_path: Path):
     view.count(*[tally(number, 5, service="web" if number > 25 else "shop") for number in range(1, 31)])
     async with serving(view, tmp_path / "c.sock") as client:
         summary = await ask(lambda: client.bundle(dry_run=True))
-    assert [plan.repository for plan in summary.planned] == [REPOSITORY] * 15 + ["acme/web"] * 5
+    assert [plan.repository for plan in summary.planned] == [REPOSITORY] * 10 + ["acme/web"] * 5
 
 
 async def test_a_dry_run_shows_texts_and_files_nothing(tmp_path: Path):

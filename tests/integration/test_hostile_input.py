@@ -19,9 +19,10 @@ import pytest
 import trio
 import trio.testing
 
-from aggregator import limits, signature
+from aggregator import limits
+from aggregator.patterns.statement import read_statement
 from aggregator.records.record import BadRecord, ErrorRecord
-from aggregator.signature import Signed, s1
+from aggregator.signature import s1
 from aggregator.steps import Slowly
 from node import clock
 from node.ingest import batcher, known_errors, messages, receiver, sockets
@@ -314,9 +315,9 @@ async def test_busy_user_gets_its_turn_beside_one_that_never_stops(
     async with ingesting(tmp_path) as node:
         signed: list[ErrorRecord] = []
 
-        def sign(record: ErrorRecord) -> Slowly[Signed]:
+        def sign(record: ErrorRecord, service: str) -> Slowly[object]:
             signed.append(record)
-            return signature.sign_in_steps(record)
+            return read_statement(record, service)
 
         class ThreeErrors:
             """A slice of time that ends after three new errors."""
@@ -327,7 +328,7 @@ async def test_busy_user_gets_its_turn_beside_one_that_never_stops(
             def is_over(self) -> bool:
                 return len(signed) >= self._end
 
-        monkeypatch.setattr(known_errors, "sign_in_steps", sign)
+        monkeypatch.setattr(known_errors, "read_statement", sign)
         monkeypatch.setattr(receiver, "Slice", ThreeErrors)
         await all_answered_beside_a_flood(node, 200, at_once=1)
 
@@ -591,16 +592,16 @@ async def test_quiet_user_is_answered_before_the_next_slow_record_of_another_use
 ) -> None:
     waiting: list[int] = []  # users who were waiting for an answer when a slow record began
 
-    def sign_slowly(record: ErrorRecord) -> Slowly[Signed]:
+    def sign_slowly(record: ErrorRecord, service: str) -> Slowly[object]:
         if record.type == "Slow":
             waiting.extend(client.user for client in node.ingest.batcher.batch.replies)
             end = time.thread_time() + clock.LEAST
             while time.thread_time() < end:
                 pass
-        return signature.sign_in_steps(record)
+        return read_statement(record, service)
 
     monkeypatch.setattr(clock, "LEAST", 0.03)  # only a slow record uses up a slice
-    monkeypatch.setattr(known_errors, "sign_in_steps", sign_slowly)
+    monkeypatch.setattr(known_errors, "read_statement", sign_slowly)
     from_users(monkeypatch, [QUIET, NOISY])
     async with ingesting(tmp_path) as node:
         quiet, noisy = await node.talk(), await node.talk()

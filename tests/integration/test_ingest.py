@@ -13,7 +13,7 @@ import pytest
 import trio
 import trio.lowlevel
 
-from aggregator import limits
+from aggregator import limits, shapes
 from aggregator.counts.affected import estimate
 from aggregator.counts.tally import OTHER
 from aggregator.records.record import ErrorRecord, decode
@@ -240,6 +240,21 @@ async def test_a_client_can_ask_for_signature_and_issue(tmp_path: Path) -> None:
         assert known["issue"] == f"issue of {known['signature'][:6]}"
 
 
+@pytest.mark.parametrize("version", [shapes.VERSION, shapes.VERSION + 1, "round"])
+async def test_the_node_confirms_a_shape_only_in_its_own_version(
+    tmp_path: Path, version: object
+) -> None:
+    async with ingesting(tmp_path) as node:
+        talker = await node.talk()
+        await talker.hello()
+        record = {"message": "[Errno 5] cannot save order 123", "want": True, "shape": version}
+        await talker.send(*numbered([record]))
+        (known,) = (await talker.answer())["known"]
+        assert known.get("shape") == (
+            {"free": [1], "reserved": []} if version == shapes.VERSION else None
+        )
+
+
 async def test_a_shell_can_report_with_one_line_of_json(tmp_path: Path) -> None:
     async with ingesting(tmp_path) as node:
         talker = await node.talk()
@@ -442,12 +457,12 @@ def test_repeat_with_other_local_variables_is_known(json: bool) -> None:
 async def test_a_record_whose_signature_fails_is_refused_and_others_count(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def fails(record: ErrorRecord) -> None:
+    def fails(record: ErrorRecord, service: str) -> None:
         raise ZeroDivisionError(record)
 
     async with ingesting(tmp_path) as node:
         with monkeypatch.context() as broken:
-            broken.setattr(known_errors, "sign_in_steps", fails)
+            broken.setattr(known_errors, "read_statement", fails)
             talker = await node.talk()
             await talker.send(error(1))
             assert "ZeroDivisionError" in (await talker.answer())["refused"][0]["reason"]

@@ -212,7 +212,7 @@ async def test_errors_beyond_the_share_of_a_run_wait_for_what_has_stopped_it(nod
     await node.bundle()
     assert {each.reason for each in node.service.outcomes.values()} == {
         Reason.CREATED,
-        Reason.CAP_REACHED,
+        Reason.SHARE_REACHED,
     }
 
 

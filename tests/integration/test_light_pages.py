@@ -22,9 +22,12 @@ from aggregator.cluster.light.proof import LightProof, mark_light, proves_full_m
 from aggregator.cluster.membership import UNLIMITED, Roster, invite, member_decision, request_admission
 from aggregator.cluster.replica import check_decision
 from aggregator.counts.page import message_to_sign
+from aggregator.patterns.members import record_pattern
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
+from aggregator.state import Decision
 from aggregator.state.lookups import machine_name, machine_names, peers_named
+from aggregator.state.patterns import AUTOMATIC, CORRECTED, Pattern
 from node.cluster.light import keeper
 from node.cluster.light.answers import CallAnswers
 from node.config.schema import Retention
@@ -123,6 +126,30 @@ async def test_sample_is_wanted_until_both_holders_have_it(tmp_path):
         assert (await worker.call(alice, samples=[SAMPLE])).copied
         assert await bob.store.read(lambda db: find_sample(db, "trace")) == SAMPLE.record
         assert not (await worker.call(alice, worker.page())).wanted
+
+
+async def test_receipt_for_many_samples_announces_the_pattern_that_they_teach(tmp_path, monkeypatch):
+    monkeypatch.setattr("node.cluster.light.pattern_offer.PATIENCE", 120)
+    async with full_nodes(tmp_path) as (_, alice, _bob), trio.open_nursery() as nursery:
+        learned = record_pattern(Pattern("payment declined for user *"))
+        nursery.start_soon(alice.light.patterns.run, lambda: alice.take([learned]))
+        worker = Worker()
+        assert (await worker.call(alice, samples=[SAMPLE] * 9)).edition == b""
+        receipt = await worker.call(alice, samples=[SAMPLE] * 10)
+        assert receipt.edition
+        assert receipt.excerpt is None
+        assert alice.light.patterns.find_edition() is alice.light.patterns.find_edition()
+        nursery.cancel_scope.cancel()
+
+
+async def test_thousand_automatic_merges_and_their_corrections_travel_by_sync(tmp_path):
+    async with full_nodes(tmp_path) as (_, alice, bob):
+        for value, origin in ((True, AUTOMATIC), (None, CORRECTED)):
+            merges = [Decision("merge", f"p1-0 {name(each)}", value, 1, origin) for each in range(1_000)]
+            await alice.take(merges)
+            await follow(bob, alice)
+            assert set(bob.shared.decisions("merge")) == set(merges)
+        assert not bob.intake.refused
 
 
 async def test_receipt_admits_that_the_neighbour_refused_or_did_not_answer(tmp_path):

@@ -69,6 +69,7 @@ class Repairing(Node):
             **self.settings.environment,
             "AGGREGATOR_PULLS_REPOSITORIES": ",".join(repositories),
             "AGGREGATOR_PULLS_COPILOT": copilot,
+            "AGGREGATOR_FILING_ISSUES_PER_HOUR": "20",  # one service may use the whole limit
         }
         self.settings._replace(load(None, {"HOME": "/nonexistent", **environment}))  # pyright: ignore[reportPrivateUsage]
 

@@ -15,6 +15,7 @@ from aggregator.cluster import wanted_samples
 from aggregator.cluster.compression import compress
 from aggregator.counts.history import DAY
 from aggregator.counts.page import Origin
+from aggregator.counts.sums import as_sum
 from aggregator.counts.tally import total
 from aggregator.records.record import ErrorRecord, encode
 from node.cluster import sample_fetcher, samples
@@ -61,7 +62,13 @@ class Host:
         self.retention = SimpleNamespace(samples=30 * DAY, size=2**30)
         context = SimpleNamespace(store=self, clock=self, settings=SimpleNamespace(config=self))
         self.exchange = SampleExchange(self, self, lambda: sorted(self.links))
-        self.fetcher = SampleFetcher(context, self, self, lambda: sorted(self.links))
+        self.fetcher = SampleFetcher(
+            context,
+            self,
+            self,
+            lambda: sorted(self.links),
+            lambda peer: sample_fetcher.PROTOCOL not in self.links[peer].handlers,
+        )
         self.performer = Performer(context, None, None, self.exchange.read)
         self.handlers = {
             samples.PROTOCOL: self.exchange.handle,
@@ -339,3 +346,17 @@ async def test_questions_of_older_nodes_are_answered(new, autojump_clock):
     await ask(type="keep", sample=sample)
     assert await ask(type="find", ids=["theirs"], hops=0) == sample.record
     assert msgspec.msgpack.decode(await ask(type="offer", ids=["theirs", "unknown"])) == ["unknown"]
+
+
+async def test_sample_that_only_earlier_releases_have_is_fetched_by_its_id(new, autojump_clock):
+    old = new(origin := new())
+    for each in (old, origin):
+        del each.handlers[sample_fetcher.PROTOCOL]
+    origin.make("trace")
+    host = new(old)
+    host.ledger.sums = lambda _: [
+        as_sum(tally(1, service="shop", user=7, samples=("trace",)), TODAY * DAY)
+    ]
+    host.ledger.add()
+    await trio.sleep(10 * MINUTE)
+    assert (host.ids(), host.work["requests"]) == ({"trace"}, 1)

@@ -6,10 +6,11 @@ from typing import TYPE_CHECKING
 
 from aggregator.counts.page import PageKey, horizon_at, keep_seconds, read_body
 from aggregator.github import read_issue_marker
+from aggregator.state import canonical
 from aggregator.state.outages import outage_of
 from aggregator.steps import finish
 from tests.simulation.github import BOT, VirtualGitHub
-from tests.simulation.truth import Commit, Truth, error_of
+from tests.simulation.truth import NOISE, Commit, Truth, error_of
 from tests.unit.factories import name
 
 if TYPE_CHECKING:
@@ -26,7 +27,7 @@ FORGED = 900  # a malicious member invents errors from this number on, and count
 def one_open_issue_per_root(github: VirtualGitHub, excused: Iterable[int] = ()) -> None:
     """Our issues must include at most one open issue per group, and one per cause of outages."""
     ours = [i for i in github.open_issues() if i.number not in excused and i.author == BOT]
-    groups = [error_of(marker[0]) for i in ours if (marker := read_issue_marker(KEY, i.body))]
+    groups = [marker[0][3:] for i in ours if (marker := read_issue_marker(KEY, i.body))]
     double = [group[-2:] for group, count in Counter(groups).items() if count > 1]
     assert not double, f"two open issues about {double}"
 
@@ -240,6 +241,7 @@ def all_are_filed(node: "SimNode", github: VirtualGitHub, numbers: set[int]) -> 
         marker[0]: i.number for i in github.open_issues() if (marker := read_issue_marker(KEY, i.body))
     }
     muted = {r.subject for r in node.known.shared.decisions("mute")}
+    filed = {group: number for group, number in filed.items() if error_of(group) != NOISE}
     want = {name(n) for n in numbers} - muted
     filed = {group: number for group, number in filed.items() if group not in muted}
     filed = {group: number for group, number in filed.items() if group not in github.touched}
@@ -258,6 +260,16 @@ def all_are_filed(node: "SimNode", github: VirtualGitHub, numbers: set[int]) -> 
         assert says == {number}, (
             f"{node.place} believes that {group[-2:]} is filed as {says}: it is #{number}"
         )
+
+
+def noise_is_one_error(node: "SimNode", github: VirtualGitHub) -> None:
+    """All messages of the noisy statement must be one group with one open issue."""
+    signatures = [each for each in node.known.ledger.all_signatures() if error_of(each) == NOISE]
+    groups = {canonical(node.known.shared, each) for each in signatures}
+    assert len(groups) <= 1, f"{node.place} has {len(groups)} errors for the noisy statement"
+    markers = {each.number: read_issue_marker(KEY, each.body) for each in github.open_issues()}
+    issues = [number for number, marker in markers.items() if marker and error_of(marker[0]) == NOISE]
+    assert len(issues) == len(groups), f"the noisy statement has the open issues {issues}"
 
 
 def memory_is_bounded(node: "SimNode") -> None:

@@ -46,12 +46,16 @@ class SimClient(Transport):
 
     def report(self, number: int, count: int = 1, text: str = "", with_trace: bool = False) -> None:
         """Report occurrences of error `number`. `text` may name a cause."""
-        self._reports += 1
-        uid = f"{self.title} #{self._reports}"
-        record = {"message": f"{number} {text}", "count": count, "time": self.world.now, "uid": uid}
+        record = {"message": f"{number} {text}", "count": count}
         if with_trace:
             record["exceptions"] = [{"type": "ValueError", "frames": [{"function": FUNCTION}]}]
-        self.node.truth.reported(uid, name(number), count)
+        self.submit(record, name(number))
+
+    def submit(self, record: dict[str, Any], signature: str) -> None:
+        self._reports += 1
+        uid = f"{self.title} #{self._reports}"
+        record |= {"time": self.world.now, "uid": uid}
+        self.node.truth.reported(uid, signature, record["count"])
         self.outbox.add(record, cast("Answer", Report(self.node.truth, uid)))
         self.go_on()
 

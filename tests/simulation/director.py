@@ -14,6 +14,7 @@ from aggregator.counts.page import Origin
 from aggregator.counts.writer import PageWriter
 from aggregator.github import Issue
 from aggregator.state import Fact, FactKey, IssueState
+from tests.noisy import declined, signature_of
 from tests.simulation.checks import horizon_of
 from tests.simulation.client import SimClient
 from tests.simulation.disk import Disk
@@ -68,7 +69,7 @@ class Director:
         self._turnover = Turnover(stage)
 
     def play(self, step: Step) -> None:
-        if step.kind != "report":
+        if step.kind not in ("report", "decline"):
             self.stage.world.tell(f"-------- {step}")
         getattr(self, step.kind)(step)
 
@@ -103,16 +104,24 @@ class Director:
     def start(self, step: Step) -> None:
         self._node(step).start()
 
-    def report(self, step: Step) -> None:
+    def _client(self, step: Step) -> SimClient:
         stage = self.stage
         if step.who not in stage.clients:
             node = stage.machines[step.who.partition("/")[0]]
             title = step.who.replace(node.place, node.name) if node.is_newcomer else step.who
             stage.clients[step.who] = SimClient(stage.world, node, title)
+        return stage.clients[step.who]
+
+    def decline(self, step: Step) -> None:
+        """The noisy statement logs the name of user `what`."""
+        user = int(step.what)
+        self._client(step).submit(declined(user, count=int(step.amount)), signature_of(user))
+
+    def report(self, step: Step) -> None:
         database = int(step.what) // CALLERS
         text = f"connect ECONNREFUSED db{database}:5432" if database else ""
-        stage.clients[step.who].report(
-            int(step.what), int(step.amount), text, with_trace=bool(stage.workforce.workers)
+        self._client(step).report(
+            int(step.what), int(step.amount), text, with_trace=bool(self.stage.workforce.workers)
         )
 
     def crash(self, step: Step) -> None:

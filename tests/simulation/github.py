@@ -341,6 +341,8 @@ class VirtualGitHub:
 
     def _edit(self, call: EditIssue) -> None:
         stored = self._there(call.repository, call.number)
+        if call.title is not None:
+            stored.issue = msgspec.structs.replace(stored.issue, title=call.title)
         if call.body is not None:
             stored.issue = msgspec.structs.replace(stored.issue, body=call.body)
         if call.open is False and stored.issue.open:

@@ -30,6 +30,7 @@ from node.github.access import GitHubAccess
 from node.github.token import GitHubToken, TokenKind
 from node.ingest.batcher import Batcher
 from node.jobs.issues import IssueService, OtherNodes
+from node.patterns.service import PatternService
 from node.store import Operation, Store, StoreError, Trouble
 from node.store.counts import CountStore
 from node.store.state import StateStore
@@ -223,7 +224,12 @@ class SimNode:
         self.state = state
         self.issues = IssueService(context, known, state, others, access, KEY)
         self.issues.on_outcomes(self._on_outcomes)
-        self.batcher = Batcher(store, counts, self, self.config.client)
+        patterns = PatternService(known, state, store, self)
+        self.issues.before_run(patterns.catch_up)
+        self.batcher = Batcher(store, counts, self, self.config.client, naming=patterns)
+        nursery.start_soon(patterns.run)
+        if self.wires:
+            nursery.start_soon(self.cluster.light.patterns.run, patterns.catch_up)
         nursery.start_soon(self.issues.run)
         nursery.start_soon(self.batcher.run)
         nursery.start_soon(self._expire, counts)

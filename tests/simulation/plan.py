@@ -11,6 +11,7 @@ import msgspec
 
 ERRORS = 6  # number of different errors
 CALLERS = 100  # from this number on, each hundred errors call one database
+NOISY_USERS = 40  # their errors fit one page, together with all others
 NAMES = ("alice", "bob", "carol", "dave", "erin")
 WORKERS = ("worker-a", "worker-b", "worker-c", "worker-d")
 HOUR = 3600.0  # seconds
@@ -225,6 +226,29 @@ def light(seed: int) -> Plan:
     )
 
 
+def noisy(seed: int) -> Plan:
+    """One statement logs many names on full nodes and workers, while the fleet is split and nodes die."""
+    draw, workers = random.Random(f"noisy {seed}"), WORKERS[:2]
+    plan = drawn(
+        seed, draw, 3, [crash, crash, sleep, full, restart, weather, github], draw.randint(2, 8)
+    )
+    machines, began = plan.nodes + workers, draw.uniform(400, 2500)
+    steps = [*plan.steps, *(Step(draw.uniform(0, 300), "start", each) for each in workers)]
+    steps += [cut(draw, machines, began + draw.uniform(-100, each)) for each in (0, 2000)]
+    steps.append(restart(draw, workers, began + draw.uniform(0, 2000)))
+
+    def decline(who: str, user: int, at: float) -> Step:
+        return Step(at, "decline", f"{who}/0", str(user), 0, draw.choice([1, 1, 3]))
+
+    for who in machines:
+        seconds = draw.choice([1.0, 900.0, 2500.0])
+        for user in draw.sample(range(NOISY_USERS), draw.choice([3, 8, 30])):
+            steps.append(decline(who, user, began + draw.uniform(0, seconds)))
+    last = draw.choice(plan.nodes)  # it has enough names, even if it is cut off
+    steps += [decline(last, user, TROUBLE - 100) for user in range(10)]
+    return Plan(seed, plan.nodes, 20, tuple(sorted(steps, key=lambda step: step.at)), workers=workers)
+
+
 Fault = Callable[[random.Random, tuple[str, ...], float], Step]
 
 
@@ -253,6 +277,7 @@ SCENARIOS = {
     "replacement": replacement,
     "generations": generations,
     "light": light,
+    "noisy": noisy,
 }
 
 

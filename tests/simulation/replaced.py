@@ -18,8 +18,9 @@ import trio
 
 from aggregator.cluster import presence
 from aggregator.cluster import sync as sync_rules
+from aggregator.patterns import statement
 from aggregator.records.record import ErrorRecord
-from aggregator.signature import Signed
+from aggregator.signature.s1 import Description, Signed, sign_and_describe
 from aggregator.steps import Slowly
 from node import clock
 from node.cluster import (
@@ -34,18 +35,20 @@ from node.cluster import (
     sync,
 )
 from node.cluster.light import conversation, credentials
-from node.ingest import known_errors
 from node.jobs import issues
+from node.patterns import service as patterns
 from tests.simulation.membership import verify, verify_peer
 from tests.simulation.world import PROCESS, World, trio_loop
 from tests.unit.factories import name
 
 
-def sign(record: ErrorRecord) -> Slowly[Signed]:
-    """Errors have numbers instead of signatures, so that a timeline can be read."""
-    yield
+def sign(record: ErrorRecord) -> Slowly[tuple[Signed, Description]]:
+    """Errors have numbers instead of signatures, so that a timeline can be read. The noisy statement has none."""
+    signed, described = yield from sign_and_describe(record)
+    if record.service:
+        return signed, described
     number = int(record.message.split()[0])
-    return Signed(name(number), name(number), f"ValueError: number {number}", "0" * 16, "")
+    return Signed(name(number), name(number), f"ValueError: number {number}", "0" * 16, ""), described
 
 
 async def run_without_thread(work: Callable[..., object], *args: object) -> object:
@@ -74,7 +77,7 @@ def replaced(world: World) -> Generator[None]:
         (trio_loop, "_r", random.Random(world.seed)),
         (trio_loop, "_ALLOW_DETERMINISTIC_SCHEDULING", True),
         (clock, "time", SimpleNamespace(monotonic=float, perf_counter=float, thread_time=float)),
-        (known_errors, "sign_in_steps", sign),
+        (statement, "sign_and_describe", sign),
         (trio, "sleep", world.sleep),
         (trio.to_thread, "run_sync", run_without_thread),
         (fleet_file, "read", lambda path: world.fleet_files.get(path.parent)),
@@ -92,6 +95,7 @@ def replaced(world: World) -> Generator[None]:
         (attendance, "LOOK", 30.0),
         (handover, "QUIET", 30.0),
         (handover, "LOOK", 2.0),
+        (patterns, "LOOK", 30.0),
         (history, "LOOK", 10.0),
         (key_rotation, "LOOK", 60.0),
         (service, "PURGE_EVERY", 60.0),

@@ -15,7 +15,7 @@ from tests.simulation.network import Wires
 from tests.simulation.node import WINDOW, SimNode
 from tests.simulation.plan import SCENARIOS, Plan
 from tests.simulation.replaced import replaced
-from tests.simulation.truth import Truth
+from tests.simulation.truth import NOISE, Truth
 from tests.simulation.world import START, World
 
 THRESHOLD = 3
@@ -151,6 +151,7 @@ def in_the_end(stage: Stage) -> None:
     due = due_numbers(stage)
     for node in nodes:
         checks.all_are_filed(node, stage.github, due)
+        checks.noise_is_one_error(node, stage.github)
     if stage.workforce.workers:
         stage.workforce.all_is_delivered()
         stage.workforce.issues_have_stack_traces()
@@ -160,7 +161,7 @@ def in_the_end(stage: Stage) -> None:
 def due_numbers(stage: Stage) -> set[int]:
     """The errors that all nodes count often enough to be due. In long plans, each report is enough for that."""
     counts = checks.all_counts_of(next(iter(stage.nodes.values())), forged=True)
-    return {int(error, 16) for error, count in counts.items() if count >= THRESHOLD}
+    return {int(error, 16) for error, count in counts.items() if count >= THRESHOLD and error != NOISE}
 
 
 class Job(NamedTuple):

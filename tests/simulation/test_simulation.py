@@ -217,8 +217,8 @@ def test_many_errors_that_become_due_at_once_are_filed_within_the_caps(errors: i
     world.after(0.0, node.start)
     for number in range(1, errors + 1):
         world.after(1.0, partial(client.report, number, 3))
-    # 38 a day; the errors have stopped, so they have left the lookback
-    run_until(world, START + (errors // 38 + 2) * 86_400)
+    # 26 a day for one service; the errors have stopped, so they have left the lookback
+    run_until(world, START + (errors // 26 + 2) * 86_400)
     checks.all_are_filed(node, github, set(range(1, errors + 1)))
-    checks.caps_are_respected(github, hour=15, day=38)
+    checks.caps_are_respected(github, hour=10, day=26)
     checks.counts_are_exact([node], node.truth)

@@ -10,6 +10,12 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from aggregator.counts.page import PageKey
+from aggregator.state.patterns import is_pattern
+from tests.noisy import signature_of
+from tests.simulation.plan import NOISY_USERS
+
+NOISE = f"{99:032x}"  # the one error that all messages of the noisy statement are
+NOISY_SIGNATURES = frozenset(map(signature_of, range(NOISY_USERS)))
 
 
 class Commit(NamedTuple):
@@ -21,7 +27,7 @@ class Commit(NamedTuple):
 
 def error_of(name: str) -> str:
     """The error of a signature or group, whatever its version."""
-    return name[3:]
+    return NOISE if is_pattern(name) or name in NOISY_SIGNATURES else name[3:]
 
 
 class Truth:
@@ -44,7 +50,8 @@ class Truth:
     def committed(self, uid: str, pages: Mapping[str, Commit]) -> None:
         """`pages`: by signature."""
         error, count = self.records[uid]
-        self.commits.setdefault(uid, []).append(pages["s1-" + error])
+        (commit,) = {each for signature, each in pages.items() if error_of(signature) == error}
+        self.commits.setdefault(uid, []).append(commit)
         self.total[error] += count
 
     def acknowledged(self, uid: str) -> None:

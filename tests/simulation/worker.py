@@ -57,7 +57,7 @@ class SimWorker(SimNode):
             context, self.directory, Identity(self.name), file, counts, self._open_call
         )
         self._sending = await nursery.start(self._send)
-        self.batcher = Batcher(store, counts, self, self.config.client)
+        self.batcher = Batcher(store, counts, self, self.config.client, naming=self.sender.patterns)
         nursery.start_soon(self.batcher.run)
         nursery.start_soon(self._expire, counts)
 

@@ -9,6 +9,7 @@ from tests.simulation import checks
 from tests.simulation.client import FUNCTION
 from tests.simulation.membership import light_file
 from tests.simulation.node import EXPIRE, WINDOW, SimNode
+from tests.simulation.truth import NOISE, error_of
 from tests.simulation.worker import STOPPING, SimWorker
 
 if TYPE_CHECKING:
@@ -89,7 +90,9 @@ class Workforce:
         counted = set(next(iter(self._stage.nodes.values())).known.ledger.all_signatures())
         for issue in self._stage.github.open_issues():
             marker = read_issue_marker(checks.KEY, issue.body)
-            if marker and marker[0] in kept & counted:
+            if (
+                marker and marker[0] in kept & counted and error_of(marker[0]) != NOISE
+            ):  # a log line has none
                 assert FUNCTION in issue.body, f"the issue about {marker[0][-2:]} has no stack trace"
 
     async def leaves_nothing_behind(self) -> None:

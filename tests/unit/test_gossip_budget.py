@@ -112,3 +112,14 @@ def test_large_fleet_does_not_gossip_the_entries_that_every_node_works_out() -> 
         budget.add_state(facts, decisions, nodes)
         (data,) = budget.take(1, nodes)
         assert decode(data) == StateMessage(facts[skipped:], decisions[skipped:])
+
+
+def test_large_fleet_gossips_a_learned_pattern_but_leaves_its_members_to_sync() -> None:
+    merges = [Decision("merge", f"p1-0 {name(each)}", True, 1, "") for each in range(1_000)]
+    urgent = [
+        Decision("pattern", "p1-0", {"text": "a *"}, 1, ""),
+        Decision("merge", "a b", True, 1, "alice"),
+    ]
+    budget = after_turn().budget
+    budget.add_state([], merges + urgent, LARGE)
+    assert list(map(decode, budget.take(1, LARGE))) == [StateMessage([], urgent)]

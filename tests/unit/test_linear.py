@@ -30,6 +30,7 @@ from tests.unit.test_render import BUNDLE, NOW, SETTINGS
 MODULES = modules_of(
     "aggregator.redact",
     "aggregator.signature",
+    "aggregator.patterns",
     "aggregator.issues",
     "aggregator.text",
     "aggregator.records",

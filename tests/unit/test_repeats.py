@@ -1,6 +1,8 @@
 """The fast path for repeats gives the same result as the ordinary path."""
 
 import random
+import re
+from collections import Counter
 from types import SimpleNamespace
 
 import pytest
@@ -8,7 +10,7 @@ from msgspec.structs import replace
 
 from aggregator import limits
 from node.config.schema import Client
-from node.ingest import repeats
+from node.ingest import known_errors, repeats
 from node.ingest.batcher import Batch, Batcher
 from node.ingest.record_stream import RecordStream
 from node.ingest.sessions import Session
@@ -91,6 +93,30 @@ def test_both_paths_count_sample_refuse_and_answer_alike(make_batcher, monkeypat
     assert (fast.losses.found, fast.counters) == (ordinary.losses.found, ordinary.counters)
     assert fast.repeats.heads_of(1)
     assert not ordinary.repeats.heads_of(1)
+
+
+def test_a_storm_with_values_is_counted_sampled_and_refused_as_if_each_record_were_signed(
+    make_batcher, monkeypatch
+):
+    draw = random.Random(1)
+    data = re.sub(rb"step \d failed", lambda _: b"step %08d" % draw.randrange(900), storm(1))
+
+    def run():
+        batcher, counts, samples = make_batcher(), Counter(), []
+        choose = batcher.sampler.choose
+        batcher.sampler.choose = lambda *arguments: samples.append(arguments[3]) or choose(*arguments)
+        batches = batches_of(batcher, data)
+        seen = [each for batch in batches for each in batch.seen]
+        for each in seen:
+            counts[each.signature, each.service, each.severity, each.cause] += each.count
+        refused = [each for batch in batches for reply in batch.replies for each in reply[1]]
+        return len(seen), (counts, samples, refused, batcher.losses.found)
+
+    few, result = run()
+    monkeypatch.setattr(known_errors, "shape_of", lambda *_: None)
+    many, expected = run()
+    assert result == expected
+    assert few < many / 2
 
 
 @pytest.mark.parametrize("lines", [0, 100])

@@ -29,7 +29,7 @@ from tests.fleet.shop import eventually
 from tests.sender import error
 from tests.web.stage import command, web_process
 
-PATHS = ("/", f"/errors/{name(1)}", "/machines", "/ci", "/activity", "/health")
+PATHS = ("/", f"/errors/{name(1)}", "/patterns", "/machines", "/ci", "/activity", "/health")
 
 
 @pytest.fixture(scope="module")

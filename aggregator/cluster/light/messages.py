@@ -6,6 +6,7 @@ import msgspec
 
 from aggregator.cluster.compression import compress, decompress
 from aggregator.cluster.invitation import NetworkKey
+from aggregator.cluster.light.excerpt import Excerpt, ExcerptRequest, Hash
 from aggregator.cluster.light.proof import LightProof
 from aggregator.cluster.membership import DEPTH, Member
 from aggregator.cluster.messages import BadAnswer
@@ -51,6 +52,7 @@ class Deliver(msgspec.Struct, frozen=True, tag="deliver", omit_defaults=True):
     path: MemberPath = []  # of its voucher, whom a later full node may never have met
     pages: Annotated[list[Page], msgspec.Meta(max_length=PAGES_SENT)] = []
     samples: Annotated[list[LightSample], msgspec.Meta(max_length=SAMPLES_SENT)] = []
+    excerpt: ExcerptRequest | None = None
 
 
 class Receipt(msgspec.Struct, frozen=True, tag="receipt", omit_defaults=True):
@@ -65,6 +67,8 @@ class Receipt(msgspec.Struct, frozen=True, tag="receipt", omit_defaults=True):
     network_keys: list[NetworkKey] = []
     member: Member | None = None  # the full node has vouched: show this and `path` from now on
     path: MemberPath = []
+    edition: Hash | None = None  # of its patterns; None: keep yours
+    excerpt: Excerpt | None = None  # if the request has asked, and has another one
 
 
 class Busy(msgspec.Struct, frozen=True, tag="busy"):

@@ -7,6 +7,8 @@ from enum import Enum, auto
 GATHER = 0.25  # at least, before a call: errors come in bursts
 SPREAD = 1.0  # at most so much is added, because all workers may fail at once
 SPACING = 2.5  # between two calls for new errors
+STORM = 100  # new errors that do not wait, because the call may bring a pattern for them
+STORM_SPACING = 0.5
 REPEATS = 60.0
 IDLE = 900.0
 FIRST_RETRY = 1.0
@@ -37,15 +39,19 @@ class CallSchedule:
         self._planned = self._soon(now)  # the next call, unless an error occurs
         self._for_new = self._for_repeats = math.inf
         self._not_before = -math.inf
+        self._new = 0  # errors since the last call
         self._retry = self._repeat = 0.0  # the last pauses, which double
 
     @property
     def due(self) -> float:
         return max(self._not_before, min(self._planned, self._for_new, self._for_repeats))
 
-    def on_new_error(self, now: float) -> None:
+    def on_new_error(self, now: float, count: int = 1) -> None:
         if self._for_new == math.inf:
             self._for_new = max(self._soon(now), self._began + SPACING)
+        self._new += count
+        if self._new >= STORM:
+            self._for_new = min(self._for_new, max(now, self._began + STORM_SPACING))
 
     def on_change(self, now: float) -> None:
         if self._for_repeats == math.inf:
@@ -53,7 +59,7 @@ class CallSchedule:
 
     def on_call(self, now: float) -> None:
         """A call begins, and takes everything that has happened so far."""
-        self._began = now
+        self._began, self._new = now, 0
         self._for_new = self._for_repeats = math.inf
 
     def on_success(self, result: CallResult, now: float, *, needs_repeat: bool) -> None:

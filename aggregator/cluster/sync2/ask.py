@@ -47,6 +47,7 @@ from aggregator.cluster.sync2.messages import (
 from aggregator.counts.page import FUTURE, PAGES, Page, PageKey
 from aggregator.state import BUCKETS
 from aggregator.state.archive import HOUR, peer_of
+from aggregator.state.patterns import is_automatic
 
 REPAIR_EVERY = 10.0  # seconds at least
 REPAIR_PER_NODE = 0.5  # seconds; the list of a window grows with the fleet
@@ -228,7 +229,8 @@ class Follower:
         """People see the host names of authors and of banned machines, which may have retired."""
         news = list(filter(self._replica.state.is_news, state.decisions))
         yield from self._commit(StateMessage(state.facts, news))
-        named = {each.origin for each in news} | {each.subject for each in news if each.kind == BAN_KIND}
+        named = {each.origin for each in news if not is_automatic(each)}
+        named |= {each.subject for each in news if each.kind == BAN_KIND}
         yield from self._take_proofs([each for each in sorted(named) if self._lacks_proof(each)])
 
     def _take_machines(self, machines: Marks) -> Steps[None]:

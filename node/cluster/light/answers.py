@@ -26,6 +26,7 @@ from aggregator.reason import Reason
 from aggregator.state import machine_name
 from node.clock import Clock
 from node.cluster.light.keeper import ParcelKeeper
+from node.cluster.light.pattern_offer import PatternOffer
 from node.cluster.network import Network
 
 log = structlog.get_logger("light")
@@ -41,12 +42,14 @@ class CallAnswers:
         keeper: ParcelKeeper,
         clock: Clock,
         find_keys: Callable[[], list[NetworkKey]],
+        is_synced: Callable[[], bool] = lambda: True,
     ) -> None:
         self.counts = Counter[str]()
         self.refused = Counter[str]()  # by name of the reason
         self._replica, self._network, self._keeper = replica, network, keeper
         self._clock, self._find_keys = clock, find_keys
         self._is_closed = False
+        self.patterns = PatternOffer(replica.state, is_synced)
 
     def close(self) -> None:
         """This node stops soon, and may never return. From now on callers must try another one."""
@@ -65,7 +68,18 @@ class CallAnswers:
         request = read_request(data)
         if isinstance(request, Identify):
             return Identified(replica.roster.path(replica.peer))
-        return await self._take(peer, request) if request else self._reject(peer, Reason.BAD_MESSAGE)
+        if request is None:
+            return self._reject(peer, Reason.BAD_MESSAGE)
+        answer = await self._take(peer, request)
+        return await self._add_patterns(answer, request) if isinstance(answer, Receipt) else answer
+
+    async def _add_patterns(self, receipt: Receipt, request: Deliver) -> Receipt:
+        await self.patterns.wait_learned(len(request.samples))
+        edition = self.patterns.find_edition()
+        if edition is None:
+            return receipt
+        excerpt = edition.answer(request.excerpt) if request.excerpt else None
+        return replace(receipt, edition=edition.tag, excerpt=excerpt)
 
     async def _take(self, peer: str, request: Deliver) -> LightAnswer:
         replica = self._replica

@@ -18,6 +18,7 @@ from aggregator.cluster.messages import BadAnswer
 from node.cluster import NetworkError
 from node.cluster.light.conversation import Conversation, Declined
 from node.cluster.light.credentials import Credentials
+from node.cluster.light.received_patterns import ReceivedPatterns
 from node.cluster.light.stagger import HEAD_START, Attempt, Stagger
 from node.context import Context
 from node.store import StoreError
@@ -57,12 +58,17 @@ class CallRound:
     """Use it once. `result` and `trouble` are also valid if `run` was cancelled."""
 
     def __init__(
-        self, context: Context, credentials: Credentials, state: SenderState, open_call: OpenCall
+        self,
+        context: Context,
+        credentials: Credentials,
+        state: SenderState,
+        patterns: ReceivedPatterns,
+        open_call: OpenCall,
     ) -> None:
         self.result = CallResult.UNREACHABLE
         self.trouble: CallTrouble | None = None
         self._context, self._credentials, self._state = context, credentials, state
-        self._open_call = open_call
+        self._patterns, self._open_call = patterns, open_call
         self._stagger = Stagger()
         self._keys = state.contacts.order_keys(credentials.file.network_keys, context.clock.now())
         self._routes: list[Route] = []
@@ -125,7 +131,9 @@ class CallRound:
         if self._is_taken(call.peer):
             return
         route.is_connected = True
-        conversation = Conversation(self._context, self._credentials, self._state, call.peer, ask)
+        conversation = Conversation(
+            self._context, self._credentials, self._state, self._patterns, call.peer, ask
+        )
         await conversation.identify()
         await self._stagger.take_turn()
         self.result = route.result = await conversation.deliver()

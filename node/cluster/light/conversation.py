@@ -1,4 +1,4 @@
-"""The requests of one call, from the light node's side: identify, join, then pages and their samples."""
+"""The requests of one call, from the light node's side: identify, join, then pages with their samples, and patterns."""
 
 import contextlib
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
@@ -8,6 +8,7 @@ from typing import TypeVar
 import trio
 
 from aggregator.cluster.light.delivery import fill_requests, is_sign_of_life
+from aggregator.cluster.light.excerpt import ExcerptRequest
 from aggregator.cluster.light.messages import (
     PAGES_SENT,
     SAMPLES_SENT,
@@ -30,6 +31,7 @@ from aggregator.counts.page import BadPage, Content, Origin, PageKey, read_body
 from aggregator.reason import Reason
 from aggregator.state import MACHINE_CHARS
 from node.cluster.light.credentials import Credentials
+from node.cluster.light.received_patterns import ReceivedPatterns
 from node.config.values import is_seed
 from node.context import Context
 from node.store.count_tables import StoredCounts
@@ -52,11 +54,17 @@ class Conversation:
     """Its methods raise `Declined`, `BadAnswer`, `NetworkError` or `StoreError`. Earlier receipts stay valid."""
 
     def __init__(
-        self, context: Context, credentials: Credentials, state: SenderState, peer: str, ask: Ask
+        self,
+        context: Context,
+        credentials: Credentials,
+        state: SenderState,
+        patterns: ReceivedPatterns,
+        peer: str,
+        ask: Ask,
     ) -> None:
         self.trouble: CallTrouble | None = None  # although the call succeeded
         self._store, self._clock = context.store, context.clock
-        self._credentials = credentials
+        self._credentials, self._patterns = credentials, patterns
         self._state, self._deliveries = state, state.deliveries
         self._peer, self._ask = peer, ask
 
@@ -106,13 +114,23 @@ class Conversation:
         for page, tallies in accepted:
             missing = (tally.signature for tally in tallies if tally.samples and tally.key in absent)
             self._deliveries.on_accepted(page, tallies, missing)
+        self._patterns.add_services(tally.service for _, tallies in accepted for tally in tallies)
         for samples in fill_requests(
             self._read_samples(found.values()), SAMPLES_SENT, lambda each: len(each.record)
         ):
-            copied &= (await self._send(samples=samples)).copied
+            await self._renew_patterns(receipt)  # a storm goes on while its samples travel
+            receipt = await self._send(samples=samples)
+            copied &= receipt.copied
         for page, tallies in accepted:
             self._deliveries.on_delivered(page, tallies, holder, copied=copied)
+        await self._renew_patterns(receipt)
         return holder, copied
+
+    async def _renew_patterns(self, receipt: Receipt) -> None:
+        if request := self._patterns.make_request(receipt.edition):
+            with contextlib.suppress(BadAnswer):  # errors also count without patterns
+                answer = await self._send(excerpt=request)
+                self._patterns.on_answer(request, answer.edition, answer.excerpt)
 
     def _drop_refused(self, pages: Iterable[Content], refused: dict[PageKey, str]) -> list[Content]:
         now, accepted = self._clock.now(), list[Content]()
@@ -147,11 +165,16 @@ class Conversation:
             if sample := self._store.read_nowait(partial(read_sample, sample_id=name)):
                 yield LightSample(sample.origin.incarnation, *sample[1:])
 
-    async def _send(self, pages: Iterable[Content] = (), samples: Iterable[LightSample] = ()) -> Receipt:
+    async def _send(
+        self,
+        pages: Iterable[Content] = (),
+        samples: Iterable[LightSample] = (),
+        excerpt: ExcerptRequest | None = None,
+    ) -> Receipt:
         file, state, own = self._credentials.file, self._state, self._deliveries
         proof = LightProof(file.member, own.name, own.lost, own.version)
         signed = [self._credentials.sign(page) for page, _ in pages]
-        receipt = await self._request(Deliver(proof, file.path, signed, list(samples)), Receipt)
+        receipt = await self._request(Deliver(proof, file.path, signed, list(samples), excerpt), Receipt)
         self._credentials.on_receipt(receipt)
         if file.member.signature and file.member != self._credentials.file.member:
             own.on_admitted_again(self._clock.now())

@@ -22,6 +22,7 @@ from aggregator.cluster.wanted_samples import Needs
 from aggregator.counts.history import DAY
 from aggregator.counts.page import Origin, PageKey
 from aggregator.counts.tally import Key
+from aggregator.patterns.learning import ERRORS
 from aggregator.text import UNREADABLE
 from node.cluster.gossip import Intake
 from node.cluster.network import Network
@@ -33,7 +34,7 @@ from node.store.store import Sample
 PROTOCOL = "/error-aggregator/light-copy/1"
 BATCH_BYTES = 256 * 1024  # a larger parcel has a batch of its own
 BATCHES = 32
-GATHER = 0.25  # seconds from the start of one batch to that of the next, unless that is full
+GATHER = 0.25  # seconds from the start of one batch to that of the next, unless that is full or urgent
 DEADLINE = 3.0  # seconds for the neighbour
 REST = 5.0  # seconds for which a neighbour that did not answer gets no copy
 
@@ -72,6 +73,7 @@ class ParcelKeeper:
         self._find_neighbours = find_neighbours
         self._batches = deque[_Batch]()
         self._added = trio.Event()
+        self._urgent = trio.Event()
         self._failed: dict[str, float] = {}  # when, by peer id
 
     def find_partner(self) -> str | None:
@@ -94,6 +96,8 @@ class ParcelKeeper:
         batch.parcels.append(parcel)
         batch.size += size
         self._added.set()
+        if len(parcel.samples) >= ERRORS:  # the caller may wait for a pattern, in a storm
+            self._urgent.set()
         await batch.done.wait()
         return batch.here[place] if batch.here else None, batch.there[place] if batch.there else None
 
@@ -104,6 +108,7 @@ class ParcelKeeper:
                 self._added = trio.Event()
                 await self._added.wait()
             batch, began = self._batches.popleft(), trio.current_time()
+            self._urgent = trio.Event()
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(self._copy, batch)
                 try:
@@ -115,7 +120,8 @@ class ParcelKeeper:
                     )
             batch.done.set()
             if len(self._batches) < 2:
-                await trio.sleep_until(began + GATHER)
+                with trio.move_on_at(began + GATHER):
+                    await self._urgent.wait()
 
     async def handle(self, _peer: str, request: bytes) -> bytes:
         """Keep a neighbour's batch. Raises ValueError or `StoreError`."""

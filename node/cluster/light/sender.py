@@ -18,6 +18,7 @@ from aggregator.state import MACHINE_CHARS
 from node.cluster.fleet_file import FleetFile
 from node.cluster.light.call_round import CallRound, OpenCall
 from node.cluster.light.credentials import Credentials
+from node.cluster.light.received_patterns import ReceivedPatterns
 from node.cluster.network.call import open_call
 from node.context import Context
 from node.identity import Identity
@@ -61,6 +62,7 @@ class LightSender:
         self._is_enabled = config.network.enabled
         self._keep = keep_seconds(config.bundle.lookback)
         self._state = context.store.read_nowait(lambda db: read_sender_state(db, identity.peer, file.id))
+        self.patterns = ReceivedPatterns(context.store, file.id)  # for ingest
         self._deliveries, self._contacts = self._state.deliveries, self._state.contacts
         self._deliveries.on_start(name[:MACHINE_CHARS] if name.isprintable() else "", now)
         self._set_seeds()
@@ -144,8 +146,8 @@ class LightSender:
             self._schedule.on_change(trio.current_time())
         self._move_wake_up()
 
-    def _on_new_errors(self, _: Mapping[str, PageKey]) -> None:
-        self._schedule.on_new_error(trio.current_time())
+    def _on_new_errors(self, errors: Mapping[str, PageKey]) -> None:
+        self._schedule.on_new_error(trio.current_time(), len(errors))
         self._move_wake_up()
 
     def _on_samples(self, samples: Sequence[Sample]) -> None:
@@ -163,7 +165,9 @@ class LightSender:
             self._schedule.on_call(trio.current_time())
             self._sleep.deadline = math.inf
             before, now = self.status().trouble, self._context.clock.now()
-            attempts = CallRound(self._context, self._credentials, self._state, self._open_call)
+            attempts = CallRound(
+                self._context, self._credentials, self._state, self.patterns, self._open_call
+            )
             try:
                 await attempts.run(
                     self._contacts.order(self._deliveries.find_holders(), now, self._chance)
@@ -174,6 +178,7 @@ class LightSender:
                 with trio.CancelScope(shield=True):
                     await self._credentials.save()
                     await self._save()
+                    await self.patterns.store()
             _log_change(before, self.status().trouble)
             return attempts.result
 

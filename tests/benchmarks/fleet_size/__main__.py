@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from node.api.schemas import ErrorFilter
-from tests.benchmarks.fleet_idle import cpu
+from tests.benchmarks.cpu import cpu
 from tests.benchmarks.fleet_size.crowd import measure_crowd
 from tests.benchmarks.fleet_size.light import measure_light
 from tests.benchmarks.fleet_size.measured import Figure, MeasuredNode

@@ -12,7 +12,7 @@ import trio
 from aggregator.cluster.invitation import read_token
 from node.api.schemas import ErrorFilter
 from node.identity import verify_key
-from tests.benchmarks.fleet_idle import cpu
+from tests.benchmarks.cpu import cpu
 from tests.benchmarks.fleet_size.imitated import ENVIRONMENT, Crowd
 from tests.benchmarks.fleet_size.measured import Figure, MeasuredNode
 from tests.fleet.fleet import difference

@@ -8,7 +8,7 @@ import time
 from collections.abc import Generator, Iterator
 from contextlib import contextmanager, suppress
 
-from tests.benchmarks.fleet_idle import cpu
+from tests.benchmarks.cpu import cpu
 from tests.benchmarks.fleet_size.measured import Figure, MeasuredNode
 from tests.fleet.founding import HOST
 

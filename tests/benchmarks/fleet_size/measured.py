@@ -12,7 +12,8 @@ from contextlib import ExitStack, closing
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.benchmarks.fleet_idle import CONFIG, cpu
+from tests.benchmarks.cpu import cpu
+from tests.benchmarks.fleet_idle import CONFIG
 from tests.fleet.fleet import Patient
 from tests.fleet.founding import HOST, cli, listening, reserve
 from tests.fleet.harness import NO_TICKS, DaemonProcess

@@ -1,0 +1,158 @@
+"""Makes records of the findings in a log, and folds a storm into a few of them.
+
+Only the node knows whether `'ann'` in a message is a value or a part of the error's name. So each finding is sent
+alone, until the node confirms that all messages of its shape are one error. Later ones only raise the count of a
+held record, which has the message and the log lines of its first finding.
+"""
+
+import re
+from collections.abc import Mapping
+from functools import lru_cache
+from typing import Any
+
+from aggregator import limits
+from aggregator.client.build import Builder
+from aggregator.client.capture import Answer
+from aggregator.client.client import Client
+from aggregator.client.job import prepare_trace
+from aggregator.client.queue import ALONE
+from aggregator.output.stream import Finding
+from aggregator.redact import hide_multiline
+from aggregator.shapes import TEXT_CHARS, VERSION, Freedom, Shape, read_freedom, read_shape
+
+FLUSH_SECONDS = 10.0  # that reading waits for a busy node; then records go to the spool
+LOG_CHARS = 500
+SHAPES = 2_048  # that are remembered; then the idlest is forgotten
+VARIANTS = 16  # errors of one shape that are folded, such as `[Errno 5]` and `[Errno 6]`
+HELD = 512  # records; then all are sent
+
+_NUMBERS = re.compile(
+    r"""('[^']{0,200}+'|"[^"]{0,200}+"|\[\w{1,20}+ [0-9]++\])|(?<![\w.\-])[0-9]++(?!\w)"""
+)
+
+
+class Confirmations:
+    """The node's answers about one shape. Each holds only for the fixed values of the record that asked."""
+
+    def __init__(self) -> None:
+        self.sent = 0  # records since the last new confirmation
+        self._variants: tuple[tuple[Freedom, tuple[str, ...]], ...] = ()
+
+    def find(self, shape: Shape) -> int | None:
+        """The number of the confirmed error that has these values."""
+        for number, (freedom, fixed) in enumerate(self._variants):
+            if freedom.mask(shape.values) == fixed:
+                return number
+        return None
+
+    def add(self, shape: Shape, freedom: Freedom) -> None:
+        """The sender thread calls this."""
+        if len(self._variants) < VARIANTS and self.find(shape) is None:
+            self._variants += ((freedom, freedom.mask(shape.values)),)
+            self.sent = 0
+
+
+class ShapeAnswer(Answer):
+    shape_version = VERSION
+
+    def __init__(self, shape: Shape, confirmations: Confirmations) -> None:
+        super().__init__()
+        self._shape, self._confirmations = shape, confirmations
+
+    def give(self, accepted: bool, known: Mapping[str, Any]) -> None:
+        if accepted and (freedom := read_freedom(known, self._shape)):
+            self._confirmations.add(self._shape, freedom)
+        super().give(accepted, known)
+
+
+class FoldingReporter:
+    """Call `send_held` regularly, and `close` at the end."""
+
+    def __init__(self, client: Client) -> None:
+        self._client = client
+        self._builder = Builder(client.settings)
+        self._shapes: dict[int, Confirmations] = {}  # by hash; the idlest is first
+        self._held: dict[tuple[Confirmations, int], dict[str, Any]] = {}  # arguments of `Client.report`
+        self._waiting: set[str] = set()  # ids of records since the last flush
+        self._prepare = lru_cache(maxsize=16)(self._prepare_trace)  # it reads source files
+
+    def report(self, finding: Finding, service: str) -> None:
+        trace = finding.trace
+        type, message = (trace.raised.type, trace.raised.message) if trace else ("", finding.message)
+        if len(message) > TEXT_CHARS:
+            self._send(self._describe(finding, service))
+            return
+        # The node names the redacted texts, and a value may be a secret.
+        message = self._builder.redact_message(message)
+        stack = self._prepare(tuple(trace.lines))[1] if trace else ""
+        shape = read_shape(message, (), stack)
+        known = self._recall(
+            hash((service, finding.level, type, shape.key if shape else (message, stack)))
+        )
+        if shape and (variant := known.find(shape)) is not None:
+            self._hold((known, variant), finding, service)
+        elif not shape and known.sent:  # an identical repeat needs no confirmation
+            self._hold((known, 0), finding, service)
+        else:
+            known.sent += 1
+            # An answer may get lost or confirm nothing, so the 1st, 2nd, 4th, 8th … record asks.
+            answer = ShapeAnswer(shape, known) if shape and known.sent.bit_count() == 1 else None
+            self._send(self._describe(finding, service) | {"answer": answer})
+
+    def send_held(self) -> None:
+        for record in self._held.values():
+            self._send(record)
+        self._held.clear()
+        self._prepare.cache_clear()
+
+    def close(self) -> None:
+        self.send_held()
+        self._client.worker.flush(FLUSH_SECONDS)
+
+    def _recall(self, key: int) -> Confirmations:
+        known = self._shapes[key] = self._shapes.pop(key, None) or Confirmations()
+        if len(self._shapes) > SHAPES:
+            del self._shapes[next(iter(self._shapes))]
+        return known
+
+    def _hold(self, error: tuple[Confirmations, int], finding: Finding, service: str) -> None:
+        record = self._held.get(error)
+        if record is None:
+            record = self._held[error] = self._describe(finding, service) | {"count": 0, "place": error}
+        record["count"] += 1
+        if record["count"] == limits.COUNT or len(self._held) >= HELD:
+            self.send_held()
+
+    def _prepare_trace(self, printed: tuple[str, ...]) -> tuple[list[str], str]:
+        """The lines for a record, and the text that the node gets."""
+        lines = prepare_trace(printed) if self._client.settings.stack_trace else []
+        return lines, self._builder.redact_trace(lines)
+
+    def _describe(self, finding: Finding, service: str) -> dict[str, Any]:
+        settings, trace = self._client.settings, finding.trace
+        # A cut line may end in half a secret, so long lines are left out.
+        logs = [line for line in hide_multiline(finding.logs) if len(line) <= LOG_CHARS]
+        return {
+            "message": trace.raised.message if trace else finding.message,
+            "type": trace.raised.type if trace else None,
+            "place": _name_place(finding),
+            "service": service or None,
+            "severity": "high" if finding.level == "fatal" and not trace else None,
+            "stack_trace": self._prepare(tuple(trace.lines))[0] if trace else (),
+            "logs": logs[-settings.log_lines :] if settings.log_lines else (),
+        }
+
+    def _send(self, record: dict[str, Any]) -> None:
+        self._waiting.add(self._client.report(**record))
+        # A longer queue would combine or drop errors. A log can wait.
+        if len(self._waiting) >= ALONE // 2:
+            self._client.worker.flush(FLUSH_SECONDS)
+            self._waiting.clear()
+
+
+def _name_place(finding: Finding) -> int:
+    """If the node is away and the spool is full, the queue adds up the records of a place instead of dropping them.
+
+    So a place leaves out only bare numbers. Other digits may name the error: `sha1`, `column 'a 1'`, `[WinError 5]`.
+    """
+    return hash(tuple(finding.trace.lines if finding.trace else _NUMBERS.split(finding.message)))

@@ -1,0 +1,84 @@
+"""Marks on exceptions, so that one failure counts once, however often it is logged, raised and wrapped.
+
+The first report with a stack trace stands. A mere log line gives way to the wrapper, because one log statement may tell
+of many different bugs.
+"""
+
+from __future__ import annotations
+
+from aggregator.client.capture import members_of
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from typing import Any
+
+MARK = "__aggregator_id__"  # on an exception that was reported, so that no hook reports it again
+WRAPPED = "__aggregator_wrapped__"  # a wrapper has inherited its report
+LINE = "__aggregator_line_id__"
+
+
+def find_report(exception: BaseException) -> str:
+    """The id of the record that contains `exception` already, or "". Another process may have reported it.
+
+    A group in which all members were reported says nothing new.
+    """
+    own = read_mark(exception)[0]
+    if own or not members_of(exception):
+        return own
+    ids = [find_report(member) or inherit_report(member) for member in members_of(exception)]
+    return ids[0] if all(ids) else ""
+
+
+def inherit_report(wrapper: BaseException, place: int = 0) -> str:
+    """Mark `wrapper` as reported if one of its causes is. Returns the id of that record, or "".
+
+    Only the first wrapper inherits it. A program may keep an exception, and name it as the cause of later failures.
+    """
+    for cause in _list_causes(wrapper):
+        if not _read(cause, WRAPPED, False) and (record_id := _find_own_report(cause)):
+            object.__setattr__(cause, WRAPPED, True)
+            object.__setattr__(wrapper, MARK, (record_id, place))
+            return record_id
+    return ""
+
+
+def _find_own_report(exception: BaseException) -> str:
+    """Like `find_report`, but follows no causes, which may form a cycle."""
+    ids = [_find_own_report(member) for member in members_of(exception)]
+    return read_mark(exception)[0] or (ids[0] if ids and all(ids) else "")
+
+
+def mark_line(exception: BaseException, record_id: str) -> None:
+    """Note the record of a log line that has the text of `exception`."""
+    object.__setattr__(exception, LINE, record_id)
+
+
+def take_line(wrapper: BaseException) -> str:
+    """Remove the mark of `mark_line` from a cause of `wrapper`. Returns its id, or ""."""
+    for cause in _list_causes(wrapper):
+        if record_id := _read(cause, LINE, ""):
+            mark_line(cause, "")
+            return record_id
+    return ""
+
+
+def _list_causes(wrapper: BaseException) -> Iterator[BaseException]:
+    """They end at a group, because its members are failures of their own."""
+    seen = {id(wrapper)}
+    while (cause := wrapper.__cause__) is not None and id(cause) not in seen and not members_of(wrapper):
+        yield cause
+        seen.add(id(cause))
+        wrapper = cause
+
+
+def read_mark(exception: BaseException) -> tuple[str, int]:
+    """The id of the record, and the place if the program itself has reported the exception."""
+    return _read(exception, MARK, ("", 0))
+
+
+def _read(exception: BaseException, name: str, default: Any) -> Any:
+    try:
+        return exception.__dict__.get(name, default)
+    except Exception:  # it defines its attributes itself
+        return default

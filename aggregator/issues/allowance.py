@@ -1,0 +1,38 @@
+"""The room that the limits on new issues leave, for the repository and for each service.
+
+An issue counts for every service that has reported its error. An error has room while one of its services has.
+"""
+
+from collections.abc import Collection, Sequence
+from typing import NamedTuple
+
+from aggregator import limits
+from aggregator.issues.task import Caps
+from aggregator.reason import Reason
+
+HOUR, DAY = 3600.0, 86_400.0  # seconds
+CRITICAL = limits.SEVERITIES.index("critical")
+
+
+class Created(NamedTuple):
+    """An issue that counts towards the limits."""
+
+    age: float  # seconds
+    services: Collection[str]  # empty if its error is unknown
+
+
+def why_no_room(
+    caps: Caps, created: Sequence[Created], severity: int, services: Collection[str]
+) -> Reason | None:
+    """None: an error of these services may get an issue now. A critical error never waits for a share."""
+    if _is_reached(caps.for_severity(severity), created):
+        return Reason.CAP_REACHED
+    if severity == CRITICAL or not services:
+        return None
+    by_service = ([each for each in created if service in each.services] for service in services)
+    return Reason.SHARE_REACHED if all(_is_reached(caps.share, own) for own in by_service) else None
+
+
+def _is_reached(caps: Caps, created: Sequence[Created]) -> bool:
+    last_hour = sum(each.age < HOUR for each in created)
+    return last_hour >= caps.hour or sum(each.age < DAY for each in created) >= caps.day

@@ -1,0 +1,77 @@
+"""The line of an issue that shows its pattern, some values, and how to undo it.
+
+It ends with a hidden comment, so the list of issues shows whether it is up to date.
+"""
+
+import re
+from typing import NamedTuple
+
+from aggregator.patterns.book import find_value
+from aggregator.patterns.statement import read_statement
+from aggregator.records.record import ErrorRecord
+from aggregator.redact import redact_strictly
+from aggregator.signature.values import Q
+from aggregator.state.patterns import VALUE_CHARS, Pattern
+from aggregator.steps import finish
+from aggregator.text import code_span, truncate
+
+TEXT_BYTES = 400
+NAME_CHARS = 15  # commands take the beginning of a name
+
+_HIDDEN = re.compile(r"<!-- error-aggregator-pattern (p1-[0-9a-f]{32}) ([0-9]{1,6})( split)? -->")
+_LINE = re.compile(
+    rf"(?:\r?\n\r?\n)?(?:^\*\*Pattern:\*\* [^\n]{{0,4000}}?)?{_HIDDEN.pattern}", re.MULTILINE
+)
+
+
+class ShownPattern(NamedTuple):
+    name: str
+    groups: int  # that were joined when the line was written
+    split: bool
+
+
+def read_shown_pattern(body: str) -> ShownPattern | None:
+    found = _HIDDEN.search(body)
+    return ShownPattern(found[1], int(found[2]), bool(found[3])) if found else None
+
+
+def write_pattern_line(pattern: Pattern | None, groups: int, sample: ErrorRecord | None) -> str:
+    if pattern is None:
+        return ""
+    text = truncate(redact_strictly(pattern.text.replace(Q, "'…'")), TEXT_BYTES)
+    sentences = [f"**Pattern:** {code_span(text)}."]
+    if values := _find_public_values(pattern, sample):
+        sentences.append(f"Some values: {', '.join(map(code_span, values))}.")
+    if pattern.split:
+        sentences.append("It was split, so later messages count as separate errors.")
+    else:
+        sentences.append("All matching messages count as this error.")
+        sentences.append(f"To undo this, run `aggregator split {pattern.name[:NAME_CHARS]}`.")
+    state = " split" if pattern.split else ""
+    return f"{' '.join(sentences)} <!-- error-aggregator-pattern {pattern.name} {groups}{state} -->"
+
+
+def _find_public_values(pattern: Pattern, sample: ErrorRecord | None) -> list[str]:
+    """Redaction knows some secrets only by the words before them, so it also sees each value in its place."""
+    values = list(pattern.values)
+    if sample:
+        _, statement = finish(read_statement(sample, pattern.service))
+        values.append(find_value(pattern, statement) or "")
+    public = (
+        each[:VALUE_CHARS]
+        for each in values
+        if each
+        and Q not in each
+        and each == redact_strictly(each)
+        and redact_strictly(pattern.text.replace("*", each)).count(each) >= pattern.text.count("*")
+    )
+    return list(dict.fromkeys(public))
+
+
+def with_pattern_line(body: str, line: str) -> str:
+    """`body` with `line` in the place of the former one, or after its first line. An empty one removes it."""
+    paragraph = f"\n\n{line}" if line else ""
+    if found := _LINE.search(body):
+        return body[: found.start()] + paragraph + body[found.end() :]
+    first = body.partition("\n")[0].rstrip("\r")
+    return first + paragraph + body[len(first) :]

@@ -1,0 +1,109 @@
+"""The statements of the errors that a node has seen, and a quick search for those that differ in one word.
+
+Such messages begin alike and end alike. So they are neighbours in a sorted list, and also in one that is sorted from
+the end. That needs far less memory than a key for each word.
+"""
+
+from bisect import bisect_left, insort
+from collections.abc import Callable, Container, Iterator
+
+from aggregator.patterns.statement import Scope, Statement
+from aggregator.patterns.words import OPEN_END, generalise, match_whole
+
+STATEMENTS = 20_000  # then the one that was seen longest ago is forgotten
+COMPARED = 500  # neighbours in one search
+_LAST = "\U0010ffff"
+
+
+class _Sorted:
+    def __init__(self, key: Callable[[Statement], str]) -> None:
+        self.statements: list[Statement] = []
+        self._key = key
+
+    def add(self, statement: Statement) -> None:
+        insort(self.statements, statement, key=self._key)
+
+    def remove(self, statement: Statement) -> None:
+        del self.statements[self.statements.index(statement, self._place(self._key(statement)))]
+
+    def near(self, statement: Statement) -> list[Statement]:
+        start = max(0, self._place(self._key(statement)) - COMPARED // 2)
+        return self.statements[start : start + COMPARED]
+
+    def narrow(self, near: list[Statement], prefix: str) -> list[Statement]:
+        """Those whose keys begin with `prefix`."""
+        start = bisect_left(near, prefix, key=self._key)
+        return near[start : bisect_left(near, prefix + _LAST, start, key=self._key)]
+
+    def _place(self, key: str) -> int:
+        return bisect_left(self.statements, key, key=self._key)
+
+
+def _forwards(statement: Statement) -> str:
+    return statement.message
+
+
+def _backwards(statement: Statement) -> str:
+    return statement.message[::-1]
+
+
+class StatementIndex:
+    def __init__(self) -> None:
+        self._statements: dict[tuple[str, str], Statement] = {}  # by signature and service
+        self._scopes: dict[Scope, tuple[_Sorted, _Sorted]] = {}
+
+    def all(self) -> list[Statement]:
+        return list(self._statements.values())
+
+    def get(self, signature: str, service: str) -> Statement | None:
+        return self._statements.get((signature, service))
+
+    def add(self, statement: Statement) -> None:
+        if known := self.get(statement.signature, statement.service):
+            self.remove(known)
+        elif len(self._statements) >= STATEMENTS:
+            self.remove(next(iter(self._statements.values())))
+        self._statements[statement.signature, statement.service] = statement
+        if statement.is_learnable:
+            for each in self._scopes.setdefault(
+                statement.scope, (_Sorted(_forwards), _Sorted(_backwards))
+            ):
+                each.add(statement)
+
+    def remove(self, statement: Statement) -> None:
+        del self._statements[statement.signature, statement.service]
+        if statement.is_learnable:
+            for each in self._scopes[statement.scope]:
+                each.remove(statement)
+            if not self.count(statement.scope):
+                del self._scopes[statement.scope]
+
+    def keep(self, signatures: Container[str]) -> None:
+        """Forget all other errors."""
+        for statement in self.all():
+            if statement.signature not in signatures:
+                self.remove(statement)
+
+    def count(self, scope: Scope) -> int:
+        return len(self._scopes[scope][0].statements) if scope in self._scopes else 0
+
+    def find_alike(self, statement: Statement, least: int) -> Iterator[tuple[str, dict[str, Statement]]]:
+        """Each text that this statement shares with others, and its `least` or more statements by value."""
+        forwards, backwards = self._scopes[statement.scope]
+        after, before = forwards.near(statement), backwards.near(statement)
+        for text in generalise(statement.message).values():
+            start, end = (
+                text.partition("*")[0],
+                "" if text.endswith(OPEN_END) else text.rpartition("*")[2],
+            )
+            after = forwards.narrow(after, start)
+            if len(after) < least:  # each further text begins with this start, too
+                return
+            near = min(after, backwards.narrow(before, end[::-1]), key=len)
+            near = [
+                each for each in near if each.message.endswith(end) and each.message.startswith(start)
+            ]
+            if len(near) >= least:
+                alike = {value: each for each in near if (value := match_whole(text, each.message))}
+                if len(alike) >= least:
+                    yield text, alike

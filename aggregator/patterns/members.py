@@ -1,0 +1,139 @@
+"""The decisions that join errors to a pattern, and that take them out again.
+
+A member is an error with counts under its own name: from before the pattern, or from a node that did not know it.
+"""
+
+from collections import Counter
+from collections.abc import Container, Iterable, Iterator
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from aggregator.issues.orders import Change
+from aggregator.patterns.book import PatternBook, rank
+from aggregator.patterns.statement import Statement
+from aggregator.state import Decision, SharedState, canonical, joined, merge_subject
+from aggregator.state.lookups import joined_patterns, patterns_of
+from aggregator.state.patterns import AUTOMATIC, CORRECTED, Pattern, is_automatic, is_pattern
+from aggregator.steps import Slowly
+
+MEMBERS = 1_000  # of one pattern; further errors keep their earlier counts to themselves
+DECIDING = ("pattern", "merge", "mute", "suppress")  # the kinds of decisions that this module reads
+
+
+def read_book(shared: SharedState) -> PatternBook:
+    patterns = patterns_of(shared).values()
+    return PatternBook(patterns, find_apart(shared) if patterns else ())
+
+
+def find_apart(shared: SharedState) -> set[str]:
+    """The groups outside of patterns that people have muted, declined or split."""
+    groups = {each.subject for each in shared.decisions("mute") if each.value}
+    groups.update(each.subject.partition(" ")[0] for each in shared.decisions("suppress") if each.value)
+    for each in shared.decisions("merge"):
+        if not each.value and not is_automatic(each):
+            groups.update(each.subject.split(" "))
+    wholes = {canonical(shared, group) for group in groups if not joined_patterns(shared, group)}
+    return {each for whole in wholes for each in joined(shared, whole)}
+
+
+def is_member(shared: SharedState, group: str) -> bool:
+    return any(name != group for name in joined_patterns(shared, group))
+
+
+def is_free(shared: SharedState, book: PatternBook, apart: Container[str], statement: Statement) -> bool:
+    """Whether a new pattern may be learned from this error."""
+    return not (
+        statement.group in apart or is_member(shared, statement.group) or book.find_all(statement)
+    )
+
+
+def as_statement(pattern: Pattern) -> Statement:
+    """A pattern is an error too, and may join a wider one of an operator."""
+    return Statement(
+        pattern.name, pattern.name, pattern.title, pattern.service, pattern.type, "", pattern.text
+    )
+
+
+def record_pattern(pattern: Pattern) -> Decision:
+    return Decision("pattern", pattern.name, pattern.as_value(), 1, AUTOMATIC)
+
+
+def filed_first(shared: SharedState, statements: Iterable[Statement]) -> list[Statement]:
+    """If not all can join, those with an issue should, and then those that wait for one."""
+
+    def progress(statement: Statement) -> tuple[int, str]:
+        return -max(
+            (fact.state for _, fact in shared.facts_about(statement.group)), default=0
+        ), statement.group
+
+    return sorted(statements, key=progress)
+
+
+def join_members(
+    shared: SharedState, book: PatternBook, statements: Iterable[Statement]
+) -> Slowly[list[Decision]]:
+    """The merges that these errors lack."""
+    matches: dict[Statement, str] = {}
+    for statement in statements if book.patterns else ():
+        if not is_member(shared, statement.group) and (pattern := book.find(statement)):
+            matches[statement] = pattern.name
+        yield
+    merges, added = dict[str, Decision](), Counter[str]()
+    for statement in filed_first(shared, matches):
+        name, whole = matches[statement], canonical(shared, statement.group)
+        subject = merge_subject(name, statement.group)
+        if whole in merges or shared.decision("merge", subject) or shared.value("mute", whole):
+            continue
+        if len(joined(shared, name)) + added[name] <= MEMBERS:
+            merges[whole] = Decision("merge", subject, True, 1, AUTOMATIC)
+            added[name] += 1
+    return list(merges.values())
+
+
+class Correction(NamedTuple):
+    decision: Decision
+    is_certain: bool  # if not, decisions that are still on their way may explain the merge
+
+
+def find_corrections(shared: SharedState) -> Iterator[Correction]:
+    """Withdraws the merges that a node made while it did not know of a split, a mute or another pattern."""
+    patterns, merges = patterns_of(shared), dict[str, list[tuple[Pattern, Decision]]]()
+    for merge in shared.decisions("merge"):
+        name, member = merge.subject.split(" ")
+        if merge.value and name in patterns:
+            merges.setdefault(member, []).append((patterns[name], merge))
+    declined = _find_declined(shared)
+    for member, found in merges.items():
+        found.sort(key=lambda each: (each[0].split, is_automatic(each[1]), rank(each[0])))
+        # To mute a pattern is to mute each member, and those decisions arrive in any order.
+        is_muted = shared.value("mute", member) and not shared.decision(
+            "mute", canonical(shared, member)
+        )
+        for place, (pattern, merge) in enumerate(found):
+            is_wrong = place > 0 or pattern.split or member in declined
+            if is_automatic(merge) and (is_wrong or is_muted):
+                yield Correction(replace(merge, value=None, origin=CORRECTED), is_wrong)
+
+
+def _find_declined(shared: SharedState) -> set[str]:
+    """The groups that were declined on their own, and not as a part of their pattern."""
+    subjects = (each.subject.split(" ") for each in shared.decisions("suppress") if each.value)
+    return {
+        group
+        for group, repository in subjects
+        if not shared.decision("suppress", f"{canonical(shared, group)} {repository}")
+    }
+
+
+def split_groups(shared: SharedState, group: str, other: str = "") -> list[Change]:
+    """Withdraw the merge of two groups, or all merges of one. That ends it, if it is a pattern."""
+    changes: list[Change] = []
+    for merge in shared.decisions("merge"):
+        groups = merge.subject.split(" ")
+        if merge.value and group in groups and (not other or other in groups):
+            changes.append(("merge", merge.subject, None))
+    pattern = patterns_of(shared).get(group) if is_pattern(group) and not other else None
+    if pattern and not pattern.split:
+        changes.append(("pattern", group, replace(pattern, split=True).as_value()))
+    return changes

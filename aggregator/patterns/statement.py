@@ -1,0 +1,50 @@
+"""An error as patterns see it: the parts of its signature, with the messages apart from the rest."""
+
+import msgspec
+
+from aggregator.records.record import ErrorRecord, bare_name
+from aggregator.signature.s1 import Signed, digest, sign_and_describe
+from aggregator.steps import Slowly
+
+FRAMES_BYTES = 8
+MESSAGE_CHARS = 1_200  # of a whole chain
+ASTERISK = "\u2217"  # replaces a `*` of the message itself
+
+Scope = tuple[str, str]  # service and frames
+
+
+class Statement(msgspec.Struct, frozen=True, gc=False):
+    signature: str
+    group: str
+    title: str
+    service: str
+    type: str
+    frames: str  # a hash of all that names the error, except its messages; empty if that is unknown
+    message: str  # masked, with a line for each exception of the chain
+    # A fingerprint, as that of a CI failure, or a missing module groups it. No pattern renames it.
+    is_fixed: bool = False
+
+    @property
+    def scope(self) -> Scope:
+        return self.service, self.frames
+
+    @property
+    def is_learnable(self) -> bool:
+        return bool(self.frames) and not self.is_fixed
+
+
+def read_statement(record: ErrorRecord, service: str) -> Slowly[tuple[Signed, Statement]]:
+    """Sign a record. `service`: the name under which it is counted."""
+    signed, described = yield from sign_and_describe(record)
+    messages = [text for label, text in described.lines if label == "message"]
+    rest = [f"{label} {text}" for label, text in described.lines if label != "message"]
+    return signed, Statement(
+        signature=signed.name,
+        group=signed.group,
+        title=signed.title,
+        service=service,
+        type=record.type_name if " " in record.type_name else bare_name(record.type_name),
+        frames=digest(rest, FRAMES_BYTES),
+        message="\n".join(messages)[:MESSAGE_CHARS].replace("*", ASTERISK),
+        is_fixed=bool(described.missing) or any(map(str.strip, record.fingerprint)),
+    )

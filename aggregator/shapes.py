@@ -1,0 +1,110 @@
+"""The shape of a record: its texts without the numbers, UUIDs and quoted words that stand alone.
+
+Equal shapes need not be one error, as `[Errno 5]` and `[Errno 6]` show. The node finds out which values are free.
+Two records are one error if their `Shape.key`, their `Freedom.mask` and their other fields are equal.
+
+Standard library only: the client imports this file.
+"""
+
+import re
+from collections.abc import Hashable, Sequence
+from typing import Any, NamedTuple
+
+VERSION = 1  # raise it with each change of a rule here: a node confirms shapes only in its own version
+VALUES = 16  # of a record; further ones are part of its text
+TEXT_CHARS = 3_000  # of all messages; a record with more has no values
+TRACE_CHARS = 24_000
+DIGITS = 19
+WORD_CHARS = 40
+INTEGER, DECIMAL, UUID = "n", "d", "u"  # kinds of values; that of a word is its quote
+QUOTES = "'\""
+BREAK = "\0"  # before each message
+
+_WORD = rf"\w[\w.\-]{{0,{WORD_CHARS - 1}}}+"
+# It begins with a set of characters, because a search skips all others quickly.
+_VALUE = re.compile(
+    r"([0-9a-f'\"](?<=[\0\n (\[{=#].)(?:"
+    rf"(?<=[0-9])[0-9]{{0,{DIGITS - 1}}}+(?:\.[0-9]{{1,{DIGITS}}}+)?|(?<='){_WORD}'|(?<=\"){_WORD}\""
+    r"|(?<=\w)[0-9a-f]{7}-[0-9a-f]{4}-[0-9][0-9a-f]{3}-[0-9a-f]{4}-[0-9a-f]{12}"
+    r"))(?=(?:(?<=[0-9])(?<![0-9a-f]{12})(?:m?s|%))?[)\]},;:.!?]{0,4}+(?![^\0\n ]))"
+)
+_INDENTED = re.compile(r"(\n[ \t].*+(?:\n[ \t].*+)*)")
+# Wherever a word with one of these stands, it may name a secret, or decide severity or cause.
+_TELLING = re.compile(
+    r"p(?:ass|w|sw|sk|rivate)|cred|token|se(?:cret|ss|ed)|key|auth|cookie|dsn|mnemonic|jwt|swarm|base16|x-amz"
+    r"|accesssig|conn|corrupt|notadb|unreach|getaddrinfo|e(?:nospc|io\b|timedout|rror|xception)"
+    r"|sig(?:segv|abrt|bus|fpe|ill|sys|kill)"
+)
+
+
+class Shape(NamedTuple):
+    key: Hashable  # everything except the values
+    values: list[str]  # words have their quotes
+    kinds: str  # one character for each value
+    texts: list[str]  # before, between and after the values
+    frames: list[str]  # the blocks of indented lines in the stack trace
+
+    def fill(self, values: Sequence[str]) -> tuple[str, list[str], str]:
+        """Message, messages and stack trace with other values."""
+        text = "".join(map(str.__add__, self.texts, (*values, "")))
+        _, message, *rest = text.split(BREAK)
+        start = len(rest) - len(self.frames) - 1
+        return message, rest[:start], "".join(map(str.__add__, rest[start:], (*self.frames, "")))
+
+
+def read_shape(message: str, messages: Sequence[str] = (), stack_trace: str = "") -> Shape | None:
+    """None if there is no value. Values are in the order of the arguments. Indented lines of a trace have none."""
+    frames: list[str] = []
+    text = f"{BREAK}{message}{BREAK}"
+    if messages or stack_trace:
+        if len(stack_trace) > TRACE_CHARS:
+            return None
+        blocks: list[str] = _INDENTED.split(stack_trace)
+        text, frames = text + BREAK.join((*messages, *blocks[::2])), blocks[1::2]
+    if len(text) > TEXT_CHARS or text.count(BREAK) > 2 + len(messages) + len(frames):
+        return None
+    parts: list[str] = _VALUE.split(text, VALUES)
+    if len(parts) == 1:
+        return None
+    texts, values, kinds = parts[::2], parts[1::2], ""
+    for each in values:
+        kinds += (
+            each[0]
+            if each[0] in QUOTES
+            else UUID
+            if "-" in each
+            else DECIMAL
+            if "." in each
+            else INTEGER
+        )
+    return Shape((kinds, *texts, *frames), values, kinds, texts, frames)
+
+
+class Freedom(NamedTuple):
+    """The values of a record that can change while it stays the same error."""
+
+    free: tuple[int, ...]  # indexes of `Shape.values`
+    reserved: frozenset[str] = frozenset()  # the source code names these values, so they are never free
+
+    def mask(self, values: Sequence[str]) -> tuple[str, ...]:
+        """`values` with an empty text for each one that is free."""
+        masked = list(values)
+        for index in self.free:
+            value = masked[index]
+            if value not in self.reserved and not (
+                value[0] in QUOTES and _TELLING.search(value.lower())
+            ):
+                masked[index] = ""
+        return tuple(masked)
+
+    def as_answer(self) -> dict[str, Any]:
+        return {"free": list(self.free), "reserved": sorted(self.reserved)}
+
+
+def read_freedom(answer: Any, shape: Shape) -> Freedom | None:
+    """The freedom that the node confirms to a record with `"want": true, "shape": VERSION`, or None."""
+    try:
+        freedom = Freedom(tuple(answer["shape"]["free"]), frozenset(answer["shape"]["reserved"]))
+        return freedom if "" in freedom.mask(shape.values) else None
+    except (LookupError, TypeError):
+        return None

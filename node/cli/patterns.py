@@ -1,0 +1,116 @@
+"""The verbs merge, split and patterns."""
+
+from collections.abc import Sequence
+
+from aggregator.text import plural
+from node.api.pattern_schemas import PatternMerge, PatternRequest, PatternRow
+from node.api.pattern_words import EXAMPLE, kind_text, merge_remarks, merge_summary
+from node.api.schemas import Ruled
+from node.cli.command import Answer, Cli, Usage
+from node.cli.operate import decide
+from node.cli.tables import NAME, safe, table, wrap
+
+LIKE = f"aggregator merge --like '{EXAMPLE}'"
+MERGED, PLANNED = 10, 50  # matches that are listed after a merge, and in a dry run
+
+
+def merge(
+    cli: Cli,
+    name: str = "",
+    other: str = "",
+    further: Sequence[str] = (),
+    like: str | None = None,
+    service: str = "",
+    dry_run: bool = False,
+) -> Answer:
+    if like is not None:
+        if name:
+            raise Usage(f"--like takes one text and no ERROR. Put the text in quotes:\n  {LIKE}")
+        request = PatternRequest(text=like, service=service, dry_run=dry_run)
+        return Answer(cli.node.merge_like(request), merge_text)
+    if service or dry_run:
+        raise Usage(f"{'--service' if service else '--dry-run'} needs a pattern:\n  {LIKE}")
+    if not other:
+        raise Usage(f"name at least two errors, or give a pattern:\n  {LIKE}")
+    return decide(cli, "merge", name, other, further=further)
+
+
+def merge_text(merged: PatternMerge) -> str:
+    lines, name = [merge_summary(merged)], merged.pattern.name[:NAME]
+    if merged.matches and (merged.changed or merged.dry_run):
+        shown = merged.matches[: PLANNED if merged.dry_run else MERGED]
+        rows = [(each.group[:NAME], each.total, each.service, each.title) for each in shown]
+        lines += ["", table(("ERROR", "TIMES", "SERVICE", "TITLE"), rows, "")]
+        more = len(merged.matches) - len(shown)
+        lines += [f"and {more:,} more; --json lists all", ""] if more else [""]
+    for remark in merge_remarks(merged):
+        lines += [line for part in remark.split("\n") for line in wrap(safe(part.replace("`", "")), 0)]
+    if merged.dry_run:
+        return "\n".join([*lines, "Nothing was changed, because of --dry-run."])
+    lines.append(f"All machines count later matches as {name}.")
+    return "\n".join([*lines, f"To undo this: aggregator split {name}"])
+
+
+def split(cli: Cli, name: str, other: str = "") -> Answer:
+    answer = decide(cli, "split", name, other)
+    ruled: Ruled = answer.value
+    if ruled.pattern is None:
+        return answer
+    if ruled.subject != ruled.pattern.name:
+        return Answer(ruled, left_text(ruled.subject[:NAME], ruled.pattern))
+    members = {group for each in ruled.decisions for group in each.split(" ")[1:]} - {ruled.subject}
+    others = [each.name for each in cli.node.patterns() if each.name in members and not each.split]
+    return Answer(ruled, ended_text(ruled.pattern, len(members), others))
+
+
+def left_text(member: str, pattern: PatternRow) -> str:
+    lines = [
+        f"{member} has left the pattern, with its own counts and all later ones.",
+        *kept_lines(pattern),
+    ]
+    return "\n".join([*lines, f"To undo this: aggregator merge {pattern.name[:NAME]} {member}"])
+
+
+def ended_text(pattern: PatternRow, members: int, others: Sequence[str]) -> str:
+    """`others`: the patterns among its members."""
+    lines = [f"The pattern {pattern.name[:NAME]} has ended. It counts no later occurrences."]
+    if members:
+        verb, their = ("is", "its") if members == 1 else ("are", "their")
+        lines.append(f"{plural(members, 'error')} {verb} separate again, with {their} own counts.")
+    lines += kept_lines(pattern)
+    lines += [
+        f"Another pattern still applies. To end it, too: aggregator split {each[:NAME]}"
+        for each in others[:MERGED]
+    ]
+    return "\n".join(lines)
+
+
+def kept_lines(pattern: PatternRow) -> list[str]:
+    """The things that a split does not undo."""
+    counts = f"{pattern.name[:NAME]} keeps the {plural(pattern.own, 'occurrence')} counted under its own name."
+    lines = [counts] if pattern.own else []
+    return (
+        [*lines, "A split ends no mute. To see them: aggregator errors --state muted"]
+        if pattern.muted
+        else lines
+    )
+
+
+def patterns(cli: Cli) -> Answer:
+    return Answer(cli.node.patterns(), patterns_text)
+
+
+def patterns_text(found: Sequence[PatternRow]) -> str:
+    rows = [
+        (
+            each.name[:NAME],
+            f"in {each.part_of[:NAME]}" if each.part_of else each.total,
+            kind_text(each),
+            each.service or ("" if each.learned else "(all)"),
+            each.text,
+        )
+        for each in found
+    ]
+    return table(
+        ("PATTERN", "TIMES", "KIND", "SERVICE", "TEXT"), rows, f"No patterns. To add one:\n  {LIKE}"
+    )

@@ -1,0 +1,23 @@
+"""The patterns that ingest applies to new errors."""
+
+from aggregator.patterns.book import PatternBook
+from aggregator.patterns.statement import Statement
+from aggregator.state.patterns import Pattern
+
+
+class Naming:
+    """Applies the patterns that it is given, as a light node does. A full node's subclass also learns."""
+
+    def __init__(self) -> None:
+        self.book = PatternBook()  # with each new one, ingest names its known errors again
+
+    def use(self, book: PatternBook) -> None:
+        if (book.patterns, book.apart) != (self.book.patterns, self.book.apart):
+            self.book = book
+
+    def find(self, statement: Statement) -> Pattern | None:
+        """The pattern under whose name this error is counted."""
+        return None if statement.is_fixed else self.book.find(statement)
+
+    async def save(self) -> None:
+        """Called before the records are counted and acknowledged. Raises `StoreError`."""

@@ -1,0 +1,213 @@
+"""A full node learns patterns, and joins their members.
+
+Its own records teach it at once. It knows all other errors from their samples, which every full node collects. Only a
+new occurrence here or on a light node completes a pattern, so neither a start nor an upgrade merges any issues.
+"""
+
+from collections.abc import Sequence
+from functools import partial
+
+import structlog
+import trio
+from msgspec.structs import replace
+
+from aggregator.counts.tally import counted_name
+from aggregator.issues.knowledge import Knowledge
+from aggregator.patterns import members
+from aggregator.patterns.book import PatternBook
+from aggregator.patterns.index import STATEMENTS, StatementIndex
+from aggregator.patterns.learning import has_room, learn
+from aggregator.patterns.plan import Plan, plan_pattern
+from aggregator.patterns.statement import Statement, read_statement
+from aggregator.patterns.words import read_text
+from aggregator.records.record import decode
+from aggregator.state import Decision
+from aggregator.state.lookups import patterns_of
+from aggregator.state.patterns import Pattern, is_pattern
+from aggregator.steps import Slowly
+from node.clock import Clock, run_in_slices, wait_beat
+from node.patterns.naming import Naming
+from node.store import Store, StoreError
+from node.store.sample_feed import Listed, find_last_row, list_samples
+from node.store.state import Facts, StateStore
+from node.store.store import find_sample
+
+LOOK = 2.0  # seconds between two looks for new samples
+DOUBT = 30.0  # seconds for which an uncertain correction waits
+PRUNE = 3600.0  # seconds between two looks for errors that have expired
+RECORDS = 16  # that are read at once
+
+log = structlog.get_logger("patterns")
+
+
+class PatternService(Naming):
+    """Give it to ingest, and `run` it."""
+
+    def __init__(self, known: Knowledge, state: StateStore, store: Store, clock: Clock) -> None:
+        super().__init__()
+        self._known, self._state, self._store, self._clock = known, state, store, clock
+        self._index = StatementIndex()
+        self._apart = set[str]()
+        self._unsaved: dict[str, Pattern] = {}  # learned, by name
+        self._unjoined = set[Statement]()  # they match a pattern
+        self._joined_by = self.book  # all of the index was compared with it
+        self._has_news = True  # decisions have changed since the last corrections
+        self._doubts: dict[str, float] = {}  # since when, by subject of the merge
+        self._row = 0  # of the last sample that was read
+        self._start_row: int | None = None  # of the last sample from before the start
+        self._reading, self._saving = trio.Lock(), trio.Lock()
+        self._read_decisions()
+        state.on_commit(self._on_commit)
+
+    def find(self, statement: Statement) -> Pattern | None:
+        pattern = super().find(statement)
+        if pattern is None or statement.signature in self._known.ledger.summaries:
+            self._add(statement)
+        if pattern is None:
+            self._learn(statement)
+        return pattern
+
+    async def save(self) -> None:
+        if not self._unsaved and not self._unjoined:
+            return
+        async with self._saving:
+            learned, statements = dict(self._unsaved), set(self._unjoined)
+            merges = await run_in_slices(members.join_members(self._known.shared, self.book, statements))
+            await self._state.merge([], [*map(members.record_pattern, learned.values()), *merges])
+            self._unjoined -= statements
+            for name, pattern in learned.items():
+                del self._unsaved[name]
+                log.info("learned a pattern", name=name, service=pattern.service)
+
+    async def run(self) -> None:
+        """Until cancelled."""
+        pruned, has_failed = self._clock.elapsed(), False
+        while True:
+            try:
+                await self.catch_up()
+                has_failed = False
+            except StoreError as error:
+                if not has_failed:
+                    log.error("could not join errors to their patterns", reason=str(error))
+                has_failed = True
+            if self._clock.elapsed() - pruned > PRUNE:
+                pruned = self._clock.elapsed()
+                self._index.keep(self._known.ledger.summaries)
+            await wait_beat(LOOK)
+
+    async def catch_up(self) -> None:
+        """Read the new samples, and make the decisions that are missing. Raises `StoreError`."""
+        async with self._reading:
+            await self._read_samples()
+            if self._joined_by is not (book := self.book):
+                self._unjoined |= await run_in_slices(self._find_unjoined())
+                self._joined_by = book
+            await self.save()
+            if self._has_news or self._doubts:
+                await self._correct()
+
+    async def plan(self, typed: str, service: str = "") -> Plan:
+        """The decisions for an operator's pattern. Raises `BadPattern` and `StoreError`."""
+        pattern = Pattern(read_text(typed), service=counted_name(service), at=int(self._clock.now()))
+        await self.catch_up()
+        return await run_in_slices(plan_pattern(pattern, self._known, self._index))
+
+    def _on_commit(self, _facts: Facts, decisions: Sequence[Decision]) -> None:
+        if any(each.kind in members.DECIDING for each in decisions):
+            self._read_decisions()
+
+    def _read_decisions(self) -> None:
+        self._apart, self._has_news = members.find_apart(self._known.shared), True
+        self._renew_book()
+
+    def _renew_book(self) -> None:
+        if patterns := {**self._unsaved, **patterns_of(self._known.shared)}:
+            self.use(PatternBook(patterns.values(), self._apart))
+
+    def _add(self, statement: Statement) -> None:
+        self._index.add(statement)
+        if len(self._unjoined) < STATEMENTS and self._may_join(statement):
+            self._unjoined.add(statement)
+
+    def _may_join(self, statement: Statement) -> bool:
+        return not members.is_member(self._known.shared, statement.group) and bool(
+            self.book.find(statement)
+        )
+
+    def _find_unjoined(self) -> Slowly[set[Statement]]:
+        learned = [
+            members.as_statement(each)
+            for each in self.book.patterns
+            if each.is_learned and not each.split
+        ]
+        found = set[Statement]()
+        for statement in (*learned, *self._index.all()):
+            if self._may_join(statement):
+                found.add(statement)
+            yield
+        return found
+
+    def _learn(self, statement: Statement) -> None:
+        if not has_room(self.book, statement.service):
+            return
+        is_free = partial(members.is_free, self._known.shared, self.book, self._apart)
+        if learned := learn(statement, self._index, is_free, self._clock.now()):
+            pattern, alike = learned
+            self._unsaved[pattern.name] = pattern
+            self._unjoined.update(alike)
+            self._renew_book()
+
+    async def _correct(self) -> None:
+        now, found = self._clock.elapsed(), list(members.find_corrections(self._known.shared))
+        since = {each.decision.subject: self._doubts.get(each.decision.subject, now) for each in found}
+        self._doubts, self._has_news = since, False
+        if due := [
+            each for each, is_certain in found if is_certain or now - since[each.subject] >= DOUBT
+        ]:
+            await self._state.merge([], due)
+
+    async def _read_samples(self) -> None:
+        last = await self._store.read(find_last_row)
+        # SQLite uses the highest rows again after they were deleted.
+        self._row = min(self._row, last)
+        self._start_row = start = last if self._start_row is None else min(self._start_row, last)
+        while self._row < last:
+            listed = await self._store.read(partial(list_samples, after=self._row, last=last))
+            unknown = {
+                (each.signature, each.service): each
+                for each in listed
+                if not is_pattern(each.signature) and not self._index.get(each.signature, each.service)
+            }
+            samples = list(unknown.values())
+            for first in range(0, len(samples), RECORDS):
+                await self._read_records(samples[first : first + RECORDS])
+            await run_in_slices(self._learn_from([each for each in listed if each.row > start]))
+            self._row = listed[-1].row if listed else last
+
+    async def _read_records(self, samples: Sequence[Listed]) -> None:
+        records = await self._store.read(lambda db: [find_sample(db, each.id) for each in samples])
+        await run_in_slices(self._add_samples(samples, records))
+
+    def _add_samples(self, samples: Sequence[Listed], records: Sequence[bytes | None]) -> Slowly[None]:
+        for sample, record in zip(samples, records, strict=True):
+            try:
+                _, statement = yield from read_statement(decode(record or b""), sample.service)
+            except Exception as error:  # one sample must not end the node
+                log.debug(
+                    "could not read a sample", signature=sample.signature, reason=type(error).__name__
+                )
+                continue
+            if statement.signature != sample.signature:  # as on a machine that keeps no stack traces
+                group = sample.signature if statement.group == statement.signature else statement.group
+                statement = replace(statement, signature=sample.signature, group=group, frames="")
+            self._add(statement)
+
+    def _learn_from(self, samples: Sequence[Listed]) -> Slowly[None]:
+        """Own samples count too: their records may have arrived before the earlier samples were read."""
+        light = self._known.shared.light.find({each.peer for each in samples if each.is_copy})
+        peers = {each.peer for each in light}
+        for sample in samples:
+            statement = self._index.get(sample.signature, sample.service)
+            if statement and (not sample.is_copy or sample.peer in peers):
+                self._learn(statement)
+            yield

@@ -1,0 +1,207 @@
+"""A storm of 200 errors with values in their messages: at the socket, through `follow`, and at the Sentry port.
+
+Each measurement starts a node, lets it meet every error, and sends the storm. It fails unless every count is exact.
+"""
+
+import json
+import subprocess
+import sys
+import tempfile
+import time
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, contextmanager
+from http.client import HTTPConnection
+from pathlib import Path
+from random import Random
+from typing import NamedTuple
+from uuid import UUID, uuid4
+
+from node.ingest.sentry import load_key
+from tests.benchmarks.cpu import cpu_at_rest
+from tests.benchmarks.ingest import pipelined
+from tests.benchmarks.loads import as_sent, record
+from tests.fleet.founding import HOST, reserve
+from tests.fleet.harness import PATIENCE, ROOT, DaemonProcess
+from tests.integration.programs import environment
+
+STATEMENTS = (
+    "could not load THING {number} for customer '{name}'",
+    "THING {uuid} was not found in the archive",
+    "timed out after {small} ms while saving THING {number}",
+    'user "{name}" may not change THING {uuid}',
+    "THING {number} has {small} lines, but its total is missing",
+    "giving up on THING {uuid} after {small} attempts",
+    "duplicate THING {number} in batch {uuid}",
+    "cannot lock THING {number}: held by '{name}' for {small} seconds",
+    "validation of THING failed (id={number}, owner='{name}')",
+    "the upstream closed the connection after {number} bytes of THING {uuid}",
+    "no handler accepts THING '{name}' in queue {small}",
+    "request {uuid}: THING is older than its last revision {small}",
+    "failed to publish THING #{number} to partition {small}",
+    "tenant '{name}' is over its THING quota by {small}",
+    "checksum mismatch in THING {uuid} at offset {number}",
+    "rollback of THING {number} left {small} rows behind",
+    'unknown recipient "{name}" for THING {number}, skipping it',
+    "worker {small} lost its lease on THING {uuid}",
+    "export of THING {number} was rejected by '{name}' [trace {uuid}]",
+    "THING sync is {number} events behind the primary",
+)
+# Logger and thing differ together. From ten messages that differ in one word, a node would learn a pattern.
+THINGS = {
+    "checkout": "order",
+    "billing": "invoice",
+    "delivery": "parcel",
+    "catalog": "product",
+    "support": "ticket",
+    "media": "image",
+    "returns": "refund",
+    "marketing": "coupon",
+    "accounts": "profile",
+    "reports": "summary",
+}
+MESSAGES = [
+    f"shop.{logger}: {statement.replace('THING', thing)}"
+    for logger, thing in THINGS.items()
+    for statement in STATEMENTS
+]
+HARMLESS = (
+    "INFO shop.http: GET /orders/{number} answered in {small} ms",
+    "DEBUG shop.cache: refreshed {small} entries for '{name}'",
+    "WARNING shop.queue: job {uuid} is slow",
+)
+SYLLABLES = ("an", "bel", "cor", "da", "el", "fi", "gus", "han", "is", "jo", "ka", "lin", "mar", "no")
+WARM_UP = 10 * len(MESSAGES)  # occurrences
+
+
+class Occurrence(NamedTuple):
+    error: int
+    message: str
+
+
+def fill(text: str, random: Random) -> str:
+    return text.format(
+        number=random.randrange(1_000, 10_000_000),
+        small=random.randrange(2, 1_000),
+        uuid=UUID(int=random.getrandbits(128), version=4),
+        name="".join(random.choices(SYLLABLES, k=random.randint(2, 4))),
+    )
+
+
+def make_storm(count: int, is_identical: bool = False) -> list[Occurrence]:
+    """The warm-up, and then `count` occurrences in random order. `is_identical`: each error keeps its values."""
+    random = Random(1)
+    errors = [number % len(MESSAGES) for number in range(WARM_UP)]
+    errors += random.choices(range(len(MESSAGES)), k=count)
+    if is_identical:
+        messages = [fill(each, random) for each in MESSAGES]
+        return [Occurrence(error, messages[error]) for error in errors]
+    return [Occurrence(error, fill(MESSAGES[error], random)) for error in errors]
+
+
+def as_frames(storm: list[Occurrence]) -> bytes:
+    records = [record(error, frames=4, logs=2) for error in range(len(MESSAGES))]
+    return b"".join(
+        as_sent({**records[error], "message": message}, seq)
+        for seq, (error, message) in enumerate(storm, 1)
+    )
+
+
+def as_log(storm: list[Occurrence]) -> bytes:
+    """One line in five is harmless."""
+    random, lines = Random(2), []
+    for number, (_, message) in enumerate(storm):
+        clock = f"2026-03-03 10:{number // 60_000 % 60:02}:{number // 1_000 % 60:02},{number % 1_000:03}"
+        lines.append(f"{clock} ERROR {message}\n")
+        if number % 4 == 0:
+            lines.append(f"{clock} {fill(random.choice(HARMLESS), random)}\n")
+    return "".join(lines).encode()
+
+
+def as_envelope(occurrence: Occurrence) -> bytes:
+    frames = [
+        {"function": each["function"], "module": each["module"], "lineno": each["line"], "in_app": True}
+        for each in record(occurrence.error, frames=4, logs=0)["exceptions"][0]["frames"]
+    ]
+    exception = {"type": "PricingError", "value": occurrence.message, "stacktrace": {"frames": frames}}
+    event = {"event_id": uuid4().hex, "platform": "python", "exception": {"values": [exception]}}
+    return f'{{}}\n{{"type":"event"}}\n{json.dumps(event)}\n'.encode()
+
+
+@contextmanager
+def counting(
+    storm: list[Occurrence], source: Path = ROOT, settings: str = ""
+) -> Iterator[DaemonProcess]:
+    """A node from the code in `source`. At the end, it must have `storm` on its disk."""
+    with (
+        tempfile.TemporaryDirectory() as directory,
+        DaemonProcess(Path(directory), settings, {"PYTHONPATH": str(source)}) as node,
+    ):
+        yield node
+        node.kill()
+        counts, sent = node.counts(), Counter(each.error for each in storm)
+    assert len(counts) == len(sent), f"the node has {len(counts)} errors instead of {len(sent)}"
+    assert sorted(counts.values()) == sorted(sent.values()), "the counts are not exact"
+
+
+def cost_at_socket(count: int, is_identical: bool = False) -> float:
+    """The node's CPU time for one occurrence, in microseconds."""
+    storm = make_storm(count, is_identical)
+    with counting(storm) as node:
+        pipelined(node.socket, as_frames(storm[:WARM_UP]), WARM_UP, hello=True)
+        data, began = as_frames(storm[WARM_UP:]), cpu_at_rest(node)
+        pipelined(node.socket, data, count, hello=True)
+        return (cpu_at_rest(node) - began) / count * 1e6
+
+
+def cost_with_follow(count: int, source: Path = ROOT) -> float:
+    """The CPU time of `follow` and the node for one occurrence, in microseconds."""
+    storm = make_storm(count)
+    with (
+        counting(storm, source) as node,
+        subprocess.Popen(
+            [sys.executable, "-m", "aggregator", "follow", "--service", "shop"],
+            stdin=subprocess.PIPE,
+            cwd=source,
+            env=environment(node.directory, PYTHONPATH=str(source)),
+        ) as follow,
+    ):
+        assert follow.stdin
+        spent = []
+        for start, end in ((0, WARM_UP), (WARM_UP, len(storm))):
+            follow.stdin.write(as_log(storm[start:end]))
+            follow.stdin.flush()
+            wait_counted(node, end)
+            spent.append(cpu_at_rest(node) + cpu_at_rest(follow))
+    return (spent[1] - spent[0]) / count * 1e6
+
+
+def wait_counted(node: DaemonProcess, count: int) -> None:
+    deadline = time.monotonic() + PATIENCE
+    while (counted := sum(node.counts().values())) < count:
+        assert time.monotonic() < deadline, f"the node has counted {counted} of {count} occurrences"
+        time.sleep(0.1)
+
+
+def rate_at_sentry_port(count: int) -> float:
+    """Events a second. Like an SDK, the sender waits for the answer to each."""
+    storm = make_storm(count)[WARM_UP - len(MESSAGES) :]
+    envelopes = [as_envelope(each) for each in storm]
+    with ExitStack() as stack:
+        port = reserve(stack)
+        node = stack.enter_context(counting(storm, settings=f'[sentry]\nlisten = "{HOST}:{port}"\n'))
+        cpu_at_rest(node)  # the port opens after the socket
+        path = f"/api/1/envelope/?sentry_key={load_key(node.directory / 'state')}"
+        connection = stack.enter_context(closing(HTTPConnection(HOST, port, timeout=PATIENCE)))
+        post(connection, path, envelopes[:-count])
+        began = time.perf_counter()
+        post(connection, path, envelopes[-count:])
+        return count / (time.perf_counter() - began)
+
+
+def post(connection: HTTPConnection, path: str, envelopes: list[bytes]) -> None:
+    for envelope in envelopes:
+        connection.request("POST", path, envelope)
+        answer = connection.getresponse()
+        text = answer.read()
+        assert answer.status == 200, text

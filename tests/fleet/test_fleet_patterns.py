@@ -1,0 +1,164 @@
+"""Patterns among real nodes: across partitions, on light nodes, and beside earlier releases."""
+
+from collections import Counter
+from contextlib import ExitStack
+
+import pytest
+import trio
+
+from aggregator.state.patterns import is_pattern
+from tests.fleet.fleet import PATIENCE, SETTINGS, fleet, until
+from tests.fleet.founding import cli
+from tests.fleet.harness import ROOT
+from tests.fleet.machines import Machine, let_file, unpack_release, wait_for
+from tests.fleet.shop import count_in
+from tests.noisy import declined, signature_of
+
+NAMES = ("alice", "bob", "carol")
+
+
+@pytest.fixture
+def make(tmp_path_factory):
+    """`make(name, release)` returns a machine."""
+    directory = tmp_path_factory.mktemp("like")  # the path of a socket must be short
+
+    def make_machine(name, release=""):
+        machine = Machine(directory / name, stack)
+        if release:
+            source = unpack_release(release, machine.directory / "source")
+            machine.environment["PYTHONPATH"] = str(source)
+            if (
+                release == "1705ea18"
+            ):  # it imports all of libp2p, also the dependencies that are not installed
+                (source / "node/__init__.py").write_text(
+                    (ROOT / "node/cluster/slim_libp2p.py").read_text()
+                )
+        return machine
+
+    with ExitStack() as stack:
+        yield make_machine
+
+
+def decline(first, end, count=1):
+    return [declined(user, count=count) for user in range(first, end)]
+
+
+def shown(machine):
+    """The count of each group."""
+    counts = Counter()
+    for row in machine.control.errors():
+        counts[row.group] += row.count
+    return dict(counts)
+
+
+async def agree(machines, expected):
+    await trio.to_thread.run_sync(wait_for, lambda: all(shown(each) == expected for each in machines))
+
+
+def wait_for_pattern(machine):
+    (name,) = wait_for(lambda: list(filter(is_pattern, shown(machine))))
+    return name
+
+
+def call(worker):
+    worker.control.doctor(offline=False)
+
+
+@pytest.mark.long
+async def test_thirty_names_on_three_machines_end_as_one_error_and_one_issue(tmp_path, founded, hub):
+    settings = SETTINGS + 'update_interval = "1s"\n'
+    async with fleet(founded, hub, tmp_path, *NAMES, settings=settings, cables=True) as some:
+
+        async def has_issues(*counts):
+            await some.bundle()
+            return list(map(count_in, some.issues())) == list(counts)
+
+        await some.linked()
+        for number, node in enumerate(some):
+            await node.report(declined(30 * number, count=3))
+        await until(lambda: has_issues(3, 3, 3), PATIENCE)
+        some.cables.cut(["alice"], ["bob", "carol"])
+        for number, node in enumerate(some):
+            await node.report(*decline(30 * number + 1, 30 * number + 30, count=3))
+        pattern = await trio.to_thread.run_sync(wait_for_pattern, some["alice"])
+        await some.bundle()
+        some.cables.heal()
+        await agree(some, {pattern: 270})
+        await until(lambda: has_issues(270), PATIENCE)
+        assert [each["number"] for each in some.issues()] == [1]
+
+
+@pytest.mark.long
+async def test_split_survives_learning_on_the_other_side_of_a_partition(tmp_path, founded, hub):
+    async with fleet(founded, hub, tmp_path, *NAMES[:2], cables=True) as some:
+        alice, bob = some
+        await some.linked()
+        some.cables.cut(["alice"], ["bob"])
+        await alice.report(*decline(0, 10))
+        pattern = await trio.to_thread.run_sync(wait_for_pattern, alice)
+        await trio.to_thread.run_sync(cli, alice.directory, "split", pattern)
+        await bob.report(*decline(10, 20))
+        await bob.report(*decline(100, 105))
+        await agree([bob], {pattern: 15})
+        some.cables.heal()
+        await agree(some, {pattern: 5} | {signature_of(user): 1 for user in range(20)})
+        await bob.report(*decline(20, 35))
+        await agree(some, {pattern: 5} | {signature_of(user): 1 for user in range(35)})
+
+
+@pytest.mark.long
+def test_workers_lead_to_a_pattern_and_count_under_it_until_it_is_split(make):
+    full = make("full").found()
+    invitation = full.invite("--light")
+    one, two = workers = [make(each).join(invitation) for each in ("one", "two")]
+    for number, worker in enumerate(workers):
+        worker.start()
+        worker.report_now(decline(6 * number, 6 * number + 6))
+    pattern = wait_for_pattern(full)
+    wait_for(lambda: shown(full) == {pattern: 12})
+    full.run("split", signature_of(0))
+    for worker in workers:
+        wait_for(lambda worker=worker: call(worker) or worker.lines("received patterns"))
+        worker.report_now([declined(0), *decline(100, 150)])
+        assert shown(worker)[pattern] == 50
+    assert two.stop() == 0
+    call(one)
+    wait_for(lambda: shown(full) == {pattern: 111, signature_of(0): 3})
+
+    full.run("split", pattern)
+    call(one)
+    one.report_now([declined(100)])
+    assert (shown(one)[pattern], shown(one)[signature_of(100)]) == (50, 1)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("release", ["1705ea18", "125679bd", "3b153aac"])
+def test_errors_of_an_old_filer_join_the_pattern(make, shop, release):
+    old, new = make("old", release), make("new")
+    let_file(old, shop)
+    old.found().report_now(decline(0, 990))
+    new.join(old.invite()).start()
+    new.wait_linked(old)
+    new.report_now(decline(1_000, 1_030))
+    pattern = wait_for_pattern(new)
+    wait_for(lambda: shown(new) == {pattern: 1_020})
+    wait_for(lambda: shown(old) == {pattern: 1_020})
+    wait_for(lambda: old.control.bundle(dry_run=False) and shop.issues())
+    assert list(map(count_in, shop.issues())) == [1_020]
+    assert "payment declined for user" in shop.issues()[0]["title"]
+    assert not new.lines("refused a message")
+    unknown = (
+        old.lines(f"pattern {pattern}") if release == "1705ea18" else []
+    )  # it takes only the merges
+    assert old.lines("refused a message") == unknown
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("of_full", "of_worker", "errors"), [("", "3b153aac", 1), ("3b153aac", "", 30)])
+def test_calls_work_with_a_release_without_patterns(make, of_full, of_worker, errors):
+    full, worker = make("full", of_full).found(), make("worker", of_worker)
+    worker.join(full.invite("--light")).start()
+    for first in (0, 15):
+        worker.report_now(decline(first, first + 15))
+        call(worker)
+    wait_for(lambda: list(shown(full).values()) == [30 // errors] * errors)

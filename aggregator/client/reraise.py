@@ -25,6 +25,12 @@ def find_told(text: str) -> BaseException | None:
     return exception if is_told else None
 
 
+def find_reraised(text: str) -> BaseException | None:
+    """Like `find_told`, but only if a `raise` of the exception follows."""
+    told = find_told(text)
+    return told if told is not None and is_raised_again(told) else None
+
+
 def is_raised_again(exception: BaseException) -> bool:
     """Whether `raise` or `raise error` follows in the handler of `exception`."""
     return any(not count or (count == 1 and is_name) for count, is_name in _find_raises(exception))

@@ -76,7 +76,7 @@ def update_known(work: Work) -> Steps[Outcome]:
     bundle = task.bundle
     known, claimed = dict[int, str](), False  # by number: the login that created it
     holder = listed.filed.find(task.group, task.number)
-    # Of a pattern's members, only the one with the issue is worth a request.
+    # A pattern may have a thousand members, so ask only about the one with the issue.
     for group in sorted(
         {task.group, holder.group} if is_pattern(task.group) and holder else bundle.groups
     ):

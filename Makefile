@@ -22,7 +22,7 @@ LOG ?=
 MINUTES ?= 60
 SITUATION ?=
 
-.PHONY: help bench bench-fleet demo web-demo screenshot unit test test-all trace faults slow soak compatibility compatibility-chat fuzz check surface format style types pytest setup upgrade clean simulate package venv install uninstall show-install
+.PHONY: help bench bench-fleet demo web-demo screenshot unit test test-all trace faults slow soak compatibility compatibility-chat compatibility-servers fuzz check surface format style types pytest setup upgrade clean simulate package venv install uninstall show-install
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 14
@@ -74,9 +74,18 @@ soak: $(STAMP) ## run valid, hostile and stalled clients against two nodes: make
 compatibility: $(FRAMEWORKS) ## count errors from real frameworks and SDKs (15 minutes)
 	@$(BIN)/python -m tests.compatibility $(SITUATION)
 	@$(if $(SITUATION),,$(BIN)/python -m tests.compatibility.sentry)
+	@$(if $(SITUATION),,$(BIN)/python -m tests.compatibility.check_ins)
 	@$(if $(SITUATION),,$(BIN)/python -m tests.compatibility.otlp)
 	@$(if $(SITUATION),,$(BIN)/python -m tests.compatibility.issues)
-	@$(if $(SITUATION),,$(MAKE) --no-print-directory compatibility-chat)
+	@$(if $(SITUATION),,$(MAKE) --no-print-directory compatibility-servers compatibility-chat)
+
+compatibility-servers: $(STAMP) $(VENV)/servers/bin/postgres ## follow the logs of real PostgreSQL, nginx and Redis
+	@PATH="$(abspath $(VENV))/servers/bin:$$PATH" $(BIN)/python -m tests.compatibility.servers
+
+$(VENV)/servers/bin/postgres: | $(STAMP)
+	@command -v micromamba >/dev/null || { echo "install micromamba: it fetches PostgreSQL, nginx and Redis"; exit 1; }
+	@echo "installing PostgreSQL, nginx and Redis from conda-forge into $(VENV)/servers (once)"
+	@micromamba create --yes --quiet --prefix "$(abspath $(VENV))/servers" --channel conda-forge postgresql=18 nginx=1 redis-server=8
 
 compatibility-chat: $(STAMP) $(VENV)/chat/bin/mailpit ## notify a real ntfy and a real mail server
 	@PATH="$(abspath $(VENV))/chat/bin:$$PATH" $(BIN)/python -m tests.compatibility.chat

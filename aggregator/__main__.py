@@ -11,16 +11,26 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-USAGE = "usage: aggregator exec [--service NAME] [--severity LEVEL] -- CMD [ARGUMENT...]"
+USAGE = "usage: aggregator exec [OPTION...] -- CMD [ARGUMENT...]"
 HELP = f"""{USAGE}
 
 Run CMD, report an error if it fails, and exit with its status.
 
-  --service NAME    the service of the error (default: the name of CMD)
-  --severity LEVEL  low, medium, high or critical; by default, a critical error
-                    gets its issue after the first failure
-  --config FILE     report to the socket and the spool that this file names
+  --service NAME      the service of the error (default: the name of CMD)
+  --severity LEVEL    low, medium, high or critical; by default, a critical
+                      error gets its issue after the first failure
+  --environment NAME  such as production; sets AGGREGATOR_ENVIRONMENT
+  --config FILE       report to the socket and the spool that this file names
+
+For a scheduled job, the fleet also reports an error if a run is missing:
+
+  --every PERIOD      how often it runs, such as 15m or 1d
+  --schedule CRON     or when, such as '0 3 * * *', in this machine's time zone
+  --grace PERIOD      how late a run may end (default: a tenth of the period,
+                      at least 10m, plus the duration of the last run)
+  --name NAME         the name of the job (default: that of its script)
 """
+SCHEDULE = ("--every", "--schedule", "--grace", "--name")
 IGNORED = ("--socket",)  # every command takes the control socket, but `exec` has no use for it
 EXTRAS = {"ci analyze": "ci", "ci report": "ci", "ci template": "ci", "mcp": "mcp"}  # all others: node
 WRONG_USAGE, NOT_RUNNABLE, NOT_FOUND = 2, 126, 127
@@ -83,12 +93,15 @@ def execute(arguments: Sequence[str]) -> int:
     options: dict[str, str] = {}
     command = list(arguments)
     while command and command[0].startswith("-"):
-        option, _, value = command.pop(0).partition("=")
+        option, equals, value = command.pop(0).partition("=")
         if option == "--":
             break
         if option in ("-h", "--help"):
             sys.stdout.write(HELP)
             return 0
+        if option in (*SCHEDULE, "--environment"):
+            options[option] = value if equals else _take_value(option, command)
+            continue
         if option not in ("--service", "--severity", "--config", *IGNORED):
             return _complain(f"unknown option {option}")
         if not (value or command):
@@ -106,13 +119,32 @@ def execute(arguments: Sequence[str]) -> int:
             use_config(options["--config"])
         except Exception as error:  # the job matters more
             _tell(f"--config is ignored: {error}")
+    if environment := options.get("--environment"):
+        os.environ["AGGREGATOR_ENVIRONMENT"] = environment  # the command may report its own errors
+    schedule = {option[2:]: options[option] for option in SCHEDULE if option in options}
     try:
         from aggregator.client.exec import run
 
-        return run(command, service=options.get("--service"), severity=severity)
+        return run(command, service=options.get("--service"), severity=severity, schedule=schedule)
     except Exception as error:  # raised only before the command has started
         _tell(f"cannot report errors from this command: {type(error).__name__}: {error}")
         return _replace_process(command)
+
+
+def _take_value(option: str, words: list[str]) -> str:
+    """Remove the value from the start of `words`. Without quotes, an empty variable is no word, and `1 day` is two."""
+    if not words or words[0].startswith("--"):
+        return ""
+    value = words.pop(0)
+    is_one_field = option == "--schedule" and len(value.split()) == 1 and not value.startswith("@")
+    lacks_unit = option in ("--every", "--grace") and value.isdecimal()
+    if (is_one_field or lacks_unit) and "--" in words:
+        import shutil
+
+        if not shutil.which(words[0]):  # otherwise the `--` belongs to that command
+            while not words[0].startswith("--"):
+                value += f" {words.pop(0)}"
+    return value
 
 
 def _complain(problem: str) -> int:

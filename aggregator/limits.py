@@ -11,6 +11,7 @@ MESSAGE_CHARS = 8_192
 MESSAGES_CHARS = 8_192  # the messages of all further exceptions together
 # a type, module, function, service, release, environment or file name; a line of source too
 NAME_CHARS = 256
+SCHEDULE_CHARS = 128  # the schedule of a job, its time zone or its grace
 USER_CHARS = 64  # the hash of an affected user
 EXCEPTIONS = 32  # of one record: the chain and the members of groups
 FRAMES = 200  # of one exception; the client keeps both ends and leaves out the middle

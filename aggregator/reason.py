@@ -54,6 +54,8 @@ class Reason(Enum):
     CI_GREEN = "its issue is closed, because the failed jobs are green again"
     CI_FLAKY = "its issue is closed, because the failure is flaky"
     CI_OF_FLEET = "its issue belongs to a fleet or another account, and is left alone"
+    JOB_LATE = "a scheduled job did not run on time"
+    JOB_ENDED = "its issue is closed, because the job ran again or was removed"
     PULL_READY = "a pull request is ready for review"
     PULL_FAILED = "a pull request is failing its checks; fix it or close it"
     # never again

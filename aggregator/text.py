@@ -65,6 +65,11 @@ def plural(count: int, thing: str) -> str:
     return f"{count:,} {thing}" if count == 1 else f"{count:,} {thing}s"
 
 
+def how_often(count: int, at_least: bool = False) -> str:
+    """`3 times`, or `at least 3 times` if a sender drops repeats."""
+    return f"{'at least ' if at_least else ''}{plural(count, 'time')}"
+
+
 def join_with_and(words: list[str]) -> str:
     """`a`, `a and b`, `a, b and c`."""
     if len(words) < 2:

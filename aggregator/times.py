@@ -117,7 +117,7 @@ def split_time(sentence: str, now: float) -> tuple[float, str]:
             _tidy(start, AHEAD)
         ):
             raise BadTimeError("each number needs a unit, such as `30m`, `2h` or `3d`")
-        if _may_be_months(start):
+        if may_be_months(start):
             raise BadTimeError(
                 "`M` is ambiguous: it can mean minutes or months, so write `min` or `month`"
             )
@@ -125,7 +125,7 @@ def split_time(sentence: str, now: float) -> tuple[float, str]:
     raise NoTimeError("the first words are neither a duration nor a date")
 
 
-def _may_be_months(text: str) -> bool:
+def may_be_months(text: str) -> bool:
     """`1M` may. `1H30M` and `1M30S` are clearly minutes, and so is `30M`, because no time exceeds a year."""
     found = re.match(rf"\D*({_NUMBER}) ?M(?![A-Za-z]| ?\d+ ?[sS])", text)
     return bool(found and float(found[1].replace(",", ".")) <= len(_MONTHS))

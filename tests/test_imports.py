@@ -13,7 +13,7 @@ LAYERS = (
     {"redact", "output"},
     {"records", "counts", "state"},
     {"signature", "cluster", "github"},
-    {"issues", "ci", "patterns"},
+    {"issues", "ci", "patterns", "schedules"},
     {"pulls", "probes"},
     {"notify"},
 )
@@ -22,7 +22,8 @@ PURE = {
     "collections", "configparser", "dataclasses",
     "difflib", "ruamel.yaml",
     "datetime", "enum", "fnmatch", "functools", "hashlib", "heapq", "hmac", "itertools", "json", "math", "msgspec",
-    "re", "shlex", "statistics", "tomllib", "types", "typing", "unicodedata", "urllib.parse", "zlib",
+    "re", "regex", "shlex", "statistics", "tomllib", "types", "typing", "unicodedata", "urllib.parse", "zlib",
+    "cronsim", "zoneinfo",
 }  # fmt: skip
 CLIENT = ("aggregator/client/", "aggregator/__init__.py", "aggregator/__main__.py")
 CLIENT_USES = {

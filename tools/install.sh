@@ -24,6 +24,7 @@ SERVICES="error-aggregator.service error-aggregator.socket error-aggregator-data
 WEB=error-aggregator-web.service
 SENTRY=error-aggregator-sentry.socket
 FAILED=error-aggregator-failed@.service
+WATCHER=error-aggregator-units.service
 SANDBOX="error-aggregator-sandbox.socket error-aggregator-sandbox@.service"
 
 put() { install -D -m "${3:-644}" "$1" "$dest$2"; }
@@ -80,6 +81,8 @@ files() {
     fill systemd/error-aggregator-sandbox@.service "$units/error-aggregator-sandbox@.service"
     fill systemd/error-aggregator-failed@.service "$units/$FAILED"
     fill systemd/user/error-aggregator-failed@.service "$user_units/$FAILED"
+    fill systemd/error-aggregator-units.service "$units/$WATCHER"
+    fill systemd/user/error-aggregator-units.service "$user_units/$WATCHER"
     fill systemd/user/error-aggregator.service "$user_units/error-aggregator.service"
     put systemd/user/error-aggregator.socket "$user_units/error-aggregator.socket"
     put systemd/sysusers.conf "$lib/sysusers.d/error-aggregator.conf"
@@ -115,6 +118,7 @@ begin() {
     here || return 0
     if command -v systemd-sysusers >/dev/null; then systemd-sysusers "$lib/sysusers.d/error-aggregator.conf"; fi
     if command -v systemd-tmpfiles >/dev/null; then systemd-tmpfiles --create "$lib/tmpfiles.d/error-aggregator.conf"; fi
+    if command -v systemctl >/dev/null; then sh tools/watcher.sh start; fi
     if [ -d /run/systemd/system ]; then
         systemctl daemon-reload
         restart
@@ -124,6 +128,7 @@ begin() {
 }
 
 uninstall() {
+    if here; then sh tools/watcher.sh remove; fi
     if here && [ -d /run/systemd/system ]; then
         # shellcheck disable=SC2086
         systemctl disable --quiet --now $SERVICES $WEB $SENTRY error-aggregator-sandbox.socket 2>/dev/null || true
@@ -131,7 +136,7 @@ uninstall() {
     rm -rf "$dest$home" "$dest$home.new" "$dest$home.old" "$dest$docs" "$dest$share"
     rm -f "$dest$bin/aggregator" "$dest$lib/sysusers.d/error-aggregator.conf" "$dest$lib/tmpfiles.d/error-aggregator.conf"
     rm -f "$dest$user_units/error-aggregator.service" "$dest$user_units/error-aggregator.socket"
-    rm -f "$dest$units/$FAILED" "$dest$user_units/$FAILED"
+    rm -f "$dest$units/$FAILED" "$dest$user_units/$FAILED" "$dest$units/$WATCHER" "$dest$user_units/$WATCHER"
     for each in "$dest"/etc/systemd/system/*.d/error-aggregator-failed.conf; do # from `aggregator units enable`
         if [ -e "$each" ]; then rm "$each" && rmdir --ignore-fail-on-non-empty "${each%/*}"; fi
     done

@@ -34,6 +34,7 @@ rm -r "${root:?}/etc" "$home"/bin/pip* "$home"/lib/python*/site-packages/pip "$h
 stamp=$(git log -1 --format=%ct 2>/dev/null || date +%s)
 version=$("$python" -B -m aggregator --version | cut -d' ' -f2)+$(date -u -d "@$stamp" +%Y%m%d.%H%M%S)
 architecture=$(dpkg --print-architecture)
+install -t "$home" tools/watcher.sh
 install -D -t "$root/DEBIAN" tools/debian/postinst tools/debian/prerm
 cat >"$root/DEBIAN/control" <<END
 Package: error-aggregator

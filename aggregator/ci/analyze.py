@@ -10,13 +10,15 @@ from typing import Any
 
 import msgspec
 
-from aggregator.ci import forms
 from aggregator.ci.advice import ADVICE
-from aggregator.ci.clues import Clue, Clues, Line
-from aggregator.ci.forms import Form
-from aggregator.ci.patterns import Pattern
+from aggregator.ci.patterns import Matcher, Pattern
+from aggregator.output import forms
 from aggregator.output.categories import match_rule
+from aggregator.output.clue import Clue
+from aggregator.output.clue import NumberedLine as Line
+from aggregator.output.forms import Form
 from aggregator.output.lines import LineSplitter
+from aggregator.output.ranking import Clues
 from aggregator.redact import hide_multiline
 
 KEY_LINES = 5
@@ -104,12 +106,18 @@ class Analyzer:
     `since`: when the failed step began, in UTC, as `2026-01-02T03:04:05`. Earlier steps were allowed to fail.
     """
 
-    def __init__(self, patterns: Iterable[Pattern] = (), since: str = "") -> None:
+    def __init__(self, patterns: Iterable[Pattern | Matcher] = (), since: str = "") -> None:
+        matchers = [each if isinstance(each, Matcher) else Matcher(each) for each in patterns]
         self._patterns = {
-            Form(forms.OWN + rank, each.category, re.compile(each.pattern)): each
-            for rank, each in enumerate(reversed(list(patterns)))
+            Form(
+                forms.FALLBACK if each.fallback else forms.OWN + rank,
+                each.pattern.category,
+                forms.UNKNOWN.line,
+                search=each.search,
+            ): each.pattern
+            for rank, each in enumerate(reversed(matchers))
         }
-        self._own = list(reversed(self._patterns))
+        self._own = sorted(self._patterns, key=lambda form: form.weight)[::-1]
         self._since = since[:19]
         self._splitter = LineSplitter(8 * LINE_CHARS)
         self._count = 0
@@ -177,6 +185,13 @@ class Analyzer:
         if self._best is None or merit > self._best[0]:
             self._best = merit, step, ranked
 
+    def _find_pattern(self, best: Clue) -> Pattern | None:
+        """A fallback also describes a key line that it matches, unless we know the tool."""
+        if best.form.is_general and not forms.PASSED.search(best.line.bare):
+            found = (form for form in self._own if form.search and form.search(best.line.text))
+            return self._patterns.get(next(found, best.form))
+        return self._patterns.get(best.form)
+
     def _describe(self, step: _Step, ranked: list[Clue]) -> Analysis:
         best, detail = ranked[0], ranked[0].find_detail()
         chosen = {} if detail and best.form is forms.MOCHA else {best.line.bare: best}
@@ -188,7 +203,7 @@ class Analyzer:
                 chosen.setdefault(clue.line.bare, clue)
         title = step.title.text if step.title else ""
         command = "\n".join(line.text for line in step.script).strip() or title.removeprefix("Run ")
-        own = self._patterns.get(best.form)
+        own = self._find_pattern(best)
         category = (own and own.category) or _categorize(best, detail, title)
         if step.was_killed and best.form.weight < forms.FATAL:
             category = "killed"
@@ -215,7 +230,7 @@ def _shorten(text: str) -> str:
 
 def _explain(clue: Clue, detail: Line | None) -> str:
     text = clue.line.bare
-    if clue.form.category != "test_failure" or clue.form.weight >= forms.OWN:
+    if not clue.form.is_test:
         return text
     if detail:
         return detail.bare

@@ -4,14 +4,38 @@ Each change is carried out once. So an issue that a person reopened stays open. 
 closed, until a run that began later fails.
 """
 
+from typing import NamedTuple
+
 from aggregator.ci import text
-from aggregator.github import AddLabels, EditIssue, Issue, ReadSample, RemoveLabel, Steps, ask, try_ask
-from aggregator.issues.closings import forget_closing, stale_labels
-from aggregator.issues.listing import Work, comment_once
+from aggregator.github import AddLabels, EditIssue, Issue, ReadSample, Steps, ask, try_ask
+from aggregator.issues.content import Bundle
+from aggregator.issues.listing import Work
+from aggregator.issues.task import FilingSettings
+from aggregator.issues.turns import close_issue, reopen_issue
 from aggregator.reason import Reason
+from aggregator.records.record import ErrorRecord
 from aggregator.state.ci import CiError
 
 FLAKY = "flaky"  # label
+
+
+class CiIssue(NamedTuple):
+    error: CiError
+
+    @property
+    def is_over(self) -> bool:
+        return not self.error.is_open
+
+    def write_body(
+        self, bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings, now: float
+    ) -> str:
+        return text.body(bundle, self.error, record, settings, now)
+
+    def why_current(self, issue: Issue) -> Reason | None:
+        return unchanged(issue, self.error) if is_current(issue, self.error) else None
+
+    def follow(self, work: Work, issue: Issue) -> Steps[Reason]:
+        return follow_state(work, issue, self.error)
 
 
 def is_current(issue: Issue, error: CiError) -> bool:
@@ -47,7 +71,7 @@ def should_be_open(issue: Issue, error: CiError) -> bool:
 
 def follow_state(work: Work, issue: Issue, error: CiError) -> Steps[Reason]:
     """`issue` is ours, was just read, and was not declined."""
-    task, retry, settings, listed = work
+    task, settings = work.task, work.settings
     is_open = should_be_open(issue, error)
     body = text.with_status(issue.body, text.status_line(error, settings, task.now, error.turn))
     if (body == issue.body and is_open == issue.open) or is_quiet_repeat(issue, error):
@@ -59,19 +83,10 @@ def follow_state(work: Work, issue: Issue, error: CiError) -> Steps[Reason]:
         return Reason.UPDATED if is_open else unchanged(issue, error)
     event = f"ci-{issue.number}-{error.turn}-{int(issue.closed_at)}"
     if not is_open:
-        yield from comment_once(
-            settings, issue, event, text.why_closed(error, settings), retry.settled_events
-        )
-        yield from ask(
-            EditIssue(issue.repository, issue.number, body, open=False, state_reason="completed")
-        )
+        yield from close_issue(work, issue, body, event, text.why_closed(error, settings))
         return Reason.CI_FLAKY if error.is_flaky else Reason.CI_GREEN
     comment = text.why_reopened(error)
     if sample := (yield from ask(ReadSample(task.bundle.total, task.group))):
         comment += f"\n\n{text.reason(sample, settings)}"
-    yield from comment_once(settings, issue, event, comment, retry.settled_events)
-    for label in stale_labels(issue):
-        yield from try_ask(RemoveLabel(issue.repository, issue.number, label))
-    yield from ask(EditIssue(issue.repository, issue.number, body, open=True))
-    yield from forget_closing(listed.filed, task.group)
+    yield from reopen_issue(work, issue, body, event, comment)
     return Reason.REOPENED

@@ -13,8 +13,9 @@ import msgspec
 from aggregator.ci.record import TESTS, failed_job_of
 from aggregator.github import issue_marker
 from aggregator.issues.content import Bundle
-from aggregator.issues.render import BODY_CHARS, ERROR_BYTES, LOG_BYTES, MUTE_CHARS, fence, short
+from aggregator.issues.render import ERROR_BYTES, LOG_BYTES, MUTE_CHARS, fence, short
 from aggregator.issues.task import FilingSettings
+from aggregator.issues.turns import with_line
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_strictly
 from aggregator.state.ci import CiError
@@ -116,11 +117,7 @@ def status_line(error: CiError, settings: FilingSettings, now: float, turn: int)
 
 
 def with_status(body: str, line: str) -> str:
-    """`body` with `line` in the place of its status line, or at its end if somebody removed that."""
-    new = f"{body}\n\n{line}"
-    if found := _SHOWN.search(body):
-        new = body[: body.rfind("\n", 0, found.start()) + 1] + line + body[found.end() :]
-    return new if len(new) <= BODY_CHARS else body
+    return with_line(body, _SHOWN, line)
 
 
 def why_reopened(error: CiError) -> str:

@@ -94,6 +94,9 @@ class Builder:
     def redact_message(self, message: str) -> str:
         return self._redact(message, limits.MESSAGE_CHARS)
 
+    def redact_whole(self, text: str) -> str:
+        return make_private(text, home(), self._secrets)
+
     def redact_trace(self, lines: Sequence[str]) -> str:
         return "\n".join(self._redact_log(lines))
 
@@ -136,6 +139,8 @@ class Builder:
         return frame
 
     def _context(self, capture: Capture) -> Map:
+        if capture.is_foreign:
+            return {name: self._process[name] for name in ("host", "library")}
         own: Map = {
             "cwd": working_directory(),
             "thread": capture.thread,
@@ -155,7 +160,7 @@ class Builder:
 
     def _redact(self, text: str, chars: int) -> str:
         """`text` without secrets and home directories. It is cut last, because half a secret is not recognised."""
-        text = make_private(text, home(), self._secrets)
+        text = self.redact_whole(text)
         return text if len(text) <= chars else text[: chars - 1] + "…"
 
     def _redact_log(self, lines: Sequence[LogLine | str]) -> list[str]:

@@ -212,8 +212,9 @@ class Capture:
     """An error as it was taken. It holds references, and no formatted text."""
 
     __slots__ = (
-        "answer", "chain", "context", "count", "ended", "fingerprint", "handled", "held_since", "id", "logs",
-        "message", "release", "service", "severity", "stack_trace", "thread", "time", "type", "unless_since", "user",
+        "answer", "chain", "context", "count", "ended", "fingerprint", "handled", "held_since", "id", "is_foreign",
+        "logs", "message", "release", "service", "severity", "stack_trace", "thread", "time", "type", "unless_since",
+        "user",
     )  # fmt: skip
 
     def __init__(self, id: str, time: float, thread: str, message: str, type: str) -> None:
@@ -231,6 +232,7 @@ class Capture:
         self.service: str | None = None
         self.release: str | None = None
         self.user: object = None  # the id of the person who met the error
+        self.is_foreign = False  # from the log of another program, so this process is not described
         self.handled = False
         self.ended = False  # the error ended the program
         self.unless_since: float | None = None  # see `node.ingest.messages.Sent`

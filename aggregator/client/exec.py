@@ -20,7 +20,7 @@ from aggregator.client.reported import BY_SIGNAL, REPORTED, as_exit_status, mark
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping, Sequence
     from types import FrameType
 
     from aggregator.client.main_process import MainProcess
@@ -34,13 +34,21 @@ LEFT_TO_COMMAND = (signal.SIGINT, signal.SIGQUIT)
 PASSED_ON = (signal.SIGTERM, signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2)
 
 
-def run(arguments: Sequence[str], *, service: str | None = None, severity: str | None = None) -> int:
+def run(
+    arguments: Sequence[str],
+    *,
+    service: str | None = None,
+    severity: str | None = None,
+    schedule: Mapping[str, str] | None = None,
+) -> int:
     """Run a command and return its exit status, or 128 + the number of the signal that ended it. For the main thread.
 
     A failure is reported with the last lines of standard error. The node finds stack traces in them. An exception means
     that the command was not started, but can still be run in another way.
 
     The main process of a systemd unit does not return after a signal: it ends by the same one.
+
+    `schedule` has the options of a scheduled job (see `check_in`). Then the node hears of each run, however it ends.
     """
     name = arguments[0]
     relay = Relay()
@@ -62,6 +70,7 @@ def run(arguments: Sequence[str], *, service: str | None = None, severity: str |
         problem = f"cannot write standard output: {relay.write_error}"
         _print(problem)
         status = 1 if status in (0, -signal.SIGPIPE) else status
+    seconds = time.monotonic() - started
     exit_status = as_exit_status(status)
     # systemd would take SIGPIPE for a clean stop, and not restart the service.
     own_status = status if unit and status != -signal.SIGPIPE else exit_status
@@ -78,10 +87,18 @@ def run(arguments: Sequence[str], *, service: str | None = None, severity: str |
                 )
                 if problem:
                     failure = failure._replace(reason=problem, trace=None, logs=[*failure.logs, problem])
-                job = Job(arguments, status, time.monotonic() - started, count_memory_kills() > kills)
+                job = Job(arguments, status, seconds, count_memory_kills() > kills)
                 report_job(job, failure, service, severity, own_status)
         except Exception as error:  # the exit status matters more
             _print(f"could not report how {name} ended: {type(error).__name__}: {error}")
+    if schedule:
+        try:
+            from aggregator.client.check_in import check_in
+
+            if line := check_in(arguments, service, schedule, status, seconds):
+                _print(line)
+        except Exception as error:  # the exit status matters more
+            _print(f"could not report that {name} ran: {type(error).__name__}: {error}")
     if own_status < 0:
         from aggregator.client.main_process import end_by_signal
 

@@ -1,14 +1,18 @@
 """Makes the record of a systemd unit that failed, from its result and the end of its journal."""
 
+import os
 import re
 import signal
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from aggregator.client.build import describe_command
 from aggregator.client.client import Client
-from aggregator.client.ending import BY_SIGNAL, choose_stack_trace, describe
+from aggregator.client.ending import BY_SIGNAL, choose_stack_trace, describe, name_job, name_program
 from aggregator.client.job import prepare_trace, read_outputs
 from aggregator.client.journal import Entry, name_service
+from aggregator.client.once import OnceReporter
+from aggregator.output.structured import remove_locals
 
 RECENT_SECONDS = 300.0  # before the last line; a service may have survived older errors
 SAME_SECONDS = (
@@ -32,8 +36,13 @@ class Ending(NamedTuple):
     status: int  # negative: the signal that ended it
 
 
-def report_unit(client: Client, ending: Ending, entries: Sequence[Entry]) -> bool:
-    """`entries`: the end of the journal of this run. Returns False if the program has reported the failure itself."""
+def report_unit(
+    client: Client | OnceReporter, ending: Ending, entries: Sequence[Entry], command: Sequence[str] = ()
+) -> bool:
+    """`entries`: the end of the journal of this run. `command` names the error, if the unit's name is generated.
+
+    Returns False if the program has reported the failure itself.
+    """
     status = ending.status
     if any(entry.reported == str(status) for entry in entries):
         return False
@@ -42,7 +51,10 @@ def report_unit(client: Client, ending: Ending, entries: Sequence[Entry]) -> boo
     failure = read_outputs(
         [_STEP.sub("cannot start ", line) for entry in recent for line in entry.lines]
     )
-    name = name_service(ending.unit)
+    name = service = name_service(ending.unit)
+    if command:
+        name = name_program(command) or name_job(command) or os.path.basename(command[0])
+        service = name.removesuffix(".py")
     was_killed = signal.SIGKILL in (-status, status - BY_SIGNAL)
     if ending.result in _RESULTS:
         how, message = _RESULTS[ending.result]
@@ -58,17 +70,16 @@ def report_unit(client: Client, ending: Ending, entries: Sequence[Entry]) -> boo
     client.report(
         message,
         kind,
-        service=name,
+        service=service,
         severity="critical" if is_critical else None,
         context={
-            "command": f"systemctl start {ending.unit}",
-            "arguments": ["start", ending.unit],
+            **describe_command(command or ["systemctl", "start", ending.unit]),
             "unit": ending.unit,
             "result": ending.result,
             "exit_status": status,
         },
         stack_trace=prepare_trace(trace) if settings.stack_trace else (),
-        logs=failure.logs[-settings.log_lines :] if settings.log_lines else (),
+        logs=[*map(remove_locals, failure.logs[-settings.log_lines :])] if settings.log_lines else (),
         unless_since=last - SAME_SECONDS if trace else None,
         ended=True,
     )

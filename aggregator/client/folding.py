@@ -14,14 +14,13 @@ from aggregator import limits
 from aggregator.client.build import Builder
 from aggregator.client.capture import Answer
 from aggregator.client.client import Client
+from aggregator.client.excerpt import Excerpts
 from aggregator.client.job import prepare_trace
 from aggregator.client.queue import ALONE
 from aggregator.output.stream import Finding
-from aggregator.redact import hide_multiline
 from aggregator.shapes import TEXT_CHARS, VERSION, Freedom, Shape, read_freedom, read_shape
 
 FLUSH_SECONDS = 10.0  # that reading waits for a busy node; then records go to the spool
-LOG_CHARS = 500
 SHAPES = 2_048  # that are remembered; then the idlest is forgotten
 VARIANTS = 16  # errors of one shape that are folded, such as `[Errno 5]` and `[Errno 6]`
 HELD = 512  # records; then all are sent
@@ -71,6 +70,9 @@ class FoldingReporter:
     def __init__(self, client: Client) -> None:
         self._client = client
         self._builder = Builder(client.settings)
+        self._excerpts = Excerpts(
+            self._builder.redact_whole, client.settings.log_lines, client.settings.stack_trace
+        )
         self._shapes: dict[int, Confirmations] = {}  # by hash; the idlest is first
         self._held: dict[tuple[Confirmations, int], dict[str, Any]] = {}  # arguments of `Client.report`
         self._waiting: set[str] = set()  # ids of records since the last flush
@@ -105,6 +107,12 @@ class FoldingReporter:
         self._held.clear()
         self._prepare.cache_clear()
 
+    def hand_over(self) -> bool:
+        """Whether the node or the spool has each record that can still arrive."""
+        self.send_held()
+        # A flush also fails once after a refused record, which would only be refused again.
+        return self._client.worker.flush(FLUSH_SECONDS) or self._client.worker.flush(0)
+
     def close(self) -> None:
         self.send_held()
         self._client.worker.flush(FLUSH_SECONDS)
@@ -129,9 +137,7 @@ class FoldingReporter:
         return lines, self._builder.redact_trace(lines)
 
     def _describe(self, finding: Finding, service: str) -> dict[str, Any]:
-        settings, trace = self._client.settings, finding.trace
-        # A cut line may end in half a secret, so long lines are left out.
-        logs = [line for line in hide_multiline(finding.logs) if len(line) <= LOG_CHARS]
+        trace = finding.trace
         return {
             "message": trace.raised.message if trace else finding.message,
             "type": trace.raised.type if trace else None,
@@ -139,7 +145,8 @@ class FoldingReporter:
             "service": service or None,
             "severity": "high" if finding.level == "fatal" and not trace else None,
             "stack_trace": self._prepare(tuple(trace.lines))[0] if trace else (),
-            "logs": logs[-settings.log_lines :] if settings.log_lines else (),
+            "logs": self._excerpts.choose(finding),
+            "is_foreign": True,
         }
 
     def _send(self, record: dict[str, Any]) -> None:

@@ -1,4 +1,4 @@
-"""Makes the record of a command that failed. `exec` loads this only after a failure."""
+"""Makes the record of a command that failed. `exec` loads this only after a failure, or for a check-in."""
 
 import os
 import signal
@@ -13,6 +13,7 @@ from aggregator.client.python_names import complete_names
 from aggregator.client.reported import FinalAnswer, as_exit_status
 from aggregator.client.settings import read_variable
 from aggregator.output.failure import Failure, read_failure, read_mixed
+from aggregator.output.structured import remove_locals
 from aggregator.output.traces import shorten
 from aggregator.redact import hide_multiline
 
@@ -41,15 +42,21 @@ def prepare_trace(lines: Sequence[str]) -> list[str]:
     return shorten(complete_names(lines))
 
 
+def name_command(arguments: Sequence[str], service: str | None) -> tuple[str, str]:
+    """The name of a command in its errors, and their service."""
+    name = name_program(arguments) or service or name_job(arguments) or os.path.basename(arguments[0])
+    return name, service or name.removesuffix(".py")
+
+
 def report_job(
     job: Job, failure: Failure, service: str | None, severity: str | None, own_status: int | None = None
 ) -> None:
     """`own_status`: how this process will end; by default as a shell would."""
     arguments = job.arguments
     service = service or read_variable("AGGREGATOR_SERVICE")
-    name = name_program(arguments) or service or name_job(arguments) or os.path.basename(arguments[0])
+    name, counted_as = name_command(arguments, service)
     if api.installed() is None:
-        api.install(service or name.removesuffix(".py"), hooks=())
+        api.install(counted_as, hooks=())
     client = api.installed()
     if client is None:
         return
@@ -68,7 +75,9 @@ def report_job(
             "seconds": round(job.seconds, 3),
         },
         stack_trace=prepare_trace(choose_stack_trace(arguments, failure)) if has_trace else (),
-        logs=failure.logs[-client.settings.log_lines :] if client.settings.log_lines else (),
+        logs=[*map(remove_locals, failure.logs[-client.settings.log_lines :])]
+        if client.settings.log_lines
+        else (),
         answer=answer,
         ended=True,
     )

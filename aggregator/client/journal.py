@@ -18,6 +18,7 @@ class Entry(NamedTuple):
     time: float  # Unix seconds
     priority: int  # as in syslog: 3 is an error, and less is worse
     reported: str  # the exit status, if `note_reported` wrote the entry
+    position: str = ""  # its cursor
 
 
 def read_entry(line: str | bytes) -> Entry | None:
@@ -34,6 +35,7 @@ def read_entry(line: str | bytes) -> Entry | None:
             int(fields.get("__REALTIME_TIMESTAMP", 0)) / 1e6,
             int(fields.get("PRIORITY", 6)),
             str(fields.get("AGGREGATOR_STATUS", "")),
+            str(fields.get("__CURSOR", "")),
         )
     except (ValueError, TypeError, KeyError):
         return None

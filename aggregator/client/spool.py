@@ -90,6 +90,24 @@ class Spool:
             raise
 
 
+def replace_file(directory: str, name: str, data: bytes) -> None:
+    """Leave a small file to the node, in place of an earlier one with this name. Raises `OSError`."""
+    os.makedirs(directory, mode=0o700, exist_ok=True)
+    path = os.path.join(directory, name)
+    if not os.path.exists(path):
+        _check_room(directory)
+    hidden = os.path.join(directory, f".{os.urandom(16).hex()}.new")
+    fd = os.open(hidden, FLAGS, 0o600)
+    try:
+        with open(fd, "wb") as file:
+            _let_node_read(fd, directory)
+            file.write(data)
+        os.rename(hidden, path)
+    except OSError:
+        os.unlink(hidden)
+        raise
+
+
 def _let_node_read(fd: int, directory: str) -> None:
     """In the directory that all users share, the file has the group of the node's user, and only the node lists it."""
     shared = os.stat(directory)

@@ -19,6 +19,7 @@ FEATURES = {
     "history": "the daily counts of other machines",
     "light": "the errors of light nodes",
     "patterns": "patterns",
+    "jobs": "scheduled jobs",
 }
 
 

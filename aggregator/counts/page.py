@@ -11,6 +11,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 import msgspec
+from msgspec.structs import astuple
 
 from aggregator.counts.tally import Tally
 from aggregator.text import UNREADABLE, brief
@@ -74,7 +75,8 @@ def message_to_sign(page: Page, fleet: bytes, length: int) -> bytes:
 
 
 def write_body(tallies: list[Tally]) -> bytes:
-    return msgspec.msgpack.encode(tallies)
+    """A tally without `at_least` keeps the bytes that earlier releases write."""
+    return msgspec.msgpack.encode([each if each.at_least else astuple(each)[:-1] for each in tallies])
 
 
 _bodies = msgspec.msgpack.Decoder(list[Tally])

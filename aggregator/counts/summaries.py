@@ -28,9 +28,8 @@ class Summaries:
         self._ranked: dict[Rank, set[str]] = {}  # signatures by rank
         self._unranked: set[str] = set()  # rank and size are out of date
         self._groups: dict[str, set[str]] = {}  # signatures by group
-        self._larger: set[str] = (
-            set()
-        )  # groups that may have several signatures, or whose history counts
+        # groups that may have several signatures, whose history counts, or whose count is a lower bound
+        self._larger: set[str] = set()
         self._related: dict[str, set[str]] = {}  # signatures with windows, by related key
         self._causes: dict[str, dict[str, int]] = {}  # number of kinds, by cause and signature
         self._spreading: set[str] = set()  # causes
@@ -162,7 +161,8 @@ class Summaries:
         self, signatures: Iterable[str], counts: ServiceFilter | None = None, *, ever: bool = False
     ) -> Brief | None:
         """The sum over the lookback, or `ever` with the history, of the services that `counts` accepts."""
-        occurrences, severity, ended = 0, 0, False
+        occurrences, severity, ended, at_least = 0, 0, False, False
+        since = 0 if ever else self.since
         services: dict[str, int] = {}
         users: list[int] = []
         for error in self._find(signatures):
@@ -173,10 +173,13 @@ class Summaries:
                 if counts is None or counts(kind.service):
                     occurrences += count
                     severity, ended = max(severity, kind.severity), ended or kind.ended
+                    at_least = at_least or error.is_undercounted(kind.service, since)
                     services[kind.service] = services.get(kind.service, 0) + count
                     users.append(kind.user)
         services.pop("", None)
-        return Brief(occurrences, severity, ended, services, frozenset(users)) if occurrences else None
+        if not occurrences:
+            return None
+        return Brief(occurrences, severity, ended, services, frozenset(users), at_least)
 
     def by_window(
         self, signatures: Iterable[str], counts: ServiceFilter | None = None, since: int = 0
@@ -215,6 +218,10 @@ class Summaries:
             error.add_machines(day.machines)
             if day.machine_count > len(day.machines):
                 error.machines = None
+            if total.at_least:
+                error.mark_undercounted(service, day.at)
+        else:
+            error.expire_marks()
         self._on_counted(signature, error)
 
     def mark_stale(self, signature: str) -> None:
@@ -227,6 +234,9 @@ class Summaries:
         )
         error.describe(tally)
         error.add_machines(machines)
+        if tally.at_least:
+            error.mark_undercounted(tally.service, window)
+            self._larger.add(error.group)
         self._count(tally, window, tally.count)
 
     def _count(self, tally: Tally, window: int, count: int) -> None:
@@ -277,7 +287,7 @@ class Summaries:
     def _insert(self, signature: str, error: ErrorSummary) -> ErrorSummary:
         self._errors[signature] = error
         self._groups.setdefault(error.group, set()).add(signature)
-        if error.group != signature:
+        if error.group != signature or error.undercounted:
             self._larger.add(error.group)
         return error
 

@@ -47,6 +47,7 @@ class Brief(msgspec.Struct, frozen=True, gc=False):
     ended: bool
     services: Mapping[str, int]
     users: frozenset[int]
+    at_least: bool = False
 
 
 class ErrorSummary(msgspec.Struct, array_like=True, gc=False):
@@ -66,10 +67,12 @@ class ErrorSummary(msgspec.Struct, array_like=True, gc=False):
     environments: tuple[str, ...] | None = ()
     machines: tuple[int, ...] | None = ()
     is_stale: bool = False
-    # `Summaries` derives the rest.
+    # `Summaries` derives the next three.
     recent: dict[Kind, int] = {}  # occurrences within the lookback
     rank: Rank | None = None  # None: it did not occur within the lookback
     size: int = 0
+    # By service: the latest key of `windows` or `days` whose count is a lower bound. Most errors have None.
+    undercounted: dict[str, int] | None = None
 
     def describe(self, counted: Tally | Total) -> None:
         """Take over times and names."""
@@ -81,6 +84,22 @@ class ErrorSummary(msgspec.Struct, array_like=True, gc=False):
             self.titles += (counted.title,)
         self.releases = _with(self.releases, _names(counted.releases, counted.count))
         self.environments = _with(self.environments, _names(counted.environments, counted.count))
+
+    def mark_undercounted(self, service: str, at: int) -> None:
+        self.undercounted = marks = self.undercounted or {}
+        marks[service] = max(at, marks.get(service, at))
+
+    def is_undercounted(self, service: str, since: int) -> bool:
+        return self.undercounted is not None and self.undercounted.get(service, -math.inf) >= since
+
+    def expire_marks(self) -> None:
+        """Forget the marks that are older than all counts of their service."""
+        if marks := self.undercounted:
+            self.undercounted = {
+                kind.service: marks[kind.service]
+                for kind, times in self.all_counts()
+                if self.is_undercounted(kind.service, min(times))
+            } or None
 
     def add_machines(self, machines: Collection[int]) -> None:
         self.machines = _with(self.machines, machines)

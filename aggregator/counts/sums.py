@@ -2,6 +2,8 @@
 
 Only tallies that are alike are added: they have the same service, user, severity, cause, releases and environments. So
 a sum answers every filter as its tallies would, and most errors have one sum in a window.
+
+`at_least` does not keep sums apart: an earlier release may have added up the stored pages without reading that field.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -21,9 +23,7 @@ def machine_id(peer: str) -> int:
     return int.from_bytes(blake2b(peer.encode(), digest_size=8).digest()) >> 1
 
 
-class Sum(Tally, frozen=True, array_like=True, gc=False):
-    """Its counts may exceed the limits of one tally."""
-
+class _SumFields(Tally, frozen=True, array_like=True, gc=False):
     count: int
     releases: dict[str, int] = {}  # noqa: RUF012  # msgspec copies it
     environments: dict[str, int] = {}  # noqa: RUF012  # msgspec copies it
@@ -32,8 +32,18 @@ class Sum(Tally, frozen=True, array_like=True, gc=False):
     is_single: bool = True  # only one tally was ever added
 
 
+class Sum(_SumFields, frozen=True, array_like=True, gc=False, kw_only=True):
+    """Its counts may exceed the limits of one tally.
+
+    Sums are stored as arrays. Repeat each new field of `Tally` here, so that it moves behind the stored ones.
+    """
+
+    at_least: bool = False
+
+
 def as_sum(tally: Tally, window: int) -> Sum:
-    return Sum(*astuple(tally), window=window)
+    *fields, at_least = astuple(tally)
+    return Sum(*fields, window=window, at_least=at_least)
 
 
 def add_sums(sums: Sequence[Sum]) -> Slowly[Total | None]:
@@ -79,6 +89,7 @@ class WindowSums:
             samples=tuple(dict.fromkeys(tally.samples + old.samples))[:SAMPLES],
             affected=affected.merge(old.affected, tally.affected),
             is_single=False,
+            at_least=old.at_least or tally.at_least,
         )
         self._parts[kind] = new, shares
 

@@ -62,6 +62,7 @@ class Seen(msgspec.Struct, frozen=True):
     samples: tuple[str, ...] = ()  # ids of the samples that this origin keeps of it today
     cause: str = ""  # see `aggregator.signature.cause`
     ended: bool = False  # the error ended its program
+    at_least: bool = False  # the sender drops repeats without counting them
 
 
 class Tally(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -84,6 +85,7 @@ class Tally(msgspec.Struct, frozen=True, array_like=True, gc=False):
     affected: Bitmap = b""
     cause: Annotated[str, msgspec.Meta(pattern=r"\A[0-9a-f]{0,32}\Z")] = ""  # the latest one
     ended: bool = False  # an occurrence ended its program
+    at_least: bool = False  # a sender drops repeats, so `count` is a lower bound
 
     @property
     def key(self) -> Key:
@@ -111,6 +113,7 @@ def add(tally: Tally | None, seen: Seen) -> Tally:
         affected=affected.merge(tally.affected, seen.affected),
         cause=seen.cause or tally.cause,
         ended=tally.ended or seen.ended,
+        at_least=tally.at_least or seen.at_least,
     )
 
 
@@ -132,6 +135,7 @@ def _start(seen: Seen) -> Tally:
         affected=seen.affected,
         cause=seen.cause,
         ended=seen.ended,
+        at_least=seen.at_least,
     )
 
 
@@ -191,6 +195,7 @@ class Total(msgspec.Struct, frozen=True, omit_defaults=True):
     sources: frozenset[Key] = frozenset()
     windows: frozenset[int] = frozenset()
     days: frozenset[int] = frozenset()
+    at_least: bool = False  # `count` is a lower bound
 
 
 def total(parts: Iterable[tuple[str, Tally]]) -> Total | None:
@@ -250,6 +255,7 @@ def _add_tallies(pairs: list[tuple[str, Tally]]) -> Total:
         user_releases=frozenset((tally.user, name) for tally in tallies for name in tally.releases),
         preferred=tuple(dict.fromkeys(preferred)) if len(users) > 1 else (),
         ended=any(tally.ended for tally in tallies),
+        at_least=any(tally.at_least for tally in tallies),
         sources=frozenset(tally.key for tally in tallies),
     )
 
@@ -261,7 +267,8 @@ def _add_totals(parts: Iterator[Total]) -> Slowly[Total]:
     nodes, users, user_releases = set[str](), set[int](), set[UserRelease]()
     services, releases, environments = dict[str, int](), dict[str, int](), dict[str, int]()
     samples, preferred = dict[str, None](), dict[str, None]()
-    ended, sources, windows, days = False, set[Key](), set[int](), set[int]()
+    ended = at_least = False
+    sources, windows, days = set[Key](), set[int](), set[int]()
     for part in chain([head], parts):
         yield
         count += part.count
@@ -271,6 +278,7 @@ def _add_totals(parts: Iterator[Total]) -> Slowly[Total]:
         nodes |= part.nodes
         users |= part.users
         ended |= part.ended
+        at_least |= part.at_least
         sources |= part.sources
         windows |= part.windows
         days |= part.days
@@ -299,6 +307,7 @@ def _add_totals(parts: Iterator[Total]) -> Slowly[Total]:
         user_releases=frozenset(user_releases),
         preferred=tuple(preferred) if len(users) > 1 else (),
         ended=ended,
+        at_least=at_least,
         sources=frozenset(sources),
         windows=frozenset(windows),
         days=frozenset(days),

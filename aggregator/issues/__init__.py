@@ -21,4 +21,5 @@ Reading order:
 - `allowance`: the limits on new issues, and the share of one service
 - `pattern_issue`: the issue of a member becomes that of its pattern; `pattern_text`: the line that shows it
 - `gap`: the place of a missing stack trace; `late_trace` fills it
+- `advice`: the switches of a program that give better reports
 """

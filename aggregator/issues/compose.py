@@ -9,12 +9,12 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from aggregator.ci import text as ci_text
 from aggregator.counts.tally import Total
 from aggregator.github import Compute, CreateIssue, Elapsed, ReadSample, Steps, ask
 from aggregator.issues import render
 from aggregator.issues.content import Bundle
 from aggregator.issues.outage_text import LISTED, SHORT_NAME
+from aggregator.issues.phases import find_phased
 from aggregator.issues.source import link_source
 from aggregator.issues.task import FilingSettings
 from aggregator.records.record import ErrorRecord
@@ -45,8 +45,8 @@ def compose(
     title = yield from ask(Compute(partial(render.title, bundle, sample, settings)))
     if title in taken:
         title = yield from tell_apart(title, bundle, sample, taken)
-    write = partial(ci_text.body, bundle, bundle.ci) if bundle.ci else partial(render.body, bundle)
-    body = yield from ask(Compute(partial(write, sample, settings, now)))
+    write = phased.write_body if (phased := find_phased(bundle)) else render.body
+    body = yield from ask(Compute(partial(write, bundle, sample, settings, now)))
     return CreateIssue(bundle.repository, title, body, render.labels(bundle, settings))
 
 
@@ -90,4 +90,4 @@ def find_path(record: ErrorRecord | None) -> list[str]:
     if record is None or not record.exceptions:
         return []
     _, places = locate(record, find_chain(record.exceptions))
-    return [name for each in reversed(places) if (name := name_place(each.module, each.function))]
+    return [name for each in reversed(places) if (name := name_place(each.shown_module, each.function))]

@@ -23,6 +23,8 @@ from aggregator.issues.knowledge import (
     signatures_of,
 )
 from aggregator.issues.periods import JOB_LOOKBACK
+from aggregator.schedules.entries import find_job
+from aggregator.schedules.misses import total_of_miss
 from aggregator.state import (
     FactKey,
     generation_of,
@@ -31,6 +33,7 @@ from aggregator.state import (
     read_pull,
 )
 from aggregator.state.ci import CiError
+from aggregator.state.jobs import ScheduledJob
 from aggregator.state.lookups import machine_names, pattern_of
 from aggregator.state.outages import is_outage
 from aggregator.state.patterns import Pattern
@@ -50,6 +53,7 @@ class Related(NamedTuple):
     occurrences: int
     number: int  # of its issue, 0 if it has none
     example: Total | None = None  # its latest sum, which names samples
+    at_least: bool = False
 
 
 class Bundle(msgspec.Struct, frozen=True):
@@ -79,6 +83,7 @@ class Bundle(msgspec.Struct, frozen=True):
     ci: CiError | None = None  # if it comes from failed runs
     further_machines: int = 0  # beyond `machines`
     pattern: Pattern | None = None
+    job: ScheduledJob | None = None  # if it stands for missed runs
 
     @property
     def key(self) -> FactKey:
@@ -99,8 +104,9 @@ def bundle(
     services = policy.routed_to(repository)
     total = yield from known_total(group, known, services)
     ci = find_error(known.shared, joined(known.shared, group))
-    if total is None and ci and filed_number(group, repository, known.shared):
-        total = total_of(ci)
+    job = find_job(known.shared, group)
+    if total is None and filed_number(group, repository, known.shared):
+        total = total_of(ci) if ci else job and total_of_miss(job)
     if total is None:
         return None
     related = yield from related_to(group, repository, known, services)
@@ -129,6 +135,7 @@ def bundle(
         lookback=max(policy.lookback, JOB_LOOKBACK) if is_longer else policy.lookback,
         members=tuple(members),
         ci=ci,
+        job=job,
         pattern=pattern_of(shared, group),
     )
 
@@ -195,5 +202,7 @@ def related_to(
             theirs = find_ends(ledger.signatures_of(other))
             count, number = brief.count, filed_number(other, repository, shared)
             example = add_up([("", max(theirs, key=lambda tally: tally.last))])
-            related.append(Related(other, find_first(theirs).title, count, number, example))
+            related.append(
+                Related(other, find_first(theirs).title, count, number, example, brief.at_least)
+            )
     return tuple(related)

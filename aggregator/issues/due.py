@@ -47,6 +47,7 @@ from aggregator.issues.knowledge import (
 )
 from aggregator.issues.periods import total_after
 from aggregator.reason import Reason
+from aggregator.schedules.entries import find_job
 from aggregator.state import (
     IssueState,
     canonical,
@@ -194,7 +195,10 @@ def _judge_in(
     if (total is None and since is not None) or (total and total.ended):
         month = ledger.brief(signatures, services, ever=True)
         total = month if month and month.ended else total
-    needed = threshold_for(total, policy) if total else 1
+    job = find_job(shared, group)
+    if job and job.is_late:  # a miss counts once, however long it lasts
+        total = ledger.brief(signatures, services, ever=True)
+    needed = threshold_for(total, policy) if total and not job else 1
     enough = total is not None and total.count >= needed
     if not enough and not refiled and since is None:
         return "new", Reason.BELOW_THRESHOLD
@@ -236,6 +240,7 @@ def threshold_for(total: Total | Brief, policy: Policy) -> int:
     """The lowest threshold that is set for the error's severity or for any of its services.
 
     The general threshold also applies if the severity and at least one service have no threshold of their own.
+    Its default is 1 if a sender drops repeats, because the count may then never grow.
     """
     own = [policy.by_service[service] for service in total.services if service in policy.by_service]
     if not own and any(service in policy.ci for service in total.services):
@@ -244,5 +249,5 @@ def threshold_for(total: Total | Brief, policy: Policy) -> int:
     if severity in policy.by_severity:
         own.append(policy.by_severity[severity])
     elif sum(total.services.get(service, 0) for service in policy.by_service) < total.count:
-        own.append(policy.threshold)
+        own.append(1 if total.at_least and not policy.is_threshold_set else policy.threshold)
     return max(1, min(own, default=policy.threshold))

@@ -43,6 +43,7 @@ ANSWERED = frozenset(
         Reason.CLOSED_QUIET,
         Reason.CI_GREEN,
         Reason.CI_FLAKY,
+        Reason.JOB_ENDED,
         Reason.OLD_RELEASE,
         Reason.FOUND,
         Reason.CAP_REACHED,

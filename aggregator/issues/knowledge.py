@@ -48,6 +48,7 @@ class Policy(msgspec.Struct, frozen=True):
     routes: Mapping[str, str] = {}  # service -> repository
     lookback: float = DAY  # seconds
     ci: Mapping[str, str] = {}  # service of failed runs -> its repository, unless it has a route
+    is_threshold_set: bool = False  # the operator chose `threshold`
 
     def repository_of(self, service: str) -> str:
         """Where the errors of a service are filed; empty: nowhere."""
@@ -143,6 +144,7 @@ def known_outline(
         samples=(),
         users=brief.users,
         ended=brief.ended,
+        at_least=brief.at_least,
     )
     return _with_title(outline, group, known.shared)
 

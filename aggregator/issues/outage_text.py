@@ -66,7 +66,7 @@ def _describe_member(member: Member, members: Sequence[Member]) -> str:
         f"`{member.group[:SHORT_NAME]}`",
         word(redact_strictly(caller)),
         _list_names(sorted(member.total.services), 3),
-        f"{member.total.count:,}",
+        f"{'at least ' if member.total.at_least else ''}{member.total.count:,}",
     )
     return f"| {' | '.join(cells)} |"
 

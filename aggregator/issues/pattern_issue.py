@@ -36,6 +36,7 @@ from aggregator.issues.late_trace import find_unedited_gap
 from aggregator.issues.listing import comment_once, read_open
 from aggregator.issues.mute_note import with_mute
 from aggregator.issues.pattern_text import read_shown_pattern, with_pattern_line, write_pattern_line
+from aggregator.issues.phases import find_phased
 from aggregator.issues.review import CHANGED, DECLINED, draw, may_edit
 from aggregator.issues.task import FilingSettings
 from aggregator.records.record import ErrorRecord
@@ -144,7 +145,7 @@ def _is_outdated(shared: SharedState, group: str, issue: Issue) -> bool:
 
 def _rewrite(filed: Filed, known: FiledIssue, settings: FilingSettings, now: float) -> Steps[None]:
     bundle = filed.bundle(canonical(filed.shared, known.group), now)
-    if bundle is None or bundle.ci:
+    if bundle is None or find_phased(bundle):
         return
     totals = filed.own_totals(known.group)
     sample = yield from read_sample_of(known.group, totals[0] if totals else bundle.total)

@@ -36,12 +36,14 @@ from aggregator import limits
 from aggregator.counts.affected import estimate, users
 from aggregator.counts.tally import MAX_COUNT, MAX_TIME, Total
 from aggregator.github import issue_marker
+from aggregator.issues.advice import advise
 from aggregator.issues.content import Bundle
 from aggregator.issues.gap import NO_TRACE
 from aggregator.issues.outage_text import describe_outage, name_cause
 from aggregator.issues.pattern_text import write_pattern_line
 from aggregator.issues.releases import UNNAMED, Recurrence
 from aggregator.issues.task import OWN_LABEL, FilingSettings
+from aggregator.records.languages import language_of
 from aggregator.records.record import ErrorRecord
 from aggregator.records.traceback_text import describe_frame, request_and_task, trace
 from aggregator.redact import hide_personal, redact_public, redact_strictly, redact_value
@@ -51,6 +53,7 @@ from aggregator.text import (
     clock_time,
     count_machines,
     fenced,
+    how_often,
     inline,
     join_with_and,
     one_line,
@@ -117,7 +120,7 @@ def summary(bundle: Bundle, status: IssueStatus) -> str:
     Names in it are inert.
     """
     total, now = bundle.total, status.updated
-    often = plural(status.count, "time")
+    often = how_often(status.count, total.at_least)
     if now - total.last < bundle.lookback:
         hours = bundle.lookback / 3600
         often += f" in {hours:.3g} h" if hours < 48 else f" in {hours / 24:.3g} days"
@@ -300,7 +303,7 @@ def _error(record: ErrorRecord, stack_trace: bool) -> str:
         )
     if frame and stack_trace:
         lines += [
-            f"  {describe_frame(frame)}",
+            f"  {describe_frame(frame, language_of(record))}",
             f"    {frame.source.strip()}",
         ]
     lines += [f"{name}: {text}" for name, text in request_and_task(record).items()]
@@ -320,6 +323,8 @@ def _sections(record: ErrorRecord, stack_trace: bool) -> Iterator[str]:
     logs = [line.rstrip("\r\n") for line in record.logs[-LOG_LINES:]]
     frames = [frame for exception in record.exceptions for frame in exception.frames]
     has_more = len(record.exceptions) + len(frames) > 2 or any(frame.variables for frame in frames)
+    if advice := advise(record):
+        yield advice
     if stack_trace and has_more:
         yield _folded("Stack trace", fence(trace(record), TRACE_BYTES, 0.5))
     if any(line.strip() for line in logs):
@@ -353,7 +358,7 @@ def _related(bundle: Bundle) -> str:
     text = "Similar errors in the same place:\n" if bundle.related else ""
     for other in bundle.related:
         issue = f" (#{other.number})" if other.number else ""
-        line = f"\n- {inline(redact_strictly(other.title))}{issue}: {plural(other.occurrences, 'time')}"
+        line = f"\n- {inline(redact_strictly(other.title))}{issue}: {how_often(other.occurrences, other.at_least)}"
         if len((text + line).encode(errors="replace")) <= RELATED_BYTES:
             text += line
     return text

@@ -19,6 +19,7 @@ from aggregator.issues.knowledge import Knowledge, Policy
 from aggregator.issues.late_trace import add_traces
 from aggregator.issues.listing import DAY, IssueList, Work, close_duplicates, with_numbers, with_triagers
 from aggregator.issues.pattern_issue import release_declined, reopen_oldest, show_patterns
+from aggregator.issues.phases import find_phased
 from aggregator.issues.review import find_filed, review
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome, RetryState
 from aggregator.issues.update import SOON, update_known
@@ -116,8 +117,8 @@ def do_task(work: Work) -> Steps[Outcome]:
         return (yield from update_known(work))
     done = yield from find_or_create(work)
     work = work._replace(task=replace(work.task, number=done.number))
-    if done.reason is Reason.CREATED and work.task.bundle.ci and not work.task.bundle.ci.is_open:
-        return done._replace(again=SOON)  # its jobs are green already, so the next run closes it
+    if done.reason is Reason.CREATED and (phased := find_phased(work.task.bundle)) and phased.is_over:
+        return done._replace(again=SOON)  # the next run closes it
     if done.reason is not Reason.FOUND:
         return done
     updated = yield from update_known(work)

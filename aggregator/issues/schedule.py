@@ -26,6 +26,7 @@ from aggregator.issues.due import Verdict, judge
 from aggregator.issues.knowledge import Knowledge, Policy, filed_number, known_brief, signatures_of
 from aggregator.issues.task import FilingTask, Outcome
 from aggregator.reason import Reason
+from aggregator.schedules.entries import find_job
 from aggregator.state import (
     Decision,
     Fact,
@@ -353,7 +354,7 @@ def filing_tasks(
     for group in (yield from _with_outages(known.shared, changed)):
         yield
         for verdict in (yield from judge(group, known, tick.policy)):
-            if verdict.state != "filed":
+            if not _needs_update(group, verdict, known.shared):
                 continue
             repository = verdict.repository
             made = yield from collect(group, repository, tick.now)
@@ -378,6 +379,13 @@ def filing_tasks(
                 task = FilingTask(made, tick.now, tick.nonce())
                 tasks.setdefault(repository, []).append(task)
     return tasks
+
+
+def _needs_update(group: str, verdict: Verdict, shared: SharedState) -> bool:
+    """A mute does not keep the issue of a job open."""
+    if verdict.state == "muted" and (job := find_job(shared, group)):
+        return not job.is_late
+    return verdict.state == "filed"
 
 
 def in_turns(due: Iterable[Waiting], last: Container[str] = ()) -> list[Waiting]:

@@ -5,7 +5,7 @@
 | open, ours | update its first line when the count gains a digit, and once a day |
 | closed as fixed (see `closings`) | reopen it if a new release fails, or if an old one still fails after a week |
 | closed automatically | reopen it at the next occurrence, and remove the bot's label |
-| about failed CI runs, and not declined | open and close it as the runs say (see `aggregator.ci.issue`) |
+| about failed CI runs or a late job, and not declined | open and close it as the runs say (see `phases`) |
 | declined | never file again, until a person changes that (see `review`) |
 | closed as a duplicate of an issue of ours | continue with that one |
 | deleted | never file again, unless an operator refiles |
@@ -19,7 +19,6 @@ first line counts the reopenings. After `flap_limit` of them a person decides. A
 
 from msgspec.structs import replace
 
-from aggregator.ci import issue as ci
 from aggregator.github import (
     EditIssue,
     Elapsed,
@@ -50,6 +49,7 @@ from aggregator.issues.listing import (
     is_own,
     with_numbers,
 )
+from aggregator.issues.phases import find_phased
 from aggregator.issues.releases import ROLLOUT, Span, count_since, has_new_release, is_after
 from aggregator.issues.render import needs_update, read_status, replace_status, status_line, status_of
 from aggregator.issues.task import Outcome
@@ -168,8 +168,8 @@ def follow_table(work: Work, issue: Issue) -> Steps[Outcome]:
     issue, closing = standing
     if closing and closing.meaning == "declined":
         return (yield from never_file(work, Reason.NOT_PLANNED))
-    if task.bundle.ci and is_own(work, issue) and may_write(work, issue):
-        return filed_as(work, issue, (yield from ci.follow_state(work, issue, task.bundle.ci)))
+    if (phased := find_phased(task.bundle)) and is_own(work, issue) and may_write(work, issue):
+        return filed_as(work, issue, (yield from phased.follow(work, issue)))
     if closing is None:
         if is_own(work, issue) and not may_write(work, issue):
             return task.outcome("refused", Reason.TRANSFERRED, task.number)
@@ -231,9 +231,11 @@ def leave_alone(work: Work, issue: Issue) -> Outcome:
 
 def judge_from_list(work: Work, listed: Issue) -> Outcome | None:
     """The outcome, if the list alone shows that nothing is to be done."""
-    if error := work.task.bundle.ci:
-        is_current = ci.is_current(listed, error) and (listed.open or listed.state_reason == "completed")
-        return filed_as(work, listed, ci.unchanged(listed, error)) if is_current else None
+    if phased := find_phased(work.task.bundle):
+        reason = (
+            phased.why_current(listed) if listed.open or listed.state_reason == "completed" else None
+        )
+        return filed_as(work, listed, reason) if reason else None
     if listed.open:
         old, new = read_status(listed.body), status_of(work.task.bundle, work.task.now)
         up_to_date = not needs_update(old, new, work.settings.update_interval)
@@ -295,6 +297,7 @@ def reopen(work: Work, issue: Issue, closing: Closing) -> Steps[Outcome]:
     old, was_fixed = read_status(issue.body), is_fix(work, issue, closing)
     reopened = old.reopened if old else 0
     since = count_since(spans_of(work, closing.at), closing, listed.filed.window)
+    since = since._replace(is_exact=since.is_exact and not task.bundle.total.at_least)
     counts = render.recurrence(since, task.bundle.total.last, task.now)
     if was_fixed and reopened >= settings.flap_limit:
         text = (

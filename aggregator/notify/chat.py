@@ -4,7 +4,7 @@ import re
 from typing import Literal
 
 from aggregator.notify.events import FIRST, Event, Notification
-from aggregator.text import plural
+from aggregator.text import how_often
 
 EVENTS = 10  # in one notification; further ones are counted
 TITLE_CHARS, NAME_CHARS, SUBJECT_CHARS, TEXT_CHARS = 160, 40, 100, 400
@@ -56,7 +56,7 @@ def _paragraph(event: Event, form: Form) -> str:
     if event.title:
         others = event.machine_count - len(event.machines)
         facts = [
-            f"{event.severity}, {plural(event.count, 'time')}",
+            f"{event.severity}, {how_often(event.count, event.at_least)}",
             _names("service", event.services),
             _names("release", event.releases),
             _names(

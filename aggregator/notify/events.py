@@ -27,11 +27,12 @@ from aggregator.issues.periods import TOGETHER
 from aggregator.issues.task import Outcome
 from aggregator.reason import Reason
 from aggregator.redact import redact_public, redact_strictly
+from aggregator.schedules.entries import is_job
 from aggregator.state import canonical, joined, machine_name
 from aggregator.state.outages import all_outages, is_outage, members_of, outage_of
 from aggregator.state.patterns import is_pattern
 from aggregator.steps import Slowly
-from aggregator.text import one_line, plain, plural, rfc3339, truncate
+from aggregator.text import how_often, one_line, plain, plural, rfc3339, truncate
 
 TEXT_BYTES = 300
 SERVICES = 3  # named in an event; likewise releases and machines
@@ -64,6 +65,7 @@ class Event(msgspec.Struct, frozen=True, kw_only=True):
     title: str = ""
     severity: str = ""
     count: int = 0  # occurrences within the lookback; for failure and breaker the errors that wait
+    at_least: bool = False  # `count` is a lower bound
     services: list[str] = []  # the most frequent ones
     first_release: str = ""  # in which the error was first seen
     releases: list[str] = []  # the most frequent ones
@@ -155,7 +157,7 @@ def describe(event: Event, known: Knowledge) -> Slowly[Event]:
     frequent = sorted(total.services, key=lambda name: (-total.services[name], name))
     services = [harmless(name) for name in frequent[:SERVICES]]
     releases = sorted(filter(None, total.releases), key=lambda name: (-total.releases[name], name))
-    about = ", ".join([severity, plural(total.count, "time"), *services])
+    about = ", ".join([severity, how_often(total.count, total.at_least), *services])
     release = "" if is_outage(event.group) else harmless(first_release(event.group, known))
     about += f", first seen in release {release}" if release else ""
     machines, further = yield from machines_of(total, known)
@@ -166,6 +168,7 @@ def describe(event: Event, known: Knowledge) -> Slowly[Event]:
         title=title,
         severity=severity,
         count=total.count,
+        at_least=total.at_least,
         services=services,
         first_release=release,
         releases=[harmless(name) for name in releases[:SERVICES]],
@@ -256,7 +259,12 @@ class NewErrors:
             lasting = [cover.since for cover in members_of(shared, group).values() if not cover.until]
             return bool(lasting) and min(lasting) >= max(int(since), now - TOGETHER - FRESH)
         is_old = history.signatures_of(group) and not group.startswith(OVERFLOW)  # each storm is news
-        if is_old or canonical(shared, group) != group or outage_of(shared, group):
+        if (
+            is_old
+            or canonical(shared, group) != group
+            or outage_of(shared, group)
+            or is_job(shared, group)
+        ):
             return False
         signatures = (
             signatures_of(group, self._known) if is_pattern(group) else ledger.signatures_of(group)

@@ -13,14 +13,18 @@ _HEAD = re.compile(
     r"^(?P<before>Exception in thread \"[^\"]{0,256}\" |Uncaught "
     r"|Caused by: |\s{1,16}\[cause\]: )?"
     r"(?:<ref \*\d{1,9}> )?"  # Node marks an error that refers to itself
-    r"(?P<type>[A-Za-z_$][\w.$]{0,255})(?: \[\w{1,99}\])?(?::(?: (?P<message>.*)|$)|$)"
+    r"(?P<minified>[\w$]{1,3} \[(?=\w{0,99}(?:Error|Exception)\]))?"  # `r [Error]`: a class, and its `name`
+    r"(?P<type>[A-Za-z_$][\w.$]{0,255})(?(minified)\])(?: \[\w{1,99}\])?(?::(?: (?P<message>.*)|$)|$)"
 )
+_NESTED = re.compile(r"(?<=...)\$|\$(?=...)")  # a class within a class of Java; `$t` is a minified name
 _MORE = re.compile(r"^\s{1,16}\.\.\. (?P<count>\d{1,9}) (?:more|common frames omitted)$")
 _BETWEEN = re.compile(
     r"^ {0,9}\.\.\. \d{1,9} lines matching cause stack trace|^ {0,9}--- End of .{0,99} ---$"
 )
 # `console.error("Upload failed:", error)` prints the type within a line.
-_WITHIN = re.compile(r"(?<= )[\w.$]{0,99}(?:Error|Exception)(?: \[\w{1,99}\])?: ")
+_WITHIN = re.compile(
+    r"(?<= )(?:[\w.$]{0,99}(?:Error|Exception)(?: \[\w{1,99}\])?|[\w$]{1,3} \[\w{0,99}(?:Error|Exception)\]): "
+)
 
 
 def read_at(lines: list[str], head: int, start: int) -> Read:
@@ -130,6 +134,6 @@ def _read_head(lines: list[str]) -> Raised:
         found = _HEAD.match(lines[0][within.start() :])
     if not found:
         return Raised("Error", "", "\n".join(lines))
-    module, type = split_type(found["type"].replace("$", "."))
+    module, type = split_type(_NESTED.sub(".", found["type"]))
     message = "\n".join([found["message"] or "", *lines[1:]])
     return Raised(type, module, message.strip())

@@ -4,31 +4,40 @@ Standard output may be data, as in `pg_dump > file`. So only stack traces and fa
 """
 
 import re
+from collections import Counter
 from collections.abc import Sequence
 from itertools import pairwise
 from typing import NamedTuple
 
+from aggregator.output import forms
+from aggregator.output.clue import FORM_CHARS, ROUTINE, Clue
 from aggregator.output.javascript import find_thrown
 from aggregator.output.log_line import read_log_line
-from aggregator.output.noise import says_error, says_problem
-from aggregator.output.prefixes import remove_prefix
-from aggregator.output.reason import ERROR, PLAIN, WARNING, Reason, find_reason, weigh
-from aggregator.output.runners import find_failed_test
+from aggregator.output.noise import (
+    is_progress,
+    is_prose,
+    is_statement,
+    says_error,
+    says_problem,
+)
+from aggregator.output.ranking import Ranking, find_trace, rank_lines
+from aggregator.output.reason import ERROR, PLAIN, WARNING, Reason, is_own_sentence, weigh
+from aggregator.output.runners import describe_test
 from aggregator.output.traces import LATER_LINES, Trace, find_last_trace
+from aggregator.output.wrappers import remove_prefix
 
 OUTPUT_LINES = 200  # at the end of standard output, in which a line that is marked as an error counts
 LAST_LINES = 3  # in which any sentence about an error counts
 
-# Compilers and linters: `a.c:3:1: error: …`, `a.ts(3,1): error TS2322`, `a.py:3:1: F401`, `  3:1  error  …`.
-_DIAGNOSTIC = re.compile(
-    r"^(?:\S{1,255}[\d)](?::| -) (?:(?:fatal )?error\b|[A-Z]{1,4}\d{3,4}\b)| {1,9}\d{1,9}:\d{1,9} {1,9}error "
-    r"|[A-Z]{1,4}\d{3,4} (?:\[\*\] )?[A-Z`]|error\[|FAIL(?:ED|URE)?\b|[\w.]{1,99}(?:Error|Exception): "
-    r"|(?:PHP )?Parse error: |(?:Failed to|Unable to|Could not|Cannot) [^\t,;|]++$)"
+_OF_CODE = ("compile_error", "type_error", "lint")
+# Such a line of standard output is a message, wherever it stands.
+_MESSAGE = re.compile(
+    r"^(?:[A-Z]{1,4}\d{3,4} (?:\[\*\] )?[A-Z`]|[\w.]{1,99}(?:Error|Exception): |(?:PHP )?Parse error: "
+    r"|npm (?:ERR!|error) \w"
+    r"|\S{1,255}[\d)](?::| -) (?:fatal )?error\b|(?:Failed to|Unable to|Could not|Cannot) [^\t,;|]++$)"
 )
-# Formatters and linters name the files that they can repair. The fixer for code style reads these lines.
-_STYLE = re.compile(
-    r"^(?:[Ww]ould reformat|unformatted: | {0,9}--> |\[warn\] )|would be reformatted|`--fix`"
-)
+_VERDICT = re.compile(r"^FAIL(?:ED|URE)?\b")
+_FIRST_COLUMN = re.compile(r"^\S++(?<![._\-]\d)(?<![._\-]\d\d) ++\| ")  # unlike `web-1 | `
 _DATA = re.compile(
     r"""^(?:[{(<"']|\[[\[{"]|-- |INSERT |COPY |CREATE |\s{1,99}")|[\x00-\x1f]|[^\s\d][,;|]\S|\d[,;|][^\s\d]| \| """
 )
@@ -42,38 +51,44 @@ class Failure(NamedTuple):
 
 def read_failure(errors: Sequence[str], output: Sequence[str] = ()) -> Failure:
     """`errors` and `output` are the last clean lines of standard error and standard output."""
-    reason, trace = find_reason(errors), _find_trace(errors)
-    test, _ = find_failed_test(errors)
-    if test and not (trace and trace.raised.frames and trace.raised.message and _is_last(trace, errors)):
+    return _read_ranked(rank_lines(errors), errors, output)
+
+
+def _read_ranked(ranking: Ranking, errors: Sequence[str], output: Sequence[str]) -> Failure:
+    reason, trace = _word(ranking), _choose_trace(ranking, ranking.trace)
+    test, _ = _find_test(ranking, trace)
+    if test and not (
+        trace and trace.raised.frames and trace.raised.message and _is_last(trace, ranking)
+    ):
         return Failure(test, None, list(errors))
     if trace and trace.is_secondary and trace.raised.type != "ChildFailedError":
         # The program ended with a message, and Python complained afterwards.
-        above = errors[: trace.numbers[0]]
+        lines = [line.content for line in ranking.lines]
+        above = lines[: trace.numbers[0]]
         if above and above[-1].startswith("Exception ignored"):
             first = next(n for n, line in enumerate(above) if line.startswith("Exception ignored"))
             earlier = read_failure(above[:first], output)
             if earlier.reason:
-                return earlier._replace(logs=[*earlier.logs, *errors[first:]])
+                return earlier._replace(logs=[*earlier.logs, *lines[first:]])
     if trace:
         return Failure(reason.text, trace, list(errors))
-    test, shown = find_failed_test(output)
-    if test:
-        return Failure(test, None, [*errors, *shown])
-    if reason.weight == ERROR:
-        return Failure(reason.text, None, list(errors))
     return _read_output(output, reason, errors)
 
 
 def read_mixed(lines: Sequence[str]) -> Failure:
     """The same for a command whose two outputs are one stream. Any line may be standard output."""
-    failure = read_failure(lines)
-    test, shown = find_failed_test(lines)
+    ranking = rank_lines(lines)
+    failure = _read_ranked(ranking, lines, ())
+    test, shown = _find_test(ranking, failure.trace, may_be_data=True)
     if failure.trace or test:
         return failure._replace(logs=failure.trace.lines if failure.trace else shown)
     if failure.reason and failure.reason == find_thrown(lines):
         return failure._replace(logs=[failure.reason])
-    words = [line for line in lines[-OUTPUT_LINES:] if not _is_data(line)]
-    reason, style = read_failure(words).reason, _find_style_report(words)
+    report = _find_report(ranking)
+    words = [line for line in lines[-OUTPUT_LINES:] if line in report or not _is_data(line)]
+    words = [*(line for line in report if line not in words), *words]
+    is_shown = failure.reason and any(failure.reason in line for line in report)
+    reason, style = failure.reason if is_shown else read_failure(words).reason, _find_style_report(words)
     logs = [
         line
         for line in words
@@ -85,23 +100,114 @@ def read_mixed(lines: Sequence[str]) -> Failure:
     return Failure(reason, None, logs)
 
 
+def _word(ranking: Ranking) -> Reason:
+    """The reason of a command is the last line of the best report, as the key line in CI is the first one."""
+    best, last = ranking.clues[0] if ranking.clues else None, ranking.last_words
+    if not best or not (best.form.weight > forms.FALLBACK or _is_strict(ranking)):
+        return ranking.said
+    if best.form.category == "formatting" or (last and _ends_report(last, ranking.said, best)):
+        return ranking.said
+    line = best.line
+    if best.form.is_test or " panicked at " in line.bare:
+        line = best.find_detail() or line
+    elif best.form.category in _OF_CODE:
+        line = next((each for each in ranking.lines if each.number == ranking.end), line)
+    return Reason(weigh(line.bare).text or line.bare, ERROR)
+
+
+def _is_strict(ranking: Ranking) -> bool:
+    return ranking.clues[0].form is forms.WARNING and any(
+        each.form is forms.STRICT for each in ranking.clues
+    )
+
+
+def _ends_report(last: Clue, said: Reason, best: Clue) -> bool:
+    """Whether the last words belong to the best report or go beyond it. Its advice, code and summary do neither."""
+    if last.line is best.line or best.form in (*forms.WRAPPERS, forms.GRADLE_CAUSE):
+        return True
+    if forms.NPM.line.match(last.line.bare):
+        return False
+    if best.form.is_general and best.form is not forms.VERDICT:
+        return not (last.is_routine and last.line.source != best.line.source)
+    if last.form is best.form:
+        return True
+    # A difference between files, or a place in one, need not be an error.
+    if best.form.category and forms.ERROR <= best.form.weight <= forms.FATAL - 5:
+        return said.weight >= PLAIN and not last.line.content.startswith(("+", "-", "@", " ", "\t"))
+    if last.line.number < best.line.number or not last.is_telling:
+        return False
+    if last.form.weight > forms.FALLBACK or last.line is best.find_detail():
+        return True
+    if not is_own_sentence(last.line.content, said.text.lstrip("/.[")) or is_progress(
+        said.text.partition(": ")[2]
+    ):
+        return False
+    went_on = any(
+        is_progress(each.bare)
+        for each in last.around
+        if best.line.number < each.number < last.line.number
+    )
+    return is_prose(said.text) if went_on else is_statement(said.text)
+
+
+def _find_test(
+    ranking: Ranking, trace: Trace | None, may_be_data: bool = False
+) -> tuple[str, list[str]]:
+    """With most runners, a stack trace says more than the name of the test. A script may imitate their lines."""
+    if not (clue := ranking.test):
+        return "", []
+    test, shown = describe_test(ranking)
+    if clue.form.runner:
+        return test, shown
+    last = ranking.last_words
+    if trace or (last and last.line.content in shown) or clue.line.bare.startswith("FAIL: "):
+        return "", []
+    if clue.form.weight <= forms.TEST - 12 and last and _ends_report(last, ranking.said, clue):
+        return "", []
+    return ("", []) if may_be_data and any(_is_data(line.strip()) for line in shown) else (test, shown)
+
+
+def _find_report(ranking: Ranking) -> list[str]:
+    """The lines of a known tool that rank first. They are messages, even in standard output."""
+    form = ranking.clues[0].form if ranking.clues else forms.UNKNOWN
+    if form.is_general or not (form.weight > forms.ERROR or form is forms.NPM or _is_strict(ranking)):
+        return []
+    # `Fixing a.csv` and `Severity: low` may be data.
+    if form.category in ("formatting", "vulnerability"):
+        return []
+    found = {clue.line for clue in ranking.clues if clue.form is form}
+    found |= {line for line in ranking.lines if line.number == ranking.end}
+    if form is forms.MOCHA and (detail := ranking.clues[0].find_detail()):
+        found.add(detail)
+    return [line.text for line in sorted(found) if _is_diagnostic(line.text) or not _is_data(line.text)]
+
+
 def _read_output(output: Sequence[str], said: Reason, errors: Sequence[str]) -> Failure:
     """`said` is the best that standard error has."""
-    trace = _find_trace(output, is_running=True)
+    ranking = rank_lines(output)
+    trace = _choose_trace(ranking, find_trace(ranking.lines, is_running=True))
+    test, shown = _find_test(ranking, trace, may_be_data=True)
+    if ranking.test and test and (said.weight < ERROR or ranking.test.form.weight >= forms.TEST):
+        return Failure(test, None, [*errors, *shown])
+    if said.weight == ERROR:
+        return Failure(said.text, None, list(errors))
     if trace and trace.raised.frames:
         return Failure(said.text or trace.raised.type, trace, [*errors, *trace.lines])
     # A command that explains itself on standard error is overruled only by its very last words.
-    last = [line for line in output if line.strip()][
-        -(LATER_LINES if said.weight >= PLAIN else OUTPUT_LINES) :
-    ]
+    is_explained = said.weight == PLAIN
+    last = [line for line in output if line.strip()][-(LATER_LINES if is_explained else OUTPUT_LINES) :]
+    report = [line for line in _find_report(ranking) if line in last or not is_explained]
+    last = [*(line for line in report if line not in last), *last]
     messages = [
         line
         for index, line in enumerate(last)
-        if _is_message(line, said.weight < PLAIN and len(last) - index <= LAST_LINES)
+        if line in report or _is_message(line, not is_explained and len(last) - index <= LAST_LINES)
     ]
-    reason = find_reason(messages)
+    reason = _word(ranking)
+    if not (report and reason.text and any(reason.text in line for line in messages)):
+        reason = _word(rank_lines(messages))
     kept = {*messages, *_find_style_report(last)}
-    is_better = reason.weight > said.weight
+    is_better = reason.weight > said.weight or (reason.weight == PLAIN and not is_explained)
     return Failure(
         reason.text if is_better else said.text, None, [*errors, *filter(kept.__contains__, last)]
     )
@@ -109,28 +215,34 @@ def _read_output(output: Sequence[str], said: Reason, errors: Sequence[str]) -> 
 
 def _find_style_report(lines: Sequence[str]) -> set[str]:
     """ESLint names a file in the line above its findings."""
-    files = {
-        line for line, below in pairwise(lines) if line.startswith("/") and _DIAGNOSTIC.match(below)
-    }
+    files = {line for line, below in pairwise(lines) if line.startswith("/") and _is_diagnostic(below)}
     return files | {
-        line for line in lines if _STYLE.search(line) or (_DIAGNOSTIC.match(line) and not _is_data(line))
+        line
+        for line in lines
+        if forms.STYLE.match(line.lstrip()) or (_is_diagnostic(line) and not _is_data(line))
     }
 
 
-def _find_trace(lines: Sequence[str], is_running: bool = False) -> Trace | None:
-    """The last stack trace. A structured log has it in a field of its last error."""
-    if trace := find_last_trace(lines, is_running=is_running):
-        return trace
-    for line in reversed(lines[-LATER_LINES:]):
-        if (logged := read_log_line(line)) and logged.is_error:
+def _choose_trace(ranking: Ranking, trace: Trace | None) -> Trace | None:
+    """`trace`, unless passing tests have printed it. A structured log has one in a field of its last error."""
+    if trace and ranking.clues:
+        form = ranking.clues[0].form
+        times = Counter(line.content for line in ranking.lines)
+        is_routine = min(times[line] for line in trace.lines) >= ROUTINE
+        detail = ranking.clues[0].find_detail()
+        is_other = form.is_test and is_routine and detail and detail.content not in trace.lines
+        return None if form.category == "coverage" or is_other else trace
+    for line in reversed(ranking.lines[-LATER_LINES:]):
+        if (logged := read_log_line(line.content)) and logged.is_error:
             return find_last_trace(logged.stack.split("\n"))
-    return None
+    return trace
 
 
-def _is_last(trace: Trace, lines: Sequence[str]) -> bool:
+def _is_last(trace: Trace, ranking: Ranking) -> bool:
     """Whether no summary of a test runner follows."""
     return not any(
-        line.lstrip().startswith(("=", "FAIL", "# fail", "Tests")) for line in lines[trace.numbers[0] :]
+        line.bare.startswith(("=", "FAIL", "# fail", "Tests"))
+        for line in ranking.lines[trace.numbers[0] :]
     )
 
 
@@ -141,12 +253,21 @@ def _is_data(line: str) -> bool:
     )
 
 
+def _is_diagnostic(line: str) -> bool:
+    """Compilers and linters quote code, which looks like data."""
+    is_clock = line.partition(":")[0].isdecimal()  # ESLint indents its `12:30  error`
+    form = None if is_clock else forms.find_form(line.strip()[:FORM_CHARS])
+    return bool(
+        _MESSAGE.match(line) or (form and form.weight == forms.DIAGNOSTIC and form.category in _OF_CODE)
+    )
+
+
 def _is_message(line: str, is_last: bool) -> bool:
-    line = remove_prefix(line)
-    if _DIAGNOSTIC.match(line) and not line.startswith("FAIL"):
+    line = line if _FIRST_COLUMN.match(line) else remove_prefix(line)
+    if _is_diagnostic(line):
         return True
     if _is_data(line):
         return False
     if logged := read_log_line(line):
         return logged.is_error
-    return bool(_DIAGNOSTIC.match(line)) or (is_last and " " in line and says_problem(line))
+    return bool(_VERDICT.match(line)) or (is_last and " " in line and says_problem(line))

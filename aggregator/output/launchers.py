@@ -8,6 +8,19 @@ _LAUNCHER = re.compile(r"-packages/(?:accelerate|deepspeed|torch/distributed|hor
 _SCRIPT = re.compile(r"(?m)^(\S{1,256}) FAILED$")
 _CODE = re.compile(r"exitcode {1,9}: (-?\d{1,3})")
 _SIGNAL = re.compile(r"\((SIG\w{1,9})\)")
+_SIGNALS = {
+    "-4": "SIGILL",
+    "-6": "SIGABRT",
+    "-7": "SIGBUS",
+    "-8": "SIGFPE",
+    "-9": "SIGKILL",
+    "-11": "SIGSEGV",
+}
+# An exception ends a process with status 1.
+_SILENT_END = re.compile(
+    r"(?:killed by |with signal |<Signals\.)SIG(?!INT)|with (?:status|exit code) (?!1\b)\d"
+)
+_TRANSPORT = re.compile(r"gloo/transport/|NCCL error|TCPStore")
 _PEER_LEFT = re.compile(
     r"Connection (?:closed|reset) by (?:remote )?peer|NCCL communicator was aborted|remote process exited"
     r"|ncclRemoteError|got signal: "
@@ -25,11 +38,24 @@ def has_lost_peer(raised: Raised) -> bool:
     return raised.type == "KeyboardInterrupt" or bool(_PEER_LEFT.search(raised.message))
 
 
+def explains(launcher: Raised, raised: Raised) -> bool:
+    """Whether a process ended without a stack trace, and `raised` only says that it no longer answers."""
+    is_cut_off = (
+        _PEER_LEFT.search(raised.message)
+        or _TRANSPORT.search(raised.message)
+        or raised.type in ("DistNetworkError", "DistStoreError")
+    )
+    return bool(is_cut_off and is_launcher(launcher) and _SILENT_END.search(launcher.message))
+
+
 def summarise(raised: Raised) -> None:
     """Keep the script and its exit code from the table of torchrun. The rest differs in each run."""
     if raised.type == "ChildFailedError" and "Traceback (" not in raised.message:
         script, codes = _SCRIPT.search(raised.message), _CODE.findall(raised.message)
         signals = _SIGNAL.findall(raised.message.rpartition("Root Cause")[2])
         if script and codes:
+            # If two processes end in the same second, the "root cause" may be the one that lost its peer.
+            suspects = codes if codes[-1] == "1" else codes[-1:]
+            signals = signals or [_SIGNALS[code] for code in suspects if code in _SIGNALS]
             ending = f"was killed by {signals[-1]}" if signals else f"failed with status {codes[-1]}"
             raised.message = f"{script[1].rpartition('/')[2]} {ending}"

@@ -4,6 +4,7 @@ import codecs
 import re
 
 LINE_BYTES = 64 * 1024  # the rest of a line is dropped; a line of JSON may hold a whole stack trace
+END_BYTES = 4_096  # of a longer line of JSON, because its level may come last
 TAIL_BYTES = 512 * 1024  # Java prints 1,024 frames for each exception
 TAIL_LINES = 5_000
 
@@ -11,6 +12,7 @@ _UTF16 = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 _ESCAPES = re.compile(
     r"\x1b(?:\[[0-9;:?]{0,64}[A-Za-z]|\][^\x07\x1b]{0,1024}(?:\x07|\x1b\\)|[()][A-Z0-9])"
 )
+_FIELD = re.compile(r', ?"[\w.@\-]{1,64}+":')
 _BAR = re.compile(r"\d ?%|\d/\d|(?:it|B)/s|^\W*+$")
 _AFTER_BAR = re.compile(r"^[^|]{0,99}%\|[^|]{0,300}\|[^\]]{0,200}\](?=\S)")  # tqdm does not end its line
 
@@ -49,15 +51,33 @@ class LineSplitter:
         *lines, rest = (self._rest + data).split(b"\n")
         self._rest = self._cut(rest)
         self._is_first = self._is_first and not lines
-        return [_decode(self._cut(line)) for line in lines]
+        return [
+            _decode(self._mend(self._cut(line)) if len(line) >= self._most else line) for line in lines
+        ]
 
     def close(self) -> list[str]:
         """The last line, if no `\\n` ended it."""
         rest, self._rest = self._rest, b""
-        return [_decode(rest)] if rest else []
+        return [_decode(self._mend(rest))] if rest else []
 
     def _cut(self, line: bytes) -> bytes:
-        return line if len(line) <= self._most else line[line.rfind(b"\r", 0, -1) + 1 :][: self._most]
+        if len(line) > self._most:
+            line = line[line.rfind(b"\r", 0, -1) + 1 :]
+        if len(line) > self._most and self._is_json(line):
+            return line[: self._most - END_BYTES] + line[-END_BYTES:]
+        return line[: self._most]
+
+    def _mend(self, line: bytes) -> bytes:
+        """Join the two ends of a cut line of JSON between words, because half a secret is not recognised."""
+        if len(line) < self._most or not self._is_json(line):
+            return line
+        start = line[:-END_BYTES]
+        start = start[: max(start.rfind(mark) for mark in b' ,"') + 1].rstrip(b"\\")
+        field = _FIELD.search(line[-END_BYTES:].decode("latin-1"))
+        return start + b'..."' + (line[field.start() - END_BYTES :] if field else b"}")
+
+    def _is_json(self, line: bytes) -> bool:
+        return self._most > 2 * END_BYTES and b'{"' in line[:500]
 
 
 def _decode(line: bytes) -> str:

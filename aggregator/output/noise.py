@@ -7,7 +7,7 @@ CHARS = 500  # of a line that are read
 _OTHERS = re.compile(
     r"^(?:make(?:\[\d+\])?: |npm (?:ERR!|error) |error: [Rr]ecipe |An error occurred and has been automatically "
     r"|\[?\d{4}[-/]\d\d[-/]\d\d[T ]|\[?\d\d:\d\d:\d\d|\[?(?:DEBUG|INFO|WARN|WARNING|ERROR|CRITICAL)\b"
-    r"|\S{1,255}: line \d{1,9}: "
+    r"|\S{1,255}: line \d{1,9}: |\S{0,99}+ - \S{1,99}+ \[\d\d/[A-Z][a-z]{2}/\d{4}[: ]"
     r"|(?:\[rank\d{1,6}\]:)?\[?[IWEF]\d{3,4} \d\d:|(?:time|ts|level)="
     r"|\{\"(?:time|ts|level|@?timestamp|severity|msg|event)\""
     r"|(?:srun|slurmstepd): |\S{1,255}:\d{1,9}: \w{0,40}Warning: |\S{1,255}\.service: "
@@ -31,6 +31,16 @@ _NOISE = re.compile(
     r"|(?:Found )?\d{1,9} errors?(?: generated| in .{1,99})?\.?$"
     r"|srun: (?:error: \S{1,99} tasks? [\d,\-]{1,99}: (?:Exited|Terminated)|Terminating|Job step aborted|Force Term)"
     r"|mpi(?:run|exec) detected that |\[ERROR\](?:$| (?:->|\[Help|To see the full|Re-run Maven|For more info))"
+    r"|\[ERROR\] +(?:After correcting the problems|mvn <)|\w{1,9}: (?:all|some) warnings being treated as errors"
+    r"|npm ERR! (?:Exit status |Failed at the |This is probably not |\S{1,255}+ \S{1,99}: `)"
+    r"|#\d{1,4} (?:ERROR: (?:process|executor) |CANCELED$)|View build details: |\d{1,9} \|$"
+    r"|\* (?:What went wrong|Try):|> (?:Run with --|Get more help|Check your code|Task :"
+    r"|Compilation (?:failed;|error\.)"
+    r"|Process '.{1,999}' finished with non-zero|A failure occurred while executing )|\d{1,9} actionable task"
+    r"|note: This (?:error originates from a subprocess|is an issue with the package)|\[end of output\]|│ exit code: "
+    r"|╰─> (?:See above|\[\d)|error: (?:subprocess-exited-with|metadata-generation-|failed-wheel-|legacy-install-)"
+    r"|Errors were encountered while processing:|.{1,200} subprocess returned error exit status|==\d{1,9}==ABORTING"
+    r"|fatal: Could not read from remote repository|Please make sure you have the correct|and the repository exists"
     # Interpreters print hints, frames and code.
     r"|Node\.js v\d|\(Use `node |note: run with |\d{1,3}: 0x|at (?!least |most )|\^"
     r"|\.\.\. \d{1,9} more|\d{0,9} {0,9}\| "
@@ -53,10 +63,19 @@ _SHUTDOWN = re.compile(
     r"|(?:task|future|client_session|connections|connector): [<\[]|\S{1,255} \w{0,40}Warning: "
     r"|(?:\[rank\d{1,6}\]:)?\[?[IWE]\d{3,4} \d\d:|.{0,60}\[launch\.py:|.{0,60} NCCL (?:INFO|WARN) )"
 )
+_ONLY_STATUS = re.compile(
+    r"(?:failed|exited|completed|did not complete successfully:)(?: with)?(?: exit)? (?:code|status):? \(?\d++\W*+$"
+    r"|non-zero exit status|Command failed|exited \(\d|worker exited with code|^Aborted \(core"
+    r"|[,:] \d++ (?i:failed|failures?)(?:,|\.?$)"
+)
 
 # The following expressions read text in small letters.
+_HARMLESS = re.compile(
+    r"^\W*(?:warn|info|debug|pass|ok\b|echo )|^[✓✔+]|retrying|\bpassed\b|\bok$|ignor(?:ed|ing)"
+)
+# Any program may call itself so, whatever its work is.
 _JOB = re.compile(
-    r"\b(?:job|script|build|run|task|step|stage|command|process|program|pipeline|backup|deploy|deployment|release"
+    r"\b(?:job|script|build|run|task|step|stage|command|process|program|pipeline"
     r"|nightly|cron|batch|tests?|setup|install|installation|compilation|execution|operation|sh|py|clean ?up|cleaning"
     r"|rolling back|see|notifying)\b"
 )
@@ -89,16 +108,21 @@ _FAREWELL = re.compile(
     r"|.{1,40} (?:been|was|were) (?:notified|alerted|paged)"
     r"|clean ?up(?: done| complete| finished)?|(?:all )?done|finished|(?:good)?bye|sorry|oops)$"
 )
-# A phrase of only these words names no cause: `The backup could not be completed`, `Temporary files removed`.
+# A phrase of only these words names no cause: `The job could not be completed`, `Temporary files removed`.
 _GENERAL = frozenset(
     """
     a an the this some one or more there of to with during in after be been was were has have did could not unable
-    job script build run task step stage pipeline backup deploy deployment nightly daily weekly monthly cron batch
-    export import sync
+    job script build run task step stage pipeline nightly daily weekly monthly cron batch
     end ended finish finished complete completed done successfully status result rollback cleanup cleaned up
     failed failure failures error errors occurred encountered temporary temp files lock removed released
     elapsed total time duration took s ms m sec seconds min minutes
     """.split()  # noqa: SIM905
+)
+# In these positions, any word is the name of the job.
+_JOB_NAME = re.compile(
+    r"^(?:the )?(?!not? )[a-z]{2,20}+(?= (?:could not be |was not |was |has |not |job |run |script )?"
+    r"(?:complete|finish|ended|took|duration|status$|result$|encountered))"
+    r"|\b(?:(?:night|dai|week|month)ly|during|end of|errors in|to (?:complete|finish))(?: the)? [a-z]{2,20}\b"
 )
 _ENDING = re.compile(
     r"\b(?:end|finish|complete|error|failure|elapsed|total time|duration|took|nightly|status$|result$|cleaned"
@@ -110,9 +134,10 @@ _SCRIPT = re.compile(r"^(?:\[[^\]]{1,60}\]:? |\S{1,60}\.(?:sh|py): ){1,3}")
 _CLAUSES = re.compile(r"[,;:.!](?: |$)| [\-\u2013\u2014]{1,2} |[()]| and ")
 _DECORATION = " \t*=-#!>.\u2026\u274c\u2717\u2718\u2716\u26a0\ufe0f"
 
+# A participle begins it, but no pronoun, preposition or adjective that ends like one.
 _PROGRESS = re.compile(
-    r"^(?:\W{0,9}(?:now )?(?!(?:no|some|any|every)thing|warning|string|during|pending|billing|conflicting"
-    r"|dangling|trailing|existing|remaining|incoming|outgoing|pricing|routing|booking|meeting|ping )"
+    r"^(?:\W{0,9}(?:now )?(?!(?:no|some|any|every)thing|warning|string|during|pending|conflicting"
+    r"|dangling|trailing|existing|remaining|incoming|outgoing)"
     r"[a-z\-]{2,20}ing(?: |\.\.\.|$)"
     r"|\W{0,9}(?:step|stage|phase|epoch|iter|iteration|batch|chunk|item|page|part|attempt|progress)[ :#]{1,3}\d"
     r"|\W{0,9}(?:processed|copied|checked|loaded|downloaded|uploaded|fetched|synced|wrote|saved|started"
@@ -123,6 +148,21 @@ _PROGRESS = re.compile(
     r"|\d%\||\[[=#>.\- ]{5,99}\]|\d ?(?:it|[kmg]i?b)/s|\beta \d|[\[(]\d{1,9}(?:/| of )\d{1,9}[\])]"
     r"|(?:\.\.\.|\u2026| ok| done| \d{1,9}/\d{1,9})$"
 )
+# A subject and a finite verb. A participle after a noun looks alike (`rows added since May`), but takes no object.
+_NOUN = r"(?!(?:an?|the|all|to|for|from|of|in|on|with|and|as|\w{1,20}ly) )[^\s,]{1,60}+ "
+_PAST = (
+    r"(?!(?:start|finish|complet|succeed|pass|end|skipp|sav|load|process|creat|updat|enabl|resum|cach|shar"
+    r"|defin|bas|nam|call|relat|tagg|mark|generat|requir|select|initiali[sz])ed)"
+    r"(?:[a-z\-]{2,20}[a-df-z]ed|gave|got|sent|said|threw|hit|ran|went|fell|hung|froze|quit|became|found)"
+)
+_CLAUSE = re.compile(
+    rf"^(?:{_NOUN}){{1,5}}?(?:{_PAST}(?: (?:\d|(?:an?|the|its|with|nothing|us|http|status|twice|after|while)\b)|: )"
+    r"|(?:returns|answers|responds|replies|says|shows|gives|rejects|refuses|hangs|keeps|seems|times out)\b"
+    r"|[a-z]{3,20}s (?:the|another) )"
+    rf"|^(?:{_NOUN}){{1,5}}?{_PAST}(?: up| out| off| away| behind)?[.!]?$"
+    rf"|^(?:{_NOUN}){{2,3}}?(?<!s )(?<!new )(?<!old ){_PAST} (?!(?:by|since|before|at) ){_NOUN[:-1]}"
+    r"|\b(?:http|status|code)[ :=]{1,2}[45]\d\d\b"
+)
 _STATES = re.compile(
     r"\b(?:is|are|was|were|has|have|no|not|must|needs?|requires?|required|only|but|too|never|without|refusing|expecting"
     r"|lost|full|empty|down|gone|locked|rejected|denied|stopped|stalled|crashed|died|broke|broken|returned"
@@ -130,7 +170,7 @@ _STATES = re.compile(
     r"|unavailable|timeout|exhausted|reached|disabled|revoked|bad|wrong"
     r"|out of|over (?:quota|budget|limit)|lacks?|already|expected|exceeds|halted|insufficient)\b|n't\b"
     r"|\b(?:un[a-z]{2,20}(?:ed|ble)|in(?:consistent|complete|compatible)|stale|offline|stuck|truncated|blocked"
-    r"|cancell?ed|interrupted|outdated|damaged|malformed|forbidden|declined|unhealthy)\.?$"
+    r"|cancell?ed|interrupted|outdated|damaged|malformed|forbidden|declined|unhealthy|unresponsive|overdue)\.?$"
 )
 _PROBLEM = re.compile(
     r"\b(?:no|not|must|full|empty|(?<!ing )down|gone|locked|rejected|unavailable|timeout|mismatch"
@@ -141,6 +181,15 @@ _OUTCOME = re.compile(
     r"|(?:\bnot|n't) (?:been )?(?:succe|finish|complete|work\b|run\b|ok\b|done|made|sent|written"
     r"|deployed|updated|saved)"
 )
+_AUXILIARY = re.compile(r"\S (?:is|are|was|were|has|have|must|cannot|could|does|did)(?:n't)? ")
+_SUCCESS = re.compile(
+    r"\b(?:success|succeeded|up.to.date|welcome|(?:ready|ok|fine|good|healthy|valid|done|completed?|finished|started"
+    r"|running|is up|passed|created|written|saved|loaded|established|enabled)\b)"
+)
+_PROSE = re.compile(
+    r"^(?:\S{1,60}: )?[a-z'\-]{2,30}+ (?:[^\s:=]{1,99}+ ){0,20}?[a-z'\-]{2,30}+(?:[ .,:!]|$)"
+)
+_GERUND = re.compile(r"^\W{0,9}[a-z\-]{2,20}ing (?!.{0,500}(?:\.\.\.|\u2026|%|/s\]?| ok| done)$)")
 _QUESTION = re.compile(r"ing (?:if|whether|that|until) [^:,.]{1,200}")
 _NAMES = re.compile(
     r"(?<!\S)[\w.\-]{0,99}(?:[/_]|\w\.\w)\S{0,255}|\b0 (?:errors|fail\w{1,4})|\b(?:errors|failed)[=:] ?0"
@@ -177,11 +226,49 @@ def is_progress(line: str) -> bool:
     if not (_PROGRESS.search(text) or _PROGRESS.search(_SCRIPT.sub("", text))):
         return False
     words = _NAMES.sub("", _QUESTION.sub("", text))
+    if _GERUND.match(plain := _SCRIPT.sub("", text)) and _CLAUSE.search(_QUESTION.sub("", plain)):
+        return False  # the first word belongs to the subject: `training service answered 503`
     return not _STATES.search(words) and not _SAYS_ERROR.search(words)
 
 
-def is_closing(line: str) -> bool:
-    """Whether a program may print `line` after any failure: `Nightly job failed, cleaning up`."""
+def is_statement(line: str) -> bool:
+    """Whether `line` is a sentence about more than the outcome, and not a name, a heading or a command."""
+    text = line[:CHARS].lower()
+    return states_cause(text) or (
+        bool(_STATES.search(text) or _CLAUSE.search(text)) and _may_be_cause(text)
+    )
+
+
+def is_whole_sentence(line: str) -> bool:
+    """Like `is_statement`, but a word such as `timeout` is not enough without subject and verb."""
+    text = line[:CHARS].lower()
+    return bool(_AUXILIARY.search(text) or _CLAUSE.search(text)) and _may_be_cause(text)
+
+
+def is_prose(line: str) -> bool:
+    """Like `is_statement`, but we need not know its verb: `sack torn`. A line that ends in a value is a label."""
+    text = line[:CHARS].lower()
+    return is_statement(text) or (
+        bool(_PROSE.match(text)) and text.rstrip(".!")[-1].isalpha() and _may_be_cause(text)
+    )
+
+
+def _may_be_cause(text: str) -> bool:
+    return not (_SUCCESS.search(text) or _OUTCOME.search(text))
+
+
+def is_harmless(line: str) -> bool:
+    """Whether `line` reports a success or a warning, whatever other words it has."""
+    return bool(_HARMLESS.search(line.lower()))
+
+
+def is_vague(line: str) -> bool:
+    """Like `names_no_cause`, but a status or a count may follow any words."""
+    return bool(_ONLY_STATUS.search(line)) or names_no_cause(line)
+
+
+def is_farewell(line: str) -> bool:
+    """Whether `line` does not even say which work failed: `Nightly job failed, cleaning up`."""
     subjects = _find_subjects(line)
     return subjects is not None and (not any(subjects) or bool(_JOB.search(line.lower())))
 
@@ -195,6 +282,9 @@ def states_cause(line: str) -> bool:
 def names_no_cause(line: str) -> bool:
     """Whether `line` says at most what failed, but not why: `upload failed`."""
     return _find_subjects(line) is not None
+
+
+is_closing = names_no_cause
 
 
 def _find_subjects(line: str) -> list[str] | None:
@@ -214,4 +304,4 @@ def _find_subjects(line: str) -> list[str] | None:
 
 
 def _is_general(clause: str) -> bool:
-    return bool(_ENDING.search(clause)) and _GENERAL.issuperset(_WORD.findall(clause))
+    return bool(_ENDING.search(clause)) and _GENERAL.issuperset(_WORD.findall(_JOB_NAME.sub("", clause)))

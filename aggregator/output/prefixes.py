@@ -1,4 +1,4 @@
-"""Removes what launchers and log collectors put before each line: `[rank3]: `, `web-1  | `, a time.
+"""Learns the prefixes that `wrappers` does not know, such as `gpu-a: `.
 
 No list of prefixes is complete, and many of them look like ordinary text. But a stack trace has lines of a known form.
 So the text before such a line is a prefix, and so is the same text with other numbers.
@@ -6,6 +6,8 @@ So the text before such a line is a prefix, and so is the same text with other n
 
 import re
 from collections.abc import Sequence
+
+from aggregator.output.wrappers import remove_prefix as remove_prefix
 
 PREFIXES = 16  # different forms in one text
 TRIES = 64
@@ -22,19 +24,8 @@ _NO_PREFIX = re.compile(
 )  # a margin, or a quotation
 _PARTS = re.compile(r"\d++| ++|.")
 _TIME = re.compile(r"\d{1,10}(?:[:.,/\-T]\d{1,9}){1,8}Z?(?![\d)]|\]<)")
-_USUAL = re.compile(
-    r"^(?:\[(?:rank|default)\d{1,6}\]: ?|\[\d{1,6},\d{1,6}\]<std(?:err|out)>: ?|\([\w.]{1,99} pid=[^)]{1,99}\) "
-    r"|[\w.\-]{1,99}[._\-]\d{1,3} {1,40}\| |[A-Z][a-z]{2} [ \d]\d \d\d:\d\d:\d\d \S{1,99} [^\s:]{1,99}: "
-    r"|\d{4}-[\d\-]{5}T\S{8,24} (?:std(?:err|out) F|\S{1,99} [^\s\[]{1,99}\[\d{1,9}\]:) )"
-)
 
 Numbered = list[tuple[int, str]]  # lines, each with its index in the whole text
-
-
-def remove_prefix(line: str) -> str:
-    """`line` without a prefix that is clear even where no stack trace shows it."""
-    found = _USUAL.match(line)
-    return line[found.end() :] if found else line
 
 
 def split_sources(lines: Sequence[str]) -> dict[str, Numbered]:

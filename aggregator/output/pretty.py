@@ -13,7 +13,10 @@ _PLACE = re.compile(r"^(?P<file>\S.{0,1024}?):(?P<line>\d{1,9}) ?in ?(?P<functio
 _NO_FILE = re.compile(r"^in \S{1,256}:\d{1,9}$")
 _REST_OF_NAME = re.compile(r"^ {0,40}[│|] \w{1,256}+ {1,256}+[│|]")
 _MARKED = re.compile(r"^[❱>] {1,9}\d{1,9} (?P<source>.*)")
-_VALUE = re.compile(r"^ {4}[ │|]{0,300}+(?:└ |-> )")
+_VALUE = re.compile(r"^(?:  \|)? {4}[ │|]{0,300}+(?:└ |-> )")
+_CAUGHT = re.compile(
+    r'^((?: {2,40}\| )?)>(?= File ")'
+)  # loguru marks the frame that caught the exception
 
 
 def make_plain(lines: Numbered) -> Numbered:
@@ -24,8 +27,8 @@ def make_plain(lines: Numbered) -> Numbered:
         if " Traceback " in line and (top := _TOP.match(line)):
             index = _read_box(lines, index, len(top[1]), plain)
             continue
-        if line.startswith('> File "'):  # loguru marks the frame that caught the exception
-            plain.append((number, f" {line[1:]}"))
+        if '> File "' in line:
+            plain.append((number, _CAUGHT.sub(r"\1 ", line)))
         elif not (("└ " in line or "-> " in line) and _VALUE.match(line)):
             plain.append(lines[index])
         index += 1

@@ -22,6 +22,7 @@ class Frame(NamedTuple):
     line: int
     in_app: bool | None = None
     source: str = ""
+    column: int = 0
 
 
 class Raised:

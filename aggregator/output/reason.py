@@ -1,22 +1,24 @@
-"""Finds the line that says why a command failed."""
+"""Finds the last words of a program by grammar and position. `ranking` compares them with the forms of tools."""
 
 import re
 from collections.abc import Iterator, Sequence
 from itertools import takewhile
 from typing import NamedTuple
 
-from aggregator.output import javascript
+from aggregator.output import forms, javascript
 from aggregator.output.log_line import read_log_line
 from aggregator.output.noise import (
-    is_closing,
+    is_farewell,
     is_noise,
     is_progress,
+    is_prose,
+    is_statement,
     names_no_cause,
     says_error,
     says_problem,
     states_cause,
 )
-from aggregator.output.prefixes import remove_prefix
+from aggregator.output.wrappers import remove_prefix
 
 MESSAGE_LINES = 3
 CAUSE_LINES = 10
@@ -50,33 +52,53 @@ class Reason(NamedTuple):
 
 
 def find_reason(lines: Sequence[str]) -> Reason:
-    """The last line that states a problem, else the last line. Noise, progress and closing words are passed over."""
-    best = Reason()
+    return find_last_words(lines)[1]
+
+
+def find_last_words(lines: Sequence[str]) -> tuple[int, Reason]:
+    """The last line that states a problem, else the last line, and its index.
+
+    Noise, progress and closing words are passed over, and so is a wrapper whose command has said why it failed.
+    """
+    best, at = Reason(), -1
     passed = 0
     is_plain = False  # the last line that counts is an ordinary one
-    for line, reason in _weigh_from_end(lines):
+    is_wrapped = False
+    for index, reason in _weigh_from_end(lines):
+        line = lines[index]
+        if is_wrapped and forms.BUILD_STEP.match(line.lstrip()):
+            break
         if reason.weight == ERROR:
-            return reason
-        if (
-            reason.weight == PLAIN
-            and not is_plain
-            and not line[0].isspace()
-            and not _ADVICE.search(reason.text)
-        ):
-            if states_cause(reason.text):
-                return Reason(reason.text, max(best.weight, PLAIN))
-            is_plain = True
+            return index, reason
+        if reason.weight == VAGUE and forms.is_wrapper(line.strip()):
+            best, at = (best, at) if is_wrapped else (reason, index)
+            is_wrapped, is_plain, passed = True, False, 0
+            continue
+        if reason.weight == PLAIN and not is_plain and is_own_sentence(line, reason.text):
+            # Directly above `upload failed`, any sentence says why. A tool's step prints more that does not.
+            explains = is_statement if is_wrapped else is_prose
+            is_above = best.weight == VAGUE and (
+                is_wrapped or not any(map(_begins_work, lines[index + 1 : at]))
+            )
+            if states_cause(reason.text) or (is_above and explains(reason.text)):
+                return index, reason
+            is_plain = " " in line or not is_wrapped  # Docker names the place: `Dockerfile:3`
         if is_plain and not reason.weight and is_progress(line):
             break  # the program went on after any earlier error
         # A warning is the reason only if nothing follows it.
         if reason.weight == WARNING and not best.text:
-            best = Reason(reason.text, PLAIN)
+            best, at = Reason(reason.text, PLAIN), index
         elif reason.weight > best.weight and reason.weight != WARNING:
-            best = reason
-        passed += best.weight == VAGUE
-        if passed > NEAR:
+            best, at = reason, index
+        passed += best.weight == VAGUE and reason.weight >= PLAIN and not line[0].isspace()
+        if passed > (CAUSE_LINES if is_wrapped else NEAR):
             break
-    return best
+    return at, best
+
+
+def is_own_sentence(line: str, text: str) -> bool:
+    """Whether `line`, which says `text`, does not continue the message above it."""
+    return not line[:1].isspace() and not _ADVICE.search(text)
 
 
 def is_log(lines: Sequence[str]) -> bool:
@@ -88,13 +110,30 @@ def is_log(lines: Sequence[str]) -> bool:
     )
 
 
-def _weigh_from_end(lines: Sequence[str]) -> Iterator[tuple[str, Reason]]:
+def _begins_work(line: str) -> bool:
+    return is_progress(line) and not is_noise(line) and not is_farewell(line)
+
+
+def _continues_progress(line: str, above: str) -> bool:
+    """A value may look like a verb, as in `checking tenant united` below `checking tenant north`."""
+    start = line.rpartition(" ")[0]
+    return (
+        " " in start
+        and start == above.rpartition(" ")[0]
+        and line.endswith("ed")
+        and is_progress(above)
+        and not says_problem(line)
+    )
+
+
+def _weigh_from_end(lines: Sequence[str]) -> Iterator[tuple[int, Reason]]:
     for index in reversed(range(len(lines))):
         line = lines[index]
         if line.startswith("Node.js v") and (thrown := javascript.find_thrown(lines[: index + 1])):
-            yield line, Reason(thrown, ERROR)
-        elif line.strip():
-            yield line, _add_cause(weigh(line), line, lines[index + 1 : index + CAUSE_LINES])
+            shown = (n for n in range(index, 0, -1) if lines[n].strip(" {}[]"))
+            yield next((n for n in shown if not is_noise(lines[n])), index), Reason(thrown, ERROR)
+        elif line.strip() and not (index and _continues_progress(line, lines[index - 1])):
+            yield index, _add_cause(weigh(line), line, lines[index + 1 : index + CAUSE_LINES])
 
 
 def _add_cause(reason: Reason, line: str, below: Sequence[str]) -> Reason:
@@ -108,7 +147,8 @@ def _add_cause(reason: Reason, line: str, below: Sequence[str]) -> Reason:
     causes = list(takewhile(lambda each: each.startswith(("  ", "> ")), below))
     if not causes:
         return reason
-    return Reason(f"{reason.text.rstrip(' :.')}: {_BULLET.sub('', causes[-1])}", ERROR)
+    weight = reason.weight if is_noise(causes[-1]) else ERROR
+    return Reason(f"{reason.text.rstrip(' :.')}: {_BULLET.sub('', causes[-1])}", weight)
 
 
 def weigh(line: str) -> Reason:
@@ -122,7 +162,9 @@ def weigh(line: str) -> Reason:
     said = logged.message if logged else _CLOCK.sub("", timeless)
     text = said if logged and logged.is_structured else _BEFORE.sub("", timeless, count=1)
     is_error = level in ("error", "fatal") or says_error(said) or bool(_CRASH.search(line))
-    if is_closing(said):
+    if forms.is_wrapper(line):
+        return Reason(text, VAGUE)
+    if is_farewell(said):
         return Reason(text, CLOSING) if is_error or says_problem(said) else Reason()
     if level not in ("error", "fatal"):
         if is_progress(said) or (level == "info" and not is_error):

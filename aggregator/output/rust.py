@@ -7,7 +7,7 @@ from aggregator.output.raised import AT, BEFORE, Frame, Raised, Read, reverse_fr
 
 _RUST = ("std", "core", "alloc", "__rustc", "test", "proc_macro", "panic_unwind", "rust_panic")
 _RUST_HEAD = re.compile(r"^thread '(?P<thread>[^']{0,99})' (?:\(\d{1,18}\) )?panicked at (?P<rest>.*)$")
-_RUST_PLACE = re.compile(r"^(?P<file>[^\s'][^']{0,1024}?):(?P<line>\d{1,9}):\d{1,9}:?$")
+_RUST_PLACE = re.compile(r"^(?P<file>[^\s'][^']{0,1024}?):(?P<line>\d{1,9}):(?P<column>\d{1,9}):?$")
 _RUST_OLD = re.compile(r"^'(?P<message>.{0,8192})', (?P<place>[^']{1,1024})$")
 _RUST_FRAME = re.compile(r"^\s{0,4}\d{1,5}: (?:\s{0,20}0x[0-9a-f]{1,16} - )?(?P<name>\S.{0,1024})$")
 _RUST_NOISE = re.compile(
@@ -51,7 +51,7 @@ def read_rust(lines: list[str], start: int, is_running: bool) -> Read:
         raised.frames, index = _read_backtrace(lines, index + 1)
         reverse_frames(raised)
     if place and not raised.frames:
-        raised.frames = [Frame("", "", place["file"], int(place["line"]))]
+        raised.frames = [Frame("", "", place["file"], int(place["line"]), column=int(place["column"]))]
     is_note = index < len(lines) and lines[index].startswith("note: ")
     return raised, index + is_note
 
@@ -85,4 +85,5 @@ def _make_rust_frame(name: str, place: re.Match[str] | None) -> Frame:
         place["file"] if place else "",
         int(place["line"]) if place else 0,
         in_app,
+        column=int(place["column"]) if place else 0,
     )

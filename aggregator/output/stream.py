@@ -1,122 +1,155 @@
 """Finds each stack trace and each line of level error in a log of any length, in bounded memory.
 
-Nothing marks the end of a stack trace. So a finding is returned only when enough lines have followed it, or when the
+Nothing marks the end of an entry. So a finding is returned only when enough lines have followed it, or when the
 caller says that its lines are old enough.
 """
 
-import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
-from aggregator.output.log_line import Level, LogLine, read_log_line
-from aggregator.output.prefixes import remove_prefix
-from aggregator.output.traces import Trace, find_last_trace, find_traces
+from aggregator.output.entries import Gatherer, read_head
+from aggregator.output.finding import Finding as Finding
+from aggregator.output.supervisors import SupervisedFailures
 from aggregator.output.wrapped import RecentFailures, list_causes
+from aggregator.output.wrappers import Line, Unwrapper, separate_sources
 
 LINES = 6_000  # that are read at once
 CHARS = 1024 * 1024
 OPEN_LINES = 120  # a finding this close to the end may still grow
 KEPT_LINES = 500  # a stack trace may have begun in them
 LOG_LINES = 20  # before a finding, that are returned with it
-
-_PRIORITIES = {f"<{number}>" for number in range(8)}  # of syslog
-_MAY_BE_ERROR = re.compile(
-    r"err|eror|fata|ftl|crit|severe|panic|alert|emerg|exception|level\W{1,4}\d|priority|^<|[ef]\d{4} "
-)
+FIRST_LINES = 1_000  # in which `has_understood` looks for any level
 
 
-class Finding(NamedTuple):
-    number: int  # of its first line, counted from 1
-    last: int  # the number of its last line
-    message: str  # of the log line; empty for a stack trace that no such line announces
-    level: Level
-    trace: Trace | None
-    logs: list[str]  # the lines before it, and its first one
+class _Found(NamedTuple):
+    indexes: list[int]  # of its lines in the reader
+    finding: Finding
+    is_harmless: bool
 
 
 class LogReader:
-    """A line of level error and the stack trace below it are one finding."""
+    """A line of level error and the stack trace below it are one finding. `match`: texts that also mark an error."""
 
-    def __init__(self) -> None:
+    def __init__(self, match: Sequence[str] = ()) -> None:
         self.count = 0  # lines so far
-        self._lines: list[str] = []
-        self._unread: list[str] = []  # the same, but lines of returned findings are empty
+        self._settled = 0
+        self.has_understood = False  # a line had a level, a stack trace or a text of `match`
+        self._match = tuple(match)
+        self._unwrapper = Unwrapper()
+        self._lines: list[Line] = []
+        self._numbers: list[int] = []  # of each line; 0 if it belongs to a returned finding
         self._chars = 0
         self._recent = RecentFailures()
+        self._supervised = SupervisedFailures()
 
-    def feed(self, lines: Iterable[str]) -> list[Finding]:
-        """Add clean lines. Their findings may come from a later call."""
+    @property
+    def settled(self) -> int:
+        """Each finding that begins in this line or before it has been returned."""
+        return min([self._settled, *(finding.number - 1 for finding in self._supervised.waiting)])
+
+    def feed(self, lines: Iterable[str], source: str = "") -> list[Finding]:
+        """Add clean lines, such as those of the process `gunicorn[12]`. Their findings may come from a later call."""
         found: list[Finding] = []
         for line in lines:
-            self._lines.append(line)
-            self._unread.append(line)
-            self._chars += len(line)
             self.count += 1
+            self._add(self._unwrapper.feed(line, source))
             if len(self._lines) >= LINES or self._chars >= CHARS:
                 found += self.flush(self.count - min(OPEN_LINES, len(self._lines) // 8))
         return found
 
     def flush(self, until: int | None = None) -> list[Finding]:
         """The findings that end in line `until` or before it. Without `until`, all of them."""
-        first = self.count - len(self._lines) + 1
+        if until is None:
+            self._add(self._unwrapper.close())
+        sources = separate_sources(self._lines)
+        found = [each for places in sources.values() for each in self._gather(places)]
+        found = _join_outputs(sorted(found, key=lambda each: each.indexes[0]))
+        findings = self._take_complete(found, self.count if until is None else until)
+        findings = [each for each in findings if self._is_new(each)]
+        return self._supervised.fold(findings, is_last=until is None)
+
+    def _add(self, lines: list[Line]) -> None:
+        for line in lines:
+            self._lines.append(line)
+            self._numbers.append(self.count)
+            self._chars += len(line.text)
+            if not self.has_understood and self.count <= FIRST_LINES:
+                self.has_understood = bool((logged := read_head(line.text)) and logged.level)
+
+    def _gather(self, places: list[int]) -> Iterator[_Found]:
+        """The findings in the lines of one source."""
+        lines = [self._lines[place] for place in places]
+        texts = [line.text for line in lines]
+        taken = {index for index, place in enumerate(places) if not self._numbers[place]}
+        for entry in Gatherer(lines, taken, self._match).gather():
+            self.has_understood = True
+            start, indexes = entry.indexes[0], [places[index] for index in entry.indexes]
+            own = [texts[index] for index in entry.own or [start] if texts[index]]
+            message, level = (
+                ("", "") if entry.logged.is_debug else (entry.logged.message, entry.logged.level)
+            )
+            finding = Finding(
+                number=self._numbers[indexes[0]],
+                last=max(self._numbers[index] for index in indexes),
+                message=message,
+                level=level,
+                trace=entry.trace,
+                logs=texts[max(0, start - LOG_LINES) : start] + own,
+                own=len(own),
+                source=lines[0].source,
+                process=entry.logged.process,
+            )
+            yield _Found(indexes, finding, entry.is_harmless)
+
+    def _take_complete(self, found: list[_Found], until: int) -> list[Finding]:
+        """Mark the lines of the complete findings, and forget old lines."""
         least = self._count_surplus()
         drop = max(least, len(self._lines) - KEPT_LINES)
-        ready: list[Finding] = []
-        for indexes, logged, trace in sorted(self._find(), key=lambda each: each[0][0]):
-            start, end = indexes[0], indexes[-1]
-            if until is not None and first + end > until and start >= least:
-                drop = min(drop, start)
+        settled = until
+        complete: list[Finding] = []
+        for indexes, finding, is_harmless in found:
+            if finding.last > until and indexes[0] >= least:
+                drop, settled = min(drop, indexes[0]), min(settled, finding.number - 1)
                 continue
-            logs = self._lines[max(0, start - LOG_LINES) : start + 1]
-            if not trace or self._recent.add(list_causes(trace.raised)):
-                ready.append(
-                    Finding(first + start, first + end, logged.message, logged.level, trace, logs)
-                )
+            if not is_harmless:
+                complete.append(finding)
             for index in indexes:
-                self._unread[index] = ""
-        del self._lines[:drop], self._unread[:drop]
-        self._chars = sum(map(len, self._lines))
-        return ready
+                self._numbers[index] = 0
+        del self._lines[:drop], self._numbers[:drop]
+        self._chars = sum(len(line.text) for line in self._lines)
+        self._settled = max(self._settled, settled)
+        return complete
 
     def _count_surplus(self) -> int:
         """How many lines must go so that half of the room is free."""
         count, chars = 0, self._chars
         while chars > CHARS // 2:
-            chars -= len(self._lines[count])
+            chars -= len(self._lines[count].text)
             count += 1
         return max(count, len(self._lines) - LINES // 2)
 
-    def _find(self) -> Iterable[tuple[list[int], LogLine, Trace | None]]:
-        lines = self._unread
-        errors = {
-            index: logged
-            for index, line in enumerate(lines)
-            if _MAY_BE_ERROR.search(line.lower())
-            and (logged := read_log_line(remove_prefix(line)))
-            and logged.is_error
-        }
-        bare = [line[3:] if line[:3] in _PRIORITIES else line for line in lines]
-        for trace in find_traces(bare, is_running=True):
-            if not trace.raised.frames and not trace.raised.type.endswith(
-                ("SyntaxError", "IndentationError")
-            ):
-                continue  # prose that begins with `at`
-            for index in trace.numbers:
-                errors.pop(index, None)
-            above = self._find_announcement(trace.numbers[0])
-            logged = errors.pop(above) if above in errors and not errors[above].stack else None
-            yield [above, *trace.numbers] if logged else trace.numbers, logged or LogLine("", ""), trace
-        for index, logged in errors.items():
-            trace = find_last_trace(logged.stack.split("\n")) if logged.stack else None
-            if trace or logged.message:
-                yield [index], logged, trace
+    def _is_new(self, finding: Finding) -> bool:
+        program = finding.source.replace("stdout", "stderr")
+        return not finding.trace or self._recent.add(list_causes(finding.trace.raised), program)
 
-    def _find_announcement(self, start: int) -> int:
-        """The index of the line that a logger would print before a stack trace."""
-        above = start - 1
-        # Spring leaves a line empty, and asyncio names the task.
-        if above > 0 and (
-            not self._lines[above] or self._lines[above].startswith(("future: ", "handle: "))
+
+def _join_outputs(found: list[_Found]) -> list[_Found]:
+    """A program may log a line to one output, and print its stack trace to the other, or without the prefix."""
+    joined = found[:1]
+    for each in found[1:]:
+        indexes, line, _ = joined[-1]
+        below = each.finding
+        if (
+            below.source != line.source
+            and not (line.trace or below.level or each.is_harmless)
+            and each.indexes[0] == indexes[-1] + 1
+            and line.source.replace("stdout", "stderr").startswith(
+                below.source.replace("stdout", "stderr")
+            )
         ):
-            return above - 1
-        return above
+            joined[-1] = _Found(
+                indexes + each.indexes, line._replace(trace=below.trace, last=below.last), False
+            )
+        else:
+            joined.append(each)
+    return joined

@@ -59,11 +59,15 @@ def find_last_trace(lines: Sequence[str], *, is_running: bool = False) -> Trace 
         end = max((trace.numbers[-1] for trace in last if trace.source), default=0)
         last = [trace for trace in last if not trace.source or len(lines) - end <= LAUNCHER_LINES]
     # Of several processes, the first one that failed has usually brought down the others.
-    return min(
+    first = min(
         last,
         key=lambda t: (t.is_secondary, launchers.has_lost_peer(t.raised), t.numbers[0]),
         default=None,
     )
+    if not first:
+        return None
+    later = (t for traces in sources.values() for t in traces if t.numbers[0] > first.numbers[0])
+    return next((t for t in later if launchers.explains(t.raised, first.raised)), first)
 
 
 def read_text(text: str) -> Raised | None:

@@ -13,6 +13,7 @@ from aggregator.issues.orders import Change
 from aggregator.patterns.book import PatternBook, rank
 from aggregator.patterns.statement import Statement
 from aggregator.state import Decision, SharedState, canonical, joined, merge_subject
+from aggregator.state.jobs import JOB
 from aggregator.state.lookups import joined_patterns, patterns_of
 from aggregator.state.patterns import AUTOMATIC, CORRECTED, Pattern, is_automatic, is_pattern
 from aggregator.steps import Slowly
@@ -85,6 +86,8 @@ def join_members(
         subject = merge_subject(name, statement.group)
         if whole in merges or shared.decision("merge", subject) or shared.value("mute", whole):
             continue
+        if shared.value(JOB, statement.group):  # its issue follows its own runs
+            continue
         if len(joined(shared, name)) + added[name] <= MEMBERS:
             merges[whole] = Decision("merge", subject, True, 1, AUTOMATIC)
             added[name] += 1
@@ -97,7 +100,7 @@ class Correction(NamedTuple):
 
 
 def find_corrections(shared: SharedState) -> Iterator[Correction]:
-    """Withdraws the merges that a node made while it did not know of a split, a mute or another pattern."""
+    """Withdraws the merges that a node made while it did not know of a split, a mute, a job or another pattern."""
     patterns, merges = patterns_of(shared), dict[str, list[tuple[Pattern, Decision]]]()
     for merge in shared.decisions("merge"):
         name, member = merge.subject.split(" ")
@@ -111,7 +114,9 @@ def find_corrections(shared: SharedState) -> Iterator[Correction]:
             "mute", canonical(shared, member)
         )
         for place, (pattern, merge) in enumerate(found):
-            is_wrong = place > 0 or pattern.split or member in declined
+            is_wrong = (
+                place > 0 or pattern.split or member in declined or bool(shared.value(JOB, member))
+            )
             if is_automatic(merge) and (is_wrong or is_muted):
                 yield Correction(replace(merge, value=None, origin=CORRECTED), is_wrong)
 

@@ -14,6 +14,7 @@ from aggregator.patterns.learning import choose_values, name_text
 from aggregator.patterns.members import MEMBERS, as_statement, filed_first, is_member
 from aggregator.patterns.statement import Statement
 from aggregator.patterns.words import mask_title
+from aggregator.schedules.entries import is_job
 from aggregator.state import joined
 from aggregator.state.lookups import patterns_of
 from aggregator.state.patterns import Pattern, is_pattern
@@ -65,7 +66,7 @@ def _list_statements(known: Knowledge, index: StatementIndex) -> Iterator[Statem
         if not pattern.split or name in known.ledger.summaries:
             yield as_statement(pattern)
     for signature, summary in list(known.ledger.summaries.items()):
-        if is_pattern(signature) or signature.startswith(OVERFLOW):
+        if is_pattern(signature) or signature.startswith(OVERFLOW) or is_job(known.shared, signature):
             continue
         for service in sorted(known.ledger.all_services([signature])):
             if statement := index.get(signature, service):

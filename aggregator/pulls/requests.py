@@ -20,6 +20,7 @@ from aggregator.pulls.calls import ListLabelled, ReadTimeline
 from aggregator.pulls.rounds import is_fixable
 from aggregator.records.record import ErrorRecord, parse_traceback
 from aggregator.redact import redact_public
+from aggregator.schedules.entries import is_job
 from aggregator.state import PullRecord, SharedState, canonical, issue_subject, joined, read_pull
 from aggregator.state.fixes import FixRequest
 from aggregator.state.outages import is_outage
@@ -119,6 +120,8 @@ def fix(order: Order) -> Steps[str]:
         return "Copilot is already working on this issue."
     if record.state == "waiting":
         return f"A fix already {record.why}."
+    if is_job(shared, group):
+        return "A missed run gets no fix, because no code has failed. Check what starts the job."
     if not is_fixable(shared, group, issue.repository):
         return "A CI failure gets a fix only while it breaks the default branch, and not if it is flaky."
     yield from order.save("fix", request_fix(shared, issue, order.now))

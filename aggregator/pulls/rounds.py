@@ -9,6 +9,7 @@ import msgspec
 
 from aggregator.ci.shared import find_error
 from aggregator.github import SaveDecision, Steps, ask
+from aggregator.schedules.entries import is_job
 from aggregator.state import PullRecord, SharedState, issue_subject, joined, read_pull
 from aggregator.state.ci import PullRound
 
@@ -21,7 +22,9 @@ def read_round(shared: SharedState, group: str, repository: str) -> PullRound:
 
 
 def is_fixable(shared: SharedState, group: str, repository: str) -> bool:
-    """False for a CI failure that is flaky or over, or that occurred in other files than those that a fix changes."""
+    """False for a missed run, and for a CI failure that is flaky, over, or not in the files that a fix changes."""
+    if is_job(shared, group):
+        return False
     error = find_error(shared, joined(shared, group))
     return error is None or (error.phase, error.repository, error.on_default) == (
         "broken",

@@ -1,4 +1,4 @@
-"""The exceptions in a log record or span of OpenTelemetry become records. All maps have the form of OTLP's JSON."""
+"""OpenTelemetry's exceptions and error logs become records. All maps have the form of OTLP's JSON."""
 
 import re
 from collections.abc import Iterator
@@ -6,6 +6,8 @@ from itertools import islice
 from typing import Any
 
 from aggregator import limits
+from aggregator.output.levels import read_level
+from aggregator.output.structured import read_object, read_structured
 from aggregator.records.fields import Map, as_long_text, as_map, as_maps, as_text, drop_empty
 from aggregator.records.record import ErrorRecord
 from aggregator.records.sentry import hash_user
@@ -13,17 +15,10 @@ from aggregator.records.sentry import hash_user
 ERROR, FATAL = 17, 21  # the lowest severity numbers of these levels
 ATTRIBUTES = 1_000  # that are read; SDKs keep 128
 TRACE_LINES = 100
+BODY_FIELDS = 64  # that are read of a body that is a map, and of each map in it
 
 _SCALARS = ("stringValue", "intValue", "doubleValue", "boolValue")
-_LEVELS = {
-    "TRACE": 1,
-    "DEBUG": 5,
-    "INFO": 9,
-    "WARN": 13,
-    "WARNING": 13,
-    "FATAL": FATAL,
-    "CRITICAL": FATAL,
-}
+_LEVELS = {"info": 9, "warning": 13, "error": ERROR, "fatal": FATAL}
 # The record shows these attributes elsewhere, or they may contain secrets and personal data.
 _LEFT_OUT = (
     *(
@@ -48,26 +43,29 @@ _READABLE = ('File "', "\tat ", "  at ", ":in ")
 
 
 def find_events(item: Map) -> Iterator[Map]:
-    """A log record with an exception, or the events of a span that have one."""
-    for event in as_maps(item.get("events")) if "name" in item or "events" in item else [item]:
-        found = read_attributes(event)
-        if any(
-            as_text(found.get(f"exception.{name}")).strip() for name in ("type", "message", "stacktrace")
-        ):
-            yield event
+    """A log record with an exception or of level error, or the events of a span that have an exception."""
+    if "name" in item or "events" in item:
+        yield from (
+            each for each in as_maps(item.get("events")) if _has_exception(read_attributes(each))
+        )
+    elif _has_exception(read_attributes(item)) or _read_level(item) >= ERROR:
+        yield item
 
 
 def read_exception(event: Map, item: Map, resource: Map, salt: bytes = b"") -> ErrorRecord:
     """The record of an event that `find_events` found in `item`. `resource`: its attributes."""
     found = {**read_attributes(item), **read_attributes(event)}
-    level, service = _read_level(event), as_text(resource.get("service.name"))
-    stack_trace = _SDK_FRAME.sub("", _cut_middle(found.get("exception.stacktrace")))
+    level, service = _read_level(event) or ERROR, as_text(resource.get("service.name"))
+    message, stack = found.get("exception.message"), found.get("exception.stacktrace")
+    if not _has_exception(found):
+        message, stack = _read_body(event, found)
+    stack_trace = _SDK_FRAME.sub("", _cut_middle(stack))
     logs = [as_long_text(as_map(event.get("body")).get("stringValue"), limits.LOG_LINE_CHARS)]
     if not any(mark in stack_trace for mark in _READABLE):  # people can still read it
         logs += stack_trace.splitlines()[:TRACE_LINES]
     user = {"id": found.get("user.id") or found.get("enduser.id"), "email": found.get("user.email")}
     return ErrorRecord(
-        message=as_long_text(found.get("exception.message")),
+        message=as_long_text(message),
         type=as_text(found.get("exception.type")) or "Error",
         stack_trace=stack_trace,
         severity="low" if level < ERROR else None,
@@ -94,6 +92,33 @@ def read_attributes(owner: Map) -> dict[str, Any]:
     return found
 
 
+def _has_exception(attributes: Map) -> bool:
+    names = ("exception.type", "exception.message", "exception.stacktrace")
+    return any(as_text(attributes.get(name)).strip() for name in names)
+
+
+def _read_body(event: Map, attributes: Map) -> tuple[str, str]:
+    """Message and stack trace of a log record, as `follow` reads them in a line of JSON."""
+    body = _read_value(event.get("body"), depth=2)
+    fields = as_map(body) or {"msg": body}
+    texts = {name: _cut_middle(value) for name, value in attributes.items()}
+    logged = read_structured(body) if isinstance(body, str) and body.startswith("{") else None
+    if logged := logged or read_object({**texts, **fields, "level": "error"}):
+        has_frames = any(mark in logged.stack for mark in _READABLE)
+        return logged.message, logged.stack if has_frames else ""
+    # The values of unknown fields may be personal, but their names tell log statements apart.
+    name = as_text(event.get("eventName")) or _first(attributes, "event.name")
+    return name or f"log record with {', '.join(sorted(as_map(body))) or 'no message'}", ""
+
+
+def _read_value(value: object, depth: int) -> Map | str:
+    kinds = as_map(value)
+    if depth and (pairs := as_maps(as_map(kinds.get("kvlistValue")).get("values"))[:BODY_FIELDS]):
+        return {as_text(each.get("key")): _read_value(each.get("value"), depth - 1) for each in pairs}
+    text = kinds.get("stringValue")
+    return _cut_middle(text).strip() or as_long_text(text)
+
+
 def _read_context(found: Map, item: Map, resource: Map) -> dict[str, Any]:
     request = {
         "method": _first(found, "http.request.method", "http.method"),
@@ -118,11 +143,17 @@ def _first(attributes: Map, *names: str) -> str:
 
 
 def _read_level(event: Map) -> int:
+    """0 if it has none."""
     number = event.get("severityNumber")
     if isinstance(number, int) and number > 0:
         return number
-    name = as_text(number or event.get("severityText")).upper()
-    return _LEVELS.get(name.removeprefix("SEVERITY_NUMBER_").rstrip("234"), ERROR)
+    name = as_text(number).removeprefix("SEVERITY_NUMBER_")
+    if name.isdecimal() and int(name):
+        return int(name)
+    levels = (
+        read_level(each.rstrip("0123456789")) for each in (name, as_text(event.get("severityText")))
+    )
+    return next((_LEVELS[level] for level in levels if level), 0)
 
 
 def _read_time(nanoseconds: object) -> float | None:

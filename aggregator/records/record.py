@@ -61,6 +61,7 @@ class Frame(Location, frozen=True):
     """One stack frame, outermost first."""
 
     variables: dict[str, str] = {}  # local variables as text
+    column: int = 0  # from 1; 0: unknown
 
 
 class ExceptionInfo(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
@@ -84,6 +85,7 @@ class _Common(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=True):
     fingerprint: list[str] = []
     handled: bool = False
     ended: bool = False  # the error ended the process
+    at_least: bool = False  # the sender drops repeats of an error without counting them
     count: int = 1
     time: float | str | None = None  # Unix seconds, or RFC 3339; None: when the node received it
 
@@ -143,6 +145,8 @@ class ErrorRecord(_Common, frozen=True, omit_defaults=True, kw_only=True):
                 raise BadRecord("parent: expected the index of an earlier exception")
             if any(not -limits.INTEGER <= frame.line < limits.INTEGER for frame in exception.frames):
                 raise BadRecord("line number does not fit in 64 bits")
+            if any(abs(frame.column) >= limits.INTEGER for frame in exception.frames):
+                raise BadRecord("column does not fit in 64 bits")
         return self
 
     def cut(self) -> Self:
@@ -280,7 +284,7 @@ def parse_traceback(text: str) -> StackTrace | None:
         return None
     trace = StackTrace([], [])
     for each, link, parent in flatten(raised):
-        frames = [Frame(*frame) for frame in each.frames]
+        frames = [Frame(**frame._asdict()) for frame in each.frames]
         trace.exceptions.append(ExceptionInfo(each.type, each.module, link, parent, frames))
         trace.messages.append(each.message)
     return trace

@@ -103,6 +103,7 @@ def read_event(event: Map, service: str = "", salt: bytes = b"") -> ErrorRecord:
         fingerprint=fingerprint or (message.call if is_message else []),
         handled=handled,
         ended=ended,
+        at_least=_drops_repeats(as_map(event.get("sdk"))),
         time=_read_time(event.get("timestamp")),
         logs=_read_breadcrumbs(event),
         context=_read_context(event),
@@ -145,6 +146,12 @@ def count_dropped(report: Map) -> int:
         if each.get("category") in ("error", "default") and each.get("reason") not in WANTED_LOSSES:
             lost += min(max(quantity, 0), limits.COUNT) if isinstance(quantity, int) else 0
     return lost
+
+
+def _drops_repeats(sdk: Map) -> bool:
+    """JavaScript's `Dedupe` drops equal errors in a row. Elsewhere, it drops only a second report of one exception."""
+    is_javascript = as_text(sdk.get("name")).startswith("sentry.javascript.")
+    return is_javascript and "Dedupe" in as_list(sdk.get("integrations"))
 
 
 def _read_outcome(event: Map, exception: Map) -> tuple[bool, bool]:
@@ -272,16 +279,20 @@ def _read_frame(frame: Map, is_python: bool, is_marked: bool) -> Frame:
             in_app = None  # the file says more than the working directory
     elif is_marked:
         in_app = in_app is True
-    line = frame.get("lineno")
     return Frame(
         function=function,
         module=as_text(frame.get("module")),
         file=file,
-        line=line if isinstance(line, int) and abs(line) < limits.INTEGER else 0,
+        line=_read_position(frame.get("lineno")),
+        column=_read_position(frame.get("colno")),
         in_app=in_app if isinstance(in_app, bool) else None,
         source=_read_source(frame),
         variables=_read_variables(frame),
     )
+
+
+def _read_position(value: object) -> int:
+    return int(value) if isinstance(value, int) and abs(value) < limits.INTEGER else 0
 
 
 def _read_source(frame: Map) -> str:

@@ -17,7 +17,7 @@ _read_list = {
         Annotated[list[Fields], msgspec.Meta(max_length=limits.FRAMES)]
     ).decode,
 }
-_INTEGERS = ("count", "seq", "dropped", "line", "parent")
+_INTEGERS = ("count", "seq", "dropped", "line", "column", "parent")
 _CHOICES = ("severity", "link")
 BOM = "\ufeff".encode()
 MAPS = 2 * limits.ALL_FRAMES  # of a record; more would take too long

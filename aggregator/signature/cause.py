@@ -19,6 +19,7 @@ from aggregator.signature.s1 import digest, find_chain, find_missing, template_o
 from aggregator.steps import Slowly
 
 CI_FINGERPRINT = "github-actions"  # its first part. A runner shares neither disk nor host with the fleet
+JOB_FINGERPRINT = "scheduled-job"  # likewise. A missed run has no known cause
 HASH_BYTES = 8
 READ = 600  # characters of a message
 EXCEPTIONS = 6  # of a chain
@@ -68,7 +69,7 @@ class Cause(NamedTuple):
 
 def find_cause(record: ErrorRecord) -> Slowly[Cause]:
     """A step reads one message at most."""
-    if record.fingerprint[:1] == [CI_FINGERPRINT]:
+    if record.fingerprint[:1] in ([CI_FINGERPRINT], [JOB_FINGERPRINT]):
         return Cause()
     root, indexes = 0, [0]
     if record.exceptions:

@@ -21,6 +21,7 @@ from aggregator.signature.generated import (
     without_numbers,
     without_proxy,
 )
+from aggregator.signature.minified import COMPILED, stable_function
 
 # Plain numbers, because the frames of every record are compared.
 INTERPRETER, FRAMEWORK, LIBRARY, APP = range(4)
@@ -128,6 +129,11 @@ class Place(msgspec.Struct, frozen=True, order=True, gc=False):
     module: str
     function: str
     around: bool = False  # it only stands around others
+    has_extension: bool = False  # Sentry's SDK calls a module `billing:invoice.ts`
+
+    @property
+    def shown_module(self) -> str:
+        return self.module.rpartition(".")[0].rpartition(":")[2] if self.has_extension else self.module
 
 
 NOWHERE = Place(INTERPRETER, "", "")
@@ -150,12 +156,12 @@ def _make_place(module: str, file: str, function: str, in_app: bool | None) -> P
             module, rank = proxied, min(rank, LIBRARY)
         if hash := find_bundle_hash(file):  # the name of a file loses a long number anyway
             module, file = module.replace(hash, "<n>"), file.replace(hash, "00000000")
-        module = without_numbers(module)
+        module, function = without_numbers(module), stable_function(function, file)
     module, function = _module_name(module, file), _function_name(without_numbers(function))
     name = f"{module}.{function}"
     is_middleware = "iddleware" in name and bool(_MIDDLEWARE.search(name))
     around = rank == APP and (is_middleware or function.rpartition(".")[2] in _AROUND)
-    return Place(rank, module, function, around)
+    return Place(rank, module, function, around, file.endswith(COMPILED) and module.endswith(COMPILED))
 
 
 def _rank(module: str, file: str, function: str, in_app: bool | None) -> int:

@@ -5,7 +5,8 @@
     neither                    ->  type and template of the message
 
 Source lines, absolute paths and values in messages are never hashed. Neither are frames of libraries if the program has
-frames of its own. A line number counts only in a Rust panic that names no function.
+frames of its own. A line number counts only in a Rust panic that names no function, and a column only in
+a function whose name was minified.
 
 The chain runs from the exception that was raised to its explicit causes (`raise … from …`), and then to contexts. The
 last cause is the *root exception*, which says where the error is. If it has no frame of the program, the nearest
@@ -26,13 +27,13 @@ import msgspec
 
 from aggregator.records.record import MESSAGE, ErrorRecord, ExceptionInfo, Frame, bare_name
 from aggregator.redact import REDACTED, redact_for_signature, redact_text
-from aggregator.signature import browsers
+from aggregator.signature import browsers, minified
 from aggregator.signature.commands import find_command
 from aggregator.signature.frames import APP, NOWHERE, Place, choose_cycle, choose_path, place_of
 from aggregator.signature.message import READ, make_template
 from aggregator.signature.source import has_format, replace_words
 from aggregator.signature.title import make_title, name_file, name_place
-from aggregator.signature.wrappers import find_telling, with_worker_frames
+from aggregator.signature.wrappers import find_telling, unwrap_celery, with_worker_frames
 from aggregator.steps import Slowly, finish
 
 VERSION = "s1"
@@ -145,7 +146,7 @@ def sign_and_describe(record: ErrorRecord) -> Slowly[tuple[Signed, Description]]
     if module or function:
         related_key = digest([bare_name(record.type_name), module, function], RELATED_KEY_BYTES)
     yield
-    title, where = _choose_title(record, described.place)
+    title, where = _choose_title(unwrap_celery(record), described.place)
     return Signed(name, group, title, related_key, where), described
 
 
@@ -155,7 +156,7 @@ def _choose_title(record: ErrorRecord, place: Place) -> tuple[str, str]:
     kind = record.exceptions[index].type if index else record.type_name
     if index and (path := locate(record, find_chain(record.exceptions, index))[1]):
         place = path[-1] if path[-1].rank >= place.rank else place
-    message, where = _without_values(record, index, "…"), name_place(place.module, place.function)
+    message, where = _without_values(record, index, "…"), name_place(place.shown_module, place.function)
     if broken := _find_broken_file(kind, message):
         message, where = message[: broken.start()], name_file(broken[1])
     elif record.exceptions and (frame := _find_bare_panic(record.exceptions[index])):
@@ -216,6 +217,8 @@ def _describe_chain(record: ErrorRecord, chain: Chain) -> Slowly[Description]:
             lines.append(("raised in", f"{raised.module} {raised.function}"))
     lines += [("context", types[index]) for index in chain.contexts]
     lines += [("frame", f"{place.module} {place.function}") for place in path]
+    if path and path[-1].function.endswith("?"):
+        lines += _describe_column(record.exceptions[root], path[-1])
     members: list[Description] = []
     for member in chain.members:
         members.append((yield from _describe_chain(record, member)))
@@ -242,6 +245,12 @@ def _describe_subject(exception: ExceptionInfo, message: str) -> Lines:
         return [("file", _LONG_NUMBER.sub("<n>", file))]
     frame = _find_bare_panic(exception)
     return [("line", str(frame.line))] if frame else []
+
+
+def _describe_column(exception: ExceptionInfo, place: Place) -> Lines:
+    """Tells apart the functions of a file whose names were minified. Unlike a line, a column survives most edits."""
+    frame = next(each for each in reversed(exception.frames) if place_of(each) == place)
+    return [("column", str(frame.column))] if minified.has_lost_name(frame) else []
 
 
 def _find_broken_file(type_name: str, message: str) -> re.Match[str] | None:
@@ -298,6 +307,8 @@ def _last_place(path: list[Place]) -> Place:
 def type_of(exception: ExceptionInfo) -> str:
     """The name of the type and its package. The module is left out, because types move within a package."""
     name = exception.type.replace("<locals>.", "")
+    if minified.is_short(name) and any(minified.is_source(each.file) for each in exception.frames):
+        return "Error"
     package = exception.module.partition(".")[0]
     if not package and "." in name:
         head = name.partition(".")[0]
@@ -326,6 +337,7 @@ def _without_values(record: ErrorRecord, index: int, placeholder: str) -> str:
     if command := find_command(message):
         return command.message
     frame = _last_frame(record, index)
+    message = minified.stable_message(message, frame)
     if not frame.source or place_of(frame).rank != APP or not has_format(frame.source):
         return message
     # Programs redact before they send, and SDKs do not. Both must get one name.

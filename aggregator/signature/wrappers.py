@@ -66,6 +66,18 @@ def _add_cause(record: ErrorRecord, index: int, text: str, words: str | None) ->
     ).cut()
 
 
+def unwrap_celery(record: ErrorRecord) -> ErrorRecord:
+    """The exception whose traceback Celery quotes for a lost worker or a time limit. Only the title uses it."""
+    if bare_name(record.type_name) != "ExceptionWithTraceback":
+        return record
+    trace = parse_traceback(record.message.strip().removeprefix('"""').partition('\n"""')[0])
+    if trace is None:
+        return record
+    message, *messages = trace.messages
+    type = trace.exceptions[0].type
+    return replace(record, type=type, message=message, messages=messages, exceptions=trace.exceptions)
+
+
 def find_telling(record: ErrorRecord) -> int:
     """The index of the outermost exception that says what failed."""
     exceptions, index = record.exceptions, 0

@@ -16,6 +16,7 @@ from aggregator.state.ci import CiError, Cursor, PullRound, Summary
 from aggregator.state.closing import Closing, Predecessor
 from aggregator.state.entries import Decision
 from aggregator.state.fixes import AgentRun, FixRequest, MergedFix
+from aggregator.state.jobs import ScheduledJob
 from aggregator.state.outages import Cover
 from aggregator.state.patterns import Pattern
 from aggregator.state.pull import PullRecord
@@ -89,6 +90,8 @@ KINDS = {
     "ci-error": Kind(1, has_type(CiError)),
     # group, repository: how often a CI failure has returned after a merged fix
     "pull-round": Kind(2, has_type(PullRound)),
+    # group of its missed runs: a scheduled job
+    "job": Kind(1, has_type(ScheduledJob)),
     # two groups, in order: true if they are one bug
     "merge": Kind(2, has_type(bool)),
     # its name: the messages that are counted under that name

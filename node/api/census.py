@@ -47,7 +47,14 @@ def find_held(errors: ErrorIndex) -> Slowly[tuple[int, list[Held]]]:
         for place in (yield from _find_places(errors, group)):
             if total := (yield from known_total(group, errors.known, policy.routed_to(place))):
                 held.append(
-                    Held(group, place, total.title, total.count, *_name_threshold(total, policy))
+                    Held(
+                        group,
+                        place,
+                        total.title,
+                        total.count,
+                        *_name_threshold(total, policy),
+                        total.at_least,
+                    )
                 )
     return len(counts), held
 

@@ -15,6 +15,7 @@ from node.api.reader import Reader
 from node.api.services import Services
 from node.config import Config
 from node.config.live import repositories_of, run_address, scope_of, watched_by
+from node.config.patterns import SIMPLIFY
 
 RECENT = 30  # runs
 
@@ -67,7 +68,8 @@ def find_ci_problems(services: Services) -> list[tuple[str, str]]:
         ):
             remedy = "run `aggregator enable` on a machine with a token, or `aggregator disable --ci`"
             found.append((repository, "issues are off", remedy))
-    return [(f"cannot watch the CI of {name}: {cause}", remedy) for name, cause, remedy in found]
+    slow = [(problem, SIMPLIFY) for problem in services.ci.disabled_patterns] if services.ci else []
+    return [(f"cannot watch the CI of {name}: {cause}", remedy) for name, cause, remedy in found] + slow
 
 
 def _find_config(services: Services) -> Config:

@@ -11,6 +11,7 @@ import msgspec
 from aggregator.pulls.figures import FixReport
 from aggregator.text import brief
 from node.api.ci_schemas import CiHealth
+from node.api.job_schemas import JobList, JobRemoval, JobRow
 from node.api.pattern_schemas import MatchRequest, PatternMerge, PatternRequest, PatternRow
 from node.api.schemas import (
     NOTE_HEADER,
@@ -151,6 +152,12 @@ class Client:
 
     def ci(self) -> CiHealth:
         return self._ask("GET", "ci", CiHealth)
+
+    def jobs(self) -> JobList:
+        return self._ask("GET", "jobs", JobList)
+
+    def remove_job(self, asked: JobRemoval) -> JobRow:
+        return self._ask("POST", "jobs/remove", JobRow, asked)
 
     def pulls(self) -> list[PullRow]:
         return self._ask("GET", "pulls", list[PullRow])

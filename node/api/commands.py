@@ -37,6 +37,8 @@ from aggregator.steps import Slowly
 from aggregator.text import rfc3339
 from node.api.bans import find_affected, find_subject
 from node.api.error_index import ErrorIndex
+from node.api.job_schemas import JobRemoval, JobRow
+from node.api.jobs import remove_job
 from node.api.pattern_commands import PatternCommands
 from node.api.queries import NoFleetError, summary_of
 from node.api.refusals import BadRequestError as BadRequestError
@@ -72,6 +74,9 @@ class Commands:
         self._services, self._examine = services, examine
         self._errors, self._state = ErrorIndex(services), services.known.shared
         self.patterns = PatternCommands(services)
+
+    async def remove_job(self, asked: JobRemoval) -> JobRow:
+        return await remove_job(self._services, asked)
 
     async def decide(self, request: DecisionRequest) -> Ruled:
         """Raises `UnknownNameError`, `BadRequestError` and `StoreError`."""

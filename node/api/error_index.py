@@ -15,6 +15,7 @@ from aggregator.issues.due import Verdict, judge, threshold_for
 from aggregator.issues.knowledge import Policy, filed_number, find_issue
 from aggregator.issues.orders import groups_of_issue, read_issue_name
 from aggregator.reason import Reason
+from aggregator.schedules.entries import is_job
 from aggregator.state import FactKey, canonical, generation_of, is_stopped, issue_subject, joined
 from aggregator.state.lookups import patterns_of
 from aggregator.state.outages import all_outages, cover_of, outage_of
@@ -45,7 +46,7 @@ class OwnErrors:
     def policy(self) -> Policy:
         return Policy()
 
-    def threshold_of(self, _total: Total | Brief, /) -> int:
+    def threshold_of(self, _total: Total | Brief, _group: str = "", /) -> int:
         return 0
 
     def judge(self, group: str) -> Slowly[list[Verdict]]:
@@ -144,8 +145,8 @@ class ErrorIndex(OwnErrors):
     def policy(self) -> Policy:
         return self._filers.policy
 
-    def threshold_of(self, total: Total | Brief, /) -> int:
-        return threshold_for(total, self.policy)
+    def threshold_of(self, total: Total | Brief, group: str = "", /) -> int:
+        return 1 if is_job(self.known.shared, group) else threshold_for(total, self.policy)
 
     def judge(self, group: str) -> Slowly[list[Verdict]]:
         """State and reason of a canonical group, for each repository, the most important first. At least one."""
@@ -181,6 +182,11 @@ class ErrorIndex(OwnErrors):
         for kind in (*schedule.DECIDING, "outage"):
             for decision in state.decisions(kind):
                 groups.update(decision.subject.split(" "))
+        groups.update(
+            each.subject
+            for each in state.decisions("job")
+            if each.subject in self.known.ledger.summaries
+        )
         return groups | {OVERFLOW_NAME}
 
     def _as_part_of_outage(self, group: str, repository: str) -> Verdict:

@@ -50,7 +50,13 @@ from node.store.store import count_actions, newest_samples
 
 T = TypeVar("T")
 
-CLOSED = (Reason.CLOSED_QUIET, Reason.FLAPPING, Reason.NOT_PLANNED, Reason.DUPLICATE_LOST)
+CLOSED = (
+    Reason.CLOSED_QUIET,
+    Reason.JOB_ENDED,
+    Reason.FLAPPING,
+    Reason.NOT_PLANNED,
+    Reason.DUPLICATE_LOST,
+)
 TOP = 10  # errors that the statistics list
 RECORDS = 5  # samples in one answer
 NAMING = 2.0  # seconds that a list waits for the samples that name its outages
@@ -192,9 +198,11 @@ class ErrorList:
             for part, count in selected:
                 services[part.service] += count
             del services[""]
+            ever = self._known.ledger.brief(entry.members, ever=True)
             row = replace(
                 row,
                 members=len(entry.members),
+                at_least=bool(ever and ever.at_least),
                 services=most_frequent(services),
                 severity=limits.SEVERITIES[entry.severity],
                 first_seen=rfc3339(entry.first),
@@ -271,7 +279,7 @@ class ErrorList:
                 first_seen=rfc3339(summary.first),
                 last_seen=rfc3339(summary.last),
                 severity=limits.SEVERITIES[known.severity],
-                threshold=self._index.threshold_of(merged or known),
+                threshold=self._index.threshold_of(merged or known, group),
                 state=standing.verdict.state,
                 reason=standing.verdict.reason.name,
                 issue=issues[0] if issues else None,
@@ -281,6 +289,7 @@ class ErrorList:
                 merged_count=merged.count if merged else 0,
                 closed=standing.is_closed,
                 pattern=standing.pattern,
+                at_least=ever.at_least,
             )
             if listing.machines != "none":
                 row = yield from self._with_machines(row, *(yield from history.machines(known)), listing)

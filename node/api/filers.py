@@ -56,6 +56,7 @@ class View(msgspec.Struct, frozen=True):
     ci: dict[str, str] = {}  # by repository: why it cannot read the runs
     checks_token: bool = False  # whether it does so on request
     divides: tuple[bool, bool] = (False, False)  # whether services share the hourly and the daily limit
+    is_threshold_set: bool = False
 
 
 class CheckedView(NamedTuple):
@@ -65,6 +66,7 @@ class CheckedView(NamedTuple):
     ci: dict[str, str]
     checks_token: bool
     divides: tuple[bool, bool] = (False, False)
+    is_threshold_set: bool = False
 
 
 class Filers:
@@ -96,10 +98,13 @@ class Filers:
     @property
     def caps(self) -> Caps:
         config = self.config
-        filer = self._filers.get(config.github.repository.lower()) or min(self._views, default="")
-        if view := self._views.get(filer):
+        if view := self._main_view(config):
             return Caps(config.filing.issues_per_hour, config.filing.issues_per_day, *view.divides)
         return caps_of(self._context.settings.loaded)
+
+    def _main_view(self, config: Config) -> CheckedView | None:
+        filer = self._filers.get(config.github.repository.lower()) or min(self._views, default="")
+        return self._views.get(filer)
 
     def is_remote(self, repository: str) -> bool:
         """Whether another machine creates the issues there."""
@@ -165,7 +170,8 @@ class Filers:
         }
         if views:
             config = self._combine()
-            self._combined = config, policy_of(config)
+            main = self._main_view(config) or self._context.settings.policy
+            self._combined = config, policy_of(config, main.is_threshold_set)
         causes = [
             (machine_name(cluster.replica.state, peer), why_unanswered(cluster, peer))
             for peer in others - views.keys()
@@ -206,11 +212,22 @@ class Filers:
         ci = {name: brief(text) for name, text in self._ci.troubles.items()} if self._ci else {}
         caps = caps_of(self._context.settings.loaded)
         divides = caps.divides_hour, caps.divides_day
-        digest = hashlib.sha256(msgspec.msgpack.encode((settings, outcomes, ci, divides))).digest()
+        is_set = self._context.settings.policy.is_threshold_set
+        digest = hashlib.sha256(
+            msgspec.msgpack.encode((settings, outcomes, ci, divides, is_set))
+        ).digest()
         return (
             View(digest)
             if digest == known_digest
-            else View(digest, settings, outcomes, ci, checks_token=True, divides=divides)
+            else View(
+                digest,
+                settings,
+                outcomes,
+                ci,
+                checks_token=True,
+                divides=divides,
+                is_threshold_set=is_set,
+            )
         )
 
 
@@ -260,5 +277,11 @@ def _check(view: View) -> CheckedView:
     }
     values = (FleetValue(key, "", value, "", 0) for key, value in view.settings.items())
     return CheckedView(
-        view.digest, check_values(values), outcomes, view.ci, view.checks_token, view.divides
+        view.digest,
+        check_values(values),
+        outcomes,
+        view.ci,
+        view.checks_token,
+        view.divides,
+        view.is_threshold_set,
     )

@@ -72,6 +72,7 @@ class IssueQueries(Reader):
                 title=total.title if total else "",
                 count=total.count if total else 0,
                 last_seen=rfc3339(total.last) if total else "",
+                at_least=bool(total and total.at_least),
             )
             rows.append(row)
         return rows
@@ -99,6 +100,7 @@ class IssueQueries(Reader):
                 title=total.title if total else "",
                 severity=limits.SEVERITIES[total.severity if total else 0],
                 count=total.count if total else 0,
+                at_least=bool(total and total.at_least),
                 due_since=rfc3339(verdict.since or 0.0),
                 state=verdict.state,
                 reason=verdict.reason.name,

@@ -3,10 +3,11 @@
 import msgspec
 
 from aggregator import limits
+from aggregator.issues.advice import advise
 from aggregator.issues.orders import reason_of
 from aggregator.records.record import ErrorRecord
 from aggregator.records.traceback_text import request_and_task, trace
-from aggregator.text import exact_block, exact_span, plural, restore, truncate
+from aggregator.text import exact_block, exact_span, how_often, restore, truncate
 from node.api.pattern_schemas import PatternRow
 from node.api.pattern_words import pattern_facts
 from node.api.schemas import Detail, ErrorRow
@@ -26,6 +27,7 @@ def heading_row(rows: list[ErrorRow], pattern: PatternRow | None = None) -> Erro
         first_release=earliest.first_release,
         new=earliest.new,
         last_seen=max(each.last_seen for each in rows),
+        at_least=any(each.at_least for each in rows),
         rise=max(each.rise for each in rows),
         severity=max((each.severity for each in rows), key=limits.SEVERITIES.index),
     )
@@ -60,7 +62,10 @@ def error_markdown(detail: Detail) -> str:
         *pattern,
         ("Together with", ", ".join(exact_span(restore(each.title)) for each in others[:ERRORS])),
         ("Severity", row.severity),
-        ("Seen", f"{plural(detail.shares.total, 'time')}, first {row.first_seen}, last {row.last_seen}"),
+        (
+            "Seen",
+            f"{how_often(detail.shares.total, row.at_least)}, first {row.first_seen}, last {row.last_seen}",
+        ),
         ("First release", row.first_release and exact_span(row.first_release)),
         ("Trend", change_text(row)),
         ("By hour, until now", " ".join(map(str, detail.hours.counts))),
@@ -85,6 +90,7 @@ def error_markdown(detail: Detail) -> str:
             ),
         }
         parts += [f"### {name}\n\n{exact_block(text)}" for name, text in blocks.items() if text]
+        parts += filter(None, [advise(record)])
     return "\n\n".join(parts)
 
 

@@ -71,6 +71,7 @@ class PatternList:
     def describe(self, pattern: Pattern) -> PatternRow:
         name = pattern.name
         decision, widest = self._state.decision("pattern", name), pattern_of(self._state, name)
+        ever = self._known.ledger.brief(signatures_of(name, self._known), ever=True)
         return PatternRow(
             name=name,
             text=_readable(pattern.text),
@@ -84,7 +85,8 @@ class PatternList:
             machine=author_of(self._state, decision) if decision else "",
             part_of=widest.name if widest and widest.name != name else "",
             members=len(joined(self._state, name)) - 1,
-            total=self.count(signatures_of(name, self._known)),
+            total=ever.count if ever else 0,
+            at_least=bool(ever and ever.at_least),
             own=self.count([name]),
         )
 

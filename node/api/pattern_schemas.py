@@ -40,6 +40,7 @@ class PatternRow(msgspec.Struct, frozen=True, kw_only=True):
     part_of: str  # the pattern whose row it shares
     members: int  # errors that are merged with it
     total: int  # stored occurrences, including those of the members
+    at_least: bool = False  # `total` is a lower bound
     own: int  # of these: counted under its own name
     affected: int = 0  # users, as in `ErrorRow`; only a `Detail` has it
 

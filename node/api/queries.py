@@ -3,10 +3,11 @@
 from node.api.ci import CiQueries
 from node.api.errors import ErrorQueries
 from node.api.issues import IssueQueries
+from node.api.jobs import JobQueries
 from node.api.status import NoFleetError, StatusQueries, find_losses, summary_of
 
 __all__ = ["NoFleetError", "Queries", "find_losses", "summary_of"]
 
 
-class Queries(StatusQueries, ErrorQueries, IssueQueries, CiQueries):
+class Queries(StatusQueries, ErrorQueries, IssueQueries, CiQueries, JobQueries):
     """All queries. Each topic has its own file."""

@@ -118,6 +118,7 @@ class ErrorRow(OldRow, msgspec.Struct, frozen=True, kw_only=True):
     members: int = 1  # errors that share this row of an `ErrorPage`
     machine_count: int = 0  # may exceed `machines`: the history from a neighbour names only 20 a day
     pattern: str = ""  # the name of the pattern to which it belongs
+    at_least: bool = False  # a sender drops repeats, so the counts are lower bounds
 
     @property
     def issues(self) -> list[IssueRef]:
@@ -208,6 +209,7 @@ class BundleRow(OldRow, msgspec.Struct, frozen=True, kw_only=True):
     due_since: str
     state: str  # due, waiting, refused
     reason: str
+    at_least: bool = False  # `count` is a lower bound
 
 
 class IssueRow(OldRow, msgspec.Struct, frozen=True):
@@ -218,6 +220,7 @@ class IssueRow(OldRow, msgspec.Struct, frozen=True):
     title: str
     count: int  # within the lookback
     last_seen: str
+    at_least: bool = False  # `count` is a lower bound
 
 
 class PullRow(msgspec.Struct, frozen=True):
@@ -284,6 +287,7 @@ class Held(msgspec.Struct, frozen=True):
     count: int
     threshold: int
     setting: str  # that has this threshold
+    at_least: bool = False
 
 
 class Summary(msgspec.Struct, frozen=True, kw_only=True):

@@ -28,6 +28,7 @@ from starlette.types import Receive, Scope, Send
 from aggregator.steps import Slowly
 from aggregator.text import UNREADABLE, brief
 from node.api.error_index import UnknownNameError
+from node.api.job_schemas import JobRemoval
 from node.api.metrics import CONTENT_TYPE, CommonMetrics
 from node.api.pattern_schemas import MatchRequest, PatternRequest
 from node.api.refusals import BadRequestError, LightNodeError, NoFleetError
@@ -122,6 +123,8 @@ def control_application(queries: "Queries", commands: "Commands", metrics: Commo
         ("GET", "bundles"): lambda _: queries.bundles(),
         ("GET", "issues"): lambda _: queries.issues(),
         ("GET", "ci"): lambda _: queries.ci(),
+        ("GET", "jobs"): lambda _: queries.jobs(),
+        ("POST", "jobs/remove"): _with_body(JobRemoval, commands.remove_job),
         ("GET", "pulls"): lambda _: queries.pulls(),
         ("GET", "fixes"): lambda _: queries.fix_report(),
         ("GET", "causes"): lambda _: queries.proven_causes(),

@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from node.ingest.service import IngestService
     from node.jobs.ci import CiService
     from node.jobs.issues import IssueService
+    from node.jobs.schedules import ScheduleService
     from node.notify import Notifier
     from node.patterns.naming import Naming
     from node.patterns.service import PatternService
@@ -40,6 +41,7 @@ class Services:
     ci: "CiService | None" = None
     joiner: "Joiner | None" = None
     patterns: "PatternService | None" = None
+    schedules: "ScheduleService | None" = None
 
     @cached_property
     def filers(self) -> "Filers":

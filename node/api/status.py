@@ -17,6 +17,7 @@ from node.api.census import count_listed
 from node.api.ci import find_ci_problems
 from node.api.fleet import MemberList
 from node.api.fleet_health import examine_filers, find_fleet_problems, find_join_problems
+from node.api.jobs import find_job_problems
 from node.api.light_machines import list_all_light, list_latest_light, sum_up_light
 from node.api.obstacles import name_absent
 from node.api.own_status import HOUR, read_own_status
@@ -57,6 +58,7 @@ class StatusQueries(Reader):
         problems += find_join_problems(self._services.joiner)
         problems += find_setting_problems(self._services)
         problems += [each for each in examine_filers(self._services) if each.state == "problem"]
+        of_jobs = await run_in_slices(find_job_problems(self._services))
         obstacles = self._services.filers.find_obstacles()
         return replace(
             own,
@@ -70,6 +72,7 @@ class StatusQueries(Reader):
                 *([cluster.network.trouble] if cluster and cluster.network.trouble else []),
                 *(f"{each.found}. To fix it: {each.mend}" for each in problems),
                 *(f"{found}. To fix it: {mend}" for found, mend in find_ci_problems(self._services)),
+                *of_jobs,
                 *self._warn_of_overflow(),
                 *self._warn_of_limits(verdict for _, verdict in due),
                 *self._warn_of_fixers(),

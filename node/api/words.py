@@ -8,6 +8,7 @@ from typing import Any, cast
 
 from aggregator.reason import Reason
 from aggregator.text import clock_time, count_machines, plural
+from node.api.job_schemas import JobRow
 from node.api.schemas import (
     DecisionRow,
     ErrorRow,
@@ -56,6 +57,7 @@ NO_TURN = {
 COUNTING = "Merged errors count as one, and so does an outage."
 NAMED = 3  # machines in one text; further ones are counted
 SHARES = 6  # names in one line
+AT_LEAST = "≥ means at least: the SDK drops repeats. See Dedupe in docs/sentry.md."
 INEXACT = "The filter only selects rows marked with ≤: their stored counts cannot be split by it."
 TURN_ON = "aggregator enable --github-repo OWNER/REPOSITORY"
 
@@ -129,6 +131,26 @@ def workflow_state(red_since: str | None) -> str:
     return (
         f"red for {duration(max(0, int(time.time() - datetime.fromisoformat(red_since).timestamp())))}"
     )
+
+
+def job_label(row: JobRow) -> str:
+    """`backup.sh (db, production)`."""
+    details = ", ".join(each for each in (row.service, row.environment) if each not in ("", row.name))
+    return f"{row.name} ({details})" if details else row.name
+
+
+def job_problem(row: JobRow) -> str:
+    if row.next_run:
+        return f"{job_label(row)} is watched as {row.schedule!r}; {row.problem}"
+    return f"Cannot watch {job_label(row)}: {row.problem}"
+
+
+def next_text(row: JobRow) -> str:
+    """`in 5 h`, or `5 min ago`."""
+    if row.next_run is None:
+        return "-"
+    seconds = round(datetime.fromisoformat(row.next_run).timestamp() - time.time())
+    return f"in {duration(seconds)}" if seconds >= 0 else f"{duration(-seconds)} ago"
 
 
 def problems_in(status: Status) -> list[str]:
@@ -207,6 +229,18 @@ def issues_text(status: Status) -> str:
     if status.filing.candidates and not status.settled:
         return "on; looking for other machines first, which takes up to two minutes"
     return "on, but no machine can create them; to see why: aggregator leader"
+
+
+def count_text(count: int, at_least: bool) -> str:
+    """A count in a table."""
+    return f"{'≥' if at_least and count else ''}{count:,}"
+
+
+def bound_sign(row: ErrorRow) -> str:
+    """Stands before `matched`. A filter may make that too high, and a sender too low."""
+    if row.at_least:
+        return "≥" if row.exact else "~"
+    return "" if row.exact else "≤"
 
 
 def state_text(row: ErrorRow) -> str:

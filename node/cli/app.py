@@ -46,6 +46,7 @@ def make_parser() -> Verb:
     add_queries(verbs)
     add_decisions(verbs)
     add_pulls(verbs)
+    add_jobs(verbs)
     add_ci(verbs)
     verbs.title("Get help")
     verb = verbs.add_bare("help", "app.show_help", "list the everyday commands, or explain one command")
@@ -183,6 +184,16 @@ def add_pulls(verbs: Verbs) -> None:
     verbs.add("analyze", "causes.analyze", "show errors by cause and month, and each fixer's results")
     verb = verbs.add("train", "causes.train_model", "teach the classifier your own errors")
     verb.text("--custom", 'JSON lines, each with "text" and "category"', metavar="FILE")
+
+
+def add_jobs(verbs: Verbs) -> None:
+    verbs.title("Watch scheduled jobs")
+    text = "list the last run, result and next run of each job"
+    verbs = Verbs(verbs.add("jobs", "jobs.jobs", text), required=False)
+    verb = verbs.add("remove", "jobs.remove", "stop watching a job, until it runs again")
+    verb.text("name", "the name of the job, or of its error", metavar="JOB")
+    verb.text("--service", "its service, if several jobs have this name", default=None)
+    verb.text("--environment", "its environment, likewise", metavar="NAME", default=None)
 
 
 def add_ci(verbs: Verbs) -> None:

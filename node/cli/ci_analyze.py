@@ -9,11 +9,12 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from aggregator.ci.analyze import CHUNK, Analysis, Analyzer
+from aggregator.ci.patterns import Matcher
 from aggregator.redact import redact_lines, redact_text
 from aggregator.text import escape_controls
 from node.cli.ci_address import read_address
 from node.cli.command import Answer, Cli, Problem, Usage
-from node.config.patterns import find_patterns_file, load_patterns
+from node.config.patterns import SIMPLIFY, describe_disabled, find_patterns_file, load_matchers
 
 TESTS = 10  # that people see
 ARCHIVES = (b"PK\x03\x04", b"\x1f\x8b")
@@ -24,20 +25,27 @@ def analyze(
 ) -> Answer:
     if bool(file) == bool(run_id):
         raise Usage("name either a log file (- for standard input), or a run with --run ID")
-    own = load_patterns(patterns or find_patterns_file(cli.loaded))
+    own = load_matchers(patterns or find_patterns_file(cli.loaded))
     if file and not file.startswith(("https://", "http://")):
         found = redact(read_log(file, Analyzer(own)))
+        warn_of_disabled(own)
         return Answer(found.summary(), describe(found))
     address = read_address(run_id or file, repository)
     from node.cli.ci_run import analyze_run  # takes a moment
 
     failed = analyze_run(cli, repository, run_id or file, partial(Analyzer, own))
+    warn_of_disabled(own)
     if not failed:
         raise Problem(f"run {address.id} has no failed job")
     jobs = [(redact_text(name), redact(each)) for name, each in failed]
     jobs.sort(key=lambda job: -job[1].confidence)
     value = jobs[0][1].summary() | {"jobs": [{"job": name, **each.summary()} for name, each in jobs]}
     return Answer(value, "\n\n".join(describe(each, name) for name, each in jobs))
+
+
+def warn_of_disabled(matchers: list[Matcher]) -> None:
+    for problem in describe_disabled(matchers):
+        print(f"warning: {escape_controls(problem)}\n  {SIMPLIFY}", file=sys.stderr)
 
 
 def read_log(file: str, analyzer: Analyzer) -> Analysis:

@@ -23,11 +23,12 @@ from aggregator.records.record import ErrorRecord
 from aggregator.records.sample import redact_in_steps
 from aggregator.steps import finish
 from node.cli.ci_address import host_of, read_address
+from node.cli.ci_analyze import warn_of_disabled
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage
 from node.cli.fleet_settings import in_force, read_fleet
 from node.clock import SystemClock
 from node.config.live import LiveSettings, issue_address, scope_of, settings_of
-from node.config.patterns import find_patterns_file, load_patterns
+from node.config.patterns import find_patterns_file, load_matchers
 from node.github.access import GitHub, GitHubAccess
 from node.jobs.perform import draw_nonce, drive
 
@@ -61,7 +62,7 @@ class Reported(msgspec.Struct, frozen=True):
 
 def report(cli: Cli, run_id: int | str, repository: str = "") -> Answer:
     config = cli.loaded.config
-    patterns = load_patterns(find_patterns_file(cli.loaded))
+    patterns = load_matchers(find_patterns_file(cli.loaded))
 
     async def work(github: GitHub, run: Run) -> Answer:
         if why := scope_of(config).why_not(run) or ("" if run.is_green else run.why_ignored):
@@ -78,6 +79,7 @@ def report(cli: Cli, run_id: int | str, repository: str = "") -> Answer:
             partial(Analyzer, patterns),
         )
         outcomes = await file_patiently(github, job, TAKEOVER_AGES * settings.takeover_age)
+        warn_of_disabled(patterns)
         issues = [
             ReportedIssue(
                 each.group,

@@ -18,11 +18,14 @@ from node.api.pattern_schemas import PatternRow
 from node.api.pattern_words import pattern_facts
 from node.api.schemas import Detail, ErrorFilter, ErrorPage, ErrorRow, Listed, Series, Stats
 from node.api.words import (
+    AT_LEAST,
     COUNTING,
     INEXACT,
     NAME,
     ago,
+    bound_sign,
     change_text,
+    count_text,
     literal,
     mute_text,
     muted_text,
@@ -98,6 +101,8 @@ def page_text(page: ErrorPage, wanted: ErrorFilter) -> str:
     lines = [errors_table(page.rows)]
     if not all(row.exact for row in page.rows):
         lines.append(textwrap.fill(INEXACT, LINE))
+    if any(row.at_least for row in page.rows):
+        lines.append(AT_LEAST)
     if pages > 1:
         more = f" For the next one, add --page {wanted.page + 1}" if wanted.page < pages else ""
         lines.append(f"Page {wanted.page:,} of {pages:,}, {plural(page.total, 'error')}.{more}")
@@ -133,7 +138,7 @@ def cells_of(row: ErrorRow) -> tuple[str, ...]:
     )
     return (
         (outage or row.signature)[:NAME],
-        f"{'' if row.exact else '≤'}{row.matched or row.count:,}",
+        f"{bound_sign(row)}{row.matched or row.count:,}",
         ago(row.last_seen),
         state_text(row),
         sparkline(row.trend, TREND) + ("↑" if row.rise else ""),
@@ -173,6 +178,7 @@ def show(cli: Cli, name: str, markdown: bool = False) -> Answer:
 def detail_text(detail: Detail) -> str:
     import msgspec
 
+    from aggregator.issues.advice import advise
     from aggregator.records.record import ErrorRecord
     from aggregator.records.traceback_text import request_and_task, trace
 
@@ -194,8 +200,10 @@ def detail_text(detail: Detail) -> str:
         parts.append(fields((name, value) for name, value in links if value))
     if detail.records:  # --json shows all of them
         record = msgspec.convert(detail.records[0], ErrorRecord)
-        lines = trace(record).splitlines() or [f"{record.type_name}: {record.message}"]
+        lines = trace(record).expandtabs().splitlines() or [f"{record.type_name}: {record.message}"]
         parts.append("\n".join(map(safe, lines)))
+        if advice := advise(record):
+            parts.append(textwrap.fill(advice, LINE, break_on_hyphens=False))
         if record.logs:
             logs = map(safe, record.logs[-LOG_LINES:])
             parts.append("\n".join([paint("Log", BOLD), *logs]))
@@ -215,7 +223,10 @@ def pattern_texts(pattern: PatternRow, rows: list[ErrorRow]) -> list[str]:
     parts = [error_text(heading_row(rows, pattern), facts)]
     members = [row for row in rows if row.signature != pattern.name]
     members.sort(key=lambda row: (-row.total, row.title))
-    if cells := [(row.signature[:NAME], row.total, row.title) for row in members[:MEMBERS]]:
+    if cells := [
+        (row.signature[:NAME], count_text(row.total, row.at_least), row.title)
+        for row in members[:MEMBERS]
+    ]:
         more = f"\nand {len(members) - MEMBERS:,} more; --json lists all" if members[MEMBERS:] else ""
         parts.append(table(("MERGED", "TIMES", "TITLE"), cells, "") + more)
     return parts
@@ -234,6 +245,7 @@ def outage_text(rows: Sequence[ErrorRow]) -> str:
 
 
 def error_text(row: ErrorRow, more: Sequence[tuple[str, str]] = ()) -> str:
+    least = "at least " if row.at_least else ""
     return fields(
         [
             ("Error", row.signature),
@@ -242,7 +254,7 @@ def error_text(row: ErrorRow, more: Sequence[tuple[str, str]] = ()) -> str:
             ("Severity", row.severity),
             (
                 "Times",
-                f"{row.count:,} recently, {row.total:,} in total{threshold_text(row)}",
+                f"{least}{row.count:,} recently, {least}{row.total:,} in total{threshold_text(row)}",
             ),
             ("Seen", f"first {ago(row.first_seen)}, last {ago(row.last_seen)}"),
             *([("Trend", change_text(row))] if change_text(row) else []),

@@ -21,7 +21,7 @@ See and fix them:
   web           show all errors on a web page
   mute          do not create an issue for an error
   pulls         see the pull requests that fix errors
-  ci            show the health of GitHub Actions, after `enable --ci`
+  jobs, ci      show the health of scheduled jobs, or of GitHub Actions
 Operate:
   status        show whether everything works
   doctor        find problems, and say how to fix them
@@ -41,6 +41,8 @@ SYNONYMS = {
     "ignore": "mute",
     "snooze": "mute",
     "settings": "config",
+    "cron": "jobs",
+    "monitors": "jobs",
     "sentry": "enable --sentry",
     "otlp": "enable --otlp",
     "opentelemetry": "enable --otlp",

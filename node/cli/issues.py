@@ -5,6 +5,7 @@ from node.api.words import (
     NAME,
     SHORT_REASONS,
     ago,
+    count_text,
 )
 from node.cli.command import Answer, Cli
 from node.cli.tables import table
@@ -18,7 +19,15 @@ def bundles(cli: Cli) -> Answer:
         reason = (
             "next run" if row.reason == Reason.DUE.name else SHORT_REASONS.get(row.reason, row.state)
         )
-        rows.append((row.group[:NAME], row.count, ago(row.due_since), reason, row.title))
+        rows.append(
+            (
+                row.group[:NAME],
+                count_text(row.count, row.at_least),
+                ago(row.due_since),
+                reason,
+                row.title,
+            )
+        )
     severities = [row.severity for row in found]
     return Answer(
         found, lambda _: table(columns, rows, "No errors are waiting for an issue.", severities)
@@ -29,6 +38,12 @@ def issues(cli: Cli) -> Answer:
     found = cli.node.issues()
     columns = ("ISSUE", "TIMES", "LAST SEEN", "TITLE")
     rows = [
-        (f"{row.repository}#{row.number}", row.count, ago(row.last_seen), row.title) for row in found
+        (
+            f"{row.repository}#{row.number}",
+            count_text(row.count, row.at_least),
+            ago(row.last_seen),
+            row.title,
+        )
+        for row in found
     ]
     return Answer(found, lambda _: table(columns, rows, "No issues."))

@@ -127,6 +127,7 @@ class Tools:
                 "name": row.outage if row.outage and row.members > 1 else row.signature,
                 "title": restore(row.title),
                 "times" if row.exact else "times_at_most": row.matched,
+                **({"at_least": True} if row.at_least else {}),
                 "trend": change_text(row),
                 "services": list(row.services),
                 "first_release": row.first_release,

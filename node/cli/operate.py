@@ -19,7 +19,7 @@ from node.api.schemas import (
     Rotated,
     Summary,
 )
-from node.api.words import mute_text, muted_text, name_machines
+from node.api.words import count_text, mute_text, muted_text, name_machines
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage, become_owner
 from node.cli.status import problem_text
 from node.cli.tables import NAME, fields, safe, table, why, wrap
@@ -69,7 +69,12 @@ def summary_text(summary: Summary) -> str:
 def held_text(summary: Summary) -> str:
     """The errors below their threshold, each with the setting that holds it back."""
     rows = [
-        (each.group[:NAME], f"{each.count:,} of {each.threshold:,}", each.setting, each.title)
+        (
+            each.group[:NAME],
+            f"{count_text(each.count, each.at_least)} of {each.threshold:,}",
+            each.setting,
+            each.title,
+        )
         for each in summary.held
     ]
     lines = [table(("ERROR", "TIMES", "HELD BACK BY", "TITLE"), rows, "")]

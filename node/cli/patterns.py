@@ -6,6 +6,7 @@ from aggregator.text import plural
 from node.api.pattern_schemas import PatternMerge, PatternRequest, PatternRow
 from node.api.pattern_words import EXAMPLE, kind_text, merge_remarks, merge_summary
 from node.api.schemas import Ruled
+from node.api.words import count_text
 from node.cli.command import Answer, Cli, Usage
 from node.cli.operate import decide
 from node.cli.tables import NAME, safe, table, wrap
@@ -104,7 +105,7 @@ def patterns_text(found: Sequence[PatternRow]) -> str:
     rows = [
         (
             each.name[:NAME],
-            f"in {each.part_of[:NAME]}" if each.part_of else each.total,
+            f"in {each.part_of[:NAME]}" if each.part_of else count_text(each.total, each.at_least),
             kind_text(each),
             each.service or ("" if each.learned else "(all)"),
             each.text,

@@ -28,7 +28,7 @@ from aggregator.redact import redact_text, redact_value
 from aggregator.signature import Signed, sign
 from aggregator.signature import explain as explain_steps
 from aggregator.steps import finish
-from aggregator.text import plural
+from aggregator.text import how_often
 from node.api.client import Refused, Unreachable
 from node.api.markdown import heading_row
 from node.api.pattern_schemas import MatchRequest, PatternRow
@@ -161,7 +161,7 @@ def explained_text(explained: Explained) -> str:
     severity = [("severity", explained.severity)] if explained.steps or not pattern else []
     parts = [fields([*explained.steps, *severity, *wrap_fields(pattern_steps(pattern))])]
     for row in [heading_row(rows, pattern)] if pattern and rows else rows:
-        seen = f"{plural(row.count, 'time')}{threshold_text(row)}"
+        seen = f"{how_often(row.count, row.at_least)}{threshold_text(row)}"
         issues = [("issue", [issue.url for issue in row.issues])] if row.issues else []
         parts.append(
             fields([("error", row.signature), ("seen", seen), ("state", reason_text(row)), *issues])
@@ -216,6 +216,7 @@ def bundle_of(record: ErrorRecord, signed: Signed, now: float, config: Config) -
         services={service: record.count} if service else {},
         releases={release: record.count} if release else {},
         samples=(),
+        at_least=record.at_least,
         environments={environment: record.count} if environment else {},
         affected=pack(bit_of(record.user)) if record.user else b"",
     )

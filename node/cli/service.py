@@ -1,19 +1,20 @@
 """`aggregator units install`: make a service of a node that pip has installed."""
 
 import os
-import re
+import shutil
 import sys
 from importlib.util import find_spec
 from pathlib import Path
 
+from aggregator.client.unit_choice import DROP_IN, WATCHER, is_any_enabled
 from node.cli.command import Answer, Cli, Problem
-from node.cli.units import DROP_IN, find_folder, run_program, systemctl
+from node.cli.units import UNITS, fill_unit, find_folder, run_program, systemctl
 from node.config.edit import sample
 from node.config.load import SYSTEM_FILE
 
-UNITS = Path(__file__).parents[1] / "systemd"
 BOOTED = Path("/run/systemd/system")  # absent while an image is built
 HIDDEN = ("/home", "/root", "/run/user", "/tmp", "/var/tmp")  # noqa: S108  # from the service, by its unit
+WATCHER_STATE = Path("/var/lib/error-aggregator-units")
 CONF = "error-aggregator.conf"
 
 
@@ -39,6 +40,8 @@ def install(cli: Cli, user: bool = False) -> Answer:
         run_program("systemd-tmpfiles", "--create", CONF)
     if _is_running(cli, user):
         systemctl(user, "daemon-reload")
+    if is_any_enabled(find_folder(cli, user)):
+        _start_watcher(cli, user)
     command = "systemctl --user" if user else "sudo systemctl"
     return Answer(
         {"files": list(map(str, files))},
@@ -46,6 +49,17 @@ def install(cli: Cli, user: bool = False) -> Answer:
         f"Next: {command} enable --now error-aggregator\n"
         f"After an upgrade: {command} restart error-aggregator",
     )
+
+
+def _start_watcher(cli: Cli, user: bool) -> None:
+    """It is enabled without systemctl, which may not reach its manager."""
+    folder = find_folder(cli, user)
+    link = folder / f"{'default' if user else 'multi-user'}.target.wants" / WATCHER
+    if not link.is_symlink():
+        link.parent.mkdir(exist_ok=True)
+        link.symlink_to(folder / WATCHER)
+    if _is_running(cli, user):
+        systemctl(user, "restart", WATCHER)
 
 
 def uninstall(cli: Cli, user: bool = False) -> Answer:
@@ -62,6 +76,8 @@ def uninstall(cli: Cli, user: bool = False) -> Answer:
     files += folder.glob(f"*.d/{DROP_IN}")
     for each in files:
         each.unlink()
+    if not user:
+        shutil.rmtree(WATCHER_STATE, ignore_errors=True)
     if _is_running(cli, user):
         systemctl(user, "daemon-reload")
     return Answer({"files": list(map(str, files))}, "Removed the units. Settings and data stay.")
@@ -74,14 +90,6 @@ def check_visible(path: Path) -> None:
             f"the service could not read {path}. Install the node with the system's Python in a folder "
             "that all users can read, such as /opt/aggregator, or add --user"
         )
-
-
-def fill_unit(text: str, python: str) -> str:
-    """The units name the paths of the Debian package. A wheel has other paths, and no docs."""
-    program = '"{}"'.format(python.replace("%", "%%"))
-    text = text.replace("=/usr/lib/error-aggregator/bin/python", f"={program}")
-    text = text.replace("=/usr/bin/aggregator", f"={program} -P -m aggregator")
-    return re.sub(r"(?m)^Documentation=.*\n", "", text)
 
 
 def _list_files(cli: Cli, user: bool) -> dict[Path, str]:

@@ -1,4 +1,8 @@
-"""`aggregator units`: report the systemd services that fail, through `OnFailure=`."""
+"""`aggregator units`: choose the systemd services whose failures are reported.
+
+The watcher finds their failed runs in the journal. `OnFailure=` covers what the journal hides from it, as under
+`LogLevelMax=`, or from a user who may not read it. Both call `report_run`, which counts a run once.
+"""
 
 import contextlib
 import os
@@ -10,29 +14,17 @@ import time
 from collections.abc import Mapping
 from pathlib import Path
 
-from aggregator.client import api, journal
-from aggregator.client.failed_unit import Ending, report_unit
+from aggregator.client import api
+from aggregator.client.failed_unit import Ending
+from aggregator.client.unit_choice import DROP_IN, WATCHER, find_unit_folder, is_any_enabled
+from aggregator.client.unit_runs import SECONDS, SETTLE_SECONDS, Manager, report_run
 from node.cli.command import Answer, Cli, Problem, Usage
 
-SYSTEM = Path("/etc/systemd/system")
+UNITS = Path(__file__).parents[1] / "systemd"
 TEMPLATE = "error-aggregator-failed@.service"
-DROP_IN = "error-aggregator-failed.conf"
 ON_FAILURE = "[Unit]\nOnFailure=error-aggregator-failed@%n.service\n"
 EXEMPT = (TEMPLATE, "error-aggregator-sandbox@.service")  # the template would start itself without end
 NO_REPORT = "# This file hides the one in service.d, so that failures of this unit are not reported.\n"
-# For installations with pip. `make install` has a template with a sandbox.
-OWN_TEMPLATE = """[Unit]
-Description=Error aggregator: report the failure of %i
-CollectMode=inactive-or-failed
-StartLimitIntervalSec=0
-
-[Service]
-Type=oneshot
-ExecStart="{python}" -P -m aggregator units report {scope}-- %i
-"""
-ENTRIES = 3_000  # from the end of the journal
-SECONDS = 30.0  # for systemctl, journalctl and the node
-SETTLE_SECONDS = 3.0  # until the journal has the last lines, and `follow` has reported them
 
 _NAME = re.compile(r"\w[\w:.@\\\-]{0,240}", re.ASCII)
 _OTHER_TYPES = (".timer", ".socket", ".path", ".mount", ".target", ".slice", ".scope")
@@ -45,14 +37,12 @@ def enable(cli: Cli, units: list[str], every: bool = False, user: bool = False) 
             raise Problem(
                 f"{name} does not exist. To list the services: systemctl list-unit-files -t service"
             )
-    files: dict[str, str] = {}
-    if not _exists(TEMPLATE, user):
-        python = sys.executable.replace("%", "%%")
-        files[TEMPLATE] = OWN_TEMPLATE.format(python=python, scope="--user " if user else "")
+    files = {name: _make_unit(name, user) for name in (TEMPLATE, WATCHER) if not _exists(name, user)}
     if every:
         files |= {f"{name}.d/{DROP_IN}": NO_REPORT for name in EXEMPT}
     files |= {f"{name}.d/{DROP_IN}": ON_FAILURE for name in names or ["service"]}
     _write(folder, files, user)
+    systemctl(user, "enable", "--now", WATCHER)
     return Answer(
         {"units": names, "all": every},
         f"Failures of {', '.join(names) or 'all services'} are now reported.",
@@ -67,6 +57,8 @@ def disable(cli: Cli, units: list[str], every: bool = False, user: bool = False)
         is_on_for_all = (folder / "service.d" / DROP_IN).exists()
         files = {f"{name}.d/{DROP_IN}": NO_REPORT if is_on_for_all else "" for name in names}
     _write(folder, files, user)
+    if not is_any_enabled(folder) and _exists(WATCHER, user):
+        systemctl(user, "stop", WATCHER)
     return Answer(
         {"units": names, "all": every},
         f"Failures of {', '.join(names) or 'services'} are no longer reported.",
@@ -78,17 +70,16 @@ def report(cli: Cli, unit: str, user: bool = False) -> Answer:
     ending, invocation = _read_ending(unit, user, cli.environment)
     if ending.result in ("", "success"):
         raise Problem(f"{unit} has not failed. To list the units that have: systemctl --failed")
-    api.install(hooks=())
-    client = api.installed()
-    if client is None:
+    if api.disabled():
         return Answer({"reported": False}, "AGGREGATOR_DISABLED is set, so nothing is reported.")
     time.sleep(SETTLE_SECONDS)
-    if not report_unit(client, ending, _read_journal(invocation)):
-        return Answer({"reported": False}, f"{unit} has reported its failure itself.")
-    if not api.flush(SECONDS):
+    try:
+        if not report_run(Manager(user), ending, invocation):
+            return Answer({"reported": False}, f"{unit} has reported its failure itself.")
+    except ConnectionError:
         raise Problem(
             f"neither the node nor the spool took the failure of {unit}. Run: aggregator doctor"
-        )
+        ) from None
     return Answer({"reported": True}, f"Reported the failure of {unit} ({ending.result}).")
 
 
@@ -107,16 +98,18 @@ def _read_ending(unit: str, user: bool, environment: Mapping[str, str]) -> tuple
     )
 
 
-def _read_journal(invocation: str) -> list[journal.Entry]:
-    """The last entries of one run. Without them, the failure is still reported."""
-    fields = ("_SYSTEMD_INVOCATION_ID", "INVOCATION_ID", "USER_INVOCATION_ID", "AGGREGATOR_INVOCATION")
-    matches = " + ".join(f"{field}={invocation}" for field in fields).split()
-    try:
-        text = run_program(*journal.COMMAND, f"--lines={ENTRIES}", *matches) if invocation else ""
-    except Problem as problem:
-        print(f"aggregator: {problem}", file=sys.stderr)
-        return []
-    return list(filter(None, map(journal.read_entry, text.split("\n"))))
+def _make_unit(name: str, user: bool) -> str:
+    """For an installation with pip alone. The sandbox is left out, because it may hide that node's socket."""
+    text = ((UNITS / "user" if user else UNITS) / name).read_text()
+    return fill_unit(text.partition("\n# The sandbox")[0], sys.executable)
+
+
+def fill_unit(text: str, python: str) -> str:
+    """The units name the paths of the Debian package. A wheel has other paths, and no docs."""
+    program = '"{}"'.format(python.replace("%", "%%"))
+    text = text.replace("=/usr/lib/error-aggregator/bin/python", f"={program}")
+    text = text.replace("=/usr/bin/aggregator", f"={program} -P -m aggregator")
+    return re.sub(r"(?m)^Documentation=.*\n", "", text)
 
 
 def _choose(units: list[str], every: bool) -> list[str]:
@@ -131,9 +124,7 @@ def _choose(units: list[str], every: bool) -> list[str]:
 
 
 def find_folder(cli: Cli, user: bool) -> Path:
-    if user:
-        return Path(cli.environment.get("XDG_CONFIG_HOME") or Path.home() / ".config") / "systemd/user"
-    return SYSTEM
+    return find_unit_folder(user, cli.environment)
 
 
 def _write(folder: Path, files: Mapping[str, str], user: bool) -> None:
@@ -141,6 +132,8 @@ def _write(folder: Path, files: Mapping[str, str], user: bool) -> None:
     try:
         for name, text in files.items():
             path = folder / name
+            if path.is_file() and text and path.read_bytes() == text.encode():
+                continue  # its time tells the watcher since when failures count
             if text:
                 path.parent.mkdir(parents=True, exist_ok=True)
                 path.write_text(text)

@@ -141,6 +141,8 @@ class Election:
             return True
         if "settings" not in filer.presence.features:
             return not self._settings.fleet
+        if "bundle.threshold" in filer.presence.settings and not self._settings.policy.is_threshold_set:
+            return False
         theirs, own = (
             self._settings.summaries(filer.presence.settings),
             self._settings.summaries(self._settings.own),

@@ -15,10 +15,11 @@ from node.config.given import drop_replaced
 from node.config.load import Loaded, load
 from node.config.schema import SETTINGS, Config, value_of
 
+THRESHOLD = "bundle.threshold"
 DEADLINES_WITHIN_TAKEOVER = 3  # a node gives its claim up long before another may take it over
 
 
-def policy_of(config: Config) -> Policy:
+def policy_of(config: Config, is_threshold_set: bool = False) -> Policy:
     """When an error is due, and which repository gets its issue."""
     bundle, github = config.bundle, config.github
     # GitHub ignores case, so each repository gets one spelling
@@ -31,6 +32,7 @@ def policy_of(config: Config) -> Policy:
         routes={counted_name(name): spelling[place.lower()] for name, place in github.routes.items()},
         lookback=bundle.lookback,
         ci={service_of(place): place for place in spelling.values() if place},
+        is_threshold_set=is_threshold_set or bundle.threshold != SETTINGS[THRESHOLD].default,
     )
 
 
@@ -157,7 +159,10 @@ class LiveSettings:
         self.own = {
             key: summarise(key, value_of(local.config, key)) for key in SHARED if is_own(local, key)
         }
-        self.policy = policy_of(loaded.config)  # made once, because each record needs it
+        if local.is_set(THRESHOLD) and THRESHOLD not in self.fleet:  # a chosen 3 is never lowered
+            self.own[THRESHOLD] = summarise(THRESHOLD, local.config.bundle.threshold)
+        # made once, because each record needs it
+        self.policy = policy_of(loaded.config, loaded.is_set(THRESHOLD))
         self.repositories = repositories_of(loaded.config)
 
 

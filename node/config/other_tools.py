@@ -148,6 +148,7 @@ class Translation:
             "pattern": fields.pop("pattern", None),
             "confidence": percent / 100 if percent > 1 else percent,
             "fix": str(fields.pop("auto_pr", True)).lower() in ("true", "yes", "on", "1"),
+            "fallback": True,  # such patterns are broad, and also match the names of passing tests
         }
         own = name.partition(".")[2]
         self.patterns[own] = read_pattern(own, table)

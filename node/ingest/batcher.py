@@ -25,11 +25,13 @@ from aggregator.counts.tally import OTHER, Seen, counted_name
 from aggregator.records.record import BadRecord
 from aggregator.redact import redact_text
 from aggregator.shapes import Freedom
+from aggregator.state.check_ins import CheckIn, RecordCheckIns
 from aggregator.text import UNREADABLE
 from node.clock import Clock, Load, Slice
 from node.config.schema import Client as ClientSettings
+from node.ingest.check_ins import SentCheckIn, accept_check_in
 from node.ingest.known_errors import KnownError, KnownErrors, Reservoir
-from node.ingest.messages import LENGTH, Sent, decode
+from node.ingest.messages import LENGTH, Answer, Sent, decode
 from node.ingest.repeats import LARGEST, Repeats, decode_head
 from node.ingest.sampler import Sampler
 from node.ingest.sessions import Session, Sessions
@@ -93,8 +95,8 @@ class Reply:
     ack: int = 0  # the highest number, with a session
     refused: list[tuple[int, str]] = field(default_factory=list[tuple[int, str]])  # number and reason
     wanted: list[tuple[int, KnownError]] = field(default_factory=list[tuple[int, KnownError]])
-    # without a session; or the reason
-    single: list[KnownError | str] = field(default_factory=list[KnownError | str])
+    # without a session; or the reason; or the answer to a check-in
+    single: list[KnownError | str | Answer] = field(default_factory=list[KnownError | str | Answer])
     has_backlog: bool = False  # more records of the client were read, and wait for their turn
     shapes: dict[int, Freedom] = field(default_factory=dict[int, Freedom])  # confirmed, by number
 
@@ -117,6 +119,7 @@ class Batch:
         self.number = number
         self.records = 0
         self.errors: list[KnownError] = []
+        self.check_ins: list[CheckIn] = []
         self.sessions: dict[Session, int] = {}  # with the number that follows
         self.replies: dict[Client, Reply] = {}
         self.room = ROOM
@@ -124,7 +127,7 @@ class Batch:
 
     @property
     def empty(self) -> bool:
-        return not self.replies and not self.errors
+        return not self.replies and not self.errors and not self.check_ins
 
 
 class Batcher:
@@ -158,10 +161,15 @@ class Batcher:
         self._book = self._naming.book  # by which the known errors were named
         self._known = KnownErrors(self._service, self._naming)
         self._reported: dict[str, float] = {}  # by signature: when it last occurred
+        self._recorders: list[RecordCheckIns] = []
         self._committing: Batch | None = None
         self._changed = trio.Event()
         self._round_began = trio.Event()
         self.begin_round()
+
+    def on_check_ins(self, record: RecordCheckIns) -> None:
+        """Call `record` with the check-ins of each batch, before its clients get their answers."""
+        self._recorders.append(record)
 
     def begin_round(self) -> None:
         """Read the clock. Call it before each round of `take`."""
@@ -273,6 +281,14 @@ class Batcher:
         batch.records += seq - session.next
         session.next = seq
         return start
+
+    def take_check_in(self, sent: SentCheckIn) -> CheckIn:
+        """Add a check-in to the growing batch. Raises `BadRecord`."""
+        check_in = accept_check_in(sent, self._service, self.oldest, self._now)
+        self.batch.check_ins.append(check_in)
+        self.batch.room -= 1
+        self._changed.set()
+        return check_in
 
     def escalate(self, error: Seen, severity: str, ended: bool) -> None:
         """An occurrence that was just counted has turned out to be worse. This counts no further one."""
@@ -396,14 +412,17 @@ class Batcher:
         self.counters["records"] += batch.records
         with self.load.step():
             samples = self.sampler.redact()
+        # The next batch uses these errors as soon as anything is awaited.
+        seen = [error.seen() for error in batch.errors]
         try:
+            if batch.check_ins:  # first, because only they may be stored again after a failure
+                for record in self._recorders:
+                    await record(batch.check_ins)
             if batch.errors or batch.sessions or samples:
                 marks = {
                     session.id: Mark(following, session.user)
                     for session, following in batch.sessions.items()
                 }
-                # The next batch uses these errors as soon as anything is awaited.
-                seen = [error.seen() for error in batch.errors]
                 await self._naming.save()
                 await self._counts.count(seen, marks, samples)
                 self.counters["batches"] += 1

@@ -29,7 +29,7 @@ EVENT_BYTES = 1024 * 1024  # of all wanted items; SDKs send one event at a time,
 HEADER_BYTES = 2_048  # of an item; it may name a file
 FIRST_LINE_BYTES = 16 * 1024  # that are read without a key
 LINES = 1_000  # of an envelope, without payloads; SDKs send a few items at a time
-WANTED = ("event", "client_report")
+WANTED = ("event", "client_report", "check_in")
 
 Unpack = Callable[[bytes], Iterator[bytes]]
 

@@ -61,6 +61,7 @@ def make_key(sent: Sent, stack: bytes, user: int) -> tuple[int, int, int]:
         sent.severity,
         sent.handled,
         sent.ended,
+        sent.at_least,
         tuple(sent.fingerprint),
     )
     texts = (

@@ -251,6 +251,7 @@ class KnownErrors:
             environment=_counted_name(sent.environment),
             cause=cause.hash,
             ended=record.ended,
+            at_least=record.at_least,
         )
         reservoir = self._reservoir_of((signed.name, template.service, user))
         has_variables = any(each.variables for raised in record.exceptions for each in raised.frames)

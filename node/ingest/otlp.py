@@ -20,6 +20,7 @@ from node.ingest.envelope import BODY_BYTES, read_pieces
 from node.ingest.otlp_batch import Item, Signal, encode_failure, encode_success, read_batch
 from node.ingest.python_modules import ModuleNames
 from node.ingest.sentry import BUSY, NOT_STORED, PATIENCE, RETRY_AFTER, Salt, SentryReceiver, find_key
+from node.ingest.sentry_check_ins import FailedRuns
 
 JSON, PROTOBUF = "application/json", "application/x-protobuf"
 # None: accepted and ignored
@@ -55,8 +56,10 @@ class Echoes:
 class SdkReceiver(SentryReceiver):
     """Answers the SDKs of both OpenTelemetry and Sentry."""
 
-    def __init__(self, batcher: Batcher, directory: Path, salt: Salt) -> None:
-        super().__init__(batcher, directory, salt)
+    def __init__(
+        self, batcher: Batcher, directory: Path, salt: Salt, runs: FailedRuns | None = None
+    ) -> None:
+        super().__init__(batcher, directory, salt, runs)
         self._echoes = Echoes()
         self._modules = ModuleNames()
 
@@ -83,7 +86,7 @@ class SdkReceiver(SentryReceiver):
             return Response(error.status, encode_failure(is_json, str(error)), headers)
 
     async def _export(self, request: Request, signal: Signal | None, is_json: bool) -> bytes:
-        """Count the exceptions of a batch. Returns the answer when they are on disk."""
+        """Count the errors of a batch. Returns the answer when they are on disk."""
         async with self._take_place(request.user):
             body, batch_id = await _read_body(request)
             if signal is None:
@@ -110,7 +113,7 @@ class SdkReceiver(SentryReceiver):
     def _read_records(
         self, body: bytes, signal: Signal, is_json: bool, user: int
     ) -> Iterator[tuple[int, ErrorRecord | BadRequest | None]]:
-        """The results of small steps, each with the number of exceptions so far."""
+        """The results of small steps, each with the number of errors so far."""
         number = 0
         for item in read_batch(body, signal, is_json):
             if not isinstance(item, Item):

@@ -1,16 +1,17 @@
 """The body of an OTLP request, in protobuf or JSON: resources, which have scopes, which have log records or spans.
 
-A batch may have megabytes, and few of its items have an exception. To decode it at once would block the node, and
-could take a hundred times its size in memory. So it is only split, and just the items that mention one are decoded.
+A batch may have megabytes, and few of its items are errors. To decode it at once would block the node, and
+could take a hundred times its size in memory. So it is only split, and just the items that may be one are decoded.
 """
 
+import re
 from collections.abc import Iterator
 from typing import Any, Literal, NamedTuple
 
 import msgspec
 
 from aggregator.records.fields import Map
-from aggregator.records.otlp import read_attributes
+from aggregator.records.otlp import BODY_FIELDS, read_attributes
 from aggregator.records.typed import BOM
 from aggregator.text import UNREADABLE, brief
 from node.http_server import BadRequest
@@ -25,6 +26,11 @@ ATTRIBUTES = 5_000  # of an item and its events
 PARTS_AT_ONCE = 256
 MARK = b"exception."
 
+# A severity from 17 on, or a word for it. In protobuf, they are the fields 2 and 3 of a log record.
+_SEVERE_JSON = re.compile(
+    rb'"severity(?:Number"\s*+:\s*+"?(?:1[7-9]|2\d|SEVERITY_NUMBER_[EF])|Text"\s*+:\s*+"(?i:[acefps]|dp))'
+)
+_SEVERE_PROTOBUF = re.compile(rb"\x10[\x11-\x18]|\x1a[\x01-\x09](?i:[acefps]|dp)")
 _VARINT, _DELIMITED = 0, 2  # wire types of protobuf
 _FIXED_BYTES = {1: 8, 5: 4}
 _CHILDREN = 2  # the number of the field with the scopes of a resource, and with the items of a scope
@@ -36,15 +42,16 @@ class Item(NamedTuple):
 
 
 def read_batch(body: bytes, signal: Signal, is_json: bool) -> Iterator[Item | BadRequest | None]:
-    """The items that may have an exception, or why one was refused. None ends a step. Raises `BadRequest`."""
+    """The items that may have an error, or why one was refused. None ends a step. Raises `BadRequest`."""
     known, attributes = b"", dict[str, Any]()
     parts = _split_json(body) if is_json else _split_protobuf(body)
+    severe = _SEVERE_JSON if is_json else _SEVERE_PROTOBUF
     for number, (resource, item) in enumerate(parts, 1):
         if number > PARTS:
             raise BadRequest(413, f"batch is too large: at most {PARTS} items")
         if number % PARTS_AT_ONCE == 0:
             yield None
-        if MARK not in item:
+        if MARK not in item and not (signal == "logs" and severe.search(item)):
             continue
         if resource is not known:
             known, attributes = resource, read_attributes(_decode(resource, "resource", is_json))
@@ -175,8 +182,17 @@ def _decode_protobuf(data: bytes, kind: str) -> Map:
         "timeUnixNano": item.time_unix_nano or item.observed_time_unix_nano,
         "severityNumber": item.severity_number,
         "severityText": item.severity_text,
-        "body": {"stringValue": item.body.string_value},
+        "body": _convert_body(item.body, depth=2),
+        "eventName": getattr(item, "event_name", ""),  # older versions of the package lack it
     }
+
+
+def _convert_body(value: Any, depth: int) -> Map:
+    if not depth or not value.HasField("kvlist_value"):
+        return {"stringValue": value.string_value}
+    pairs = value.kvlist_value.values[:BODY_FIELDS]
+    values = [{"key": each.key, "value": _convert_body(each.value, depth - 1)} for each in pairs]
+    return {"kvlistValue": {"values": values}}
 
 
 def _list_attributes(owner: Any) -> list[Map]:

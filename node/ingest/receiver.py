@@ -149,7 +149,9 @@ class Connection(RecordStream):
         except OSError:  # the client hears nothing more, but what it sent before still counts
             self.out.clear()
 
-    def _answer_single(self, result: KnownError | str) -> Answer:
+    def _answer_single(self, result: KnownError | str | Answer) -> Answer:
+        if isinstance(result, dict):
+            return result
         if isinstance(result, str):
             return {"ack": 0, "refused": [{"reason": result}]}
         return {"ack": 1, **self._names_of(result)}

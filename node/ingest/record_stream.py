@@ -12,6 +12,7 @@ from aggregator.records.typed import BOM
 from aggregator.text import UNREADABLE
 from node.clock import Slice
 from node.ingest.batcher import Batcher, Reply
+from node.ingest.check_ins import answer_check_in, read_check_in
 from node.ingest.messages import (
     JSON_STARTS,
     Answer,
@@ -182,9 +183,11 @@ class RecordStream:
             self._batcher.batch.room -= 1
 
     def _take_unreadable(self, frame: memoryview, reason: str) -> None:
-        """A hello, an empty line, or no record at all."""
+        """A hello, a check-in, an empty line, or no record at all."""
         json, session = self.json is True, self.session
         if json and bytes(frame).removeprefix(BOM).isspace():
+            return
+        if session is None and self._take_check_in(frame):
             return
         try:
             hello = session_in(frame, json)
@@ -203,6 +206,19 @@ class RecordStream:
             if seq == session.next or self._accepts(session, seq):
                 self._last = seq
                 self._refuse(reason, service_in(frame, json))
+
+    def _take_check_in(self, frame: memoryview) -> bool:
+        """Returns whether the frame is one. It needs no session, because a repeat does no harm."""
+        try:
+            sent = read_check_in(frame, self.json is True)
+            if sent is None:
+                return False
+            check_in = self._batcher.take_check_in(sent)
+        except BadRecord as error:
+            self._refuse(str(error))
+        else:
+            self._reply().single.append(answer_check_in(check_in))
+        return True
 
     def _accepts(self, session: Session, seq: int | None) -> bool:
         """Whether a record is taken though its number is not the next one. A lower number is acknowledged again."""

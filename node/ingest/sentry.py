@@ -24,6 +24,7 @@ import trio
 
 from aggregator.counts.tally import Seen
 from aggregator.output.wrapped import RECENT, RecentFailures
+from aggregator.records.fields import as_text
 from aggregator.records.record import BadRecord
 from aggregator.records.sentry import count_dropped, hash_causes, read_event
 from aggregator.records.severity import severity_of
@@ -33,6 +34,7 @@ from node.identity import KEY_BYTES, read_key, write_key
 from node.ingest.batcher import Batcher
 from node.ingest.delivery import Delivery, Packed, deliver, pack
 from node.ingest.envelope import Body, read_dsn, read_items, read_pieces
+from node.ingest.sentry_check_ins import FailedRuns, find_trace, read_sentry_check_in
 
 KEY_FILE = "sentry.key"
 KEY_CHARS = 32  # as in other DSNs
@@ -82,9 +84,12 @@ def load_key(directory: Path) -> str:
 class SentryReceiver:
     """Call `load_key`, then `answer` each request. `salt`: hides the users of programs."""
 
-    def __init__(self, batcher: Batcher, directory: Path, salt: Salt) -> None:
+    def __init__(
+        self, batcher: Batcher, directory: Path, salt: Salt, runs: FailedRuns | None = None
+    ) -> None:
         self.trouble = ""  # why SDKs cannot connect now
         self._batcher = batcher
+        self._runs = runs or FailedRuns(batcher)
         self._directory = directory
         self._key = b""
         self._salt = salt if callable(salt) else lambda: salt
@@ -113,7 +118,18 @@ class SentryReceiver:
                     dsn = _DSN.fullmatch(await read_dsn(body, deadline))
                     service = self._admit(dsn["key"] if dsn else "", path, dsn)
                 events = await self._read_events(request, body, path["kind"], service, deadline)
-                taken = [await self._take(event, service, request) for event in events]
+                taken = [
+                    await self._take(event, service, request)
+                    for type, event in events
+                    if type == "event"
+                ]
+                runs = [
+                    await self._take_check_in(run, service, request)
+                    for type, run in events
+                    if type == "check_in"
+                ]
+            for delivery in runs:
+                await _wait_committed(delivery)
             names = [name for name in taken if name]
             for name in names:
                 await self._wait_stored((user, name))
@@ -170,8 +186,8 @@ class SentryReceiver:
 
     async def _read_events(
         self, request: Request, body: Body, kind: str, service: str, deadline: float
-    ) -> list[bytes]:
-        """The events in a request, as JSON. Reports of lost events are counted here."""
+    ) -> list[tuple[str, bytes]]:
+        """Type and JSON of the events and check-ins in a request. Reports of lost events are counted here."""
         items: list[tuple[str, bytes]] = []
         with trio.move_on_at(deadline) as reading:
             match kind:
@@ -183,10 +199,10 @@ class SentryReceiver:
                     raise BadRequest(404, UNKNOWN)
         if reading.cancelled_caught:
             raise BadRequest(408, "request took too long")
-        events: list[bytes] = []
+        events: list[tuple[str, bytes]] = []
         for type, payload in items:
             if type != "client_report":
-                events.append(payload)
+                events.append((type, payload))
                 continue
             async with self._compute(request, len(payload)):
                 self._batcher.count_dropped(service, count_dropped(decode_map(payload)))
@@ -202,6 +218,30 @@ class SentryReceiver:
             if len(self._counted) > RECENT:
                 self._counted.popitem(last=False)
         return name
+
+    async def _take_check_in(self, payload: bytes, service: str, request: Request) -> Delivery:
+        """Add a check-in to the growing batch, after the error of a failed one."""
+        batcher, user = self._batcher, request.user
+        async with self._compute(request, len(payload)):
+            item = decode_map(payload)
+            sent, error = read_sentry_check_in(item, service)
+        trace, run = find_trace(item, user), as_text(item.get("check_in_id")).replace("-", "").lower()
+        # An id of zeros stands for whichever run is in progress.
+        name = f"run {run if _ID.fullmatch(run) and run.strip('0') else secrets.token_hex(16)}"
+        is_new = (user, name) not in self._events
+        if sent.result == "started" and trace:
+            self._runs.on_start(trace)
+        elif sent.result == "failed":
+            if is_new and trace and self._runs.take(trace, sent.seconds, pack(error)):
+                self._remember((user, name), None)
+            else:
+                await self._count_once(name, pack(error), request)
+        await batcher.wait_room()
+        async with self._compute(request, len(payload)):
+            batcher.begin_round()
+            batcher.take_check_in(sent)
+            batcher.reply_to(delivery := Delivery(user))
+        return delivery
 
     async def _count_once(self, name: str, record: Packed, request: Request) -> Seen | None:
         """Count a record in the growing batch, unless its user has sent one with this name before."""
@@ -231,6 +271,8 @@ class SentryReceiver:
             name = secrets.token_hex(16)
         key, chain = (user, name), hash_causes(record)
         root = hash((user, record.service, *chain[-1:]))
+        if key not in self._events and event.get("exception") and (trace := find_trace(event, user)):
+            self._runs.on_exception(trace)
         if key not in self._events and not self._recent.add(chain, (user, record.service)):
             self._remember(key, None)  # its cause was counted
             if cause := self._counted.get(root):
@@ -243,19 +285,21 @@ class SentryReceiver:
             self._events.popitem(last=False)
 
     async def _wait_stored(self, key: tuple[int, str]) -> None:
-        delivery = self._events.get(key)
-        if delivery is None:
-            return
-        await delivery.done.wait()
-        if delivery.failure:
-            raise BadRequest(
-                NOT_STORED, f"event was not stored ({delivery.failure}): see `aggregator status`"
-            )
+        if delivery := self._events.get(key):
+            await _wait_committed(delivery)
 
     def _mark_stored(self, key: tuple[int, str]) -> None:
         """Keep only the id, even if the request has failed. Many deliveries would slow down the garbage collector."""
         if key in self._events:
             self._events[key] = None
+
+
+async def _wait_committed(delivery: Delivery) -> None:
+    await delivery.done.wait()
+    if delivery.failure:
+        raise BadRequest(
+            NOT_STORED, f"event was not stored ({delivery.failure}): see `aggregator status`"
+        )
 
 
 def find_key(request: Request) -> str:

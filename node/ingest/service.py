@@ -20,6 +20,7 @@ from node.ingest.defences.descriptors import on_alarm
 from node.ingest.delivery import Delivery, deliver, pack
 from node.ingest.messages import Answer
 from node.ingest.receiver import Receiver
+from node.ingest.sentry_check_ins import FailedRuns
 from node.ingest.sockets import NOTHING, Bound, Passed, bind
 from node.ingest.spool import SpoolReader
 from node.patterns.naming import Naming
@@ -52,6 +53,7 @@ class IngestService:
         self.losses = self.batcher.losses.found
         self.ended_at = self.batcher.ended_at
         self.spool = SpoolReader(places.spools, places.directory / "spool-reading", self.batcher)
+        self.failed_runs = FailedRuns(self.batcher)
         self._config = config
         self._places = places
         self.naming = naming
@@ -130,12 +132,14 @@ class IngestService:
                 async with trio.open_nursery() as reading:
                     await reading.start(receiver.run)
                     reading.start_soon(self.spool.run, self._config.ingest.spool_interval)
+                    reading.start_soon(self.failed_runs.run)
                     log.info(
                         "listening", place=str(stream.path), passed=" ".join(sorted(passed)) or "nothing"
                     )
                     task_status.started()
             finally:
                 with trio.move_on_after(ENDING, shield=True):
+                    await self.failed_runs.flush()
                     await receiver.stop()
                 committing.cancel()
                 log.info("ingest stopped", **self.statistics())

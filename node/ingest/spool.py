@@ -6,6 +6,9 @@ missing numbers will never come, and are skipped. When everything is on disk, th
 Anybody may write into a shared directory. So a spool is a regular file with one name and bounded size. Anything else
 with the name of a spool is removed. Users take turns, a few milliseconds each.
 
+A scheduled job has one file, which each run replaces. The node renames it before it reads it, so that it never removes
+a newer one.
+
 If a file kills the node twice, the node sets it aside. Therefore it always notes which file it reads.
 """
 
@@ -34,7 +37,7 @@ from node.store import StoreError
 
 log = structlog.get_logger("ingest")
 
-NAME = re.compile(r"[0-9a-f]{32}\.spool")
+NAME = re.compile(r"[0-9a-f]{32}\.(?:spool|check-in|taken)")
 FILE_BYTES = 64 * 1024 * 1024  # more than any client writes
 CHUNK = 256 * 1024  # bytes that are read at once
 FILES = 1024  # of one user that wait at a time
@@ -112,6 +115,8 @@ class SpoolReader:
 
     async def _read_file(self, user: int, path: Path) -> None:
         try:
+            if path.suffix == ".check-in":
+                path = await trio.to_thread.run_sync(path.rename, path.with_suffix(".taken"))
             oldest = self._batcher.oldest + DAY
             file = await trio.to_thread.run_sync(open_spool, path, user, oldest)
             try:

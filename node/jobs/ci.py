@@ -6,6 +6,7 @@ runs again. Its own database knows which jobs it has counted.
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from math import inf
 from typing import TYPE_CHECKING, Any
 
@@ -14,6 +15,7 @@ import trio
 
 from aggregator.ci.analyze import Analyzer
 from aggregator.ci.health import describe_fall
+from aggregator.ci.patterns import Matcher
 from aggregator.ci.shared import CURSOR, service_of
 from aggregator.ci.watch import Watch, slowdown
 from aggregator.github import Failure
@@ -25,7 +27,7 @@ from aggregator.text import rfc3339
 from node.clock import run_in_slices, wait_beat
 from node.config import ConfigError
 from node.config.live import run_address, scope_of, watched_by
-from node.config.patterns import find_patterns_file, load_patterns
+from node.config.patterns import SIMPLIFY, describe_disabled, find_patterns_file, load_matchers
 from node.context import Context
 from node.jobs.issues import IssueService
 from node.store import StoreError
@@ -53,6 +55,8 @@ class CiService:
     ) -> None:
         self.watches: dict[str, Watch] = {}  # by repository in lower case, while this node is its filer
         self.troubles: dict[str, str] = {}  # why the last poll failed
+        self.disabled_patterns: list[str] = []  # a sentence for each
+        self._matchers: list[Matcher] = []
         self._context, self._state, self._issues, self._ingest = context, state, issues, ingest
         self._notify = notify
         # by repository, on the elapsed clock
@@ -81,6 +85,7 @@ class CiService:
                 for repository in {*watched_by(config), *self.watches, *earlier} - busy:
                     busy.add(repository)
                     nursery.start_soon(attend, repository)
+                self._review_patterns()
                 await wait_beat(min(LOOK, config.ci.interval))
 
     async def _attend(self, repository: str) -> None:
@@ -105,10 +110,23 @@ class CiService:
 
     def _new_analyzer(self, since: str) -> Analyzer:
         try:
-            return Analyzer(load_patterns(find_patterns_file(self._context.settings.loaded)), since)
+            return Analyzer(self._load_matchers(), since)
         except ConfigError as error:
             log.warning("cannot use ci.patterns", reason=str(error))
             return Analyzer(since=since)
+
+    def _load_matchers(self) -> list[Matcher]:
+        self._matchers = load_matchers(find_patterns_file(self._context.settings.loaded), self._matchers)
+        return self._matchers
+
+    def _review_patterns(self) -> None:
+        if self.disabled_patterns:  # the warning ends as soon as the file is corrected
+            with suppress(ConfigError):
+                self._load_matchers()
+        before, self.disabled_patterns = self.disabled_patterns, describe_disabled(self._matchers)
+        for problem in self.disabled_patterns:
+            if problem not in before:
+                log.warning("a pattern of ci.patterns is too slow", reason=problem, remedy=SIMPLIFY)
 
     async def _poll(self, watch: Watch) -> None:
         github = self._issues.github.github

@@ -34,6 +34,7 @@ from aggregator.notify import (
     reports_problem,
 )
 from aggregator.notify.events import with_cause
+from aggregator.schedules.entries import is_job
 from aggregator.state import machine_name
 from aggregator.state.outages import is_outage
 from aggregator.steps import Slowly
@@ -244,7 +245,8 @@ class Notifier:
         pulls, self._pulls = self._pulls, []
         filed = [] if outcomes is None else self._dedup.learn(outcomes, self._context.clock.now())
         for news in (*filed, *pulls):
-            await self._put_news(news)
+            if not is_job(self._known.shared, news.outcome.group):  # a miss has its own event
+                await self._put_news(news)
         if self.targets:
             await run_in_slices(self._find_new())
             for event in await self._alerts.take(self._current_speakers()):

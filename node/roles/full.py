@@ -36,7 +36,9 @@ from node.ingest.sockets import Passed
 from node.jobs.ci import CiService
 from node.jobs.comments import CommentService
 from node.jobs.issues import IssueService, OtherNodes
+from node.jobs.misses import MissService, Outlets
 from node.jobs.pulls import PullService, Workshop
+from node.jobs.schedules import ScheduleService
 from node.notify import Notifier
 from node.ops.doctor.filing import TOKEN_TOPIC, answer_token_check
 from node.ops.doctor.running import examine_node
@@ -62,6 +64,7 @@ class Parts(NamedTuple):
     queries: Queries
     requested_runs: remote_runs.RemoteRuns
     patterns: PatternService
+    misses: MissService
 
 
 @contextlib.asynccontextmanager
@@ -91,6 +94,7 @@ async def build(
     known = Knowledge(counts.ledger, counts.history, state.shared)
     github = GitHubAccess(settings, clock)
     await github.find_token()
+    schedules = ScheduleService(context, state)
 
     cluster = None
     others = OtherNodes(joiner.why_not_file, may_mark_due=joiner.may_mark_due, window=window)
@@ -101,6 +105,7 @@ async def build(
         membership = Membership(paths.directory, identity, fleet)
         network = make_network(membership, keep_port(loaded, fleet.port), clock.now())
         cluster = Cluster(context, membership, network, counts, state, github)
+        cluster.light.on_check_ins(schedules.record)
         others = OtherNodes(
             cluster.election.why_not,
             cluster.samples.read,
@@ -112,14 +117,34 @@ async def build(
     issues = IssueService(context, known, state, others, github, issue_key)
     patterns = PatternService(known, state, store, clock)
     ingest = IngestService(config, paths, store, counts, clock, issues.url_of, naming=patterns)
+    ingest.batcher.on_check_ins(schedules.record)
     notifier = Notifier(context, known, window, cluster, issues.outages.name_cause)
     workshop = Workshop(sandbox.read_checkout, search_fix, sandbox.check, sandbox.SandboxError)
     pulls = PullService(context, known, issues, paths.directory, workshop, notifier.on_pull)
     ci = CiService(context, state, issues, ingest, notifier.on_event)
+    outlets = Outlets(ingest.report_once, issues, notifier.on_event)
+    misses = MissService(context, known, schedules, cluster, outlets)
     loop = LoopDelay()
-    sentry = SdkReceiver(ingest.batcher, paths.directory, partial(choose_salt, issue_key, fleet, state))
+    sentry = SdkReceiver(
+        ingest.batcher,
+        paths.directory,
+        partial(choose_salt, issue_key, fleet, state),
+        ingest.failed_runs,
+    )
     services = Services(
-        context, known, state, issues, cluster, ingest, notifier, loop, sentry, ci, joiner, patterns
+        context,
+        known,
+        state,
+        issues,
+        cluster,
+        ingest,
+        notifier,
+        loop,
+        sentry,
+        ci,
+        joiner,
+        patterns,
+        schedules,
     )
     return Parts(
         services,
@@ -131,6 +156,7 @@ async def build(
         Queries(services),
         remote_runs.RemoteRuns(services),
         patterns,
+        misses,
     )
 
 
@@ -211,3 +237,4 @@ async def start_listening(nursery: trio.Nursery, parts: Parts, passed: Passed) -
     await nursery.start(services.ingest.run, passed, parts.pulls.may_fix)
     await nursery.start(serve_sentry, settings, parts.sentry, passed.get("sentry"))
     nursery.start_soon(parts.ci.run)
+    nursery.start_soon(parts.misses.run)

@@ -16,6 +16,7 @@ from node.api.services import LightServices
 from node.app import Running, open_machine, stop_listening
 from node.clock import Clock, LoopDelay
 from node.cluster.light.sender import LightSender
+from node.cluster.light.waiting_check_ins import WaitingCheckIns
 from node.cluster.unattended import Joiner
 from node.config import Config, Places
 from node.config.live import LiveSettings
@@ -48,7 +49,11 @@ async def run_role(
     ingest = IngestService(
         config, paths, store, counts, clock, lambda _group, _service: None, naming=naming
     )
-    sentry = SdkReceiver(ingest.batcher, paths.directory, fleet.id if fleet else joiner.fleet_id)
+    check_ins = sender.check_ins if sender else WaitingCheckIns(store)  # they also wait for a join
+    ingest.batcher.on_check_ins(check_ins.record)
+    sentry = SdkReceiver(
+        ingest.batcher, paths.directory, fleet.id if fleet else joiner.fleet_id, ingest.failed_runs
+    )
     seeds = fleet.seeds if fleet else ()
     services = LightServices(context, known, sender, ingest, LoopDelay(LOOK), sentry, joiner, seeds)
     answers = LightAnswers(services, partial(examine_light_node, services, paths))

@@ -12,12 +12,14 @@ from aggregator.cluster.light.delivery import Deliveries
 from aggregator.cluster.light.excerpt import Excerpt
 from aggregator.counts.page import BadPage, read_body
 from aggregator.counts.tally import Key
+from aggregator.state.check_ins import CheckIn
 from aggregator.text import UNREADABLE
 from node.store.count_tables import read_pages
 from node.store.database import open_unchanged
 
 NAME = "light_delivery"  # in the table `meta`
 PATTERNS_NAME = "light_patterns"  # apart from the receipts, which each call writes
+CHECK_INS_NAME = "light_check_ins"
 
 
 class SenderState(msgspec.Struct):
@@ -43,6 +45,14 @@ def read_held_patterns(db: Connection, fleet: bytes) -> HeldPatterns:
             if stored.fleet == fleet:
                 return stored
     return HeldPatterns(fleet)
+
+
+def read_check_ins(db: Connection) -> list[CheckIn]:
+    """Those that wait for a full node. They are ignored if they are damaged."""
+    for (value,) in db.execute("SELECT value FROM meta WHERE name = ?", (CHECK_INS_NAME,)):
+        with contextlib.suppress(*UNREADABLE):
+            return msgspec.msgpack.decode(value, type=list[CheckIn])
+    return []
 
 
 def read_sender_state(db: Connection, peer: str, fleet: bytes | None = None) -> SenderState:

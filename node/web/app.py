@@ -39,6 +39,7 @@ PAGES: dict[str, Page] = {
     "/errors/{name}": pages.error,
     "/patterns": pages.patterns,
     "/machines": pages.machines,
+    "/jobs": pages.jobs,
     "/ci": pages.ci,
     "/activity": pages.activity,
     "/health": pages.health,

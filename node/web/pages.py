@@ -3,6 +3,7 @@
 import contextlib
 import math
 from collections import Counter
+from functools import partial
 from typing import NamedTuple
 
 import msgspec
@@ -10,6 +11,8 @@ from starlette.requests import Request
 
 from aggregator import limits
 from aggregator.counts.history import KEPT_DAYS
+from aggregator.issues.advice import advise
+from aggregator.records.languages import language_of
 from aggregator.records.record import ErrorRecord
 from aggregator.records.traceback_text import request_and_task
 from aggregator.signature import explain
@@ -19,7 +22,7 @@ from node.api.pattern_schemas import PatternRequest
 from node.api.pattern_words import pattern_steps
 from node.api.schemas import ErrorFilter, PeerRow
 from node.web.render import View, problem
-from node.web.stack import log_of, stack_of
+from node.web.stack import log_of, split_frame, stack_of
 
 ROWS = 50  # on one page of errors
 MEMBERS = 10  # of a pattern on one page
@@ -87,6 +90,8 @@ def error(node: Client, request: Request) -> View:
         "samples": samples,
         "record": record,
         "stack": stack_of(record, is_whole) if record else [],
+        "split_frame": record and partial(split_frame, language=language_of(record)),
+        "advice": advise(record).replace("`", "") if record else "",
         "logs": log_of(record, is_whole) if record else [],
         "doing": request_and_task(record) if record else {},
         "steps": [*explain(record).steps, *pattern_steps(detail.pattern)] if record else [],
@@ -136,6 +141,10 @@ def machines(node: Client, request: Request) -> View:
             "leading": node.leader(),
         },
     )
+
+
+def jobs(node: Client, _request: Request) -> View:
+    return View("jobs", {"listed": node.jobs()})
 
 
 def ci(node: Client, _request: Request) -> View:

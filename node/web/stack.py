@@ -3,7 +3,9 @@
 from itertools import accumulate, groupby
 from typing import Literal, NamedTuple
 
+from aggregator.records.languages import PYTHON
 from aggregator.records.record import ErrorRecord, Frame
+from aggregator.records.traceback_text import describe_frame
 from aggregator.signature.frames import APP, place_of
 
 LINKS = {"cause": "Caused by", "context": "While handling", "member": "Contains"}
@@ -41,6 +43,20 @@ def _find_runs(frames: list[Frame], most: int) -> list[tuple[Kind, list[Frame]]]
         kinds[at] = "omitted"
     runs = [list(run) for _, run in groupby(positions, kinds.__getitem__)]
     return [(kinds[run[0]], [frames[at] for at in run]) for run in runs]
+
+
+def split_frame(frame: Frame, language: str) -> tuple[str, str, str]:
+    """A frame as its language writes it: the text before the function, the function, and the rest."""
+    if language == PYTHON:
+        line = f":{frame.line}" if frame.line else ""
+        return "", frame.function or "(unknown)", f" {frame.file or frame.module}{line}"
+    text = describe_frame(frame, language)
+    # A file or module may contain the name of the function.
+    for end in ("(", " ", "'", "\n"):
+        before, found, after = text.partition(frame.function + end)
+        if found:
+            return before, frame.function, end + after
+    return text, "", ""
 
 
 def log_of(record: ErrorRecord, is_whole: bool) -> list[str]:

@@ -12,7 +12,7 @@ from tests.integration.standin import Hub
 
 PATIENCE = 120.0  # seconds for an eventual result, with many takeover ages and restarts
 BETWEEN = 0.1  # seconds between two checks
-COUNT = re.compile(r"^\*\*([\d,]+) times?\b", re.MULTILINE)
+COUNT = re.compile(r"^\*\*(?:at least )?([\d,]+) times?\b", re.MULTILINE)
 
 T = TypeVar("T")
 

@@ -1,14 +1,20 @@
 """Fuzzes the reader of what commands print."""
 
+from collections import Counter
+from datetime import UTC, datetime
 from pathlib import Path
 
 from aggregator import limits
+from aggregator.ci.analyze import Analyzer
 from aggregator.client.ending import describe
+from aggregator.output.entries import remove_data
 from aggregator.output.failure import read_failure, read_mixed
 from aggregator.output.lines import LineSplitter
 from aggregator.output.stream import LogReader
 from aggregator.output.traces import shorten
+from aggregator.output.wrappers import Unwrapper
 from aggregator.records.record import ErrorRecord, decode, encode
+from tests.unit.log_wrappers import WRAPPERS
 
 DATA = Path(__file__).parents[1] / "unit/data"
 
@@ -32,11 +38,38 @@ def output(data: bytes) -> None:
     reader = LogReader()
     found = reader.feed(lines) + reader.flush()
     assert all(1 <= each.number <= each.last <= len(lines) for each in found)
-    assert len({each.number for each in found}) == len(found)
+    # A wrapper may hold several lines in one.
+    unwrapper = Unwrapper()
+    sizes = Counter({number: len(unwrapper.feed(line)) for number, line in enumerate(lines, 1)})
+    sizes[len(lines)] += len(unwrapper.close())
+    assert Counter(each.number for each in found) <= sizes
+    for each in found:
+        assert 0 <= each.own <= len(each.logs)
+        "".join([each.message, *remove_data(each.logs)]).encode()
+    analyzer = Analyzer()
+    analyzer.feed(data)
+    analyzer.finish()
 
 
 TRACES = (DATA / "tracebacks.txt").read_bytes().split(b"\n#### ")[1::2]
+LOG = (
+    "2026-03-03 10:00:00.120 CET [71] mill@grain ERROR:  jam",
+    "2026-03-03 10:00:00.120 CET [71] mill@grain STATEMENT:  select 1",
+    "[2026-03-03 10:00:00 +0100] [7] [CRITICAL] WORKER TIMEOUT (pid:12)",
+    '{"level":"error","exception":[{"exc_type":"E","frames":[{"filename":"a","lineno":1,"name":"f"}]}]}',
+    "Out of memory: Killed process 4 (mill)",
+    "fail: Mill[0]",
+    "      jam",
+    "10:00:00 DEBUG dust",
+    "mill.JamException: stuck",
+    "\tat mill.Stone.turn(Stone.java:3)",
+)
+NOON = datetime(2026, 3, 3, 12, tzinfo=UTC)
 SEEDS = (
+    *(
+        "\n".join(part for line in LOG for part in wrap(line, 1, NOON)).encode()
+        for wrap in WRAPPERS.values()
+    ),
     *TRACES,
     *(trace.replace(b"\n", b"\n[rank1]: ") for trace in TRACES[::5]),
     *(path.read_bytes() for path in sorted((DATA / "pretty").iterdir())),

@@ -16,7 +16,9 @@ from tests.integration.kit import PATIENCE, ingesting
 async def sdk_port(folder):
     """The node, an HTTP client, and the key."""
     async with ingesting(folder) as node, trio.open_nursery() as nursery:
-        receiver = SdkReceiver(node.ingest.batcher, node.places.directory, b"salt")
+        receiver = SdkReceiver(
+            node.ingest.batcher, node.places.directory, b"salt", node.ingest.failed_runs
+        )
         receiver.load_key()
         bound = bind_loopback("127.0.0.1:0")
         url = f"http://127.0.0.1:{bound.getsockname()[1]}"

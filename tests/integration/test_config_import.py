@@ -114,6 +114,7 @@ async def test_analysis_uses_imported_patterns_and_hides_secrets(tmp_path):
     home = Home(tmp_path)
     (tmp_path / "old.yml").write_text(YAML)
     assert (await home.run("config", "import", "--write", str(tmp_path / "old.yml"))).err == ""
+    assert "fallback = true" in next(tmp_path.rglob("ci-patterns.toml")).read_text()
     ran = await home.run(
         "ci", "analyze", "--json", "-", given=f"seat 3 is taken\nerror: bad {TOKEN}".encode()
     )

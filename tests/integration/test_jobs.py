@@ -230,4 +230,4 @@ def test_units_are_turned_on_and_off(systemd, tmp_path):
         False,
     ]
     units.disable(cli, [], every=True, user=True)
-    assert [path.name for path in folder.iterdir()] == [units.TEMPLATE]
+    assert {path.name for path in folder.iterdir()} == {units.TEMPLATE, units.WATCHER}

@@ -13,6 +13,8 @@ from aggregator.cluster.light.contacts import LEARNED, Contacts
 from aggregator.cluster.light.messages import Busy, Rejected
 from aggregator.cluster.membership import FLEET_KEY, vouch
 from aggregator.reason import Reason
+from aggregator.schedules.plans import MOST_JOBS
+from aggregator.state.check_ins import CheckIn
 from node.cluster.light.sender import count_undelivered
 from node.store.store import put_value
 from tests.integration.scripted_fleet import FLEET, KEY, START, WORKER, ScriptedFleet, ask_to_join
@@ -458,3 +460,61 @@ async def test_stop_tries_a_second_node_if_the_first_has_no_neighbour(autojump_c
         await fleet.report(1)
     await stop(sender)
     assert [len(node.samples) for node in fleet.nodes] == [1, 1]
+
+
+# Check-ins
+
+
+def ran(at, name="backup", every=""):
+    return CheckIn("shop", name, "", "ok", at, every=every)
+
+
+def check_ins_at(node):
+    return [each for request in node.requests for each in request.check_ins]
+
+
+async def test_check_in_finds_the_only_upgraded_node_at_once_and_at_a_stop(autojump_clock, make_fleet):
+    fleet = make_fleet(5)
+    fleet.nodes[3].receipt["checked_in"] = True
+    async with fleet.running() as sender:
+        await sender.check_ins.record([ran(1)])
+        await trio.sleep(5)
+        assert check_ins_at(fleet.nodes[3]) == [ran(1)]
+    await sender.check_ins.record([ran(2)])
+    await stop(sender)
+    async with fleet.running():
+        assert check_ins_at(fleet.nodes[3]) == [ran(1), ran(2)]
+
+
+async def test_latest_check_in_waits_over_a_restart_until_a_node_is_upgraded(autojump_clock, make_fleet):
+    fleet = make_fleet()
+    async with fleet.running() as sender:
+        await sender.check_ins.record([ran(2), ran(1, every="1d")])
+        await trio.sleep(HOUR)
+        assert len(fleet.dialled) < 70
+        assert "too old" in str(sender.status().trouble)
+    assert await stop(sender) < 1
+    async with fleet.running() as sender:
+        fleet.nodes[0].receipt["checked_in"] = True
+        fleet.nodes[0].requests.clear()
+        await trio.sleep(61)
+    assert (check_ins_at(fleet.nodes[0]), sender.status().trouble) == ([ran(2, every="1d")], None)
+
+
+async def test_check_ins_of_the_latest_jobs_outlast_an_outage(autojump_clock, make_fleet):
+    fleet = make_fleet()
+    (node,), runs = fleet.nodes, [ran(1, f"job {number}") for number in range(MOST_JOBS + 5)]
+    node.receipt["checked_in"], node.fault = True, "down"
+    async with fleet.running() as sender:
+        await sender.check_ins.record(runs)
+        await trio.sleep(HOUR)
+        node.fault = ""
+        await trio.sleep(60)
+    assert check_ins_at(node) == runs[5:]
+
+
+async def test_receipt_does_not_confirm_a_run_that_ended_during_the_call(autojump_clock, make_fleet):
+    async with make_fleet().running() as sender:
+        await sender.check_ins.record([ran(1), ran(2)])
+        sender.check_ins.on_confirmed("peer", [ran(1)])
+        assert sender.check_ins.choose() == [ran(2)]

@@ -11,7 +11,7 @@ from node.ingest.envelope import BODY_BYTES, EVENT_BYTES
 from node.ingest.otlp_batch import PARTS, read_batch
 from node.ingest.python_modules import ModuleNames
 from tests.integration.sdk_port import sdk_port
-from tests.otlp import TITLE, TRACEBACK, attributes, encode, exception, ids, span
+from tests.otlp import TIME, TITLE, TRACEBACK, attributes, encode, exception, ids, span
 
 both = pytest.mark.parametrize("is_json", [True, False], ids=["json", "protobuf"])
 
@@ -30,7 +30,7 @@ async def export(http, key, signal, items, is_json, **headers):
 
 @both
 async def test_exceptions_count_once_and_everything_else_is_ignored(tmp_path, is_json):
-    plain = {"severityNumber": 17, "body": {"stringValue": "no exception. " * 100}}
+    plain = {"severityNumber": 16, "body": {"stringValue": "no exception. " * 100}}
     async with sdk_port(tmp_path) as (node, http, key):
         for _ in range(2):
             for signal, items in {
@@ -41,6 +41,38 @@ async def test_exceptions_count_once_and_everything_else_is_ignored(tmp_path, is
                 answer = await export(http, key, signal, items, is_json)
                 assert (answer.status_code, answer.content) == (200, b"{}" if is_json else b"")
             assert node.counts() == {TITLE: 3}
+
+
+@both
+async def test_log_records_of_level_error_count_once_with_or_without_an_exception(tmp_path, is_json):
+    def log(text, **more):
+        return {"timeUnixNano": TIME, "body": {"stringValue": text}, **ids(1), **more}
+
+    def log_map(**fields):
+        return log("", severityNumber=17, body={"kvlistValue": {"values": attributes(fields)}})
+
+    items = [
+        *(log("oven is cold", severityNumber=each) for each in (17, 24, "SEVERITY_NUMBER_ERROR2")),
+        *(log("oven is cold", severityText=each) for each in ("error", "SEVERE", "Critical")),
+        log_map(message="no bread", error="flour is wet"),
+        log("no bread", severityNumber=17, attributes=attributes({"error": "flour is wet"})),
+        log('{"msg": "no bread", "err": "flour is wet"}', severityNumber=17),
+        log_map(tray="top", baker="ada"),
+        exception(**log("no total", severityNumber=17)),
+        log(f"no total\n{TRACEBACK}", severityNumber=17),
+        log("no exception. No level"),
+        log("fine", severityText="FINE"),
+        log("the number decides", severityNumber=9, severityText="ERROR"),
+    ]
+    async with sdk_port(tmp_path) as (node, http, key):
+        for _ in range(2):
+            await export(http, key, "logs", items, is_json)
+            assert node.counts() == {
+                "Error: oven is cold": 6,
+                "Error: no bread: flour is wet": 3,
+                "Error: log record with baker, tray": 1,
+                TITLE: 2,
+            }
 
 
 @both

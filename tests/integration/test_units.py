@@ -89,6 +89,7 @@ def test_systemd_accepts_the_system_units_without_warnings(installed: Installed)
         "error-aggregator-datagram.socket",
         "error-aggregator-failed@.service",
         "error-aggregator-sentry.socket",
+        "error-aggregator-units.service",
         "error-aggregator-web.service",
         "error-aggregator-sandbox.socket",
         "error-aggregator-sandbox@.service",

@@ -34,3 +34,18 @@ load() { # reports by carol's programs, $2 of them shells, while "$1" happens; p
     await 'counted load' $((before + $("$PYTHON" -c "import json; print(json.load(open('/tmp/load.json'))['sent'])")))
     echo "counted: $((  $(counted load) - before ))"
 }
+service() { # name, then the lines of its section [Service]
+    name=$1
+    shift
+    printf '%s\n' '[Service]' "$@" >"/etc/systemd/system/$name.service"
+}
+restarting() { # a service for `break_service`; systemd never gives up on it
+    printf '%s\n' 'left=$(cat "$1")' 'echo $((left - 1)) >"$1"' '[ "$left" = 0 ] || exec ls /no/such' >/opt/countdown.sh
+    service "$1" 'ExecStart=/bin/sh /opt/countdown.sh /run/%N.left' Restart=on-failure '[Unit]' StartLimitIntervalSec=0
+}
+break_service() { # that service fails $2 times, and then ends well; $3 runs a command as its user
+    echo "$2" | install -m 666 /dev/stdin "/run/$1.left"
+    ${3:-} systemctl ${3:+--user} start "$1"
+    await "cat /run/$1.left" -1
+    await "${3:-} systemctl ${3:+--user} is-active $1" inactive
+}

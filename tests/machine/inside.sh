@@ -119,6 +119,7 @@ say "an upgrade keeps the previous program until the new one has started"
 old=/usr/local/lib/error-aggregator.old
 total=$(counted load)
 touch /usr/local/lib/error-aggregator/first
+sh /src/tools/watcher.sh remove # as in a release without it
 cp /etc/error-aggregator/config.toml /root/config.toml
 echo 'nonsense = 1' >>/etc/error-aggregator/config.toml
 make --no-print-directory -C /src install WHEELS=/dist/wheels && fail "the failed start was not noticed"
@@ -127,6 +128,9 @@ cp /root/config.toml /etc/error-aggregator/config.toml
 make --no-print-directory -C /src install WHEELS=/dist/wheels
 [ ! -e $old ] || fail "the previous program is still there"
 await 'counted load' "$total"
+restarting worker
+break_service worker 2
+await 'counted worker' 2
 
 say "doctor"
 aggregator doctor --offline || fail "doctor found a problem"

@@ -1,10 +1,5 @@
 # A part of inside.sh: services that fail in each way, and a log in the journal.
 
-service() { # name, then the lines of its section [Service]
-    name=$1
-    shift
-    printf '%s\n' '[Service]' "$@" >"/etc/systemd/system/$name.service"
-}
 titled() { aggregator errors --json --service "$1" | grep -q "$2" || fail "$1: no error says '$2'"; }
 
 say "failed services become errors, and each counts once"
@@ -21,7 +16,7 @@ service wrapped 'ExecStart=/usr/local/bin/aggregator exec --service wrapped -- l
 service followed "ExecStart=$PYTHON /opt/job.py send"
 service logging 'ExecStart=/bin/echo "<3>the queue is stuck"'
 service exempt ExecStart=/bin/false
-aggregator follow --unit followed --unit logging &
+STATE_DIRECTORY=/tmp/follow aggregator follow --unit followed --unit logging &
 follower=$!
 aggregator units enable copy
 systemctl start copy

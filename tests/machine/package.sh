@@ -86,6 +86,12 @@ systemctl enable --quiet --now error-aggregator
 await online 2
 crash milk
 open_page milk
+restarting mill
+aggregator units enable mill
+systemctl disable --quiet --now error-aggregator-units # as in a release without it
+aggregator units install
+break_service mill 2
+await 'counted mill' 2
 
 say "with a used-up invitation it counts alone, and joins under load when a new one arrives"
 systemctl stop 'error-aggregator*'

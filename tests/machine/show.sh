@@ -3,7 +3,7 @@
 # break, upgrade, uninstall. Every step is checked; the first that fails ends it.
 # As root, with debootstrap and systemd-nspawn (apt-get install debootstrap systemd-container).
 # SHOW_DIR (/var/tmp/error-aggregator-show) keeps the clean Debian for the next time: about 600 MB.
-# Usage: show.sh [build] [package] [source]     by default all three; the last two use what `build` has left
+# Usage: show.sh [build] [package] [source] [units]     by default all; the others use what `build` has left
 set -eu
 cd "$(dirname "$0")/../.."
 place=${SHOW_DIR:-/var/tmp/error-aggregator-show}
@@ -11,6 +11,7 @@ base=$place/base
 machine=$place/machine
 dist=$place/dist
 trust=/etc/ssl/certs/ca-certificates.crt # the machine trusts whom this one trusts
+previous=00ccfadf # the last release without error-aggregator-units.service
 packages=systemd,systemd-sysv,dbus,python3,python3-venv,make,netcat-openbsd,procps
 
 say() { printf '\n\033[1m%s\033[0m\n' "$*"; }
@@ -74,7 +75,7 @@ leader='' hub=''
 trap off EXIT
 
 mkdir -p "$dist"
-[ $# -gt 0 ] || set -- build package source
+[ $# -gt 0 ] || set -- build package source units
 for part; do
     reset
     case $part in
@@ -95,7 +96,19 @@ for part; do
         boot
         inside sh /src/tests/machine/inside.sh
         ;;
-    *) fail "$part: expected build, package or source" ;;
+    units)
+        if ! ls "$dist"/previous/*.deb >/dev/null 2>&1; then
+            say "make package, of release $previous"
+            git archive --prefix=previous/ $previous | tar -x -C "$machine/opt"
+            build make --no-print-directory -C /opt/previous package DIST=/dist/previous
+        fi
+        boot
+        inside sh /src/tests/machine/units.sh before
+        off
+        boot
+        inside sh /src/tests/machine/units.sh after
+        ;;
+    *) fail "$part: expected build, package, source or units" ;;
     esac
     off
 done

@@ -1,11 +1,26 @@
 """Logs as GitHub's runner writes them, and the records of failed jobs."""
 
+import re
+from pathlib import Path
+
 from aggregator.ci.analyze import Analyzer
 from aggregator.ci.record import FailedJob, JobFailure, make_records
 from aggregator.records.sample import redact_in_steps
 from aggregator.steps import finish
 
 WORKFLOW = ".github/workflows/ci.yml"
+TEXT = (Path(__file__).parent / "data" / "ci" / "noisy-jobs.txt").read_text(encoding="utf-8")
+JOBS = dict(job.split(": ", 1) for job in TEXT.split("§ ")[1:])
+
+
+def expand_job(name):
+    """The command and the output of a noisy job. `»` marks each decisive line."""
+    command, *lines = JOBS[name].splitlines()
+    output = []
+    for line in lines:
+        times, text = re.fullmatch(r"(?:\*(\d+) )?(.*)", line).groups("1")
+        output += [text.replace("{n}", str(n)).replace("¶", "\n") for n in range(int(times))]
+    return command, "\n".join(output)
 
 
 def step(command, output="", status=1, time="03:04:05"):

@@ -4,25 +4,16 @@ There, `§ NAME: COMMAND` begins a job, and `»` marks a decisive line.
 `*N ` repeats a line, in which `¶` is a line break.
 """
 
-import re
-from pathlib import Path
-
 import pytest
 
-from tests.unit.ci_logs import analyze, step
+from tests.unit.ci_logs import JOBS, analyze, expand_job, step
 
-TEXT = (Path(__file__).parent / "data" / "ci" / "noisy-jobs.txt").read_text(encoding="utf-8")
-JOBS = dict(job.split(": ", 1) for job in TEXT.split("§ ")[1:])
 MISSED = {"push-after-tests"}  # the decisive line is only among the five
 
 
 def make_log(name):
-    command, *lines = JOBS[name].splitlines()
-    output = []
-    for line in lines:
-        times, text = re.fullmatch(r"(?:\*(\d+) )?(.*)", line).groups("1")
-        output += [text.replace("{n}", str(n)).replace("¶", "\n") for n in range(int(times))]
-    log = step("./prepare", "error: no cache", status=0) + step(command, "\n".join(output))
+    command, output = expand_job(name)
+    log = step("./prepare", "error: no cache", status=0) + step(command, output)
     log += step("docker compose logs", "db-1 | ERROR: no such table", status=0)
     decisive = {number for number, line in enumerate(log.split("\n"), 1) if "»" in line}
     return log.replace("»", ""), decisive

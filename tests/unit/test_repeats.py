@@ -146,3 +146,9 @@ def test_heads_take_bounded_room_and_expire(make_batcher, monkeypatch):
     assert len(batcher.repeats.heads_of(1)) == 3
     batcher.repeats.expire(NOW + repeats.KEPT + 1)
     assert not batcher.repeats.heads_of(1)
+
+
+def test_a_repeat_from_a_sender_that_drops_repeats_keeps_its_mark(make_batcher):
+    data = b"".join(frame({**error(1), "seq": seq, "at_least": seq > 6}) for seq in range(1, 11))
+    (batch,) = batches_of(make_batcher(), data)
+    assert [(each.count, each.at_least) for each in batch.seen] == [(6, False), (4, True)]

@@ -29,7 +29,7 @@ from tests.fleet.shop import eventually
 from tests.sender import error
 from tests.web.stage import command, web_process
 
-PATHS = ("/", f"/errors/{name(1)}", "/patterns", "/machines", "/ci", "/activity", "/health")
+PATHS = ("/", f"/errors/{name(1)}", "/patterns", "/machines", "/jobs", "/ci", "/activity", "/health")
 
 
 @pytest.fixture(scope="module")
@@ -136,6 +136,7 @@ def test_list_comes_in_pages_and_wrong_addresses_get_a_clear_page(operator):
         ("/?sort=best", 400, "wrong filter"),
         ("/errors/s1-none", 404, "there is no error"),
         (f"/errors/{name(1)}?sample=x", 200, "Why this is one error"),
+        ("/jobs", 200, "exec --every"),
         ("/ci", 200, "enable --ci"),
         ("/nothing", 404, "no such page"),
     ):

@@ -280,6 +280,7 @@ def test_pages_fit_the_screen_and_axe_finds_no_fault(visit, packages, scheme, wi
         f"/errors/{name_of('payments.capture')}",
         "/patterns?like=out+of+*",
         "/machines",
+        "/jobs",
         "/ci",
         "/activity",
     ):

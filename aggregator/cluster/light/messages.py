@@ -12,10 +12,12 @@ from aggregator.cluster.membership import DEPTH, Member
 from aggregator.cluster.messages import BadAnswer
 from aggregator.counts.page import Page, PageKey
 from aggregator.counts.tally import MAX_USER, OTHERS, Key
+from aggregator.state.check_ins import CheckIn
 from aggregator.text import UNREADABLE, brief
 
 PAGES_SENT = 64  # in one request
 SAMPLES_SENT = 64
+CHECK_INS_SENT = 64
 REQUEST_BYTES = 512 * 1024  # of the bodies and records in one request
 ADDRESSES = 16  # in one receipt
 
@@ -46,13 +48,14 @@ class Identified(msgspec.Struct, frozen=True, tag="identified"):
 
 
 class Deliver(msgspec.Struct, frozen=True, tag="deliver", omit_defaults=True):
-    """Without pages and samples, it joins the fleet or only asks for news."""
+    """Without pages, samples and check-ins, it joins the fleet or only asks for news."""
 
     proof: LightProof
     path: MemberPath = []  # of its voucher, whom a later full node may never have met
     pages: Annotated[list[Page], msgspec.Meta(max_length=PAGES_SENT)] = []
     samples: Annotated[list[LightSample], msgspec.Meta(max_length=SAMPLES_SENT)] = []
     excerpt: ExcerptRequest | None = None
+    check_ins: Annotated[list[CheckIn], msgspec.Meta(max_length=CHECK_INS_SENT)] = []
 
 
 class Receipt(msgspec.Struct, frozen=True, tag="receipt", omit_defaults=True):
@@ -69,6 +72,7 @@ class Receipt(msgspec.Struct, frozen=True, tag="receipt", omit_defaults=True):
     path: MemberPath = []
     edition: Hash | None = None  # of its patterns; None: keep yours
     excerpt: Excerpt | None = None  # if the request has asked, and has another one
+    checked_in: bool = False  # it has stored the check-ins, which an earlier release ignores
 
 
 class Busy(msgspec.Struct, frozen=True, tag="busy"):

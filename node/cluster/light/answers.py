@@ -24,10 +24,12 @@ from aggregator.cluster.light.reception import admit_light
 from aggregator.cluster.replica import Replica
 from aggregator.reason import Reason
 from aggregator.state import machine_name
+from aggregator.state.check_ins import RecordCheckIns
 from node.clock import Clock
 from node.cluster.light.keeper import ParcelKeeper
 from node.cluster.light.pattern_offer import PatternOffer
 from node.cluster.network import Network
+from node.store import StoreError
 
 log = structlog.get_logger("light")
 
@@ -49,7 +51,12 @@ class CallAnswers:
         self._replica, self._network, self._keeper = replica, network, keeper
         self._clock, self._find_keys = clock, find_keys
         self._is_closed = False
+        self._recorders: list[RecordCheckIns] = []
         self.patterns = PatternOffer(replica.state, is_synced)
+
+    def on_check_ins(self, record: RecordCheckIns) -> None:
+        """Call `record` with the check-ins of each request, before its answer."""
+        self._recorders.append(record)
 
     def close(self) -> None:
         """This node stops soon, and may never return. From now on callers must try another one."""
@@ -94,6 +101,13 @@ class CallAnswers:
         )
         if parcel.proof.member != request.proof.member:
             receipt = replace(receipt, member=parcel.proof.member, path=parcel.path)
+        for record in self._recorders if request.check_ins else ():
+            try:
+                await record(request.check_ins)
+            except StoreError as error:
+                log.error("could not save the check-ins of a light node", reason=str(error))
+                return Busy()
+            receipt = replace(receipt, checked_in=True)
         if not (parcel.pages or parcel.samples):
             return replace(receipt, copied=self._keeper.find_partner() is not None)
         here, there = await self._keeper.keep(parcel)

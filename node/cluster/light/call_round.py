@@ -20,6 +20,7 @@ from node.cluster.light.conversation import Conversation, Declined
 from node.cluster.light.credentials import Credentials
 from node.cluster.light.received_patterns import ReceivedPatterns
 from node.cluster.light.stagger import HEAD_START, Attempt, Stagger
+from node.cluster.light.waiting_check_ins import WaitingCheckIns
 from node.context import Context
 from node.store import StoreError
 from node.store.delivery import SenderState
@@ -64,11 +65,12 @@ class CallRound:
         state: SenderState,
         patterns: ReceivedPatterns,
         open_call: OpenCall,
+        check_ins: WaitingCheckIns | None = None,
     ) -> None:
         self.result = CallResult.UNREACHABLE
         self.trouble: CallTrouble | None = None
         self._context, self._credentials, self._state = context, credentials, state
-        self._patterns, self._open_call = patterns, open_call
+        self._patterns, self._open_call, self._check_ins = patterns, open_call, check_ins
         self._stagger = Stagger()
         self._keys = state.contacts.order_keys(credentials.file.network_keys, context.clock.now())
         self._routes: list[Route] = []
@@ -136,7 +138,7 @@ class CallRound:
         )
         await conversation.identify()
         await self._stagger.take_turn()
-        self.result = route.result = await conversation.deliver()
+        self.result = route.result = await conversation.deliver(self._check_ins)
         self.trouble = conversation.trouble
 
     def _note_contacts(self) -> None:

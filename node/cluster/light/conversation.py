@@ -1,4 +1,4 @@
-"""The requests of one call, from the light node's side: identify, join, then pages with their samples, and patterns."""
+"""The requests of one call, from the light node's side: identify, join, check-ins, pages, samples and patterns."""
 
 import contextlib
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
@@ -30,8 +30,10 @@ from aggregator.cluster.messages import BadAnswer
 from aggregator.counts.page import BadPage, Content, Origin, PageKey, read_body
 from aggregator.reason import Reason
 from aggregator.state import MACHINE_CHARS
+from aggregator.state.check_ins import CheckIn
 from node.cluster.light.credentials import Credentials
 from node.cluster.light.received_patterns import ReceivedPatterns
+from node.cluster.light.waiting_check_ins import WaitingCheckIns
 from node.config.values import is_seed
 from node.context import Context
 from node.store.count_tables import StoredCounts
@@ -75,10 +77,12 @@ class Conversation:
             if not self._credentials.check_full_member(self._peer, answer.path):
                 raise BadAnswer("the node there is not a full member of this fleet")
 
-    async def deliver(self) -> CallResult:
+    async def deliver(self, check_ins: WaitingCheckIns | None = None) -> CallResult:
         """Offer each due page once. A long backlog takes several calls, so that new errors need not wait for it."""
         await self.identify()
         await self._join()
+        if check_ins is not None:
+            await self._deliver_check_ins(check_ins)
         deliveries, end = self._deliveries, trio.current_time() + SPACING
         deliveries.renew_sign_of_life(self._clock.now(), self._credentials.file.length)
         due, offered = deliveries.choose(), set[PageKey]()
@@ -89,7 +93,8 @@ class Conversation:
             holder, copied = await self._deliver_pages(pages)
             due = [key for key in deliveries.choose(holder, can_copy=copied) if key not in offered]
             if not due:
-                return CallResult.DONE
+                is_pressing = check_ins is not None and check_ins.is_pressing
+                return CallResult.UNFINISHED if is_pressing else CallResult.DONE
             if pages and trio.current_time() > end and not deliveries.pages[due[0]].refusal:
                 return CallResult.UNFINISHED
 
@@ -99,6 +104,14 @@ class Conversation:
             await self._send()
         if not self._credentials.file.member.signature:
             raise BadAnswer("the node there sent no valid membership")
+
+    async def _deliver_check_ins(self, waiting: WaitingCheckIns) -> None:
+        if not (chosen := waiting.choose()):
+            return
+        if (await self._send(check_ins=chosen)).checked_in:
+            waiting.on_confirmed(self._peer, chosen)
+        else:
+            waiting.on_ignored(self._peer)
 
     async def _deliver_pages(self, pages: Sequence[Content]) -> tuple[Origin, bool]:
         """Returns their holder, and whether it copied them and their samples."""
@@ -170,11 +183,13 @@ class Conversation:
         pages: Iterable[Content] = (),
         samples: Iterable[LightSample] = (),
         excerpt: ExcerptRequest | None = None,
+        check_ins: Iterable[CheckIn] = (),
     ) -> Receipt:
         file, state, own = self._credentials.file, self._state, self._deliveries
         proof = LightProof(file.member, own.name, own.lost, own.version)
         signed = [self._credentials.sign(page) for page, _ in pages]
-        receipt = await self._request(Deliver(proof, file.path, signed, list(samples), excerpt), Receipt)
+        request = Deliver(proof, file.path, signed, list(samples), excerpt, list(check_ins))
+        receipt = await self._request(request, Receipt)
         self._credentials.on_receipt(receipt)
         if file.member.signature and file.member != self._credentials.file.member:
             own.on_admitted_again(self._clock.now())

@@ -1,4 +1,4 @@
-"""Hands the pages and samples of a light node to the full nodes. Between calls it holds no link, and sleeps."""
+"""Hands the pages, samples and check-ins of a light node to the full nodes. Between calls it holds no link."""
 
 import math
 import os
@@ -12,13 +12,20 @@ import structlog
 import trio
 
 from aggregator.cluster.light.schedule import FIRST_RETRY, CallResult, CallSchedule
-from aggregator.cluster.light.trouble import SWITCHED_OFF, CallTrouble, explain_refusal, explain_silence
+from aggregator.cluster.light.trouble import (
+    NO_JOBS,
+    SWITCHED_OFF,
+    CallTrouble,
+    explain_refusal,
+    explain_silence,
+)
 from aggregator.counts.page import PageKey, horizon_at, keep_seconds
 from aggregator.state import MACHINE_CHARS
 from node.cluster.fleet_file import FleetFile
 from node.cluster.light.call_round import CallRound, OpenCall
 from node.cluster.light.credentials import Credentials
 from node.cluster.light.received_patterns import ReceivedPatterns
+from node.cluster.light.waiting_check_ins import WaitingCheckIns
 from node.cluster.network.call import open_call
 from node.context import Context
 from node.identity import Identity
@@ -63,6 +70,7 @@ class LightSender:
         self._keep = keep_seconds(config.bundle.lookback)
         self._state = context.store.read_nowait(lambda db: read_sender_state(db, identity.peer, file.id))
         self.patterns = ReceivedPatterns(context.store, file.id)  # for ingest
+        self.check_ins = WaitingCheckIns(context.store, lambda: self._on_new_errors({}))
         self._deliveries, self._contacts = self._state.deliveries, self._state.contacts
         self._deliveries.on_start(name[:MACHINE_CHARS] if name.isprintable() else "", now)
         self._set_seeds()
@@ -101,7 +109,7 @@ class LightSender:
         if not self._is_enabled:
             return
         with trio.move_on_at(deadline):
-            while deliveries.has_unsent_errors():
+            while deliveries.has_unsent_errors() or self.check_ins.is_pressing:
                 result = await self._call()
                 if result is CallResult.REJECTED:
                     break
@@ -110,12 +118,19 @@ class LightSender:
             else:
                 # One holder is enough, but a node without a neighbour may be cut off or banned.
                 can_copy = deliveries.count_uncopied() and self._contacts.count_nodes() > 1
-                if can_copy or deliveries.count_waiting() or deliveries.has_unsent_loss():
+                if (
+                    can_copy
+                    or deliveries.count_waiting()
+                    or deliveries.has_unsent_loss()
+                    or self.check_ins
+                ):
                     with trio.move_on_after(LAST_TRY):
                         await self._call()
         if waiting := deliveries.count_waiting():
             reason, _ = self.status().trouble or ("the time ran out", "")
             log.warning("stopping with errors that no full node has", occurrences=waiting, reason=reason)
+        if self.check_ins:
+            log.warning("stopping with check-ins that no full node has", jobs=len(self.check_ins))
 
     async def expire(self) -> None:
         """Count what is too old as lost. Call it before `counts.expire`. Raises `StoreError`."""
@@ -127,6 +142,7 @@ class LightSender:
 
     def status(self) -> SenderStatus:
         deliveries, refusal = self._deliveries, self._deliveries.find_refusal()
+        ignored = NO_JOBS if self.check_ins.are_ignored else None
         return SenderStatus(
             last_call=self._state.last_call,
             holder=self._state.holder,
@@ -135,7 +151,7 @@ class LightSender:
             lost=deliveries.lost,
             full_nodes=self._contacts.count_nodes(),
             reachable=self._contacts.count_reachable(),
-            trouble=self._trouble or (explain_refusal(refusal) if refusal else None),
+            trouble=self._trouble or (explain_refusal(refusal) if refusal else ignored),
         )
 
     # Commits
@@ -166,12 +182,16 @@ class LightSender:
             self._sleep.deadline = math.inf
             before, now = self.status().trouble, self._context.clock.now()
             attempts = CallRound(
-                self._context, self._credentials, self._state, self.patterns, self._open_call
+                self._context,
+                self._credentials,
+                self._state,
+                self.patterns,
+                self._open_call,
+                self.check_ins,
             )
             try:
-                await attempts.run(
-                    self._contacts.order(self._deliveries.find_holders(), now, self._chance)
-                )
+                addresses = self._contacts.order(self._deliveries.find_holders(), now, self._chance)
+                await attempts.run(self.check_ins.order(addresses, self._contacts))
             finally:
                 self._trouble = attempts.trouble
                 self._plan_next_call(attempts.result)
@@ -179,6 +199,7 @@ class LightSender:
                     await self._credentials.save()
                     await self._save()
                     await self.patterns.store()
+                    await self.check_ins.store()
             _log_change(before, self.status().trouble)
             return attempts.result
 
@@ -189,9 +210,13 @@ class LightSender:
     def _plan_next_call(self, result: CallResult) -> None:
         now, deliveries = trio.current_time(), self._deliveries
         if result.has_failed:
-            self._schedule.on_failure(result, now, errors_wait=deliveries.has_unsent_errors())
+            self._schedule.on_failure(
+                result, now, errors_wait=deliveries.has_unsent_errors() or bool(self.check_ins)
+            )
         else:
             self._schedule.on_success(result, now, needs_repeat=deliveries.needs_repeat())
+            if self.check_ins:  # a full node that knows them may return, and soon judge their jobs
+                self._schedule.on_change(now)
         self._report_loss()
         self._move_wake_up()
 

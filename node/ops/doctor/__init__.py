@@ -11,7 +11,7 @@ import structlog
 import trio
 
 from node.api.schemas import Finding
-from node.ops.doctor import machine, sockets
+from node.ops.doctor import machine, sockets, units
 from node.ops.doctor.case import Case, NodeFacts, make_case, unknown
 
 __all__ = ["Case", "NodeFacts", "examine", "make_case"]
@@ -33,6 +33,7 @@ COMMON_CHECKS: Checks = {
     "socket": sockets.check_sockets,
     "program": machine.check_programs,
     "sentry": sockets.check_sentry,
+    "units": units.check_units,
 }
 
 log = structlog.get_logger("doctor")

@@ -1,0 +1,34 @@
+"""The one event of a missed run. It takes the place of those about its new error and its issue."""
+
+from collections.abc import Container
+
+from msgspec.structs import replace
+
+from aggregator.issues.due import judge
+from aggregator.issues.knowledge import Knowledge, Policy
+from aggregator.notify.events import FILED, FIRST, REGRESSION, Event, describe, harmless
+from aggregator.reason import Reason
+from aggregator.state.jobs import ScheduledJob
+from aggregator.steps import Slowly
+from aggregator.text import clock_time
+
+SILENCED = (Reason.MUTED, Reason.NOT_PLANNED)
+
+
+def is_silenced(group: str, known: Knowledge, policy: Policy) -> Slowly[bool]:
+    return (yield from judge(group, known, policy))[0].reason in SILENCED
+
+
+def choose_kind(is_repeat: bool, has_issue: bool, wanted: Container[str]) -> str:
+    """A kind of its own would not reach users who have listed their events, nor pass an older node."""
+    if is_repeat:
+        return REGRESSION
+    return FILED if has_issue and FIRST not in wanted else FIRST
+
+
+def describe_miss(event: Event, job: ScheduledJob, known: Knowledge) -> Slowly[Event]:
+    """The event names the job's machine, not the one that counted the miss."""
+    machines = [harmless(job.run.machine)] if job.run.machine else []
+    expected = f"missed run of {clock_time(job.miss.expected, job.miss.noticed)} UTC"
+    event = replace(event, text=" on ".join([expected, *machines]), reason=Reason.JOB_LATE.name)
+    return replace((yield from describe(event, known)), machines=machines, machine_count=len(machines))

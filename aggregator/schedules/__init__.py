@@ -1,0 +1,5 @@
+"""Scheduled jobs: when the next run is expected, and the error and issue of a run that did not come."""
+
+from aggregator.schedules.plans import check_schedule, combine
+
+__all__ = ["check_schedule", "combine"]

@@ -1,0 +1,111 @@
+"""Lists and removes scheduled jobs. Every full node knows all of them."""
+
+from aggregator.counts.tally import counted_name
+from aggregator.notify.misses import is_silenced
+from aggregator.schedules.misses import expect_next, find_problem
+from aggregator.schedules.plans import MOST_JOBS, describe_plan
+from aggregator.state import canonical
+from aggregator.state.jobs import ScheduledJob
+from aggregator.steps import Slowly
+from aggregator.text import plural, rfc3339
+from node.api.error_index import UnknownNameError
+from node.api.job_schemas import JobList, JobRemoval, JobRow
+from node.api.reader import Reader
+from node.api.refusals import BadRequestError
+from node.api.services import Services
+from node.api.words import NAME, job_label
+from node.clock import run_in_slices
+
+FULL = (
+    f"the fleet watches {MOST_JOBS:,} jobs, and ignores further ones. "
+    "To fix it: run `aggregator jobs remove NAME`, and keep dates and ids out of --name"
+)
+SHORTEST = len("s1-0000")  # start of an error's name
+
+
+class JobQueries(Reader):
+    async def jobs(self) -> JobList:
+        return await run_in_slices(list_jobs(self._services))
+
+
+def list_jobs(services: Services) -> Slowly[JobList]:
+    schedules, rows = services.schedules, list[JobRow]()
+    if schedules is None:
+        return JobList([])
+    for group, job in list(schedules.jobs.items()):
+        yield
+        if job.is_watched:
+            rows.append((yield from _make_row(group, job, services)))
+    rows.sort(key=lambda row: (row.state != "late", not row.problem, job_label(row)))
+    return JobList(rows, "" if schedules.room else FULL)
+
+
+def find_job_problems(services: Services) -> Slowly[list[str]]:
+    """For `status`. A job without any schedule is none: its failed runs still count."""
+    listed = yield from list_jobs(services)
+    late = [row for row in listed.jobs if row.state == "late" and not row.muted]
+    bad = [row for row in listed.jobs if row.problem and row.schedule]
+    problems = [listed.warning] if listed.warning else []
+    if late:
+        problems.append(f"{_name_jobs(late)} late. To fix it: see the last run in `aggregator jobs`")
+    if bad:
+        problems.append(
+            f"{_name_jobs(bad)} sending a bad schedule. To fix it: correct it as `aggregator jobs` explains"
+        )
+    return problems
+
+
+async def remove_job(services: Services, asked: JobRemoval) -> JobRow:
+    """Raises `UnknownNameError`, `BadRequestError` and `StoreError`."""
+    found = [row for row in (await run_in_slices(list_jobs(services))).jobs if _matches(row, asked)]
+    if not found or services.schedules is None:
+        raise UnknownNameError(f"no job matches {asked.name!r}: `aggregator jobs` lists them")
+    if len(found) > 1:
+        choices = "; ".join(f"{row.group[:NAME]} for {job_label(row)}" for row in found[:3])
+        raise BadRequestError(
+            f"{len(found):,} jobs have this name: add --service or --environment, or write {choices}"
+        )
+    await services.schedules.remove(found[0].group)
+    return found[0]
+
+
+def _matches(row: JobRow, asked: JobRemoval) -> bool:
+    names = (asked.name, counted_name(asked.name), counted_name(asked.name.removeprefix("./")))
+    is_named = row.name in names or job_label(row) == asked.name
+    wanted = ((asked.service, row.service), (asked.environment, row.environment))
+    return (is_named or (len(asked.name) >= SHORTEST and row.group.startswith(asked.name))) and all(
+        given is None or counted_name(given) == own for given, own in wanted
+    )
+
+
+def _name_jobs(rows: list[JobRow]) -> str:
+    first, others = job_label(rows[0]), len(rows) - 1
+    return f"{first} and {plural(others, 'other job')} are" if others else f"the job {first} is"
+
+
+def _make_row(group: str, job: ScheduledJob, services: Services) -> Slowly[JobRow]:
+    expected, now, known = expect_next(job), int(services.context.clock.now()), services.known
+    if job.is_late or (expected and now > expected.deadline):
+        state = "late"
+    elif expected:
+        state = "due" if now >= expected.at else "on time"
+    else:
+        state = "unwatched"
+    policy = services.context.settings.policy
+    return JobRow(
+        name=job.name,
+        service=job.service,
+        environment=job.environment,
+        group=group,
+        state=state,
+        schedule=describe_plan(job.plan if expected else job.latest_plan),
+        problem=find_problem(job),
+        last_run=rfc3339(job.run.ended) if job.run.ended else None,
+        result=job.run.result or "started",
+        seconds=job.run.seconds,
+        machine=job.run.machine,
+        next_run=rfc3339(expected.at) if expected else None,
+        deadline=rfc3339(expected.deadline) if expected else None,
+        counted=job.is_late and group in known.ledger.summaries,
+        muted=bool(job.turn) and (yield from is_silenced(canonical(known.shared, group), known, policy)),
+    )

@@ -1,0 +1,42 @@
+"""`aggregator jobs` lists the scheduled jobs, and `jobs remove` ends the watch of one."""
+
+from node.api.job_schemas import JobList, JobRemoval, JobRow
+from node.api.words import job_label, job_problem, next_text
+from node.cli.command import Answer, Cli
+from node.cli.tables import NAME, ago, safe, table, wrap
+
+NO_JOBS = "No job is watched. To watch one: aggregator exec --every 1d -- ./backup.sh"
+COLUMNS = ("STATE", "LAST RUN", "RESULT", "NEXT RUN", "JOB")
+
+
+def jobs(cli: Cli) -> Answer:
+    return Answer(cli.node.jobs(), jobs_text)
+
+
+def remove(cli: Cli, name: str, service: str | None, environment: str | None) -> Answer:
+    return Answer(cli.node.remove_job(JobRemoval(name, service, environment)), removed_text)
+
+
+def removed_text(row: JobRow) -> str:
+    return f"Removed {safe(job_label(row))}. If it runs again, it is watched again."
+
+
+def jobs_text(found: JobList) -> str:
+    rows = found.jobs
+    colours = ["high" if row.state == "late" else "" for row in rows]
+    notes = [job_problem(row) for row in rows if row.problem]
+    notes += [_late_text(row) for row in rows if row.counted and not row.muted]
+    notes += [f"Warning: {found.warning}"] if found.warning else []
+    lines = "\n".join("\n  ".join(wrap(safe(note), 2)) for note in notes)
+    return f"{table(COLUMNS, map(_cells, rows), NO_JOBS, colours)}\n\n{lines}".rstrip()
+
+
+def _late_text(row: JobRow) -> str:
+    where = f"last ran on {row.machine}" if row.machine else "is late"
+    return f"{job_label(row)} {where}: aggregator show {row.group[:NAME]}"
+
+
+def _cells(row: JobRow) -> list[str]:
+    state = "late, muted" if row.muted and row.state == "late" else row.state
+    job = f"{job_label(row)}: {row.schedule}" if row.schedule else job_label(row)
+    return [state, ago(row.last_run or "") or "-", row.result, next_text(row), job]

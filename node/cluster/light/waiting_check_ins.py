@@ -1,0 +1,84 @@
+"""The latest check-in of each job that no full node has confirmed. Beyond `MOST_JOBS`, the oldest one is dropped."""
+
+from collections.abc import Callable, Sequence
+from itertools import islice
+
+import structlog
+import trio
+
+from aggregator.cluster.light.contacts import Contacts
+from aggregator.cluster.light.messages import CHECK_INS_SENT
+from aggregator.schedules.plans import MOST_JOBS, combine
+from aggregator.state.check_ins import CheckIn
+from node.store import Store, StoreError
+from node.store.delivery import CHECK_INS_NAME, read_check_ins
+from node.store.store import put_value
+
+log = structlog.get_logger("light")
+
+OLD_NODES = 1_024  # that are remembered
+
+
+class WaitingCheckIns:
+    def __init__(self, store: Store, on_news: Callable[[], None] = lambda: None) -> None:
+        """`on_news` asks for a call. Raises `StoreError`."""
+        self._store, self._on_news = store, on_news
+        self._jobs = {each.job: each for each in store.read_nowait(read_check_ins)}
+        self._stored = list(self._jobs.values())
+        self._storing = trio.Lock()
+        self._old_nodes: list[str] = []  # peers that have ignored check-ins, the latest last
+        self.are_ignored = False  # the last call met such a node again, so no other one answers
+
+    def __len__(self) -> int:
+        return len(self._jobs)
+
+    @property
+    def is_pressing(self) -> bool:
+        """Whether another call could deliver one."""
+        return bool(self._jobs) and not self.are_ignored
+
+    async def record(self, check_ins: Sequence[CheckIn]) -> None:
+        """They are on disk when it returns. Raises `StoreError`."""
+        for each in check_ins:
+            held = self._jobs.pop(each.job, None)
+            self._jobs[each.job] = combine(held, each) if held else each
+        if dropped := list(self._jobs)[:-MOST_JOBS]:
+            log.warning(
+                "dropped check-ins", jobs=len(dropped), reason=f"over {MOST_JOBS} wait for a full node"
+            )
+            self._jobs = dict(list(self._jobs.items())[-MOST_JOBS:])
+        self._on_news()
+        await self._commit()
+
+    def choose(self) -> list[CheckIn]:
+        """Those for one request."""
+        return list(islice(self._jobs.values(), CHECK_INS_SENT))
+
+    def order(self, addresses: Sequence[str], contacts: Contacts) -> list[str]:
+        """Nodes that have ignored check-ins come last. They take turns, because any of them may be upgraded."""
+        ranks = {peer: rank for rank, peer in enumerate(self._old_nodes, 1) if self._jobs}
+        return sorted(addresses, key=lambda address: ranks.get(contacts.addresses[address].peer, 0))
+
+    def on_confirmed(self, peer: str, sent: Sequence[CheckIn]) -> None:
+        self.are_ignored = False
+        self._old_nodes = [each for each in self._old_nodes if each != peer]
+        for each in sent:
+            if self._jobs.get(each.job) == each:  # the job may have run again during the call
+                del self._jobs[each.job]
+
+    def on_ignored(self, peer: str) -> None:
+        self.are_ignored = peer in self._old_nodes
+        self._old_nodes = [*(each for each in self._old_nodes if each != peer), peer][-OLD_NODES:]
+
+    async def store(self) -> None:
+        """Remove the confirmed ones from the disk."""
+        try:
+            await self._commit()
+        except StoreError as error:
+            log.warning("could not store the receipts for check-ins", reason=str(error))
+
+    async def _commit(self) -> None:
+        async with self._storing:
+            if (waiting := list(self._jobs.values())) != self._stored:
+                await self._store.commit([put_value(CHECK_INS_NAME, waiting)])
+                self._stored = waiting

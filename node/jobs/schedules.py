@@ -1,0 +1,96 @@
+"""Keeps the entries of scheduled jobs: stores check-ins, and restores what a concurrent writer did not know."""
+
+from collections.abc import Iterable, Mapping, Sequence
+
+import structlog
+import trio
+from msgspec.structs import replace
+
+from aggregator.schedules.entries import decide_job, new_job, read_job, with_check_in, without_watch
+from aggregator.schedules.misses import group_of
+from aggregator.schedules.plans import MOST_JOBS
+from aggregator.state import Decision
+from aggregator.state.check_ins import CheckIn
+from aggregator.state.jobs import JOB, Miss, ScheduledJob, join_jobs
+from node.context import Context
+from node.store.state import StateStore
+
+log = structlog.get_logger("jobs")
+
+
+class ScheduleService:
+    """A change is on disk when its method returns. Each raises `StoreError` otherwise."""
+
+    def __init__(self, context: Context, state: StateStore) -> None:
+        self.jobs: dict[str, ScheduledJob] = {}  # by group: the join of all versions that this node saw
+        self._context, self._state = context, state
+        self._outdated: set[str] = set()  # groups whose entry lacks something of `jobs`
+        self._has_warned = False
+        self._lock = trio.Lock()
+        self._learn(state.shared.decisions(JOB))
+        state.on_commit(lambda _facts, decisions: self._learn(decisions))
+
+    @property
+    def room(self) -> int:
+        """For further jobs."""
+        return max(0, MOST_JOBS - sum(job.is_watched for job in self.jobs.values()))
+
+    async def record(self, check_ins: Sequence[CheckIn]) -> None:
+        """Ignores new jobs that find no room."""
+        async with self._lock:
+            now, room, changed = int(self._context.clock.now()), self.room, dict[str, ScheduledJob]()
+            for check_in in check_ins:
+                await trio.lowlevel.checkpoint()
+                group = group_of(blank := new_job(check_in))
+                old = changed.get(group) or self.jobs.get(group, blank)
+                new = with_check_in(old, replace(check_in, at=min(check_in.at, now)))
+                if new.is_watched and not old.is_watched:
+                    if not room:
+                        self._warn_full(new)
+                        continue
+                    room, self._has_warned = room - 1, False
+                if new != old:
+                    changed[group] = new
+            await self._write(changed)
+
+    async def remove(self, group: str) -> None:
+        async with self._lock:
+            await self._write({group: without_watch(self.jobs[group], self._context.clock.now())})
+
+    async def add_miss(self, group: str, miss: Miss) -> None:
+        async with self._lock:
+            await self._write({group: replace(self.jobs[group], miss=miss)})
+
+    async def repair(self) -> None:
+        if self._outdated:
+            async with self._lock:
+                await self._write({group: self.jobs[group] for group in self._outdated})
+
+    async def _write(self, jobs: Mapping[str, ScheduledJob]) -> None:
+        """The entry of another node may arrive first and outrank ours. Then this writes again."""
+        shared = self._state.shared
+        while decisions := [
+            decide_job(shared, group, whole, self._context.peer)
+            for group, job in jobs.items()
+            if (whole := join_jobs(job, self.jobs.get(group, job))) != read_job(shared, group)
+        ]:
+            await self._state.merge([], decisions)
+            if not all(shared.value(JOB, each.subject) for each in decisions):
+                return  # a value that no node can read stays so
+
+    def _learn(self, decisions: Iterable[Decision]) -> None:
+        for group in (each.subject for each in decisions if each.kind == JOB):
+            self._outdated.discard(group)
+            if job := read_job(self._state.shared, group):
+                self.jobs[group] = join_jobs(job, self.jobs.get(group, job))
+                if self.jobs[group] != job:
+                    self._outdated.add(group)
+
+    def _warn_full(self, job: ScheduledJob) -> None:
+        if not self._has_warned:
+            log.warning(
+                "cannot watch further jobs; make room with `aggregator jobs remove NAME`",
+                job=job.name,
+                limit=MOST_JOBS,
+            )
+        self._has_warned = True

@@ -1,0 +1,87 @@
+"""Runs of a scheduled job with real nodes: a light one, and those of earlier releases."""
+
+import sys
+from contextlib import ExitStack
+
+import pytest
+
+from tests import forked
+from tests.fleet.machines import Machine, unpack_release, wait_for
+
+
+def run_job(machine, name, status=0):
+    """Returns its standard error."""
+    command = [sys.executable, "-m", "aggregator", "exec", "--schedule=@yearly", "--name", name]
+    places = {"AGGREGATOR_SOCKET": str(machine.socket), "AGGREGATOR_SPOOL": str(machine.spool)}
+    done = forked.run(
+        [*command, "/bin/sh", "-c", f"exit {status}"],
+        env=machine.environment | places,
+        cwd=machine.directory,
+    )
+    assert done.returncode == status
+    return done.stderr
+
+
+def results(machine):
+    return {row.name: row.result for row in machine.control.jobs().jobs}
+
+
+@pytest.mark.long
+def test_light_node_delivers_runs_at_once_after_a_crash_and_at_a_stop(tmp_path):
+    with ExitStack() as stack:
+        full = Machine(tmp_path / "full", stack).found()
+        worker = Machine(tmp_path / "worker", stack).join(full.invite("--light"))
+        worker.start()
+        assert not run_job(worker, "first")
+        wait_for(lambda: results(full) == {"first": "ok"})
+
+        full.stop()
+        run_job(worker, "second", status=3)
+        worker.kill()
+        run_job(worker, "spooled")
+        full.start()
+        worker.start()
+        wait_for(lambda: len(results(full)) == 3 and sum(full.counts().values()) == 1)
+        run_job(worker, "last")
+        worker.stop()
+        assert results(full) == {"first": "ok", "second": "failed", "spooled": "ok", "last": "ok"}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("release", ["125679bd", "00ccfadf"])
+def test_old_node_counts_only_failures_and_has_the_runs_after_its_upgrade(tmp_path, release):
+    with ExitStack() as stack:
+        machine = Machine(tmp_path / "old", stack)
+        run_job(machine, "spooled")
+        run_job(machine, "spooled badly", status=3)
+        today = machine.environment
+        machine.environment = today | {"PYTHONPATH": str(unpack_release(release, tmp_path / "source"))}
+        machine.start()
+        machine.environment = today
+        (line,) = run_job(machine, "sent").splitlines()
+        assert "too old" in line
+        assert "too old" in run_job(machine, "sent badly", status=3)
+        wait_for(lambda: sum(row.count for row in machine.control.errors()) == 2)
+        assert not machine.control.status().refused
+
+        machine.stop()
+        machine.start()
+        wait_for(lambda: len(results(machine)) == 4)
+        assert sum(machine.counts().values()) == 2
+
+
+@pytest.mark.slow
+def test_light_node_keeps_a_run_until_its_full_node_is_upgraded(tmp_path):
+    with ExitStack() as stack:
+        full = Machine(tmp_path / "full", stack)
+        today = full.environment
+        full.environment = today | {"PYTHONPATH": str(unpack_release("00ccfadf", tmp_path / "source"))}
+        worker = Machine(tmp_path / "worker", stack).join(full.found().invite("--light"))
+        worker.start()
+        run_job(worker, "backup", status=3)
+        wait_for(lambda: full.counts() and "too old" in worker.run("status", check=False))
+        full.stop()
+        full.environment = today
+        full.start()
+        worker.control.doctor(offline=True)  # calls at once
+        wait_for(lambda: results(full) == {"backup": "failed"})

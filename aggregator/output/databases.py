@@ -1,4 +1,4 @@
-"""What a level does not tell about the lines of databases: whether they show a statement, and whether Redis failed."""
+"""Recognises log lines that show a database statement, and the failures among the warnings of Redis."""
 
 import re
 

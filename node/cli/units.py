@@ -1,7 +1,7 @@
 """`aggregator units`: choose the systemd services whose failures are reported.
 
-The watcher finds their failed runs in the journal. `OnFailure=` covers what the journal hides from it, as under
-`LogLevelMax=`, or from a user who may not read it. Both call `report_run`, which counts a run once.
+The watcher finds their failed runs in the journal. `OnFailure=` still works if `LogLevelMax=` hides the entry,
+or if the user may not read the journal. Both call `report_run`, which counts a run once.
 """
 
 import contextlib

@@ -1,4 +1,4 @@
-"""What `Dedupe` and build tools do to the errors of Node.js."""
+"""Checks the errors of Node.js with `Dedupe` and build tools."""
 
 import json
 import shlex

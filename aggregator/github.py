@@ -250,6 +250,7 @@ class Issue(msgspec.Struct, frozen=True):
     created_at: float  # Unix seconds
     closed_at: float  # 0 while open
     closed_by: str = ""  # login; only known if the issue was read by number
+    assignees: tuple[str, ...] = ()  # logins
 
 
 class Comment(NamedTuple):
@@ -339,6 +340,13 @@ class DuplicateOf(Call[int | None], frozen=True):
     number: int
 
 
+class ReadReopening(Call[tuple[float, str] | None], frozen=True):
+    """When an issue was last reopened, in Unix seconds, and the login that did it. None if GitHub does not tell."""
+
+    repository: str
+    number: int
+
+
 # Writing to GitHub. All may raise NotSent, Unsure and Rejected.
 
 
@@ -401,6 +409,15 @@ class AddLabels(Call[None], frozen=True):
     labels: tuple[str, ...]
 
 
+class AddAssignees(Call[tuple[str, ...]], frozen=True):
+    """Returns all assignees of the issue. GitHub silently leaves out those who lack access."""
+
+    action = "add assignees"
+    repository: str
+    number: int
+    logins: tuple[str, ...]
+
+
 class RemoveLabel(Call[None], frozen=True):
     """From an issue or a pull request, if it has the label."""
 
@@ -451,3 +468,6 @@ class SaveOrder(Call[None], frozen=True):
     order: str
     subject: str
     decisions: tuple[tuple[str, str, Any], ...]
+    by: str = ""  # login
+    groups: tuple[str, ...] = ()  # whose history gets an entry
+    detail: str = ""  # of that entry

@@ -17,6 +17,8 @@ EXCEPTIONS = 32  # of one record: the chain and the members of groups
 FRAMES = 200  # of one exception; the client keeps both ends and leaves out the middle
 ALL_FRAMES = 500  # of all exceptions of a record together
 VARIABLES = 50  # local variables of one frame; each has a name and a text of at most NAME_CHARS
+SNIPPET_LINES = 5  # of source before the line of a frame, and as many after it
+SNIPPET_CHARS = 160  # of each
 FINGERPRINT_PARTS = 8
 STACK_TRACE_CHARS = 32_768  # of a stack trace that is sent as text; the end counts
 LOG_LINES = 1_000  # the client keeps 100 unless it was told otherwise
@@ -30,6 +32,9 @@ INTEGER = 2**63  # numbers from -INTEGER up to below it; JSON has larger ones, M
 SESSION_BYTES = 16
 SEQUENCE = 2**53  # numbers of records in a session are lower; SQLite would hold more, JSON would not
 CONNECTIONS = 1_024  # of one user to the ingest socket
+
+CHAT_NAME = r"^[a-z0-9][a-z0-9_-]{0,49}\Z"
+SEARCH_CHARS = 32_768  # of the text of a search, which may be a whole stack trace
 
 SEVERITIES = ("low", "medium", "high", "critical")  # ascending
 

@@ -8,12 +8,15 @@ class Reason(Enum):
 
     # whether an error is due
     BELOW_THRESHOLD = "has not reached its threshold yet"
+    EXCLUDED = "a rule gives it no issue"
     DUE = "has reached its threshold; its issue will be created soon"
     LIGHT_NODE = "only a full node knows its threshold and its issue"
     OVERFLOW = "combines all errors beyond the limit on different errors; gets no issue"
     OUTAGE = "is part of an outage, which has one issue for all its errors"
     MUTED = "muted; to undo this: aggregator unmute"
     DROPPED = "forgotten; it must reach its threshold again"
+    RESOLVED = "was resolved, and has not returned; to undo this: aggregator resolve --undo"
+    RETURNED = "occurred again after it was resolved"
     NO_ROUTE = "no repository is configured for its service"
     STOPPED = "an operator stopped all writes to GitHub; to continue: aggregator panic --end"
     FILING_OFF = "issues are off; to create them: aggregator enable"
@@ -45,6 +48,12 @@ class Reason(Enum):
     UP_TO_DATE = "its issue is up to date"
     REOPENED = "occurred again, so its issue was reopened"
     CLOSED_QUIET = "its issue is closed, and the error has not occurred since"
+    CLOSED_EXCLUDED = (
+        "its issue is closed, and since then it occurred only where a rule gives it no issue"
+    )
+    CLOSED_GRACE = "its issue is closed, and since then it occurred only within filing.closing_grace"
+    RESOLVING = "was resolved; its issue will be closed soon"
+    REOPENING = "occurred again after its issue was closed; the next run reopens the issue"
     OLD_RELEASE = "its issue is closed, and only releases from before the fix still fail"
     OTHER_MARKER_KEY = (
         "its issue cannot be updated, because another marker.key signed it; "
@@ -56,6 +65,9 @@ class Reason(Enum):
     CI_OF_FLEET = "its issue belongs to a fleet or another account, and is left alone"
     JOB_LATE = "a scheduled job did not run on time"
     JOB_ENDED = "its issue is closed, because the job ran again or was removed"
+    NEW_ENVIRONMENT = "occurred in a further environment for the first time"
+    NEW_CHAT = "has reached a further chat, through its severity or service"
+    OUTAGE_RETURNED = "began again"
     PULL_READY = "a pull request is ready for review"
     PULL_FAILED = "a pull request is failing its checks; fix it or close it"
     # never again

@@ -14,7 +14,7 @@ LAYERS = (
     {"records", "counts", "state"},
     {"signature", "cluster", "github"},
     {"issues", "ci", "patterns", "schedules"},
-    {"pulls", "probes"},
+    {"pulls", "probes", "search"},
     {"notify"},
 )
 PURE = {

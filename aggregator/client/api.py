@@ -62,7 +62,7 @@ def install(
     on_absent          "spool" (default), or "drop": keep 1 MiB in memory and nothing on disk
     log_lines          number of recent log lines to send with an error; default 100, at most 1,000
     stack_trace        False: no frames leave the process
-    with_variables     True: also send the local variables of the program's own functions, without secrets
+    with_variables     True: also send your own functions' local variables and nearby lines, without secrets
     env_allow          names of environment variables that may be sent; those that look like secrets never are
     host               a name to send instead of the machine's; "pseudonym" makes a stable one
     hooks              which of "main", "threads", "unraisable", "logging"; default all. Frameworks need "logging".

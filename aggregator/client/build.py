@@ -42,6 +42,8 @@ if TYPE_CHECKING:
 
 FRAMES_KNOWN = 4_096  # remembered; then all are forgotten
 LINES_KNOWN = 128  # of another program; its records share most lines of log and stack trace
+SNIPPETS_KNOWN = 256
+SNIPPET_LINES = 3  # before the failing line, and after it
 SOURCE_CHARS = 200
 OWN_FILES = os.path.dirname(__file__) + os.sep
 VARIABLE_CHARS = 200
@@ -56,6 +58,7 @@ class Builder:
         self._variables: dict[str, str] = {}
         self._secrets: list[str] = []  # the values of secret variables
         self._redact_line = lru_cache(LINES_KNOWN)(partial(self._redact, chars=limits.LOG_LINE_CHARS))
+        self._snippet = lru_cache(SNIPPETS_KNOWN)(self._read_snippet)
         self._read_environment()
         self._process = redact_context(describe_process(settings), home(), self._secrets)
         self._frames: dict[tuple[int, int], tuple[CodeType, Map]] = {}
@@ -101,10 +104,18 @@ class Builder:
         return "\n".join(self._redact_log(lines))
 
     def _exception(self, taken: ExceptionSnapshot) -> Map:
+        places = [frame for frame in taken.frames if not is_own(frame[0])]
+        frames = [self._frame(*place) for place in places]
+        # the lines around a failure show values too, so they need the same consent
+        if self.settings.with_variables:
+            own = [at for at, frame in enumerate(frames) if "in_app" not in frame and frame["source"]]
+            for at in own[-1:]:
+                code, line = places[at][:2]
+                frames[at] = frames[at] | self._snippet(code.co_filename, code, line)
         exception: Map = {
             "type": taken.type.__qualname__[: limits.NAME_CHARS],
             "module": str(taken.type.__module__)[: limits.NAME_CHARS],
-            "frames": [self._frame(*frame) for frame in taken.frames if not is_own(frame[0])],
+            "frames": frames,
         }
         if taken.link:
             exception |= {"link": taken.link, "parent": taken.parent}
@@ -138,6 +149,19 @@ class Builder:
         self._frames[id(code), line] = (code, frame)
         return frame
 
+    def _read_snippet(self, file: str, code: CodeType, line: int) -> Map:
+        """Only lines of the failing function, because constants around it may be secrets.
+
+        `file` is for the cache: equal functions of two files have equal code.
+        """
+        if code.co_name == "<module>":
+            return {}
+        last = max(end or 0 for _, end, _, _ in code.co_positions())
+        start, stop = max(line - SNIPPET_LINES, code.co_firstlineno), min(line + SNIPPET_LINES, last)
+        lines = [each.rstrip() for each in linecache.getlines(file)[start - 1 : stop]]
+        snippet = [self._redact(each, limits.SNIPPET_CHARS) for each in hide_multiline(lines)]
+        return {"snippet": snippet, "snippet_start": start}
+
     def _context(self, capture: Capture) -> Map:
         if capture.is_foreign:
             return {name: self._process[name] for name in ("host", "library")}
@@ -157,6 +181,7 @@ class Builder:
         if variables != self._variables:
             self._variables, self._secrets = variables, find_secret_values(variables)
             self._redact_line.cache_clear()
+            self._snippet.cache_clear()
 
     def _redact(self, text: str, chars: int) -> str:
         """`text` without secrets and home directories. It is cut last, because half a secret is not recognised."""

@@ -94,13 +94,13 @@ def encode_record(codec: Codec, record: Map) -> bytes:
 
 
 def _shorten(record: Map) -> Map:
-    """`record` with the last log lines, the ends of each traceback, the beginnings of long texts, and no variables."""
+    """`record` with the last log lines, the ends of each traceback, the beginnings of long texts, and bare frames."""
     exceptions: list[Map] = []
     for exception in record.get("exceptions", []):
         frames: list[Map] = exception["frames"]
         if len(frames) > SHORT:
             frames = frames[: SHORT // 2] + frames[-SHORT // 2 :]
-        frames = [{**frame, "variables": {}} for frame in frames]
+        frames = [{**frame, "variables": {}, "snippet": []} for frame in frames]
         exceptions.append({**exception, "frames": frames})
     messages = [message[:500] for message in record.get("messages", [])]
     logs = [line[:500] for line in record.get("logs", [])[-SHORT:]]

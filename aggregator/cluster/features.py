@@ -20,6 +20,10 @@ FEATURES = {
     "light": "the errors of light nodes",
     "patterns": "patterns",
     "jobs": "scheduled jobs",
+    "rules": "rules",
+    "chats": "the names of chats",
+    "resolve": "orders to resolve an error",
+    "erase": "orders to erase samples",
 }
 
 

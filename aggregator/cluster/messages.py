@@ -7,7 +7,7 @@ with a reason, because a newer node may send them. Unknown fields are ignored.
 Sync is between two neighbours. `sync.py` asks its questions and answers them.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 import msgspec
@@ -50,6 +50,7 @@ class Presence(msgspec.Struct, frozen=True, tag="presence", kw_only=True):
     ahead: int = 0  # seconds by which `at` is ahead of the sender's clock, after that was set back
     twins: list[str] = []  # peer ids that several running nodes use
     settings: Mapping[str, str] = {}  # its own values of settings that a fleet can share, in short
+    destinations: Mapping[str, Sequence[bytes]] = {}  # of notifications: see `notify/routing.py`
 
 
 Message = PageMessage | StateMessage | Presence

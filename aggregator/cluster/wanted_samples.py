@@ -14,6 +14,7 @@ from aggregator.counts.history import DAY, History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.tally import OTHER, Key
 from aggregator.counts.writer import OVERFLOW
+from aggregator.state.erasures import Erasures, milliseconds
 
 BATCH = 200  # errors in one look
 CHANGED = 50_000  # errors that wait for a look; with more, the node looks at all errors again
@@ -42,6 +43,15 @@ class WantedSamples:
             self._changed[signature] = None
         elif signature not in self._changed:
             self._is_overrun = True
+
+    def on_erased(self, signatures: Iterable[str], erasures: Erasures) -> None:
+        """The next occurrence of these errors causes a look, also if it has arrived before the order."""
+        for signature in signatures:
+            self._looked.pop(signature, None)
+            if error := self._ledger.summaries.get(signature):
+                services = self._ledger.all_services([signature])
+                if any(erasures.find(each, signature) < milliseconds(error.last) for each in services):
+                    self.on_change(signature)
 
     def next_look(self) -> float:
         """Infinite if nothing is to be done."""

@@ -185,7 +185,11 @@ def _shared_sources(services: frozenset[str], *names: tuple[Any, ...] | None) ->
 def _matches(sources: Sources, scope: Scope) -> bool | None:
     """True if all occurrences match the names of `scope`, False if none does, None if only the sums can tell."""
     names = (scope.service, scope.release, scope.environment)
-    wanted = [*(frozenset({name}) if name else None for name in names), scope.machines]
+    spellings = (
+        frozenset(each for each in known or () if scope.is_same(name, each)) if name else None
+        for name, known in zip(names, sources[:3], strict=True)
+    )
+    wanted = [*spellings, scope.machines]
     pairs: list[tuple[frozenset[Any] | None, frozenset[Any]]] = [
         (has, wants) for has, wants in zip(sources, wanted, strict=True) if wants is not None
     ]

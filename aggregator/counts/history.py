@@ -17,6 +17,7 @@ from aggregator.counts.day import SAMPLES as SAMPLES
 from aggregator.counts.day import Day, add_window, as_day, as_row, join_days
 from aggregator.counts.day import DayKey as DayKey
 from aggregator.counts.day import Row as Row
+from aggregator.counts.facets import select_days, select_sums
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.page import PageKey
 from aggregator.counts.summary import ErrorSummary
@@ -229,16 +230,16 @@ class History:
         """
         names = list(signatures)
         days = (day for name in names for day in self.days(name))
-        parts = [total for key, total in days if counts is None or counts(key.service)]
+        parts = [total for _, total in select_days(days, counts)]
         return _combine_with(parts, self._ledger.total(names, counts, aged=True))
 
-    def machines(self, total: Total) -> Slowly[Machines]:
-        """The machines that had the errors of a total in its windows and days."""
+    def machines(self, total: Total, counts: ServiceFilter | None = None) -> Slowly[Machines]:
+        """The machines that had the errors of a total in its windows and days. `counts`: its filter."""
         shares, least = Counter[int](), 0
         for signature in sorted({signature for signature, _, _ in total.sources}):
             for each, some in self._ledger.shares(signature, total.windows):
                 yield
-                if each.key in total.sources:
+                if each.key in total.sources and (counts is None or select_sums([each], counts)):
                     shares.update(some)
             for day in list(self.rows(signature, machines=True)) if total.days else ():
                 yield

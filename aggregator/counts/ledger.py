@@ -19,6 +19,7 @@ right again.
 from collections.abc import Callable, Collection, Iterable, Iterator
 
 from aggregator.counts.archive import CountArchive
+from aggregator.counts.facets import select_sums
 from aggregator.counts.page import Page, PageKey, newer
 from aggregator.counts.page_cache import PageCache
 from aggregator.counts.summaries import RELATED as RELATED
@@ -215,7 +216,7 @@ class Ledger(Summaries):
     ) -> Slowly[Total | None]:
         """The sum over these signatures, or over the services that `counts` accepts. None if nothing is left."""
         sums = (each for name in signatures for each in self.sums(name, self.windows_of(name, aged)))
-        return add_sums([each for each in sums if counts is None or counts(each.service)])
+        return add_sums(select_sums(sums, counts))
 
     # Pages
 

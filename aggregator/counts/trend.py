@@ -64,6 +64,15 @@ class Scope(NamedTuple):
     release: str = ""
     environment: str = ""
     machines: frozenset[int] | None = None  # their ids
+    any_case: bool = False  # of the letters in the names
+
+    def is_same(self, wanted: str, name: str) -> bool:
+        return wanted == name or (self.any_case and wanted.casefold() == name.casefold())
+
+    def _count(self, wanted: str, counts: Mapping[str, int]) -> int:
+        if not self.any_case:
+            return counts.get(wanted, 0)
+        return sum(count for name, count in counts.items() if self.is_same(wanted, name))
 
     def read(
         self, signature: str, ledger: Ledger, history: History, *, machines: bool = False
@@ -76,22 +85,28 @@ class Scope(NamedTuple):
         """Times and occurrences from memory, by `start` and `service` alone. `since`: the start of the lookback."""
         kinds = summary.windows.items() if self.start is None else summary.all_counts()
         start = since if self.start is None else self.start
-        matching = (times for kind, times in kinds if self.service in ("", kind.service))
+        matching = (
+            times
+            for kind, times in kinds
+            if not self.service or self.is_same(self.service, kind.service)
+        )
         return [each for times in matching for each in times.items() if each[0] >= start]
 
     def select(self, parts: Iterable[Part]) -> tuple[list[tuple[Part, int]], bool]:
         """The matching parts, each with its matching occurrences, and whether all these numbers are exact."""
-        start, service, release, environment, machines = self
+        start, service, release, environment, machines, _ = self
         selected: list[tuple[Part, int]] = []
         is_exact = True
         for part in parts:
             if not (part.is_recent if start is None else part.at >= start):
                 continue
-            if service and service != part.service:
+            if service and not self.is_same(service, part.service):
                 continue
             whole = part.counted.count
-            in_release = part.counted.releases.get(release, 0) if release else whole
-            in_environment = part.counted.environments.get(environment, 0) if environment else whole
+            in_release = self._count(release, part.counted.releases) if release else whole
+            in_environment = (
+                self._count(environment, part.counted.environments) if environment else whole
+            )
             on_machines, is_known = whole, True
             if machines is not None and not machines.issuperset(part.shares):
                 shares = [part.shares[each] for each in machines.intersection(part.shares)]

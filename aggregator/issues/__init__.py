@@ -15,6 +15,7 @@ Reading order:
 - `create`: claim, create, record, and recover from a lost answer
 - `update`: the issue exists; `filed`: the fleet knows it by its number
 - `closings`: what a closing means; `releases`: which releases lack the fix; `review`: issues of quiet errors
+- `changes`: the review between two runs
 - `comments`: commands of people; `orders`: the decisions that mute and merge
 - `render`: the text of an issue, and its first line; `outage_text`: the part about an outage
 - `compose`: a new issue from its samples, with a title of its own

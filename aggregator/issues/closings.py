@@ -2,6 +2,7 @@
 
 | the issue was closed | meaning |
 |---|---|
+| by the filer, because a person resolved the error | fixed |
 | by an app, or with a label such as `stale` | automatic: nobody has decided anything |
 | as not planned, by a person with triage access | declined |
 | as a duplicate | that of its original |
@@ -11,6 +12,7 @@
 """
 
 import re
+from collections.abc import Sequence
 from typing import NamedTuple
 
 import msgspec
@@ -19,6 +21,7 @@ from aggregator.github import (
     DuplicateOf,
     Issue,
     ReadIssue,
+    ReadReopening,
     ReadRights,
     SaveDecision,
     Steps,
@@ -26,12 +29,15 @@ from aggregator.github import (
     try_ask,
 )
 from aggregator.issues.filed import Filed
-from aggregator.issues.listing import event_of, has_comment, read_own_issue
+from aggregator.issues.listing import Work, event_of, has_comment, read_own_issue
 from aggregator.issues.releases import count_before, failed_before
+from aggregator.issues.returns import Progress, find_progress
 from aggregator.issues.task import FilingSettings
+from aggregator.issues.triage import describe_closing, find_log
 from aggregator.reason import Reason
 from aggregator.state import joined
 from aggregator.state.closing import Closing, Meaning
+from aggregator.state.triage import KEPT, Deed, IssueLog, as_value
 
 STEPS = 5  # the node follows this many links from a duplicate to its original
 
@@ -55,6 +61,11 @@ class Case(NamedTuple):
     settled: set[str]  # see `RetryState.settled_events`
 
 
+def case_of(work: Work) -> Case:
+    task, retry, settings, listed = work
+    return Case(task.group, task.number, settings, listed.filed, retry.settled_events)
+
+
 class Standing(NamedTuple):
     """The issue that stands for an error, after duplicates were followed."""
 
@@ -68,7 +79,7 @@ def read_standing(case: Case, issue: Issue) -> Steps[Standing | None]:
     if original is None:
         return None
     if original.open:
-        yield from forget_closing(case.filed, case.group)
+        yield from note_reopening(case, original)
         return Standing(original)
     if read_own_issue(case.settings, original):
         issue = original
@@ -85,16 +96,71 @@ def read_standing(case: Case, issue: Issue) -> Steps[Standing | None]:
     return Standing(issue, (yield from record_closing(case, original, at)))
 
 
-def record_closing(case: Case, issue: Issue, at: int) -> Steps[Closing]:
+def record_closing(case: Case, issue: Issue, at: int, order: int = 0) -> Steps[Closing]:
+    """`order`: the `at` of the `Resolution` that the closing carries out."""
     filed = case.filed
-    meaning = yield from find_meaning(case, issue)
+    meaning = "fixed" if order else (yield from find_meaning(case, issue))
+    earlier = filed.closing(case.group)
+    if earlier and earlier.order > order and is_recorded(earlier, issue, at):
+        return earlier  # the order was carried out meanwhile
     spans = filed.spans(case.group, at)
-    releases = failed_before(spans, at, filed.window) if meaning == "fixed" else ()
-    counted = count_before(spans, at, filed.window)
-    closing = Closing(case.number, address_of(issue), at, issue.state_reason, meaning, releases, counted)
+    closing = Closing(
+        number=case.number,
+        issue=address_of(issue),
+        at=at,
+        reason=issue.state_reason,
+        meaning=meaning,
+        releases=failed_before(spans, order / 1000 or at, filed.window) if meaning == "fixed" else (),
+        counted=count_before(spans, at, filed.window),
+        by=issue.closed_by,
+        stale=bool(stale_labels(issue)),
+        order=order,
+    )
     if filed.is_main(case.group, case.number):
+        if earlier and earlier.at != at:  # no node saw it open in between
+            yield from save_log(case, Progress(), [describe_closing(earlier)])
         yield from ask(SaveDecision("closing", filed.subject(case.group), msgspec.to_builtins(closing)))
     return closing
+
+
+def note_reopening(case: Case, issue: Issue) -> Steps[None]:
+    """The issue is open. If a closing is recorded, ask GitHub who has ended it."""
+    if closing := case.filed.closing(case.group):
+        found = yield from try_ask(ReadReopening(issue.repository, issue.number))
+        if case.filed.closing(case.group) == closing:  # else it was closed again meanwhile
+            yield from record_reopening(case, *(found or (closing.at, "")))
+
+
+def record_reopening(case: Case, at: float, by: str | None = None) -> Steps[None]:
+    """Move the closing into the log. `at`: Unix seconds. `by`: a login; None: the filer, because of a return."""
+    if closing := case.filed.closing(case.group):
+        deeds = [closed := describe_closing(closing)]
+        if closing.number == case.number:  # else it was refiled
+            action = "return" if by is None else "reopen"
+            deeds.append(
+                Deed(max(int(at * 1000), closed.at + 1), action, by or "", detail=closed.detail)
+            )
+        log = find_log(case.filed.shared, case.group, case.filed.repository)
+        yield from save_log(case, progress_of(case), [] if closed in log.deeds else deeds)
+        yield from forget_closing(case.filed, case.group)
+
+
+def save_log(case: Case, progress: Progress, deeds: Sequence[Deed] = (), obeyed: int = 0) -> Steps[None]:
+    filed = case.filed
+    old = find_log(filed.shared, case.group, filed.repository)
+    log = IssueLog(
+        number=case.number,
+        obeyed=max(obeyed, old.obeyed),
+        returned=round(progress.closed_at * 1000) if progress.state == "returned" else 0,
+        regression=progress.is_regression,
+        deeds=tuple(dict.fromkeys([*old.deeds, *deeds]))[-KEPT:],
+    )
+    yield from ask(SaveDecision("issue-log", filed.subject(case.group), as_value(log)))
+
+
+def progress_of(case: Case) -> Progress:
+    filed, grace = case.filed, case.settings.closing_grace
+    return find_progress(case.group, filed.repository, filed.known, filed.policy, grace, filed.window)
 
 
 def forget_closing(filed: Filed, group: str) -> Steps[None]:

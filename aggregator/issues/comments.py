@@ -31,6 +31,7 @@ from aggregator.issues.mute_note import describe_mute
 from aggregator.issues.orders import (
     FOREVER,
     Change,
+    describe_end,
     groups_of_issue,
     merge_groups,
     mute_groups,
@@ -90,9 +91,9 @@ class Order(NamedTuple):
     shared: SharedState
     now: float  # Unix seconds
 
-    def save(self, action: str, changes: list[Change]) -> Steps[None]:
+    def save(self, action: str, changes: list[Change], detail: str = "") -> Steps[None]:
         subject = f"{self.issue.repository}#{self.issue.number} by {self.author}"
-        return ask(SaveOrder(action, subject, tuple(changes)))
+        return ask(SaveOrder(action, subject, tuple(changes), self.author, tuple(self.groups), detail))
 
 
 def mute(order: Order) -> Steps[str]:
@@ -103,7 +104,9 @@ def mute(order: Order) -> Steps[str]:
             f"Nothing was muted: {error}.\n\nWrite `/mute` alone, or with a time: `/mute 2h`, `/mute until monday` "
             "or `/mute forever`. A reason may follow the time."
         )
-    yield from order.save("mute", mute_groups(order.shared, order.groups, value))
+    yield from order.save(
+        "mute", mute_groups(order.shared, order.groups, value), describe_end(value, order.now)
+    )
     return f"{describe_mute(value)}. The error is still counted. To undo this, comment `/unmute`."
 
 
@@ -139,7 +142,7 @@ def merge(order: Order) -> Steps[str]:
             return f"Nothing was merged, because #{number} is not the issue of one error."
         groups += found
     if changes := merge_groups(order.shared, groups):
-        yield from order.save("merge", changes)
+        yield from order._replace(groups=groups).save("merge", changes)
     return (
         f"Merged with {', '.join(f'#{number}' for number in numbers)}. The oldest issue counts them together. "
         f"To undo this, run `aggregator split {order.issue.number}`."

@@ -47,7 +47,7 @@ def compose(
         title = yield from tell_apart(title, bundle, sample, taken)
     write = phased.write_body if (phased := find_phased(bundle)) else render.body
     body = yield from ask(Compute(partial(write, bundle, sample, settings, now)))
-    return CreateIssue(bundle.repository, title, body, render.labels(bundle, settings))
+    return CreateIssue(bundle.repository, title, body, render.fixed_labels(bundle, settings))
 
 
 def read_sample_of(group: str, total: Total) -> Steps[ErrorRecord | None]:

@@ -7,6 +7,7 @@ from typing import NamedTuple
 import msgspec
 
 from aggregator.ci.shared import find_error, total_of
+from aggregator.counts.facets import Excluding
 from aggregator.counts.history import DAY
 from aggregator.counts.sums import Sum
 from aggregator.counts.tally import ServiceFilter, Total, UserRelease
@@ -23,6 +24,7 @@ from aggregator.issues.knowledge import (
     signatures_of,
 )
 from aggregator.issues.periods import JOB_LOOKBACK
+from aggregator.issues.rules import counted_in, facets_of
 from aggregator.schedules.entries import find_job
 from aggregator.schedules.misses import total_of_miss
 from aggregator.state import (
@@ -34,9 +36,10 @@ from aggregator.state import (
 )
 from aggregator.state.ci import CiError
 from aggregator.state.jobs import ScheduledJob
-from aggregator.state.lookups import machine_names, pattern_of
+from aggregator.state.lookups import machine_names, pattern_of, rules_of
 from aggregator.state.outages import is_outage
 from aggregator.state.patterns import Pattern
+from aggregator.state.rules import Additions
 from aggregator.steps import Slowly
 
 SAMPLES = 16  # that a bundle names
@@ -84,6 +87,8 @@ class Bundle(msgspec.Struct, frozen=True):
     further_machines: int = 0  # beyond `machines`
     pattern: Pattern | None = None
     job: ScheduledJob | None = None  # if it stands for missed runs
+    additions: Additions = Additions()
+    is_excluded: bool = False  # rules exclude all its occurrences, so `total` has those
 
     @property
     def key(self) -> FactKey:
@@ -101,8 +106,13 @@ def bundle(
 
     `since`: when it became due, Unix seconds.
     """
-    services = policy.routed_to(repository)
+    services = counted_in(repository, known.shared, policy)
     total = yield from known_total(group, known, services)
+    is_excluded = False
+    if total is None and isinstance(services, Excluding):  # for a preview, or on a person's order
+        services = policy.routed_to(repository)
+        total = yield from known_total(group, known, services)
+        is_excluded = total is not None
     ci = find_error(known.shared, joined(known.shared, group))
     job = find_job(known.shared, group)
     if total is None and filed_number(group, repository, known.shared):
@@ -111,7 +121,9 @@ def bundle(
         return None
     related = yield from related_to(group, repository, known, services)
     members = (yield from find_members(group, known, services)) if is_outage(group) else []
-    machines, further = yield from machines_of(total, known)
+    machines, further = yield from machines_of(total, known, services)
+    rules = rules_of(known.shared)
+    facets = (yield from facets_of(group, known, services)) if rules.all else ()
     is_longer = total.ended and total.first < known.ledger.since
     yield
     shared = known.shared
@@ -136,6 +148,8 @@ def bundle(
         members=tuple(members),
         ci=ci,
         job=job,
+        is_excluded=is_excluded,
+        additions=rules.additions(facets),
         pattern=pattern_of(shared, group),
     )
 
@@ -159,9 +173,11 @@ def sketch(
     return Bundle(group, joined(known.shared, group), repository, generation, since, total)
 
 
-def machines_of(total: Total, known: Knowledge) -> Slowly[tuple[tuple[str, ...], int]]:
+def machines_of(
+    total: Total, known: Knowledge, counts: ServiceFilter | None = None
+) -> Slowly[tuple[tuple[str, ...], int]]:
     """The names of the busiest machines of a total, in order, and the number of the others."""
-    shares, number = yield from known.history.machines(total)
+    shares, number = yield from known.history.machines(total, counts)
     busiest = heapq.nlargest(MACHINES, zip(shares.values(), shares, strict=True))
     peers = known.ledger.cache.peers([machine for _, machine in busiest])
     names = machine_names(known.shared, peers.values())

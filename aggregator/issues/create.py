@@ -39,6 +39,7 @@ from aggregator.github import (
     Unsure,
     ask,
 )
+from aggregator.issues.additions import begin_additions, find_lacking
 from aggregator.issues.compose import compose
 from aggregator.issues.listing import OwnIssue, Work, close_duplicate, is_about, read_own_issue
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome, RetryState
@@ -182,6 +183,7 @@ def create(work: Work, claim: Claim, started: float, post: CreateIssue) -> Steps
         raise
     retry.unrecorded = retry.posted = issue.number
     retry.posted_at = issue.created_at
+    yield from begin_additions(work, issue)
     return (yield from record(work, issue.number, Reason.CREATED, claim))
 
 
@@ -279,6 +281,10 @@ def creation_time(work: Work, number: int) -> float:
 def record_found(work: Work, found: OwnIssue) -> Steps[Outcome]:
     """Record an issue of ours for the group in its marker. If joined groups are split, each keeps its own."""
     marked = work._replace(task=work.task.about(found.group, found.generation))
+    if found.issue.open and any(find_lacking(work, found.issue)):
+        head = yield from ask(ReadClaim(work.task.repository, found.group))
+        if head and head.state == "creating":  # else it is finished, and people may have changed it
+            yield from begin_additions(work, found.issue)
     done = yield from record(marked, found.issue.number, Reason.FOUND)
     return done._replace(group=work.task.group)
 

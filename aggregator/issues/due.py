@@ -7,16 +7,17 @@ A group is due when its occurrences within the lookback reach its threshold. Fro
 pending. It stays due until it is filed, muted or dropped, even after all its counts have left the lookback. A refiled
 group is due however rarely it occurs. If all counts have left the lookback, those of the history are used.
 
+Rules may exclude occurrences, or give them another threshold (see `thresholds`).
+
 An error that ended its program counts its history, too, because a job may run only once a week. An error that an outage
 covers is not due. The outage is, under a name of its own (see `outages`).
 """
 
 from collections import ChainMap
+from collections.abc import Iterable
 from typing import NamedTuple
 
-from aggregator import limits
-from aggregator.counts.summary import Brief
-from aggregator.counts.tally import ServiceFilter, Total
+from aggregator.counts.tally import ServiceFilter
 from aggregator.counts.writer import OVERFLOW
 from aggregator.issues.content import (
     MACHINES,
@@ -34,6 +35,7 @@ from aggregator.issues.knowledge import (
     Member,
     Policy,
     all_totals,
+    brief_of,
     count_by_window,
     filed_number,
     find_issue,
@@ -46,6 +48,9 @@ from aggregator.issues.knowledge import (
     total_of_member,
 )
 from aggregator.issues.periods import total_after
+from aggregator.issues.returns import is_resolved, is_return_excluded
+from aggregator.issues.rules import without_excluded
+from aggregator.issues.thresholds import Threshold, find_thresholds, is_ruled, threshold_for
 from aggregator.reason import Reason
 from aggregator.schedules.entries import find_job
 from aggregator.state import (
@@ -113,7 +118,7 @@ def judge(group: str, known: Knowledge, policy: Policy) -> Slowly[list[Verdict]]
     verdicts: list[Verdict] = []
     signatures = signatures_of(group, known)
     services = known.ledger.all_services(signatures)
-    for repository, since in _find_repositories(group, services, known, policy).items():
+    for repository, since in find_repositories(group, services, known, policy).items():
         yield
         state, reason = yield from _judge_in(repository, group, signatures, since, known, policy)
         verdicts.append(Verdict(state, reason, repository, since))
@@ -122,7 +127,7 @@ def judge(group: str, known: Knowledge, policy: Policy) -> Slowly[list[Verdict]]
     return sorted(verdicts, key=lambda verdict: (IMPORTANT.index(verdict.state), verdict.repository))
 
 
-def _find_repositories(
+def find_repositories(
     group: str, services: set[str], known: Knowledge, policy: Policy
 ) -> dict[str, float | None]:
     """The repositories that a canonical group is about, each with the moment at which it became due there.
@@ -164,7 +169,7 @@ def _judge_in(
     policy: Policy,
 ) -> Slowly[tuple[str, Reason]]:
     """State and reason in one repository."""
-    ledger, history, shared = known
+    ledger, _, shared = known
     services = policy.routed_to(repository)
     never = shared.value("suppress", issue_subject(group, repository))
     if never:
@@ -172,45 +177,78 @@ def _judge_in(
     if mute := shared.value("mute", group):
         # the history counts too, or a mute that has ended would begin again
         has_name = mute["until"] in ("release", "environment")
-        totals = (yield from all_totals(signatures, known, services)) if has_name else []
+        counts = services if mute["until"] == "environment" else without_excluded(shared, services)
+        totals = (yield from all_totals(signatures, known, counts)) if has_name else []
         releases = ChainMap(*(dict(each.releases) for each in totals))
         environments = ChainMap(*(dict(each.environments) for each in totals))
-        busiest = max(count_by_window(signatures, ledger, services).values(), default=0)
+        rates = count_by_window(signatures, ledger, counts).values() if mute["until"] == "rate" else ()
+        busiest = max(rates, default=0)
         if is_muted(shared, group, busiest, releases, environments):
             return "muted", Reason.MUTED
     if filed_number(group, repository, shared):
         return "filed", Reason.UP_TO_DATE
     refiled = generation_of(shared, group, repository) > 0
+    is_covered = bool(outage_of(shared, group)) and not refiled
+    if not is_covered and (yield from is_resolved(group, repository, known, policy)):
+        return "refused", Reason.RESOLVED
+    if (
+        not is_covered
+        and not refiled
+        and (yield from is_return_excluded(group, repository, known, policy))
+    ):
+        return "new", Reason.EXCLUDED
     if is_outage(group):
-        return (yield from _judge_outage(group, repository, known, services))
-    if outage_of(shared, group) and not refiled:
+        return (yield from _judge_outage(group, repository, known, without_excluded(shared, services)))
+    if is_covered:
         return "covered", Reason.OUTAGE
     dropped_at = shared.value("forget", group)
     if is_pattern(group) and not dropped_at and not refiled:  # it is forgotten if all its members are
         members = joined(shared, group) - {group}
         dropped_at = min((shared.value("forget", each) or 0 for each in members), default=0)
-    if since is not None and repository and not dropped_at:
+    # A rule also holds for an error that was due before, or that an older node has made due.
+    is_pending = since is not None and not is_ruled(signatures, known, services)
+    if is_pending and repository and not dropped_at:
         return "due", Reason.DUE
-    total = ledger.brief(signatures, services)
-    if (total is None and since is not None) or (total and total.ended):
-        month = ledger.brief(signatures, services, ever=True)
-        total = month if month and month.ended else total
     job = find_job(shared, group)
-    if job and job.is_late:  # a miss counts once, however long it lasts
-        total = ledger.brief(signatures, services, ever=True)
-    needed = threshold_for(total, policy) if total and not job else 1
-    enough = total is not None and total.count >= needed
-    if not enough and not refiled and since is None:
-        return "new", Reason.BELOW_THRESHOLD
-    if dropped_at and total and total.ended:
-        after = yield from total_after(dropped_at, signatures, ledger, history, services)
-        if after is None or after.count < needed:
-            return "refused", Reason.DROPPED
-    elif dropped_at:
-        windows = count_by_window(signatures, ledger, services)
-        if sum(count for window, count in windows.items() if window > dropped_at) < needed:
-            return "refused", Reason.DROPPED
+    ever = bool(job and job.is_late)  # a miss counts once, however long it lasts
+    thresholds = yield from find_thresholds(signatures, known, policy, services, ever=ever)
+    if since is not None and not (is_pending and thresholds):
+        thresholds = yield from find_thresholds(signatures, known, policy, services, ever=True)
+    if job:
+        thresholds = [each._replace(needed=1) for each in thresholds]
+    if all(each.missing for each in thresholds) and not refiled and not is_pending:
+        is_excluded = not thresholds and (yield from _is_excluded(signatures, known, services))
+        return "new", Reason.EXCLUDED if is_excluded else Reason.BELOW_THRESHOLD
+    if dropped_at and not (yield from _is_reached_after(dropped_at, thresholds, signatures, known)):
+        return "refused", Reason.DROPPED
     return ("due", Reason.DUE) if repository else ("refused", Reason.NO_ROUTE)
+
+
+def _is_excluded(signatures: tuple[str, ...], known: Knowledge, services: ServiceFilter) -> Slowly[bool]:
+    """Whether the rules are the reason why nothing counts, rather than the age of the occurrences."""
+    if not is_ruled(signatures, known, services):
+        return False
+    if known.ledger.brief(signatures, services):
+        return True
+    return not (
+        yield from brief_of(signatures, known, without_excluded(known.shared, services), ever=True)
+    )
+
+
+def _is_reached_after(
+    moment: int, thresholds: Iterable[Threshold], signatures: tuple[str, ...], known: Knowledge
+) -> Slowly[bool]:
+    ledger, history, _ = known
+    for needed, total, counts, _ in thresholds:
+        if total.ended:
+            after = yield from total_after(moment, signatures, ledger, history, counts)
+            count = after.count if after else 0
+        else:
+            windows = count_by_window(signatures, ledger, counts)
+            count = sum(count for window, count in windows.items() if window > moment)
+        if count >= needed:
+            return True
+    return False
 
 
 def _judge_outage(
@@ -234,20 +272,3 @@ def _judge_outage(
         if shared.value("forget", outage)
         else ("new", Reason.BELOW_THRESHOLD)
     )
-
-
-def threshold_for(total: Total | Brief, policy: Policy) -> int:
-    """The lowest threshold that is set for the error's severity or for any of its services.
-
-    The general threshold also applies if the severity and at least one service have no threshold of their own.
-    Its default is 1 if a sender drops repeats, because the count may then never grow.
-    """
-    own = [policy.by_service[service] for service in total.services if service in policy.by_service]
-    if not own and any(service in policy.ci for service in total.services):
-        return 1
-    severity = limits.SEVERITIES[total.severity]
-    if severity in policy.by_severity:
-        own.append(policy.by_severity[severity])
-    elif sum(total.services.get(service, 0) for service in policy.by_service) < total.count:
-        own.append(1 if total.at_least and not policy.is_threshold_set else policy.threshold)
-    return max(1, min(own, default=policy.threshold))

@@ -22,6 +22,7 @@ from aggregator.issues.knowledge import (
     signatures_of,
 )
 from aggregator.issues.releases import Span, find_spans
+from aggregator.issues.rules import counted_in
 from aggregator.issues.task import OWN_LABEL
 from aggregator.state import FactKey, SharedState, canonical, generation_of, issue_subject, joined
 from aggregator.state.closing import Closing
@@ -53,7 +54,8 @@ class Filed:
 
     def __init__(self, repository: str, known: Knowledge, policy: Policy, window: int) -> None:
         self.repository, self.shared, self.window = repository, known.shared, window
-        self._known, self._policy, self._services = known, policy, policy.routed_to(repository)
+        self.known, self.policy = known, policy
+        self._services = counted_in(repository, known.shared, policy)
 
     def all(self) -> list[FiledIssue]:
         groups = {key.group for key, fact in self.shared.facts() if fact.number}
@@ -77,22 +79,22 @@ class Filed:
         return self.bundle(group, now)
 
     def bundle(self, group: str, now: float) -> Bundle | None:
-        return finish(bundle(group, self.repository, now, self._known, self._policy))
+        return finish(bundle(group, self.repository, now, self.known, self.policy))
 
     def has_counts(self, group: str) -> bool:
-        return bool(signatures_of(group, self._known))
+        return bool(signatures_of(group, self.known))
 
     def services(self, group: str) -> frozenset[str]:
-        return services_of(group, self._known, self._services)
+        return services_of(group, self.known, self._services)
 
     def total(self, group: str) -> Total | None:
         """The counts of a canonical group, from the services of this repository."""
-        return finish(known_total(group, self._known, self._services))
+        return finish(known_total(group, self.known, self._services))
 
     def own_totals(self, group: str) -> list[Total]:
         """`all_totals` of this very group, without those that are merged with it."""
-        signatures = sorted(self._known.ledger.all_signatures_of(group))
-        return finish(all_totals(signatures, self._known, self._services))
+        signatures = sorted(self.known.ledger.all_signatures_of(group))
+        return finish(all_totals(signatures, self.known, self._services))
 
     def is_main(self, group: str, number: int) -> bool:
         """Whether this issue is the one that stands for the group and all that are merged with it."""
@@ -102,7 +104,7 @@ class Filed:
         return issue_subject(canonical(self.shared, group), self.repository)
 
     def closing(self, group: str) -> Closing | None:
-        return msgspec.convert(_find_closing(self.shared, group, self.repository), Closing | None)
+        return find_closing(self.shared, group, self.repository)
 
     def suppressed(self, group: str) -> str:
         """The name of the reason why the group is never filed again; empty: there is none."""
@@ -110,24 +112,33 @@ class Filed:
 
     def spans(self, group: str, *moments: float) -> list[Span]:
         """`moments`: those with which the caller compares the spans."""
-        known = self._known
+        known = self.known
         return list(
             find_spans(signatures_of(group, known), known.ledger, known.history, self._services, moments)
         )
 
 
+def find_closing(shared: SharedState, group: str, repository: str) -> Closing | None:
+    value = _find_closing(shared, group, repository)
+    return msgspec.convert(value, Closing) if value else None
+
+
 def _find_closing(shared: SharedState, group: str, repository: str) -> Any:
-    """A pattern inherits the closing of its issue, because the counts that it records may have expired."""
+    """A pattern inherits the closing of its issue, because the counts that it records may have expired.
+
+    Other merged errors inherit only one that a person ordered, because GitHub does not tell that.
+    """
     group = canonical(shared, group)
     subject = issue_subject(group, repository)
-    if not is_pattern(group) or shared.decision("closing", subject):
+    if len(joined(shared, group)) == 1 or shared.decision("closing", subject):
         return shared.value("closing", subject)
     number = filed_number(group, repository, shared)
     closings = (
         shared.value("closing", issue_subject(each, repository))
         for each in sorted(joined(shared, group))
     )
-    return next((each for each in closings if each and each["number"] == number), None)
+    found = next((each for each in closings if each and each["number"] == number), None)
+    return found if found and (is_pattern(group) or "order" in found) else None
 
 
 def is_closed(shared: SharedState, group: str, repository: str) -> bool:

@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from aggregator.counts.facets import Excluding, Facet, guess_facets, select_sums
 from aggregator.counts.history import DAY, History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.summary import Brief
@@ -21,7 +22,7 @@ from aggregator.state import (
     joined,
 )
 from aggregator.state.lookups import pattern_of
-from aggregator.state.outages import Cover, is_outage, members_of, outage_of
+from aggregator.state.outages import Cover, is_outage, members_of, outage_of, outage_title
 from aggregator.steps import Slowly
 
 
@@ -86,7 +87,11 @@ def known_total(
     if is_outage(group):
         members = yield from find_members(group, known, services)
         whole = (yield from combine(each.total for each in members)) if members else None
-        return msgspec.structs.replace(whole, title=f"Outage: {whole.title}") if whole else None
+        return (
+            msgspec.structs.replace(whole, title=outage_title(known.shared, group, whole.title))
+            if whole
+            else None
+        )
     signatures = signatures_of(group, known)
     yield
     recent = yield from known.ledger.total(signatures, services)
@@ -115,8 +120,40 @@ def known_brief(
     if is_outage(group) or known.shared.value("forget", group):
         return (yield from known_total(group, known, services))
     signatures = signatures_of(group, known)
-    recent = known.ledger.brief(signatures, services)
-    return recent if recent and not recent.ended else known.ledger.brief(signatures, services, ever=True)
+    recent = yield from brief_of(signatures, known, services)
+    if recent and not recent.ended:
+        return recent
+    return (yield from brief_of(signatures, known, services, ever=True))
+
+
+def brief_of(
+    signatures: Sequence[str], known: Knowledge, counts: ServiceFilter | None, *, ever: bool = False
+) -> Slowly[Brief | Total | None]:
+    """`Ledger.brief` for a filter that may be `Excluding`. It reads the disk only if that excludes a part."""
+    verdicts = {False}
+    if isinstance(counts, Excluding):
+        facets = possible_facets(signatures, known, counts)
+        verdicts = {False, True} if facets is None else set(map(counts.excludes, facets))
+    if len(verdicts) < 2:
+        return None if any(verdicts) else known.ledger.brief(signatures, counts, ever=ever)
+    if not ever:
+        return (yield from known.ledger.total(signatures, counts))
+    totals = yield from all_totals(signatures, known, counts)
+    return (yield from combine(totals)) if totals else None
+
+
+def possible_facets(
+    signatures: Sequence[str], known: Knowledge, services: ServiceFilter | None
+) -> set[Facet] | None:
+    """The facets that these errors may ever have had. None: only the disk can tell."""
+    facets: set[Facet] = set()
+    for error in filter(None, map(known.ledger.summaries.get, signatures)):
+        for kind in {*error.windows, *error.days}:
+            if services is None or services(kind.service):
+                if (some := guess_facets(error, kind)) is None:
+                    return None
+                facets.update(some)
+    return facets
 
 
 def known_outline(
@@ -219,7 +256,13 @@ def first_release(group: str, known: Knowledge, services: ServiceFilter | None =
 
 
 def count_by_window(
-    signatures: tuple[str, ...], ledger: Ledger, services: ServiceFilter
+    signatures: tuple[str, ...], ledger: Ledger, services: ServiceFilter | None
 ) -> Counter[int]:
     """The occurrences in each window, on all nodes together."""
-    return ledger.by_window(signatures, services, ledger.since)
+    if not isinstance(services, Excluding):
+        return ledger.by_window(signatures, services, ledger.since)
+    windows = Counter[int]()
+    for signature in signatures:
+        for each in select_sums(ledger.sums(signature, ledger.windows_of(signature)), services):
+            windows[each.window] += each.count
+    return windows

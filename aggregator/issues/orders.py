@@ -10,12 +10,13 @@ from msgspec.structs import replace
 from aggregator.counts.tally import MAX_TIME
 from aggregator.redact import redact_public
 from aggregator.state import Decision, SharedState, canonical, joined, merge_subject
-from aggregator.text import truncate
+from aggregator.text import plural, truncate
 
 Change = tuple[str, str, Any]  # kind, subject and value of a decision
 
 FOREVER = {"until": "forever"}
 REASON_BYTES = 240
+UNITS = ((86_400, "day"), (3_600, "hour"), (60, "minute"), (1, "second"))
 _DASH = re.compile(r"\A[-:\u2013\u2014]{1,3} ")  # between the time and the reason
 # `#6`, `acme/shop#6`, or the address of the issue
 _ISSUE = re.compile(
@@ -51,6 +52,23 @@ def reason_of(mute: Any) -> str:
             return ""
 
 
+def describe_end(mute: Any, now: float) -> str:
+    """How long a new mute lasts, for the history. It names no time of day, because readers have their own zones."""
+    if end := end_of(mute):
+        seconds = int(end - now)
+        size, unit = next(
+            (each for each in UNITS if seconds == each[0] or seconds >= 2 * each[0]), UNITS[-1]
+        )
+        return f"for {plural(round(seconds / size), unit)}"
+    match mute:
+        case {"release": str(name)} | {"environment": str(name)}:
+            return f"until it occurs in {name}"
+        case {"count": int(count)}:
+            return f"until its rate exceeds {count:,}"
+        case _:
+            return ""
+
+
 def _is_endless(mute: Any) -> bool:
     return mute["until"] == "forever" and not end_of(mute)
 
@@ -80,7 +98,17 @@ def merge_groups(shared: SharedState, groups: Sequence[str]) -> list[Change]:
         changes += mute_groups(
             shared, whole, max(mutes, key=lambda each: (_is_endless(each), end_of(each)))
         )
-    return changes
+    return changes and changes + _end_resolutions(shared, {canonical(shared, each) for each in groups})
+
+
+def _end_resolutions(shared: SharedState, merging: set[str]) -> list[Change]:
+    """An error that was resolved without an issue must not hide an active one, or close its issue."""
+    orders = {each: order for each in merging if (order := shared.value("resolve", each))}
+    unfiled = {each for each, order in orders.items() if not order.keys() & {"issues", "undo"}}
+    has_issue = any(fact.number for each in unfiled for _, fact in shared.facts_about(each))
+    return (
+        [("resolve", each, None) for each in sorted(unfiled)] if has_issue or unfiled != merging else []
+    )
 
 
 def read_issue_name(text: str) -> tuple[str, int] | None:

@@ -19,7 +19,10 @@ SHORT_NAME = 11  # characters of a group, as `aggregator errors` shows it
 
 
 def name_cause(bundle: Bundle, record: ErrorRecord | None) -> str:
-    """`Outage: no connection to db:5432`, if the sample tells; otherwise the title of the total."""
+    """`Outage: no connection to db:5432`, if the sample tells; otherwise the title of the total.
+
+    The two differ only if the sample has arrived since the fleet last tried to name the cause.
+    """
     if bundle.members and record:
         cause = finish(find_cause(record))
         if cause.text and PREFIX + cause.hash == bundle.group:

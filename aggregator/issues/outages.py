@@ -13,6 +13,7 @@ keeps its name and its counts, and a decision says that an outage *covers* it. T
 
 Every node decides this from the counts that it has. Nodes may disagree about members and times for a while. That makes
 no second issue, because the claim is named after the cause alone. No error waits to see whether an outage follows.
+Occurrences that a rule excludes take no part.
 """
 
 from collections import Counter
@@ -22,9 +23,12 @@ from functools import cache
 import msgspec
 from msgspec.structs import replace
 
+from aggregator.counts.facets import select_sums
 from aggregator.issues.due import judge, threshold_for
 from aggregator.issues.knowledge import Knowledge, Policy, signatures_of
 from aggregator.issues.periods import TOGETHER, total_after
+from aggregator.issues.rules import without_excluded
+from aggregator.issues.thresholds import find_thresholds
 from aggregator.reason import Reason
 from aggregator.state import Decision, canonical, generation_of
 from aggregator.state.outages import PREFIX, Cover, all_outages, cover_of, members_of
@@ -133,11 +137,11 @@ class Outages:
 
     def _find_moments(self, group: str, cause: str) -> list[int]:
         """Unix seconds: the first and last occurrence with this cause in each window."""
-        ledger = self._known.ledger
+        ledger, counts = self._known.ledger, without_excluded(self._known.shared)
         return [
             int(moment)
             for signature in signatures_of(group, self._known)
-            for each in ledger.sums(signature, ledger.windows_of(signature))
+            for each in select_sums(ledger.sums(signature, ledger.windows_of(signature)), counts)
             if each.cause == cause
             for moment in (each.first, each.last)
         ]
@@ -145,10 +149,16 @@ class Outages:
     def _is_back(self, group: str, until: int) -> Slowly[bool]:
         ledger, history, _ = self._known
         signatures = signatures_of(group, self._known)
-        total = yield from total_after(until, signatures, ledger, history, None)
-        if total and not total.ended and until < ledger.since:
-            total = yield from ledger.total(signatures)
-        return total is not None and total.count >= threshold_for(total, self._policy)
+        for each in (yield from find_thresholds(signatures, self._known, self._policy, ever=True)):
+            total = yield from total_after(until, signatures, ledger, history, each.counts)
+            if total and not total.ended and until < ledger.since:
+                total = yield from ledger.total(signatures, each.counts)
+            # the severity that it had during the outage does not count
+            if total and total.count >= (
+                each.needed if each.is_from_rule else threshold_for(total, self._policy)
+            ):
+                return True
+        return False
 
     def _decide(self, covers: Covers) -> list[Decision]:
         return [

@@ -28,7 +28,7 @@ from aggregator.github import (
     try_ask,
 )
 from aggregator.issues import render
-from aggregator.issues.closings import Case, find_meaning, forget_closing, is_duplicate, stale_labels
+from aggregator.issues.closings import Case, find_meaning, is_duplicate, note_reopening, stale_labels
 from aggregator.issues.compose import read_sample_of
 from aggregator.issues.content import Bundle
 from aggregator.issues.filed import Filed, FiledIssue
@@ -110,7 +110,7 @@ def _reopen(case: Case, other: int) -> Steps[Issue | None]:
     for label in stale_labels(issue):
         yield from try_ask(RemoveLabel(issue.repository, issue.number, label))
     yield from ask(EditIssue(issue.repository, issue.number, open=True))
-    yield from forget_closing(case.filed, case.group)
+    yield from note_reopening(case, issue)
     return replace(issue, open=True, state_reason="reopened", closed_at=0.0)
 
 

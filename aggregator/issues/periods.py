@@ -4,6 +4,7 @@ from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
+from aggregator.counts.facets import select_days, select_sums
 from aggregator.counts.history import DAY, KEPT_DAYS, History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.sums import Sum, add_sums
@@ -26,12 +27,11 @@ def total_after(
     sums: list[Sum] = []
     days: list[Total] = []
     for signature in signatures:  # in one step, or a page that ages meanwhile would count twice
-        for each in ledger.sums_around(signature, [moment]):
-            if max(each.window, int(each.first)) > moment and (counts is None or counts(each.service)):
-                sums.append(each)
-        for key, day in history.days(signature):
-            if int(day.first) > moment and (counts is None or counts(key.service)):
-                days.append(day)
+        around = select_sums(ledger.sums_around(signature, [moment]), counts)
+        sums += [each for each in around if max(each.window, int(each.first)) > moment]
+        days += [
+            day for _, day in select_days(history.days(signature), counts) if int(day.first) > moment
+        ]
     recent = yield from add_sums(sums)
     return (yield from combine([recent, *days] if recent else days)) if days else recent
 
@@ -47,13 +47,9 @@ def total_during(
     sums: list[Sum] = []
     days: list[Total] = []
     for signature in signatures:
-        for each in ledger.sums(signature):
-            is_part = each.cause == cover.cause and _overlaps(cover, each)
-            if is_part and (counts is None or counts(each.service)):
-                sums.append(each)
-        for key, day in history.days(signature):
-            if _overlaps(cover, day) and (counts is None or counts(key.service)):
-                days.append(day)
+        selected = select_sums(ledger.sums(signature), counts)
+        sums += [each for each in selected if each.cause == cover.cause and _overlaps(cover, each)]
+        days += [day for _, day in select_days(history.days(signature), counts) if _overlaps(cover, day)]
     total = yield from add_sums(sums)
     if total is None and days:
         total = yield from combine(days)

@@ -8,6 +8,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import NamedTuple
 
+from aggregator.counts.facets import select_days, select_sums
 from aggregator.counts.history import DAY, History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.tally import OTHER, ServiceFilter, Tally, Total, UserRelease
@@ -48,12 +49,10 @@ def find_spans(
 ) -> Iterator[Span]:
     """Machines are added up, except around these `moments`."""
     for signature in signatures:
-        for key, total in history.days(signature):
-            if services is None or services(key.service):
-                yield Span(key.user, total)
-        for each in ledger.sums_around(signature, moments):
-            if services is None or services(each.service):
-                yield Span(each.user, each)
+        for key, total in select_days(history.days(signature), services):
+            yield Span(key.user, total)
+        for each in select_sums(ledger.sums_around(signature, moments), services):
+            yield Span(each.user, each)
 
 
 def earliest_release(spans: Iterable[Span]) -> str:
@@ -111,6 +110,19 @@ def has_new_release(spans: Iterable[Span], after: float, old: Collection[UserRel
         span for span in later if isinstance(span.counts, Tally) or span.counts.first > after
     ] or later
     return any((span.user, name) not in old for span in later for name in span.releases)
+
+
+def has_unseen_release(spans: Iterable[Span], at: float, recent: Collection[str] | None) -> bool:
+    """Whether a release failed for the first time after this moment. `recent`: see `Resolution`."""
+    old, later = {UNNAMED, *(recent or ())}, set[str]()
+    for span in spans:
+        names = list(span.releases)
+        later.update(names)
+        if span.counts.first <= at:
+            can_tell = span.counts.last > at and recent is not None and isinstance(span.counts, Tally)
+            if not can_tell or len(names) == 1:
+                old.update(names)
+    return not later <= old
 
 
 def is_after(moment: float, closed_at: float) -> bool:

@@ -12,7 +12,7 @@ readers from then on. Only a pattern changes it and adds a line (see `pattern_is
 | `{severity}` | low, medium, high or critical |
 
 In a label, `{severity}` is the same, and `{priority}` is `priority` for high and critical errors. Empty labels are left
-out.
+out. A label with `{environment}` is made once for each of the most frequent environments.
 
 The body begins with the status line and the error with the place where it was raised. The full trace, log lines and
 context follow in sections that readers open. Each section has a budget of bytes, which together stay below GitHub's
@@ -26,7 +26,9 @@ everything that they see. The rest stays as it is, byte for byte, unless it lack
 import heapq
 import json
 import re
+from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
+from hashlib import blake2b
 from typing import Annotated, Any
 
 import msgspec
@@ -34,9 +36,10 @@ from msgspec.structs import replace
 
 from aggregator import limits
 from aggregator.counts.affected import estimate, users
-from aggregator.counts.tally import MAX_COUNT, MAX_TIME, Total
+from aggregator.counts.tally import MAX_COUNT, MAX_TIME, OTHER, Total
 from aggregator.github import issue_marker
 from aggregator.issues.advice import advise
+from aggregator.issues.consent import is_fix_label, may_assign
 from aggregator.issues.content import Bundle
 from aggregator.issues.gap import NO_TRACE
 from aggregator.issues.outage_text import describe_outage, name_cause
@@ -49,6 +52,7 @@ from aggregator.records.traceback_text import describe_frame, request_and_task, 
 from aggregator.redact import hide_personal, redact_public, redact_strictly, redact_value
 from aggregator.signature import raised_at, sign
 from aggregator.signature.wrappers import find_telling, with_worker_frames
+from aggregator.state.rules import Additions
 from aggregator.text import (
     clock_time,
     count_machines,
@@ -67,6 +71,8 @@ NAMES = 3  # of machines, services or releases in the line; further ones are cou
 NAME_CHARS = 60
 # seconds after which the line is written again while the error occurs: at most a day with the tick
 STALE = 20 * 3600.0
+RECORDED = 8  # environments in the hidden comment: the most frequent ones
+MARK_BYTES = 3  # of the hash of each
 
 _STATUS = re.compile(r"<!-- error-aggregator-status ([a-z0-9= ]{1,300}) -->")
 _FIELD = re.compile(r"(?<!\w)(\w++)=(\S*+)")
@@ -84,13 +90,20 @@ class IssueStatus(msgspec.Struct, frozen=True, kw_only=True):
     last: Seconds
     reopened: Number = 0  # times
     updated: Seconds = 0  # when the line was written
+    environments: str = ""  # their hashes; empty: it had none, or an earlier release wrote the line
 
 
 def status_of(bundle: Bundle, now: float, old: IssueStatus | None = None) -> IssueStatus:
     """The status of `bundle` at `now`. Some of it only the issue remembers: `old` is the status that stands there."""
     first = int(bundle.total.first)
     last = int(bundle.total.last)
-    status = IssueStatus(count=bundle.total.count, first=first, last=last, updated=int(now))
+    status = IssueStatus(
+        count=bundle.total.count,
+        first=first,
+        last=last,
+        updated=int(now),
+        environments="".join(_mark_environments(bundle.total)),
+    )
     return replace(status, first=min(old.first, first), reopened=old.reopened) if old else status
 
 
@@ -108,9 +121,39 @@ def needs_update(old: IssueStatus | None, new: IssueStatus, interval: float) -> 
     return gained_digit or (age > STALE and new.last > old.last)
 
 
+def lacks_news(old: IssueStatus, bundle: Bundle, returned: float) -> bool:
+    """Whether the line is older than a return or a further environment. Such an update waits for no interval.
+
+    `returned`: the closing after which the error came back, in Unix seconds; 0: none.
+    """
+    total, marks = bundle.total, _mark_environments(bundle.total)
+    if (total.count, int(total.last)) == (old.count, old.last):
+        return False
+    if old.last < int(returned) <= total.last or (
+        int(total.first) > old.last and (bundle.members or marks)
+    ):
+        return True
+    if not old.environments:
+        has_unnamed = sum(total.environments.values()) < total.count
+        return len(marks) + has_unnamed > 1 and (int(total.last) > old.last or total.count > old.count)
+    # Among many environments, only those matter that the line names.
+    is_full = len(old.environments) >= RECORDED * MARK_BYTES * 2
+    return any(mark not in old.environments for mark in (marks[:NAMES] if is_full else marks))
+
+
+def _mark_environments(total: Total) -> list[str]:
+    counts = Counter[str]()
+    for name, count in total.environments.items():
+        counts[name.casefold()] += count
+    names = heapq.nsmallest(RECORDED, counts, key=lambda name: (-counts[name], name))
+    return [blake2b(name.encode(errors="replace"), digest_size=MARK_BYTES).hexdigest() for name in names]
+
+
 def status_line(bundle: Bundle, status: IssueStatus) -> str:
     """The whole line, without a line break."""
-    numbers = " ".join(f"{name}={value}" for name, value in msgspec.structs.asdict(status).items())
+    numbers = " ".join(
+        f"{name}={value}" for name, value in msgspec.structs.asdict(status).items() if value != ""
+    )
     return f"{summary(bundle, status)} <!-- error-aggregator-status {numbers} -->"
 
 
@@ -198,6 +241,9 @@ def replace_status(body: str, line: str) -> str:
 TITLE_CHARS = 256  # GitHub takes no more
 MESSAGE_CHARS = 80
 LABEL_CHARS = 50  # GitHub takes no more
+LABELS, ASSIGNEES = 100, 10  # of an issue, likewise
+ENVIRONMENT = "{environment}"
+ENVIRONMENTS = 4  # that get a label
 MUTE_CHARS = 15  # of a name: commands take any beginning that only one error has
 URGENT = frozenset({"high", "critical"})
 LOG_LINES = 100  # the last ones
@@ -211,7 +257,7 @@ RELATED_BYTES = 3_000
 ELSEWHERE = frozenset({"arguments", "env", "host", "library", "pid", "request", "sender", "task"})
 NOISE = frozenset({"PATH", "PWD", "SHELL", "TERM"})  # variables that explain no error
 
-_VARIABLE = re.compile(r"\{(type|message|function|service|severity|priority)\}")
+_VARIABLE = re.compile(r"\{(type|message|function|service|severity|priority|environment)\}")
 _MESSAGE = re.compile(r"\s{0,4}[:\-]?\s{0,4}\{message\}")
 _DANGLING = re.compile(r"(?<!\s)\s++(?:in|on|at|-|:)\s*+\Z|\A\s*+(?:in|on|at|-|:)\s++")
 
@@ -222,7 +268,7 @@ def title(bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings) 
     services = bundle.total.services
     values = {
         "type": redact_strictly(kind),
-        "message": short(redact_strictly(message), MESSAGE_CHARS),
+        "message": short(redact_strictly(message), TITLE_CHARS if bundle.members else MESSAGE_CHARS),
         "function": function,
         "service": max(services, key=lambda name: (services[name], name), default=""),
         "severity": limits.SEVERITIES[bundle.total.severity],
@@ -243,15 +289,31 @@ def _words(known: str, record: ErrorRecord | None) -> tuple[str, str, str]:
 
 
 def labels(bundle: Bundle, settings: FilingSettings) -> tuple[str, ...]:
-    """Our own label first, then the configured ones: at most 50 characters each, none twice, no commas."""
+    """Our own label, then those of settings and rules: at most 50 characters each, none twice, no commas."""
     severity = limits.SEVERITIES[bundle.total.severity]
     values = {"severity": severity, "priority": "priority" if severity in URGENT else ""}
+    counts = bundle.total.environments
+    places = sorted(counts.keys() - {"", OTHER}, key=lambda name: (-counts[name], name))[:ENVIRONMENTS]
     out = {OWN_LABEL: OWN_LABEL}
-    for template in settings.labels:
-        label = fill(template, values).replace(",", " ").strip()[:LABEL_CHARS].strip()
-        if label:
-            out.setdefault(label.lower(), label)
-    return tuple(out.values())
+    for template in (*settings.labels, *bundle.additions.labels):
+        # Presets spell out `auto-heal` for other tools. That asks for no fix: see `obey_labels`.
+        is_spelled_out = template in settings.labels and is_fix_label(template)
+        for place in places if ENVIRONMENT in template else [""]:
+            text = fill(template, {**values, "environment": " ".join(redact_public(place).split())})
+            label = text.replace(",", " ").strip()[:LABEL_CHARS].strip()
+            if label and (is_spelled_out or not is_fix_label(label)):
+                out.setdefault(label.lower(), label)
+    return tuple(out.values())[:LABELS]
+
+
+def fixed_labels(bundle: Bundle, settings: FilingSettings) -> tuple[str, ...]:
+    """The labels that neither a rule nor an environment has worded. Only these go into the request that creates."""
+    plain = replace(bundle, additions=Additions(), total=replace(bundle.total, environments={}))
+    return labels(plain, settings)
+
+
+def assignees(bundle: Bundle) -> tuple[str, ...]:
+    return tuple(filter(may_assign, bundle.additions.assignees))[:ASSIGNEES]
 
 
 def fill(template: str, values: Mapping[str, str]) -> str:
@@ -261,7 +323,7 @@ def fill(template: str, values: Mapping[str, str]) -> str:
 
 def short(text: str, size: int) -> str:
     """`text` in at most `size` characters, with an ellipsis if it was cut."""
-    return text if len(text) <= size else text[: size - 1].rstrip() + "…"
+    return text if len(text) <= size else text[: size - 1].rstrip().removesuffix("…") + "…"
 
 
 def body(bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings, now: float) -> str:

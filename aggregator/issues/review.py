@@ -1,6 +1,6 @@
 """Each run looks at what people did to our issues, also if their errors are quiet.
 
-It records closings, lets "not planned" mute and ends that again, and writes into an issue that its error is muted. An
+It records closings and assignees, lets "not planned" mute and ends that again, and notes a mute in its issue. An
 issue that the list shows costs a request only after it has changed. The list says nothing about an issue without our
 label, or about the original of a duplicate. So a run reads a few of those, in turns.
 """
@@ -15,8 +15,10 @@ from aggregator.issues.knowledge import filed_number
 from aggregator.issues.listing import read_own_issue
 from aggregator.issues.mute_note import shows_mute, with_mute
 from aggregator.issues.task import FilingSettings, RetryState
+from aggregator.issues.triage import find_assignees
 from aggregator.reason import Reason
 from aggregator.state import canonical, joined
+from aggregator.state.triage import Assigned, as_value
 
 POLLED = 10  # issues of each sort that a run reads although nothing shows a change
 CHANGED = 50  # issues whose change a run takes up; the others follow in later runs
@@ -64,6 +66,8 @@ def review(
         group: filed_number(group, filed.repository, filed.shared) for group in set(groups.values())
     }
     main = {each for each in issues if each.number == numbers[groups[each]]}
+    for each in sorted(main):
+        yield from share_assignees(filed, groups[each], each.number, issues[each])
     duplicates = {each for each in main if is_duplicate(issues[each])}
     changed = [each for each in main - duplicates if has_changed(filed, each, issues[each], settings)]
     for each in draw(changed, CHANGED, now) + draw(duplicates, POLLED, now):
@@ -74,6 +78,12 @@ def review(
         except Failure as failure:
             if failure.stops:
                 return
+
+
+def share_assignees(filed: Filed, group: str, number: int, issue: Issue) -> Steps[None]:
+    if list(issue.assignees) != find_assignees(filed.shared, group, filed.repository):
+        value = as_value(Assigned(number, issue.assignees))
+        yield from ask(SaveDecision("assignees", filed.subject(group), value))
 
 
 def has_changed(filed: Filed, known: FiledIssue, issue: Issue, settings: FilingSettings) -> bool:

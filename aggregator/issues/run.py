@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
 from aggregator.github import Failure, ListIssues, NotSent, Rejected, Steps, ask
+from aggregator.issues.additions import again_if_unfinished, continue_additions
 from aggregator.issues.create import find_or_create, record_found
 from aggregator.issues.filed import Filed
 from aggregator.issues.knowledge import Knowledge, Policy
@@ -78,7 +79,9 @@ def run(
         if retry is None or retry.generation != task.bundle.generation:
             retry = retries[task.group] = RetryState(task.bundle.generation)
         try:
-            outcomes.append((yield from do_task(Work(task, retry, settings, listed))))
+            work = Work(task, retry, settings, listed)
+            yield from continue_additions(work)
+            outcomes.append(again_if_unfinished(work, (yield from do_task(work))))
             retry.stopped_run = False
         except Failure as failure:
             outcomes.append(failure_outcome(task, failure))

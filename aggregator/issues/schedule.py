@@ -24,6 +24,7 @@ from aggregator.issues.allowance import CRITICAL
 from aggregator.issues.content import Bundle, bundle, sketch
 from aggregator.issues.due import Verdict, judge
 from aggregator.issues.knowledge import Knowledge, Policy, filed_number, known_brief, signatures_of
+from aggregator.issues.phases import find_phased
 from aggregator.issues.task import FilingTask, Outcome
 from aggregator.reason import Reason
 from aggregator.schedules.entries import find_job
@@ -45,7 +46,8 @@ WAITING = 5_000
 # reasons to leave a task to another node for now
 TO_ANOTHER = frozenset({Reason.NOT_ELECTED, Reason.NOT_SYNCED})
 LIMITS = (Reason.CAP_REACHED, Reason.SHARE_REACHED)  # the wider one first
-DECIDING = ("mute", "forget", "suppress", "generation", "merge")  # decisions that may make something due
+# decisions that may make something due
+DECIDING = ("mute", "forget", "resolve", "suppress", "generation", "merge")
 
 Place = tuple[str, str]  # repository, group
 
@@ -167,7 +169,7 @@ class Schedule:
     def _rules(self, tick: Tick) -> object:
         """Everything besides counts that makes errors due."""
         shared = self._known.shared
-        decisions = [list(shared.decisions(kind)) for kind in DECIDING]
+        decisions = [list(shared.decisions(kind)) for kind in (*DECIDING, "rule")]
         return tick.policy, decisions
 
 
@@ -361,7 +363,7 @@ def filing_tasks(
             number = filed_number(
                 group, repository, known.shared
             )  # 0 if it was split or refiled meanwhile
-            if made and number:
+            if made and number and _may_change_issue(made):
                 task = FilingTask(made, tick.now, tick.nonce(), number)
                 tasks.setdefault(repository, []).append(task)
     due: dict[str, list[Waiting]] = {}
@@ -386,6 +388,11 @@ def _needs_update(group: str, verdict: Verdict, shared: SharedState) -> bool:
     if verdict.state == "muted" and (job := find_job(shared, group)):
         return not job.is_late
     return verdict.state == "filed"
+
+
+def _may_change_issue(made: Bundle) -> bool:
+    """If rules exclude all occurrences, the issue of a workflow or job still closes."""
+    return not made.is_excluded or bool((phased := find_phased(made)) and phased.is_over)
 
 
 def in_turns(due: Iterable[Waiting], last: Container[str] = ()) -> list[Waiting]:

@@ -12,7 +12,7 @@ from aggregator import limits
 from aggregator.reason import Reason
 
 if TYPE_CHECKING:  # the command line imports the settings from here, and must start quickly
-    from aggregator.github import Kind
+    from aggregator.github import Issue, Kind
     from aggregator.issues.content import Bundle
 
 OWN_LABEL = "error-aggregator"  # on every issue of ours; the list of issues is filtered by it
@@ -137,6 +137,8 @@ class RetryState:
     stopped_run: bool = False  # this task ended the last run, so it goes last in the next one
     # for these, no comments need to be read any more
     settled_events: set[str] = field(default_factory=set[str])
+    unfinished: "Issue | None" = None  # a new issue that may lack assignees or labels
+    tries_left: int = 0  # to add them
 
     def observe(self, head: str, elapsed: float) -> None:
         """Remember the commit at the head of the claim. A new one restarts every wait."""

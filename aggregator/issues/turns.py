@@ -3,7 +3,7 @@
 import re
 
 from aggregator.github import EditIssue, Issue, RemoveLabel, Steps, ask, try_ask
-from aggregator.issues.closings import forget_closing, stale_labels
+from aggregator.issues.closings import case_of, record_reopening, stale_labels
 from aggregator.issues.listing import Work, comment_once
 from aggregator.issues.render import BODY_CHARS
 
@@ -26,4 +26,4 @@ def reopen_issue(work: Work, issue: Issue, body: str, event: str, comment: str) 
     for label in stale_labels(issue):  # else the bot would close it again at once
         yield from try_ask(RemoveLabel(issue.repository, issue.number, label))
     yield from ask(EditIssue(issue.repository, issue.number, body, open=True))
-    yield from forget_closing(work.listed.filed, work.task.group)
+    yield from record_reopening(case_of(work), work.task.now)

@@ -2,8 +2,8 @@
 
 | the issue is | action |
 |---|---|
-| open, ours | update its first line when the count gains a digit, and once a day |
-| closed as fixed (see `closings`) | reopen it if a new release fails, or if an old one still fails after a week |
+| open, ours | update its first line for news (see `render.lacks_news`), when the count gains a digit, and once a day |
+| closed as fixed (see `returns`) | reopen it if a new release fails, or if an old one still fails after a week |
 | closed automatically | reopen it at the next occurrence, and remove the bot's label |
 | about failed CI runs or a late job, and not declined | open and close it as the runs say (see `phases`) |
 | declined | never file again, until a person changes that (see `review`) |
@@ -36,11 +36,12 @@ from aggregator.github import (
 )
 from aggregator.issues import render
 from aggregator.issues.closings import (
-    Case,
     address_of,
-    forget_closing,
+    case_of,
     is_recorded,
+    progress_of,
     read_standing,
+    record_reopening,
     stale_labels,
 )
 from aggregator.issues.listing import (
@@ -50,13 +51,14 @@ from aggregator.issues.listing import (
     with_numbers,
 )
 from aggregator.issues.phases import find_phased
-from aggregator.issues.releases import ROLLOUT, Span, count_since, has_new_release, is_after
+from aggregator.issues.releases import Span, count_since
 from aggregator.issues.render import needs_update, read_status, replace_status, status_line, status_of
+from aggregator.issues.returns import Ending, Evidence, Progress, ending_of, judge_return, promises_end
 from aggregator.issues.task import Outcome
+from aggregator.issues.triage import find_resolution
 from aggregator.reason import Reason
 from aggregator.state import issue_subject
 from aggregator.state.closing import Closing
-from aggregator.state.outages import is_outage
 from aggregator.state.patterns import is_pattern
 
 SOON = 1.0  # seconds until an error that is filed anew is looked at again
@@ -160,9 +162,8 @@ def update_issue(work: Work, listed: Issue | None) -> Steps[Outcome]:
 
 def follow_table(work: Work, issue: Issue) -> Steps[Outcome]:
     """Apply the table to an issue that was just read."""
-    task, retry, settings, listed = work
-    case = Case(task.group, task.number, settings, listed.filed, retry.settled_events)
-    standing = yield from read_standing(case, issue)
+    task = work.task
+    standing = yield from read_standing(case_of(work), issue)
     if standing is None:
         return filed_as(work, issue, Reason.DUPLICATE_LOST)
     issue, closing = standing
@@ -195,16 +196,26 @@ def filed_as(work: Work, issue: Issue, reason: Reason, again: float = 0.0) -> Ou
 
 
 def update_open(work: Work, issue: Issue) -> Steps[Outcome]:
-    task, settings = work.task, work.settings
+    task = work.task
     old = read_status(issue.body)
     new = status_of(task.bundle, task.now, old)
-    if not is_own(work, issue) or not needs_update(old, new, settings.update_interval):
+    if not is_own(work, issue) or not is_outdated(work, issue):
         return leave_alone(work, issue)
     body = replace_status(issue.body, status_line(task.bundle, new))
     if body == issue.body:  # a person's words left no room for the line
         return filed_as(work, issue, Reason.UP_TO_DATE)
     yield from ask(EditIssue(issue.repository, issue.number, body=body))
     return filed_as(work, issue, Reason.UPDATED)
+
+
+def is_outdated(work: Work, issue: Issue) -> bool:
+    task, old = work.task, read_status(issue.body)
+    if old is None or needs_update(old, status_of(task.bundle, task.now), work.settings.update_interval):
+        return True
+    progress = progress_of(case_of(work))
+    return render.lacks_news(
+        old, task.bundle, progress.closed_at if progress.state == "returned" else 0.0
+    )
 
 
 def never_file(work: Work, reason: Reason) -> Steps[Outcome]:
@@ -237,14 +248,13 @@ def judge_from_list(work: Work, listed: Issue) -> Outcome | None:
         )
         return filed_as(work, listed, reason) if reason else None
     if listed.open:
-        old, new = read_status(listed.body), status_of(work.task.bundle, work.task.now)
-        up_to_date = not needs_update(old, new, work.settings.update_interval)
+        up_to_date = not is_outdated(work, listed)
         return leave_alone(work, listed) if up_to_date and is_own(work, listed) else None
     if listed.state_reason != "completed":
         return None
-    if work.task.bundle.total.last <= listed.closed_at:
-        return filed_as(work, listed, Reason.CLOSED_QUIET)
     closing = work.listed.filed.closing(work.task.group)
+    if work.task.bundle.total.last <= listed.closed_at and not (closing and closing.order):
+        return filed_as(work, listed, Reason.CLOSED_QUIET)
     if closing is None or not is_recorded(closing, listed, listed.closed_at):
         return None
     reason = why_closed(work, listed, closing)
@@ -256,30 +266,43 @@ def judge_from_list(work: Work, listed: Issue) -> Outcome | None:
 
 def why_closed(work: Work, issue: Issue, closing: Closing) -> Reason | None:
     """Why the issue stays closed; None: the error is back."""
-    last = work.task.bundle.total.last
-    if not is_fix(work, issue, closing):
-        return None if is_after(last, closing.at) else Reason.CLOSED_QUIET
-    if last <= closing.at + work.settings.closing_grace:
+    if progress_of(case_of(work)).reason is Reason.RESOLVING:
         return Reason.CLOSED_QUIET
-    if last > closing.at + ROLLOUT or is_regression(work, closing):
+    progress = judge_closing(work, with_labels(closing, issue))
+    if progress.state == "returned":
         return None
-    return Reason.OLD_RELEASE
+    # older nodes read outcomes, too, and know only these two reasons
+    return Reason.OLD_RELEASE if progress.reason is Reason.OLD_RELEASE else Reason.CLOSED_QUIET
 
 
 def is_fix(work: Work, issue: Issue, closing: Closing) -> bool:
     """Whether the closing promised that what occurs now has ended."""
-    if work.task.bundle.outage_since > closing.at:
-        return False
-    # an app also closes an issue when it merges our pull request
-    is_merged = closing.reason == "completed" and bool(work.task.bundle.unfixed)
-    return closing.meaning == "fixed" or (is_merged and not stale_labels(issue))
+    return promises_end(find_ending(work, with_labels(closing, issue)), evidence_of(work))
 
 
 def is_regression(work: Work, closing: Closing) -> bool:
-    if is_outage(work.task.group):  # no release fixes it
-        return True
-    old = work.task.bundle.unfixed.union(closing.releases)
-    return has_new_release(spans_of(work), closing.at + work.settings.closing_grace, old)
+    return judge_closing(work, replace(closing, meaning="fixed")).is_regression
+
+
+def judge_closing(work: Work, closing: Closing) -> Progress:
+    grace, window = work.settings.closing_grace, work.listed.filed.window
+    return judge_return(find_ending(work, closing), evidence_of(work), grace, window)
+
+
+def with_labels(closing: Closing, issue: Issue) -> Closing:
+    """An older filer has not recorded them."""
+    return replace(closing, stale=bool(stale_labels(issue)))
+
+
+def find_ending(work: Work, closing: Closing) -> Ending:
+    task = work.task
+    return ending_of(closing, find_resolution(work.listed.filed.shared, task.group, task.repository))
+
+
+def evidence_of(work: Work) -> Evidence:
+    bundle = work.task.bundle
+    spans = [] if bundle.outage_since else spans_of(work)
+    return Evidence(bundle.total.last, spans, bundle.unfixed, bundle.outage_since)
 
 
 def spans_of(work: Work, *moments: float) -> list[Span]:
@@ -326,5 +349,5 @@ def reopen(work: Work, issue: Issue, closing: Closing) -> Steps[Outcome]:
         body = replace_status(issue.body, status_line(task.bundle, status))
     # One PATCH with absolute values opens the issue and counts it, so repeating it is safe.
     yield from ask(EditIssue(issue.repository, issue.number, body=body, open=True))
-    yield from forget_closing(listed.filed, task.group)
+    yield from record_reopening(case_of(work), task.now)
     return filed_as(work, issue, Reason.REOPENED)

@@ -1,4 +1,7 @@
-"""Notifications: `events` about errors and issues, `alerts` about spikes and machines, and their text in a `chat`."""
+"""Notifications: `events` about errors and issues, `alerts` about spikes and machines, and their text in a `chat`.
+
+`new_errors`, `environments` and `news` find the errors that have begun, spread or returned.
+"""
 
 from aggregator.notify.events import (
     AGREEMENT,

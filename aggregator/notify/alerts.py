@@ -23,6 +23,7 @@ class Spike(NamedTuple):
     group: str
     occurrences: int  # in one window
     before: int  # in the busiest window of the day before it
+    window: int = 0  # its start, in Unix seconds
 
 
 class Spikes:
@@ -73,7 +74,7 @@ class Spikes:
                 before = max(before, sum(day.count for day in days if day.last >= start - DAY))
             missing.append(max(LEAST, FACTOR * before) - windows[start])
             if missing[-1] <= 0:
-                return Spike(group, windows[start], before)
+                return Spike(group, windows[start], before, start)
         self._quiet_below[group] = count + min(missing, default=1)
         return None
 

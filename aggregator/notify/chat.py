@@ -3,6 +3,7 @@
 import re
 from typing import Literal
 
+from aggregator.issues.render import MUTE_CHARS
 from aggregator.notify.events import FIRST, Event, Notification
 from aggregator.text import how_often
 
@@ -57,18 +58,22 @@ def _paragraph(event: Event, form: Form) -> str:
         others = event.machine_count - len(event.machines)
         facts = [
             f"{event.severity}, {how_often(event.count, event.at_least)}",
+            _names("in", event.environments),
             _names("service", event.services),
             _names("release", event.releases),
             _names(
                 "first seen in", [] if event.releases == [event.first_release] else [event.first_release]
             ),
             _names("on", event.machines) + (f" and {others:,} more" if others > 0 else ""),
+            _names("error", [event.group[:MUTE_CHARS]]),
         ]
         lines.append(" · ".join(filter(None, facts)))
     if form != "plain":
         lines = [MARKDOWN.sub(r"\\\g<0>", line) for line in lines]
     if event.url:
         lines.append(f"[Open on GitHub]({event.url})" if form == "markdown" else event.url)
+    if event.page:
+        lines.append(f"[Open the error]({event.page})" if form == "markdown" else event.page)
     return ("\n\n" if form == "markdown" else "\n").join(lines)
 
 

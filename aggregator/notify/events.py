@@ -5,10 +5,11 @@ A node that dies at the wrong moment loses a notification. The issue is created 
 - Events: text that came with an error is redacted and made harmless. It fits on one line, without links or mentions.
 - Results of filing: a created or reopened issue is news at once. A problem of a whole repository, such as a refused
   token, is news if it lasts for its delay, and again each day. A problem of a single error is news once a month.
-- The sender: a node that created an issue reports it, if need be through a node that has a target. If several nodes
+- The sender: a node that created an issue reports it, and `routing.py` finds its way. If several nodes
   see the same, the first in rank among those that notify reports it. If two nodes disagree about that, both report it.
 """
 
+from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
@@ -17,20 +18,23 @@ from msgspec.structs import replace
 
 from aggregator import limits
 from aggregator.cluster.messages import Presence
+from aggregator.counts.facets import Facet
 from aggregator.counts.history import DAY
+from aggregator.counts.tally import ServiceFilter
 from aggregator.counts.writer import OVERFLOW
 from aggregator.issues.content import machines_of
 from aggregator.issues.election import LASTING, ranked
-from aggregator.issues.knowledge import Knowledge, first_release, known_total, signatures_of
-from aggregator.issues.outages import FEWEST
-from aggregator.issues.periods import TOGETHER
+from aggregator.issues.knowledge import Knowledge, first_release, known_total
+from aggregator.issues.rules import facets_of
 from aggregator.issues.task import Outcome
+from aggregator.notify.new_errors import FRESH as FRESH
+from aggregator.notify.new_errors import NewErrors as NewErrors
 from aggregator.reason import Reason
 from aggregator.redact import redact_public, redact_strictly
-from aggregator.schedules.entries import is_job
-from aggregator.state import canonical, joined, machine_name
-from aggregator.state.outages import all_outages, is_outage, members_of, outage_of
-from aggregator.state.patterns import is_pattern
+from aggregator.state import SharedState, machine_name
+from aggregator.state.lookups import rules_of
+from aggregator.state.outages import is_outage, members_of
+from aggregator.state.rules import DEFAULT_CHAT
 from aggregator.steps import Slowly
 from aggregator.text import how_often, one_line, plain, plural, rfc3339, truncate
 
@@ -72,6 +76,9 @@ class Event(msgspec.Struct, frozen=True, kw_only=True):
     machines: list[str] = []  # some on which it occurred; for offline: some that are silent
     machine_count: int = 0  # including those that are not named
     root: str = ""  # the old name of `group`
+    environments: list[str] = []  # the most frequent ones
+    chats: tuple[str, ...] = (DEFAULT_CHAT,)  # that the rules name; none: the event is sent nowhere
+    page: str = ""  # of the error, if `web.url` is set
 
     def __post_init__(self) -> None:
         msgspec.structs.force_setattr(self, "root", self.group)
@@ -101,7 +108,7 @@ class News(NamedTuple):
 
 
 def notification(events: list[Event], omitted: int, node: str, fleet: str, now: float) -> Notification:
-    lines = [each.text for each in events]
+    lines = [f"{each.text} · {each.page}" if each.page else each.text for each in events]
     if omitted:
         lines.append(f"and {omitted:,} more: see `aggregator errors`")
     return Notification(
@@ -127,8 +134,13 @@ def new_error(group: str, known: Knowledge, repository: str, now: float) -> Slow
 
 
 def filing_event(
-    news: News, known: Knowledge, now: float, url_of: Callable[[str, int], str]
+    news: News,
+    known: Knowledge,
+    now: float,
+    url_of: Callable[[str, int], str],
+    counts: ServiceFilter | None = None,
 ) -> Slowly[Event]:
+    """`counts` selects the occurrences that the issue is about."""
     outcome = news.outcome
     reason = outcome.reason
     repository = outcome.repository
@@ -143,13 +155,21 @@ def filing_event(
         return replace(event, text=text, count=news.waiting)
     url = url_of(repository, outcome.number) if outcome.number else ""
     event = replace(event, number=outcome.number, url=url, group=outcome.group)
-    return (yield from describe(event, known))
+    return (yield from describe(event, known, counts))
 
 
-def describe(event: Event, known: Knowledge) -> Slowly[Event]:
-    """Add what is known about the error to the event and its text."""
+def describe(
+    event: Event, known: Knowledge, counts: ServiceFilter | None = None, since: float = 0.0
+) -> Slowly[Event]:
+    """Add what is known about the error to the event and its text.
+
+    `counts` selects the occurrences that the event is about. Those from `since` on, in Unix seconds, decide its
+    environments and chats.
+    """
     where = event.url or event.repository
-    total = yield from known_total(event.group, known)
+    total = yield from known_total(event.group, known, counts)
+    if total is None and counts:  # a rule or a route has changed since
+        return (yield from describe(event, known, since=since))
     if total is None:
         return replace(event, text=f"{event.text}: {where}" if where else event.text)
     title = truncate(one_line(redact_strictly(total.title)), TEXT_BYTES)
@@ -157,10 +177,15 @@ def describe(event: Event, known: Knowledge) -> Slowly[Event]:
     frequent = sorted(total.services, key=lambda name: (-total.services[name], name))
     services = [harmless(name) for name in frequent[:SERVICES]]
     releases = sorted(filter(None, total.releases), key=lambda name: (-total.releases[name], name))
+    facets = yield from facets_of(event.group, known, counts, since)
+    event = with_facets(
+        event, facets or (yield from facets_of(event.group, known, counts)), known.shared
+    )
     about = ", ".join([severity, how_often(total.count, total.at_least), *services])
+    about += f", in {' and '.join(event.environments)}" if event.environments else ""
     release = "" if is_outage(event.group) else harmless(first_release(event.group, known))
     about += f", first seen in release {release}" if release else ""
-    machines, further = yield from machines_of(total, known)
+    machines, further = yield from machines_of(total, known, counts)
     text = f"{event.text}: {title} ({about})"
     return replace(
         event,
@@ -177,12 +202,34 @@ def describe(event: Event, known: Knowledge) -> Slowly[Event]:
     )
 
 
+def with_facets(event: Event, facets: Mapping[Facet, int], shared: SharedState) -> Event:
+    """The event with the environments and chats of these occurrences."""
+    if not facets:
+        return event
+    counts = Counter[str]()
+    for facet, count in facets.items():
+        counts[facet.environment] += count
+    frequent = sorted(filter(None, counts), key=lambda name: (-counts[name], name))
+    return replace(
+        event,
+        environments=[harmless(name) for name in frequent[:SERVICES]],
+        chats=tuple(sorted(rules_of(shared).chats(facets))),
+    )
+
+
 def with_cause(event: Event, cause: str) -> Event:
-    """The event of an outage, named like its issue."""
+    """The event of an outage, with these words as its cause. `describe` uses those that the fleet has recorded."""
     if not cause or not event.title:
         return event
     title = truncate(one_line(redact_strictly(f"Outage: {cause}")), TEXT_BYTES)
     return replace(event, title=title, text=event.text.replace(event.title, title, 1))
+
+
+def with_page(event: Event, site: str) -> Event:
+    """The event with the address of its error's page. `site`: `web.url`."""
+    if not site or not event.group:
+        return event
+    return replace(event, page=f"{site.rstrip('/')}/errors/{event.group}")
 
 
 def name_machines(peers: Iterable[str], known: Knowledge) -> list[str]:
@@ -192,88 +239,6 @@ def name_machines(peers: Iterable[str], known: Knowledge) -> list[str]:
 
 def harmless(text: str) -> str:
     return truncate(plain(redact_public(text)), TEXT_BYTES)
-
-
-# New errors
-
-FRESH = 600.0  # seconds; an error that another part of the fleet counted earlier is not new
-
-
-class NewErrors:
-    """Finds errors that occurred for the first time. The first call of `take` only learns which errors are old.
-
-    Of the errors that begin together with one cause, only four are news. After them, their outage is.
-    """
-
-    def __init__(self, known: Knowledge, window: int) -> None:
-        self._known, self._window = known, window
-        self._seen: set[str] | None = None
-        self._since = 0.0  # Unix seconds; errors that began earlier are not new
-        self._causes: dict[str, list[float]] = {}  # when each had its last new errors
-
-    def reset(self) -> None:
-        """Learn again which errors are old."""
-        self._seen = None
-
-    def take(self, now: float, settled: bool) -> Slowly[list[str]]:
-        """The groups that are new since the last call.
-
-        A node that has just started learns old errors from others. So it waits until it has settled, and then returns
-        only errors that began after its start.
-        """
-        groups = set(self._known.ledger.groups())
-        for outage, members in all_outages(self._known.shared).items():
-            if not all(cover.until for cover in members.values()):
-                groups.add(outage)
-        if self._seen is None:
-            self._seen, self._since = groups, 0.0 if settled else now
-        if not settled:
-            return []
-        new, since = groups - self._seen, self._since
-        # A pattern is news in the place of its members, unless one of them was known before.
-        patterns = set(filter(is_pattern, (canonical(self._known.shared, each) for each in new)))
-        new -= patterns
-        new |= {each for each in patterns if self._seen.isdisjoint(joined(self._known.shared, each))}
-        self._seen, self._since = groups, 0.0
-        self._causes = {cause: at for cause, at in self._causes.items() if now - at[-1] <= TOGETHER}
-        found: list[str] = []
-        for group in sorted(new):
-            yield
-            if (yield from self._is_new(group, since, now)) and self._count_cause(group, now) < FEWEST:
-                found.append(group)
-        return found
-
-    def _count_cause(self, group: str, now: float) -> int:
-        """Count a new error. Returns how many its cause had in the last quarter of an hour."""
-        ledger = self._known.ledger
-        kinds = (kind for each in ledger.signatures_of(group) for kind in ledger.summaries[each].recent)
-        cause = next((kind.cause for kind in kinds if kind.cause), "")
-        if not cause:
-            return 1
-        self._causes[cause] = [*self._causes.get(cause, ()), now][-FEWEST:]
-        return sum(now - at <= TOGETHER for at in self._causes[cause])
-
-    def _is_new(self, group: str, since: float, now: float) -> Slowly[bool]:
-        ledger, history, shared = self._known
-        if is_outage(group):
-            lasting = [cover.since for cover in members_of(shared, group).values() if not cover.until]
-            return bool(lasting) and min(lasting) >= max(int(since), now - TOGETHER - FRESH)
-        is_old = history.signatures_of(group) and not group.startswith(OVERFLOW)  # each storm is news
-        if (
-            is_old
-            or canonical(shared, group) != group
-            or outage_of(shared, group)
-            or is_job(shared, group)
-        ):
-            return False
-        signatures = (
-            signatures_of(group, self._known) if is_pattern(group) else ledger.signatures_of(group)
-        )
-        if is_pattern(group) and any(each in history for each in signatures):
-            return False
-        windows = [window for each in signatures for window in ledger.windows_of(each)]
-        total = yield from ledger.total(signatures)
-        return total is not None and total.first >= since and now <= min(windows) + self._window + FRESH
 
 
 # Results of filing: which are news, once each

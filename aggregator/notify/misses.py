@@ -31,4 +31,8 @@ def describe_miss(event: Event, job: ScheduledJob, known: Knowledge) -> Slowly[E
     machines = [harmless(job.run.machine)] if job.run.machine else []
     expected = f"missed run of {clock_time(job.miss.expected, job.miss.noticed)} UTC"
     event = replace(event, text=" on ".join([expected, *machines]), reason=Reason.JOB_LATE.name)
-    return replace((yield from describe(event, known)), machines=machines, machine_count=len(machines))
+    return replace(
+        (yield from describe(event, known, since=job.miss.expected)),
+        machines=machines,
+        machine_count=len(machines),
+    )

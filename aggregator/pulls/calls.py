@@ -66,7 +66,7 @@ class Labelled(NamedTuple):
 
 
 class IssueEvent(NamedTuple):
-    kind: str  # labeled, cross-referenced, connected
+    kind: str  # labeled, cross-referenced, connected, reopened
     id: int
     actor: str
     at: float  # Unix seconds
@@ -126,7 +126,7 @@ class ListLabelled(Call[Labelled], frozen=True):
 
 
 class ReadTimeline(Call[tuple[IssueEvent, ...]], frozen=True):
-    """The labels and links that an issue got, the oldest first."""
+    """The labels, links and reopenings that an issue got, the oldest first."""
 
     repository: str
     number: int

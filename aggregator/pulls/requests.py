@@ -10,13 +10,14 @@ from dataclasses import dataclass, field
 import msgspec
 
 from aggregator.counts.tally import Total
-from aggregator.github import Issue, ReadRights, Rights, SaveOrder, Steps, ask, try_ask
+from aggregator.github import Issue, ReadRights, Rights, SaveOrder, Steps, ask, has_marker, try_ask
 from aggregator.issues.comments import Command, Order, find_groups
+from aggregator.issues.consent import FIX_LABEL, is_fix_label
 from aggregator.issues.content import Bundle
 from aggregator.issues.orders import Change, read_issue_name
 from aggregator.issues.render import MUTE_CHARS
 from aggregator.issues.task import FilingSettings
-from aggregator.pulls.calls import ListLabelled, ReadTimeline
+from aggregator.pulls.calls import IssueEvent, ListLabelled, ReadTimeline
 from aggregator.pulls.rounds import is_fixable
 from aggregator.records.record import ErrorRecord, parse_traceback
 from aggregator.redact import redact_public
@@ -26,7 +27,8 @@ from aggregator.state.fixes import FixRequest
 from aggregator.state.outages import is_outage
 from aggregator.text import truncate
 
-LABEL = "auto-heal"
+LABEL = FIX_LABEL
+CREATION = 10.0  # seconds after its creation in which an issue gets the labels of that request
 PREFIX = "issue-"
 TITLE_BYTES = 200
 _FENCE = re.compile(r"^ {0,8}(?:```|~~~).*\n?", re.MULTILINE)
@@ -181,8 +183,9 @@ def obey_labels(
 ) -> Steps[None]:
     """An issue form sets labels in the name of any author, so the timeline must show who did it."""
     labelled, etag = yield from ask(ListLabelled(repository, LABEL, position.etag))
+    is_configured = any(map(is_fix_label, settings.labels))
     for issue, updated in labelled:
-        is_automatic = LABEL in settings.labels and find_groups(shared, repository, issue.number)
+        is_automatic = is_configured and find_groups(shared, repository, issue.number)
         if position.updated.get(issue.number) != updated and not is_automatic:
             yield from _obey_label(issue, shared, now)
             position.updated[issue.number] = updated
@@ -195,8 +198,18 @@ def _obey_label(issue: Issue, shared: SharedState, now: float) -> Steps[None]:
     timeline = yield from try_ask(ReadTimeline(repository, issue.number))
     last = next((each for each in reversed(timeline or ()) if each.label.lower() == LABEL), None)
     old = read_request(shared, group_of(shared, repository, issue.number), repository)
-    if last is None or (old and old.event >= last.id):
+    if last is None or (old and old.event >= last.id) or _is_by_filer(last, issue):
         return
     if (yield from ask(ReadRights(repository, last.actor, fresh=True))).write:
         changes = tuple(request_fix(shared, issue, now, last.id))
-        yield from ask(SaveOrder("fix", f"{repository}#{issue.number} by {last.actor}", changes))
+        subject, group = (
+            f"{repository}#{issue.number} by {last.actor}",
+            group_of(shared, repository, issue.number),
+        )
+        yield from ask(SaveOrder("fix", subject, changes, last.actor, (group,)))
+
+
+def _is_by_filer(labelling: IssueEvent, issue: Issue) -> bool:
+    """The filer's token has write access, and its settings may have differed from ours of today."""
+    is_at_creation = labelling.actor == issue.author and labelling.at - issue.created_at <= CREATION
+    return is_at_creation and has_marker(issue.body)

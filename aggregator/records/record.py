@@ -20,6 +20,7 @@ from msgspec.structs import replace
 
 from aggregator import limits
 from aggregator.output.raised import flatten
+from aggregator.records.fields import as_long_text
 from aggregator.records.typed import tidy
 from aggregator.text import UNREADABLE, brief
 
@@ -62,6 +63,8 @@ class Frame(Location, frozen=True):
 
     variables: dict[str, str] = {}  # local variables as text
     column: int = 0  # from 1; 0: unknown
+    snippet: tuple[str, ...] = ()  # the source around `line`, including it
+    snippet_start: int = 0  # the number of its first line
 
 
 class ExceptionInfo(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
@@ -361,7 +364,21 @@ def _cut_exception(exception: ExceptionInfo, frames: int) -> ExceptionInfo:
     )
 
 
+def _cut_snippet(frame: Frame) -> Frame:
+    """A snippet that lacks the line of its frame is dropped."""
+    at = frame.line - frame.snippet_start
+    if frame.snippet_start < 1 or not 0 <= at < len(frame.snippet):
+        return replace(frame, snippet=(), snippet_start=0)
+    first = max(at - limits.SNIPPET_LINES, 0)
+    lines = frame.snippet[first : at + limits.SNIPPET_LINES + 1]
+    if max(map(len, lines)) > limits.SNIPPET_CHARS:
+        lines = tuple(as_long_text(line, limits.SNIPPET_CHARS) for line in lines)
+    return replace(frame, snippet=lines, snippet_start=frame.snippet_start + first)
+
+
 def _cut_frame(frame: Frame) -> Frame:
+    if frame.snippet or frame.snippet_start:
+        frame = _cut_snippet(frame)
     most = limits.NAME_CHARS
     if (
         len(frame.function) <= most

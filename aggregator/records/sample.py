@@ -55,6 +55,9 @@ def redact_in_steps(record: ErrorRecord, sender: Mapping[str, Any]) -> Slowly[Er
                 variables = yield from redact_context_in_steps(frame.variables)
                 shown = {name: hide_queries(str(text)) for name, text in variables.items()}
                 frame = replace(frame, variables=shown)
+            if frame.snippet:
+                lines = yield from _redact_each(hide_multiline(frame.snippet))
+                frame = replace(frame, snippet=tuple(lines))
             frames.append(frame)
             yield
         exception = _redact_fields(exception, "type", "module")

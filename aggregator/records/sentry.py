@@ -50,6 +50,7 @@ VARIABLE_CHARS = 200
 LINE_HEAD_CHARS = 300  # of a log line, before its message
 SOURCE_LINES = 10  # after the line of a frame; the SDK sends 5
 SOURCE_CHARS = 1_024  # of each
+SNIPPETS = 3  # frames of the first exception that keep the source around their line
 USER_BYTES = 8
 # SDKs add these contexts by themselves. All others come from the program.
 USUAL_CONTEXTS = frozenset(
@@ -59,6 +60,10 @@ FATAL = ("fatal", "critical")
 WANTED_LOSSES = ("before_send", "event_processor", "ignored", "sample_rate")
 
 _INSTALLED = re.compile(r"[\\/](?:dist|site)-packages[\\/]")
+# SDKs leave the frames of Python's standard library unmarked.
+_LIBRARY = re.compile(
+    r"[\\/](?:dist-packages|site-packages|node_modules|Lib|lib(?:64)?/python3\.\d{1,2}t?)[\\/]"
+)
 _PATH = re.compile(r"(?:\w+://[^/?#]*)?([^?#]*)")  # of an address
 _CAUSE = re.compile(r"[\w)\]] from [\w.]+$")  # the end of `raise … from error`
 _CRASH = re.compile(
@@ -117,9 +122,14 @@ def read_event(event: Map, service: str = "", salt: bytes = b"") -> ErrorRecord:
 
 
 def shorten(record: ErrorRecord) -> ErrorRecord:
-    """The record without the parts that may be long: context, log lines and variables."""
+    """The record without the parts that may be long: context, log lines, variables and snippets."""
     exceptions = [
-        replace(exception, frames=[replace(frame, variables={}) for frame in exception.frames])
+        replace(
+            exception,
+            frames=[
+                replace(frame, variables={}, snippet=(), snippet_start=0) for frame in exception.frames
+            ],
+        )
         for exception in record.exceptions
     ]
     return replace(record, exceptions=exceptions, context={}, logs=[])
@@ -221,13 +231,15 @@ def _read_exceptions(raised: list[Map], stacks: list[list[Map]], event: Map) -> 
             parent = max(index - 1, 0)
         places[as_text(mechanism.get("exception_id"))] = index
         link = _find_link(source, raised[parent], is_python)
+        frames = _read_frames(stacks[index], share, event)
+        _add_snippets(frames, stacks[index][-share:], 1 if index else SNIPPETS)
         exceptions.append(
             ExceptionInfo(
                 type=as_text(each.get("type")) or "Error",
                 module=as_text(each.get("module")),
                 link=link if index else "",
                 parent=parent,
-                frames=_read_frames(stacks[index], share, event),
+                frames=frames,
             )
         )
     return exceptions
@@ -289,6 +301,21 @@ def _read_frame(frame: Map, is_python: bool, is_marked: bool) -> Frame:
         source=_read_source(frame),
         variables=_read_variables(frame),
     )
+
+
+def _add_snippets(frames: list[Frame], sent: list[Map], most: int) -> None:
+    """Only for the innermost frames of the program, because all of them would make a sample several times as large."""
+    known = [at for at, each in enumerate(sent) if each.get("pre_context") or each.get("post_context")]
+    own = [at for at in known if frames[at].in_app is not False and not _LIBRARY.search(frames[at].file)]
+    for at in own[-most:] or known[-1:]:
+        before = as_list(sent[at].get("pre_context"))[-limits.SNIPPET_LINES :]
+        after = as_list(sent[at].get("post_context"))[: limits.SNIPPET_LINES]
+        lines = (*before, sent[at].get("context_line"), *after)
+        frames[at] = replace(
+            frames[at],
+            snippet=tuple(line.rstrip() if isinstance(line, str) else "" for line in lines),
+            snippet_start=frames[at].line - len(before),
+        )
 
 
 def _read_position(value: object) -> int:

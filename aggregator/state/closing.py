@@ -18,6 +18,9 @@ class Closing(msgspec.Struct, frozen=True, omit_defaults=True):
     releases: tuple[tuple[int, str], ...] = ()  # that failed before, each with its user id
     # occurrences before the closing in its own window, by release; None: they cannot be told from later ones
     counted: dict[str, int] | None = None
+    by: str = ""  # login
+    stale: bool = False  # it had the label of a stale bot
+    order: int = 0  # the `at` of the `Resolution` that it carries out
 
 
 class Predecessor(msgspec.Struct, frozen=True):

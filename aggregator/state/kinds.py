@@ -15,11 +15,15 @@ import msgspec
 from aggregator.state.ci import CiError, Cursor, PullRound, Summary
 from aggregator.state.closing import Closing, Predecessor
 from aggregator.state.entries import Decision
+from aggregator.state.erasures import Cutoff
 from aggregator.state.fixes import AgentRun, FixRequest, MergedFix
 from aggregator.state.jobs import ScheduledJob
-from aggregator.state.outages import Cover
+from aggregator.state.news import Announcement
+from aggregator.state.outages import CauseName, Cover
 from aggregator.state.patterns import Pattern
 from aggregator.state.pull import PullRecord
+from aggregator.state.rules import Rule
+from aggregator.state.triage import Assigned, Deed, IssueLog, Resolution
 
 MACHINE_CHARS = 64  # of a host name: what Linux allows
 
@@ -76,6 +80,14 @@ KINDS = {
     "generation": Kind(2, has_type(Whole)),
     # group, repository: the last closing of its issue
     "closing": Kind(2, has_type(Closing)),
+    # group: the last order to resolve it
+    "resolve": Kind(1, has_type(Resolution)),
+    # group, repository: earlier closings of its issue, written by the filer
+    "issue-log": Kind(2, has_type(IssueLog)),
+    # group, repository: the assignees of its issue, written by the filer
+    "assignees": Kind(2, has_type(Assigned)),
+    # group, peer id: the last commands that this node carried out
+    "commands": Kind(2, has_type(list[Deed])),
     # group, repository: the issue that its next one links
     "predecessor": Kind(2, has_type(Predecessor)),
     # repository: the name that it had before
@@ -96,8 +108,16 @@ KINDS = {
     "merge": Kind(2, has_type(bool)),
     # its name: the messages that are counted under that name
     "pattern": Kind(1, has_type(Pattern)),
+    # its name: who hears of which errors
+    "rule": Kind(1, has_type(Rule)),
+    # a scope: Unix milliseconds; its samples until then are erased
+    "erase": Kind(1, has_type(Cutoff)),
     # group: the outage that covers it
     "outage": Kind(1, has_type(Cover)),
+    # outage: the words in its title
+    "cause": Kind(1, has_type(CauseName)),
+    # group, repository: its last return of which a notification was sent
+    "announced": Kind(2, has_type(Announcement)),
     # key, and for an entry of a table its quoted name: a setting of the whole fleet
     "setting": Kind(None, has_type(SettingValue)),
     # These two are signed, and `cluster/replica.py` checks them when they arrive.

@@ -5,8 +5,10 @@ from itertools import chain
 from typing import NamedTuple
 
 from aggregator.state.entries import Decision
+from aggregator.state.erasures import ERASE, Erasures, index_erasures
 from aggregator.state.kinds import is_host_name
 from aggregator.state.patterns import Pattern, index_patterns, is_pattern
+from aggregator.state.rules import Rules, index_rules
 from aggregator.state.shared import SharedState
 
 
@@ -62,6 +64,14 @@ def canonical(shared: SharedState, group: str) -> str:
     """The smallest name among merged groups. Every node uses it for all of them."""
     merged = shared.derived("merge", _merged).get(group)
     return merged.smallest if merged else group
+
+
+def rules_of(state: SharedState) -> Rules:
+    return state.derived("rule", index_rules)
+
+
+def erasures_of(shared: SharedState) -> Erasures:
+    return shared.derived(ERASE, index_erasures)
 
 
 def patterns_of(shared: SharedState) -> Mapping[str, Pattern]:

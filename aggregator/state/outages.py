@@ -15,6 +15,8 @@ if TYPE_CHECKING:  # it imports the table of kinds, which imports this file
     from aggregator.state.shared import SharedState
 
 PREFIX = "c1-"  # the cause follows
+WORDS_CHARS = 200
+APART = 1_800  # seconds; the beginnings of two outages of one cause are further apart
 
 Seconds = Annotated[int, msgspec.Meta(ge=0, lt=2**38)]  # Unix seconds
 
@@ -27,6 +29,13 @@ class Cover(msgspec.Struct, frozen=True, omit_defaults=True):
     until: Seconds = 0  # when a node found that it had ended; 0: it lasts
     last: Seconds = 0  # the last occurrence of the group before that
     left: bool = False  # the group has reached its threshold afterwards, and is on its own again
+
+
+class CauseName(msgspec.Struct, frozen=True):
+    """Counts have only the hash of a cause. So the first node that reads a sample names it for the fleet."""
+
+    words: Annotated[str, msgspec.Meta(min_length=1, max_length=WORDS_CHARS)]  # redacted
+    since: Seconds  # when the outage began that was named
 
 
 def is_outage(name: str) -> bool:
@@ -47,6 +56,32 @@ def outage_of(shared: "SharedState", group: str) -> str:
 def members_of(shared: "SharedState", outage: str) -> Mapping[str, Cover]:
     """The groups of an outage, also those that have left it."""
     return all_outages(shared).get(outage, {})
+
+
+def outage_title(shared: "SharedState", outage: str, error_title: str) -> str:
+    """The title of one of its errors must do until the cause has a name."""
+    name = shared.value("cause", outage)
+    return f"Outage: {name['words'] if name else error_title}"
+
+
+def lasting_outages(shared: "SharedState") -> dict[str, int]:
+    """When each began, in Unix seconds."""
+    return {outage: since for outage in all_outages(shared) if (since := _began_at(shared, outage))}
+
+
+def returned_at(shared: "SharedState", name: str) -> int:
+    """When an outage began, if it lasts and is not the first of its cause; else 0."""
+    if not (since := _began_at(shared, name)):
+        return 0
+    named = shared.value("cause", name)
+    earlier = [named["since"] if named else since, *(fact.since for _, fact in shared.facts_about(name))]
+    return since if since - min(earlier) > APART else 0
+
+
+def _began_at(shared: "SharedState", outage: str) -> int:
+    return min(
+        (cover.since for cover in members_of(shared, outage).values() if not cover.until), default=0
+    )
 
 
 def with_covered(shared: "SharedState", names: set[str]) -> set[str]:

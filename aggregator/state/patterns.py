@@ -21,7 +21,7 @@ VALUE_CHARS = 40
 # A decision that no person made has version 1, and one of these for its origin. So it is the same on all nodes, and
 # ranks below the decision of any person, even one that a partition has hidden.
 AUTOMATIC = ""
-CORRECTED = "-"  # withdraws an automatic merge
+CORRECTED = "-"  # withdraws an automatic merge, or the values of a learned pattern
 
 Value = Annotated[str, msgspec.Meta(max_length=VALUE_CHARS)]
 

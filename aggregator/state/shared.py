@@ -20,9 +20,13 @@ Entry = Decision | tuple[FactKey, Fact]
 RANKS = {
     "ban": 0,
     "panic": 0,
+    "erase": 1,
     "setting": 1,
+    "rule": 1,
     "mute": 2,
     "forget": 2,
+    "resolve": 2,
+    "issue-log": 2,
     "suppress": 2,
     "merge": 2,
     "pattern": 2,

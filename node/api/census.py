@@ -5,13 +5,14 @@ from collections import Counter
 
 from aggregator import limits
 from aggregator.counts.tally import Total
-from aggregator.issues.due import threshold_for
-from aggregator.issues.knowledge import Policy, known_total
+from aggregator.issues.knowledge import Knowledge, Policy, known_total, signatures_of
+from aggregator.issues.thresholds import find_thresholds, is_ruled, threshold_for
 from aggregator.reason import Reason
 from aggregator.steps import Slowly
 from node.api.error_index import ErrorIndex, OwnErrors
 from node.api.schemas import Held, Listed
 
+BY_RULE = "a rule"  # in the place of a setting
 NAMED = 5  # errors below their threshold; further ones are counted
 
 
@@ -34,29 +35,36 @@ def count_listed(errors: OwnErrors) -> Slowly[Listed]:
 
 def find_held(errors: ErrorIndex) -> Slowly[tuple[int, list[Held]]]:
     """The number of errors below their threshold, and the most frequent of them."""
-    ledger, policy, counts = errors.known.ledger, errors.policy, Counter[str]()
+    known, ledger, counts = errors.known, errors.known.ledger, Counter[str]()
     for signature in ledger.signatures():
         yield
         if signature in ledger:
             counts[errors.canonical(ledger.group_of(signature))] += ledger.count(signature)
-    for group in errors.notable().intersection(counts):
-        if not (yield from _find_places(errors, group)):
+    notable = errors.notable()
+    for group in list(counts):
+        yield
+        is_usual = group not in notable and not is_ruled(signatures_of(group, known), known)
+        if not is_usual and not (yield from _find_places(errors, group)):
             del counts[group]
     held: list[Held] = []
     for group in heapq.nlargest(NAMED, counts, key=counts.__getitem__):
         for place in (yield from _find_places(errors, group)):
-            if total := (yield from known_total(group, errors.known, policy.routed_to(place))):
-                held.append(
-                    Held(
-                        group,
-                        place,
-                        total.title,
-                        total.count,
-                        *_name_threshold(total, policy),
-                        total.at_least,
-                    )
-                )
+            if found := (yield from _describe_held(group, place, known, errors.policy)):
+                held.append(found)
     return len(counts), held
+
+
+def _describe_held(group: str, place: str, known: Knowledge, policy: Policy) -> Slowly[Held | None]:
+    services = policy.routed_to(place)
+    thresholds = yield from find_thresholds(signatures_of(group, known), known, policy, services)
+    nearest = next(iter(thresholds), None)
+    total = yield from known_total(group, known, nearest.counts if nearest else services)
+    if total is None:
+        return None
+    named = (
+        (nearest.needed, BY_RULE) if nearest and nearest.is_from_rule else _name_threshold(total, policy)
+    )
+    return Held(group, place, total.title, total.count, *named, total.at_least)
 
 
 def _find_places(errors: ErrorIndex, group: str) -> Slowly[list[str]]:

@@ -1,5 +1,7 @@
 """Ask the node over its control socket."""
 
+import os
+import pwd
 import re
 import socket
 from pathlib import Path
@@ -11,14 +13,18 @@ import msgspec
 from aggregator.pulls.figures import FixReport
 from aggregator.text import brief
 from node.api.ci_schemas import CiHealth
+from node.api.erase_schemas import Erased, EraseRequest
 from node.api.job_schemas import JobList, JobRemoval, JobRow
 from node.api.pattern_schemas import MatchRequest, PatternMerge, PatternRequest, PatternRow
+from node.api.rule_schemas import RuleAdded, RuleRemoval, RuleRequest, RuleRow
 from node.api.schemas import (
     NOTE_HEADER,
+    USER_HEADER,
     Action,
     Ban,
     Banned,
     BundleRow,
+    ChatTest,
     DecisionRequest,
     DecisionRow,
     Detail,
@@ -52,6 +58,7 @@ ALL = ErrorFilter()
 SECONDS = 10.0  # for an answer; the node answers from memory
 LIST_SECONDS = 60.0  # for a list without a limit, which may have 100,000 errors
 BUNDLE_SECONDS = 600.0  # the node talks to GitHub, which may ask for a pause
+ERASE_SECONDS = 1800.0  # the node rewrites its database
 MERGE_SECONDS = 300.0  # after a start, the node first reads all its samples
 DOCTOR_SECONDS = 120.0  # the node asks GitHub about each repository
 NOTIFY_SECONDS = 900.0  # the node may try several times
@@ -92,8 +99,9 @@ class NeedsFullNode(Refused):
 class Client:
     """Every method raises `Unreachable` and `Refused`."""
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, user: str = "") -> None:
         self.socket = path
+        self.user = user  # whom the history names; empty: the person who runs this program
         self.note = ""  # why an answer was not the filer's; it stays until the caller clears it
 
     def status(self) -> Status:
@@ -101,15 +109,26 @@ class Client:
 
     def errors(self, wanted: ErrorFilter = ALL) -> list[ErrorRow]:
         """The most severe ones first, then the most frequent ones."""
-        selection = urlencode(msgspec.to_builtins(wanted))
-        return self._ask("GET", f"errors?{selection}", list[ErrorRow], seconds=LIST_SECONDS)
+        return self._select("GET", "errors", wanted, list[ErrorRow])
 
     def search(self, wanted: ErrorFilter) -> ErrorPage:
-        selection = urlencode(msgspec.to_builtins(wanted))
-        return self._ask("GET", f"search?{selection}", ErrorPage, seconds=LIST_SECONDS)
+        return self._select("GET", "search", wanted, ErrorPage)
 
-    def decisions(self) -> list[DecisionRow]:
-        return self._ask("GET", "decisions", list[DecisionRow])
+    def _select(self, method: str, path: str, wanted: ErrorFilter, answer: type[T]) -> T:
+        if refusal := wanted.why_too_long():  # the node would not read such an address to its end
+            raise Refused(refusal)
+        selection = urlencode(msgspec.to_builtins(wanted), errors="replace")
+        try:
+            return self._ask(method, f"{path}?{selection}", answer, seconds=LIST_SECONDS)
+        except Refused as error:
+            if str(error).endswith(("`$.text`", "or put them in quotes")):
+                raise Refused(
+                    f"the running node is too old for a long search: {OTHER_VERSION}"
+                ) from None
+            raise
+
+    def decisions(self, history: bool = False) -> list[DecisionRow]:
+        return self._ask("GET", "decisions?history=1" if history else "decisions", list[DecisionRow])
 
     def show(self, name: str) -> Detail:
         return self._ask("GET", f"errors/{quote(name, safe='')}", Detail, seconds=LIST_SECONDS)
@@ -138,7 +157,15 @@ class Client:
         return self._ask("GET", "stats?brief=1" if brief else "stats", Stats, seconds=LIST_SECONDS)
 
     def decide(self, decision: DecisionRequest) -> Ruled:
-        return self._ask("POST", "decisions", Ruled, decision)
+        try:
+            return self._ask(
+                "POST", "decisions", Ruled, decision, LIST_SECONDS if decision.further else SECONDS
+            )
+        except Refused as error:
+            is_unknown = "is not a decision" in str(error) or "take further errors" in str(error)
+            if is_unknown and decision.action in ("resolve", "unresolve"):
+                raise Refused(f"the running node is too old for this: {OTHER_VERSION}") from None
+            raise
 
     def patterns(self) -> list[PatternRow]:
         return self._ask("GET", "patterns", list[PatternRow])
@@ -150,6 +177,9 @@ class Client:
         """One at most."""
         return self._ask("POST", "patterns/match", list[PatternRow], request)
 
+    def erase(self, request: EraseRequest) -> Erased:
+        return self._ask("POST", "erase", Erased, request, seconds=ERASE_SECONDS)
+
     def ci(self) -> CiHealth:
         return self._ask("GET", "ci", CiHealth)
 
@@ -158,6 +188,15 @@ class Client:
 
     def remove_job(self, asked: JobRemoval) -> JobRow:
         return self._ask("POST", "jobs/remove", JobRow, asked)
+
+    def rules(self) -> list[RuleRow]:
+        return self._ask("GET", "rules", list[RuleRow])
+
+    def add_rule(self, request: RuleRequest) -> RuleAdded:
+        return self._ask("POST", "rules", RuleAdded, request, seconds=LIST_SECONDS)
+
+    def remove_rule(self, asked: RuleRemoval) -> RuleRow:
+        return self._ask("POST", "rules/remove", RuleRow, asked)
 
     def pulls(self) -> list[PullRow]:
         return self._ask("GET", "pulls", list[PullRow])
@@ -210,6 +249,10 @@ class Client:
         """Send a test, and wait until it has arrived or failed."""
         return self._ask("POST", "notify", Notified, seconds=NOTIFY_SECONDS)
 
+    def notify_chat(self, name: str) -> Notified:
+        """Like `notify`, only to this named chat."""
+        return self._ask("POST", "notify/chat", Notified, ChatTest(name), NOTIFY_SECONDS)
+
     def _ask(
         self, method: str, path: str, answer: type[T], content: object = None, seconds: float = SECONDS
     ) -> T:
@@ -230,7 +273,10 @@ class Client:
 
     def _exchange(self, method: str, path: str, body: bytes, seconds: float) -> tuple[int, bytes]:
         """Status and body of the answer. A library would take longer to import than everything else together."""
-        request = f"{method} /v1/{path} HTTP/1.0\r\nHost: node\r\nContent-Length: {len(body)}\r\n\r\n"
+        user = f"{USER_HEADER}: {quote(os.fsencode(self.user or name_user()))}\r\n" if body else ""
+        request = (
+            f"{method} /v1/{path} HTTP/1.0\r\nHost: node\r\n{user}Content-Length: {len(body)}\r\n\r\n"
+        )
         with connect(self.socket) as stream:
             stream.settimeout(seconds)
             try:
@@ -251,6 +297,16 @@ class Client:
         if note := re.search(rf"(?i)\n{NOTE_HEADER}: *([^\r]*)", head.decode("latin-1")):
             self.note = unquote(note[1])
         return int(status[1]), content
+
+
+def name_user() -> str:
+    """The person who runs this program, also under sudo. It is a note for colleagues, and proves nothing."""
+    if name := os.environ.get("SUDO_USER") or os.environ.get("DOAS_USER"):
+        return name
+    try:
+        return pwd.getpwuid(os.getuid()).pw_name
+    except KeyError:  # as in many containers
+        return f"user {os.getuid()}"
 
 
 def connect(path: Path) -> socket.socket:

@@ -3,6 +3,7 @@
 | action | stored decisions |
 |---|---|
 | mute | `mute` group: forever, or until a time, a rate, a release or an environment |
+| resolve, unresolve | `resolve` group: the order (see `resolving`) |
 | unmute | `mute` group: withdrawn |
 | forget | `forget` group: now; only later occurrences can make it due again |
 | refile | in each of its repositories: `suppress` withdrawn; `generation` one higher, so that it gets a new issue |
@@ -19,7 +20,7 @@ from typing import Any
 from aggregator.cluster.membership import BAN_KIND
 from aggregator.counts.tally import counted_name
 from aggregator.issues.due import Verdict
-from aggregator.issues.orders import Change, merge_groups, mute_groups, mute_until
+from aggregator.issues.orders import Change, describe_end, merge_groups, mute_groups, mute_until
 from aggregator.pulls.fixers import FIXERS
 from aggregator.pulls.fixers.workflow import WORKFLOW_FIXERS
 from aggregator.pulls.requests import find_requests
@@ -36,6 +37,9 @@ from aggregator.state.outages import is_outage
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
 from node.api.bans import find_affected, find_subject
+from node.api.deeds import local_deed
+from node.api.erase import erase
+from node.api.erase_schemas import Erased, EraseRequest
 from node.api.error_index import ErrorIndex
 from node.api.job_schemas import JobRemoval, JobRow
 from node.api.jobs import remove_job
@@ -43,6 +47,8 @@ from node.api.pattern_commands import PatternCommands
 from node.api.queries import NoFleetError, summary_of
 from node.api.refusals import BadRequestError as BadRequestError
 from node.api.remote_runs import run_everywhere
+from node.api.resolving import resolve
+from node.api.rule_commands import RuleCommands
 from node.api.schemas import (
     Ban,
     Banned,
@@ -62,8 +68,9 @@ from node.api.settings import change_setting
 from node.clock import run_in_slices
 from node.config.live import needs_restart
 
-ACTIONS = ("mute", "unmute", "forget", "refile", "merge", "split", "approve", "reset")
-FOR_MANY = ("mute", "unmute", "forget", "merge")
+RESOLVING = ("resolve", "unresolve")
+ACTIONS = ("mute", "unmute", "forget", "refile", "merge", "split", "approve", "reset", *RESOLVING)
+FOR_MANY = ("mute", "unmute", "forget", "merge", *RESOLVING)
 Examine = Callable[[list[str], bool], Awaitable[list[Finding]]]
 
 
@@ -74,11 +81,15 @@ class Commands:
         self._services, self._examine = services, examine
         self._errors, self._state = ErrorIndex(services), services.known.shared
         self.patterns = PatternCommands(services)
+        self.rules = RuleCommands(services)
+
+    async def erase(self, request: EraseRequest, user: str = "") -> Erased:
+        return await erase(self._services, request, user)
 
     async def remove_job(self, asked: JobRemoval) -> JobRow:
         return await remove_job(self._services, asked)
 
-    async def decide(self, request: DecisionRequest) -> Ruled:
+    async def decide(self, request: DecisionRequest, user: str = "") -> Ruled:
         """Raises `UnknownNameError`, `BadRequestError` and `StoreError`."""
         if request.action == "reset" and request.subject in (*FIXERS, *WORKFLOW_FIXERS, "engine"):
             since = int(self._services.context.clock.now())
@@ -88,30 +99,40 @@ class Commands:
         if request.action in ("approve", "reset") and (
             found := find_requests(self._state, request.subject)
         ):
-            return await self._decide_on_request(request.action, found)
+            return await self._decide_on_request(request.action, found, user)
         if request.further and request.action not in FOR_MANY:
             raise BadRequestError(f"only {', '.join(FOR_MANY)} take further errors")
         if request.action == "split":
-            return await self.patterns.split(request.subject, request.other)
+            return await self.patterns.split(request.subject, request.other, user)
         groups = await run_in_slices(self._find_groups(request))
+        if request.action in RESOLVING:
+            return await resolve(
+                self._services, groups, local_deed(self._services, request.action, user)
+            )
+        now = self._services.context.clock.now()
         group, changes = groups[0], list[Change]()
         if request.action == "merge":
             changes = self._merge(groups)
         else:
             for each in groups:
                 changes += self._changes(each, await run_in_slices(self._errors.judge(each)), request)
-        await self._services.state.decide_for_operator(request.action, group, changes)
+        detail = describe_end(_end_of_mute(request, now), now) if request.action == "mute" else ""
+        deed = local_deed(self._services, request.action, user, detail)
+        await self._services.state.decide_for_operator(
+            request.action, group, changes, deed=deed, groups=groups
+        )
         return Ruled(
             request.action, group, changes[0][2], [f"{kind} {subject}" for kind, subject, _ in changes]
         )
 
-    async def _decide_on_request(self, action: str, subjects: list[str]) -> Ruled:
+    async def _decide_on_request(self, action: str, subjects: list[str], user: str) -> Ruled:
         """Approve or reset the fix of an issue that a person wrote."""
         if len(subjects) > 1:
             raise BadRequestError("several repositories have that issue: write OWNER/REPOSITORY#NUMBER")
         group, _, repository = subjects[0].partition(" ")
         changes = self._change_pull(group, action, repository)
-        await self._services.state.decide_for_operator(action, group, changes)
+        deed = local_deed(self._services, action, user)
+        await self._services.state.decide_for_operator(action, group, changes, deed=deed, groups=[group])
         return Ruled(action, group, changes[0][2], [f"{kind} {subject}" for kind, subject, _ in changes])
 
     def _find_groups(self, request: DecisionRequest) -> Slowly[list[str]]:
@@ -168,7 +189,9 @@ class Commands:
             raise BadRequestError(
                 "no repository is configured for this error: set github.repository or github.routes"
             )
-        return [*changes, ("forget", group, None)] if self._state.value("forget", group) else changes
+        return changes + [
+            (kind, group, None) for kind in ("forget", "resolve") if self._state.value(kind, group)
+        ]
 
     def _change_pull(self, group: str, action: str, repository: str = "") -> list[Change]:
         """Approve the pull requests of an error that wait, or forget why it has none."""
@@ -219,9 +242,9 @@ class Commands:
         services = ledger.services(ledger.signatures())
         return await self._examine(sorted(services), offline)
 
-    async def test_notifications(self) -> None:
+    async def test_notifications(self, chat: str = "") -> None:
         """Returns when the test has arrived, or the node has given up."""
-        await self._services.notifier.test()
+        await self._services.notifier.test(chat)
 
     # The fleet
 

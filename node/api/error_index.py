@@ -4,7 +4,7 @@ All answers of the API use this, so they never contradict each other. There may 
 all of them does little for each one, in small steps (see `aggregator.steps`).
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Set
 
 from aggregator import limits
 from aggregator.counts.summary import Brief
@@ -12,15 +12,16 @@ from aggregator.counts.tally import Total
 from aggregator.counts.writer import OVERFLOW_NAME
 from aggregator.issues import schedule
 from aggregator.issues.due import Verdict, judge, threshold_for
-from aggregator.issues.knowledge import Policy, filed_number, find_issue
+from aggregator.issues.knowledge import Policy, filed_number, find_issue, services_of
 from aggregator.issues.orders import groups_of_issue, read_issue_name
 from aggregator.reason import Reason
 from aggregator.schedules.entries import is_job
 from aggregator.state import FactKey, canonical, generation_of, is_stopped, issue_subject, joined
-from aggregator.state.lookups import patterns_of
-from aggregator.state.outages import all_outages, cover_of, outage_of
+from aggregator.state.lookups import patterns_of, rules_of
+from aggregator.state.outages import all_outages, cover_of, members_of, outage_of
 from aggregator.state.patterns import is_pattern
 from aggregator.steps import Slowly
+from node.api.progress import ENDING, Overall
 from node.api.schemas import IssueRef
 from node.api.services import CommonServices, Services
 from node.config.live import issue_address
@@ -53,8 +54,39 @@ class OwnErrors:
         yield
         return [self.usual]
 
+    def judge_rare(self, group: str) -> Verdict:
+        """The first verdict of a group that is not `notable`."""
+        places = map(self.policy.repository_of, services_of(group, self.known))
+        return self.usual._replace(repository=min(places, default=""))
+
     def notable(self) -> set[str]:
         return set()
+
+    def find_progress(self, _group: str, /) -> Slowly[Overall]:
+        """The progress of a group that is its own `whole_of`."""
+        yield
+        return Overall({})
+
+    def whole_of(self, group: str) -> str:
+        """The outage that stands for a canonical group everywhere, else the group."""
+        if not (outage := outage_of(self.known.shared, group)):
+            return group
+        repositories = {self.policy.repository, *self.policy.routes.values()}
+        return outage if all(self.outage_of(group, each) for each in repositories) else group
+
+    def find_resolved(self, groups: Set[str]) -> Slowly[set[str]]:
+        """Those of these groups that are resolved, and the ones that share their rows."""
+        shared, resolved = self.known.shared, set[str]()
+        subjects = [each.subject for kind in ENDING for each in shared.decisions(kind) if each.value]
+        for whole in {self.canonical(each.partition(" ")[0]) for each in subjects}:
+            names = set[str]()
+            for each in set(map(self.canonical, members_of(shared, whole))) or [whole]:
+                yield
+                if self.whole_of(each) == whole:
+                    names |= joined(shared, each)
+            if not groups.isdisjoint(names) and (yield from self.find_progress(whole)).is_resolved:
+                resolved |= names
+        return resolved
 
     def find(self, name: str) -> str:
         """The group of a signature, a group, their unambiguous beginning, or an issue. Raises `UnknownNameError`."""
@@ -138,7 +170,7 @@ class ErrorIndex(OwnErrors):
 
     def __init__(self, services: Services) -> None:
         super().__init__(services)
-        self._issues = services.issues
+        self._issues, self._progress = services.issues, services.progress
         self._cluster, self._filers = services.cluster, services.filers
 
     @property
@@ -152,6 +184,9 @@ class ErrorIndex(OwnErrors):
         """State and reason of a canonical group, for each repository, the most important first. At least one."""
         verdicts = yield from judge(group, self.known, self.policy)
         return [self._with_outcome(group, verdict) for verdict in verdicts]
+
+    def find_progress(self, group: str, /) -> Slowly[Overall]:
+        return self._progress.find(group)
 
     def due(self) -> Slowly[list[tuple[FactKey, Verdict]]]:
         """Everything that is due and has no issue, including what became due since the last tick."""
@@ -175,7 +210,7 @@ class ErrorIndex(OwnErrors):
     def _may_be_due(self) -> set[str]:
         """The groups with enough occurrences for the lowest threshold, and those with a decision."""
         policy, state = self.policy, self.known.shared
-        lowest = min([policy.threshold, *policy.by_service.values()])
+        lowest = min([policy.threshold, *policy.by_service.values(), *rules_of(state).thresholds])
         groups = self.known.ledger.frequent_groups(
             [min(lowest, policy.by_severity.get(severity, lowest)) for severity in limits.SEVERITIES]
         )
@@ -199,6 +234,8 @@ class ErrorIndex(OwnErrors):
             return Verdict("muted", Reason.OUTAGE, repository)
         if filed_number(outage, repository, shared):
             return self._with_outcome(outage, Verdict("filed", Reason.OUTAGE, repository))
+        if self._progress.is_outage_resolved(outage, repository):
+            return Verdict("refused", Reason.RESOLVED, repository)
         if cover and cover.since <= (shared.value("forget", outage) or 0):
             return Verdict("refused", Reason.DROPPED, repository)
         if not repository:

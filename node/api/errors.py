@@ -4,7 +4,7 @@ import contextlib
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Sequence
 from functools import partial
-from itertools import islice
+from itertools import groupby, islice
 from typing import NamedTuple, TypeVar
 
 import msgspec
@@ -12,7 +12,7 @@ import trio
 from msgspec.structs import replace
 
 from aggregator import limits
-from aggregator.counts.affected import estimate
+from aggregator.counts.affected import estimate, merge
 from aggregator.counts.catalog import Entry, entry_of
 from aggregator.counts.history import DAY
 from aggregator.counts.summary import Brief
@@ -21,18 +21,26 @@ from aggregator.issues.content import related_to
 from aggregator.issues.due import Verdict
 from aggregator.issues.filed import is_closed
 from aggregator.issues.knowledge import known_brief, known_total, signatures_of
+from aggregator.issues.rule_matches import find_rules
+from aggregator.issues.thresholds import Threshold, find_thresholds, is_ruled
+from aggregator.issues.triage import find_assignees, find_log
 from aggregator.reason import Reason
 from aggregator.records.record import BadRecord, ErrorRecord, decode
 from aggregator.redact import redact_value
+from aggregator.schedules.entries import find_job
 from aggregator.state import joined
-from aggregator.state.lookups import pattern_of, patterns_of
-from aggregator.state.outages import is_outage
+from aggregator.state.erasures import milliseconds
+from aggregator.state.lookups import pattern_of, patterns_of, rules_of
+from aggregator.state.outages import is_outage, outage_title
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
 from node.api.census import count_listed
+from node.api.deeds import list_deeds
 from node.api.error_index import OwnErrors
 from node.api.pattern_list import PatternList
+from node.api.progress import Overall, present_reason
 from node.api.reader import Reader
+from node.api.rule_words import describe_rule
 from node.api.schemas import (
     DecisionRow,
     Detail,
@@ -59,7 +67,6 @@ CLOSED = (
 )
 TOP = 10  # errors that the statistics list
 RECORDS = 5  # samples in one answer
-NAMING = 2.0  # seconds that a list waits for the samples that name its outages
 
 
 class Listing(NamedTuple):
@@ -82,6 +89,9 @@ class Standing(msgspec.Struct, gc=False):
     merged: Brief | None  # the counts of all its errors, while they are below the threshold
     is_closed: bool
     counted: int | None = None  # see `ErrorRow`; the first row that needs it sets it
+    thresholds: list[Threshold] | None = None  # under the rules; None: not looked up yet
+    overall: Overall = Overall({})
+    assignees: list[str] = []
 
 
 class ErrorList:
@@ -92,6 +102,7 @@ class ErrorList:
         self._clock, self._store = services.context.clock, services.context.store
         self._index, self._search = errors, Search(services, errors)
         self.patterns = PatternList(services)
+        self._eraser = services.eraser
 
     async def errors(self, wanted: ErrorFilter) -> list[msgspec.Raw]:
         """An `ErrorRow` as JSON for each error. Raises `BadFilterError`.
@@ -119,14 +130,18 @@ class ErrorList:
         entries, total = await run_in_slices(cut_page(found, wanted, self._clock.now()))
         page = await run_in_slices(sum_up(found, bins, self._clock.now()))
         rows = await run_in_slices(
-            self._list(entries, Listing(scope, bins, wanted.list_machines, {}), self._as_pattern)
+            self._list(entries, Listing(scope, bins, wanted.list_machines, {}), self._name_row)
         )
-        return replace(page, rows=rows, total=total)
+        policy = self._index.policy
+        repositories = {each.lower() for each in (policy.repository, *policy.routes.values()) if each}
+        return replace(page, rows=rows, total=total, repositories=sorted(repositories))
 
-    def _as_pattern(self, row: ErrorRow) -> ErrorRow:
-        """A shared row under the name of its pattern, if it has one and is not the row of an outage."""
+    def _name_row(self, row: ErrorRow) -> ErrorRow:
+        """A shared row with the title of its outage, or under the name of its pattern."""
+        if row.outage and row.members > 1:
+            return replace(row, title=outage_title(self._state, row.outage, row.title))
         pattern = row.pattern and pattern_of(self._state, row.group)
-        if not pattern or (row.outage and row.members > 1):
+        if not pattern:
             return row
         signatures = signatures_of(row.group, self._known)
         count, total = sum(map(self._known.ledger.count, signatures)), self.patterns.count(signatures)
@@ -141,13 +156,19 @@ class ErrorList:
         notable = self._index.notable()
         rows: list[T] = []
         standings: dict[str, Standing] = {}
+        outages: dict[str, Overall] = {}
         for entry in entries:
             yield
             group = self._index.canonical(entry.group)
             if group not in standings:
                 is_rare = entry.group not in notable and entry.signature in self._known.ledger
-                verdicts = [self._index.usual] if is_rare else (yield from self._index.judge(group))
+                is_rare = is_rare and not is_ruled([entry.signature], self._known)
+                verdicts = (
+                    [self._index.judge_rare(group)] if is_rare else (yield from self._index.judge(group))
+                )
                 standings[group] = self._find_standing(group, verdicts)
+                if not is_rare:
+                    yield from self._add_progress(standings[group], outages)
             for row in (yield from self._rows([entry.signature], standings[group], listing)):
                 rows.append(convert((yield from self._with_trend(row, entry, listing))))
         return rows
@@ -194,9 +215,11 @@ class ErrorList:
             ids = ids if scope.machines is None else ids & scope.machines
             row = yield from self._with_machines(row, ids, len(ids), listing)
         if entry.members:
-            services = Counter[str]()
+            services, environments, affected = Counter[str](), Counter[str](), b""
             for part, count in selected:
                 services[part.service] += count
+                environments.update(part.counted.environments)
+                affected = merge(affected, part.counted.affected)
             del services[""]
             ever = self._known.ledger.brief(entry.members, ever=True)
             row = replace(
@@ -204,6 +227,8 @@ class ErrorList:
                 members=len(entry.members),
                 at_least=bool(ever and ever.at_least),
                 services=most_frequent(services),
+                environments=most_frequent(environments),
+                affected=estimate(affected),
                 severity=limits.SEVERITIES[entry.severity],
                 first_seen=rfc3339(entry.first),
                 last_seen=rfc3339(entry.last),
@@ -226,6 +251,7 @@ class ErrorList:
     ) -> Slowly[list[ErrorRow]]:
         rows, listing = list[ErrorRow](), Listing(Scope(), self._search.bins_from(None), "all", {})
         standing = self._find_standing(group, verdicts)
+        yield from self._add_progress(standing, {})
         for row in (yield from self._rows(signatures, standing, listing)):
             if entry := self._entry_of(row.signature):
                 rows.append((yield from self._with_trend(row, entry, listing)))
@@ -246,6 +272,22 @@ class ErrorList:
             is_closed=verdicts[0].reason in CLOSED
             or any(is_closed(self._state, outage or group, each.repository) for each in issues[:1]),
         )
+
+    def _add_progress(self, standing: Standing, outages: dict[str, Overall]) -> Slowly[None]:
+        """Bring it up to the present counts. `outages`: those that this answer has judged."""
+        whole, verdict = self._index.whole_of(standing.group), standing.verdict
+        standing.overall = outages.get(whole) or (yield from self._index.find_progress(whole))
+        if is_outage(whole):
+            outages[whole] = standing.overall
+        logins = (find_assignees(self._state, whole, each.repository) for each in standing.issues)
+        standing.assignees = list(dict.fromkeys(login for each in logins for login in each))
+        progress = standing.overall.by_repository.get(verdict.repository)
+        if progress and verdict.state == "filed":
+            was_reopened = bool(find_log(self._state, whole, verdict.repository).deeds)
+            reason = present_reason(verdict.reason, progress, was_reopened)
+            standing.verdict = verdict._replace(reason=reason)
+            if reason is not verdict.reason:
+                standing.is_closed = is_closed(self._state, whole, verdict.repository)
 
     def _rows(
         self, signatures: Iterable[str], standing: Standing, listing: Listing
@@ -283,18 +325,39 @@ class ErrorList:
                 state=standing.verdict.state,
                 reason=standing.verdict.reason.name,
                 issue=issues[0] if issues else None,
+                repository=standing.verdict.repository,
                 further_issues=issues[1:],
                 outage=outage,
                 counted=(standing.counted or 0) if is_job else 0,
                 merged_count=merged.count if merged else 0,
                 closed=standing.is_closed,
+                resolved=standing.overall.is_resolved,
+                regression=standing.overall.is_regression,
+                assignees=standing.assignees,
                 pattern=standing.pattern,
                 at_least=ever.at_least,
             )
+            if rules_of(self._state).all:
+                row = yield from self._with_rules(row, standing)
             if listing.machines != "none":
                 row = yield from self._with_machines(row, *(yield from history.machines(known)), listing)
             rows.append(row)
         return rows
+
+    def _with_rules(self, row: ErrorRow, standing: Standing) -> Slowly[ErrorRow]:
+        """The row with the threshold that is nearest under the rules."""
+        known, verdict, policy = self._known, standing.verdict, self._index.policy
+        if standing.thresholds is None:
+            signatures, standing.thresholds = signatures_of(standing.group, known), []
+            if is_ruled(signatures, known) and not find_job(self._state, standing.group):
+                services = policy.routed_to(verdict.repository)
+                standing.thresholds = yield from find_thresholds(signatures, known, policy, services)
+        count = row.counted or row.merged_count or row.count
+        if not standing.thresholds:
+            return replace(row, excluded=count) if verdict.reason is Reason.EXCLUDED else row
+        nearest = standing.thresholds[0]
+        excluded = max(count - nearest.total.count, 0) if verdict.state == "new" else 0
+        return replace(row, threshold=nearest.needed, excluded=excluded)
 
     async def show(self, name: str) -> Detail:
         """Raises `UnknownNameError`."""
@@ -310,6 +373,7 @@ class ErrorList:
         plain = map(msgspec.to_builtins, records)  # redacting a crafted one takes up to a second
         parts, groups = await run_in_slices(self._parts_of(signatures)), joined(self._state, group)
         hours, days = series_of(parts, self._clock.now(), self._known.ledger.horizon)
+        outage = await run_in_slices(known_total(group, self._known)) if is_outage(group) else None
         return Detail(
             group=group,
             repository=repository,
@@ -318,34 +382,57 @@ class ErrorList:
             related=[other.group for other in related],
             mute=self._state.value("mute", group),
             records=[await trio.to_thread.run_sync(redact_value, each) for each in plain],
+            title=outage.title if outage else "",
             hours=hours,
             days=days,
             shares=await run_in_slices(shares_of(parts, self._known)),
-            events=events_of(parts, groups, self._state),
+            events=events_of(parts, groups | {self._index.whole_of(group)}, self._state),
             decisions=decisions_of(self._state, groups),
+            rules=list(map(describe_rule, await run_in_slices(find_rules(group, self._known)))),
             titles={other.group: other.title for other in related},
             pattern=await run_in_slices(self.patterns.describe_group(group, records)),
+            erased=self._find_erasure(signatures),
         )
+
+    def _find_erasure(self, signatures: Iterable[str]) -> str:
+        """The latest cut-off that came after an occurrence of these errors."""
+        ledger, latest = self._known.ledger, 0
+        for signature in signatures:
+            if self._eraser and (error := ledger.summaries.get(signature)):
+                for service in ledger.all_services([signature]):
+                    cutoff = self._eraser.erasures.find(service, signature, error.group)
+                    latest = max(latest, cutoff if milliseconds(error.first) <= cutoff else 0)
+        return rfc3339(latest / 1000) if latest else ""
 
     async def _read_samples(self, signatures: Iterable[str]) -> list[ErrorRecord]:
         """The newest samples on this node."""
         records: list[ErrorRecord] = []
         for signature in signatures:
+            own: list[ErrorRecord] = []
             for _, row in await self._store.read(partial(newest_samples, signature=signature)):
                 with contextlib.suppress(BadRecord):  # an earlier version wrote it
-                    records.append(decode(row))
-                if len(records) == RECORDS:
-                    return records
+                    own.append(decode(row))
+            for _, of_user in groupby(own, _user_of):  # the database knows only their days
+                records += sorted(of_user, key=lambda each: -each.seconds(0))
+            if len(records) >= RECORDS:
+                return records[:RECORDS]
         return records
 
     async def _fetch_samples(self, _group: str, /) -> list[ErrorRecord]:
         """Samples from other nodes."""
         return []
 
-    async def decisions(self) -> list[DecisionRow]:
-        """What people have decided on any machine, as far as it is in force."""
+    async def decisions(self, history: bool = False) -> list[DecisionRow]:
+        """What people have decided on any machine, as far as it is in force.
+
+        `history`: also the latest other commands, closings and reopenings, and all in the order of their times.
+        """
+        found = decisions_of(self._state)
+        if history:
+            found += await run_in_slices(list_deeds(self._state, found))
+            found.sort(key=lambda each: each.at)
         rows: list[DecisionRow] = []
-        for row in decisions_of(self._state):
+        for row in found:
             group = row.subject.partition(" ")[0]
             about = patterns_of(self._state).get(group) or await run_in_slices(
                 known_total(group, self._known)
@@ -403,20 +490,18 @@ class ErrorQueries(ErrorList, Reader):
         Reader.__init__(self, services)
         ErrorList.__init__(self, services, self._errors)
 
-    async def search(self, wanted: ErrorFilter) -> ErrorPage:
-        page = await super().search(wanted)
-        rows = page.rows
-        with trio.move_on_after(NAMING):
-            for index, row in enumerate(rows):
-                if row.outage and row.members > 1:
-                    cause = await self._issues.outages.name_cause(row.outage)
-                    rows[index] = replace(row, title=cause or row.title)
-        return page
-
     async def _fetch_samples(self, group: str, /) -> list[ErrorRecord]:
         total = await run_in_slices(known_total(group, self._known))
         sample = await self._issues.read_sample(total) if total else None
         return [sample] if sample else []
+
+
+def _user_of(sample: ErrorRecord) -> int | None:
+    match sample.context:
+        case {"sender": {"uid": int(user)}}:
+            return user
+        case _:
+            return None
 
 
 def _encode_row(row: ErrorRow) -> msgspec.Raw:

@@ -52,6 +52,20 @@ def examine_filers(services: Services) -> list[Finding]:
     return describe_obstacles(services.filers.find_obstacles())
 
 
+def machines_without(cluster: "Cluster | None", feature: str) -> list[str]:
+    """The names of the full nodes whose last presence lacked one of `FEATURES`, also if they are offline now.
+
+    It misses those that have been absent since this node started, and light nodes, which send no presence.
+    """
+    if not cluster or not cluster.is_running:
+        return []
+    replica = cluster.replica
+    peers = [peer for peer, seen in replica.peers.seen.items() if feature not in seen.presence.features]
+    former = {peer for peer, each in cluster.attendance.absences_of(peers).items() if each.former}
+    members = (peer for peer in peers if peer not in former and not replica.roster.why_not(peer))
+    return sorted(machine_name(replica.state, peer) for peer in members)
+
+
 def _why_cut_off(cluster: "Cluster", now: float) -> tuple[str, str] | None:
     """The cause and the remedy."""
     replica, own, refusal = cluster.replica, cluster.handshake.own, cluster.handshake.refusal

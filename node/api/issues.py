@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from aggregator import limits
 from aggregator.counts.tally import Total
+from aggregator.issues import render
 from aggregator.issues.allowance import Created, why_no_room
 from aggregator.issues.compose import compose
 from aggregator.issues.content import bundle
@@ -185,7 +186,8 @@ class IssueQueries(Reader):
             repository=made.repository,
             action=ACTIONS.get(verdict.state, ""),
             title=post.title,
-            labels=list(post.labels),
+            labels=list(render.labels(made, settings)),
+            assignees=list(render.assignees(made)),
             body=post.body,
             state=verdict.state,
             reason=verdict.reason.name,

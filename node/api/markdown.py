@@ -10,6 +10,7 @@ from aggregator.records.traceback_text import request_and_task, trace
 from aggregator.text import exact_block, exact_span, how_often, restore, truncate
 from node.api.pattern_schemas import PatternRow
 from node.api.pattern_words import pattern_facts
+from node.api.rule_words import rule_facts
 from node.api.schemas import Detail, ErrorRow
 from node.api.words import change_text, literal, reason_text, share_texts
 
@@ -18,7 +19,7 @@ BLOCK_BYTES = 8_000
 ERRORS = 10  # titles of a merged group
 
 
-def heading_row(rows: list[ErrorRow], pattern: PatternRow | None = None) -> ErrorRow:
+def heading_row(rows: list[ErrorRow], pattern: PatternRow | None = None, title: str = "") -> ErrorRow:
     """The most frequent error of a group, with the age, trend and severity that the list gives the whole group."""
     earliest = min(rows, key=lambda each: each.first_seen)
     row = msgspec.structs.replace(
@@ -32,7 +33,7 @@ def heading_row(rows: list[ErrorRow], pattern: PatternRow | None = None) -> Erro
         severity=max((each.severity for each in rows), key=limits.SEVERITIES.index),
     )
     if pattern is None:
-        return row
+        return msgspec.structs.replace(row, title=title or row.title)
     count, total = sum(each.count for each in rows), sum(each.total for each in rows)
     return msgspec.structs.replace(
         row,
@@ -54,11 +55,11 @@ def error_markdown(detail: Detail) -> str:
         return (
             f"The node has no counts of {exact_span(detail.group)}.\n\n{_list_facts(pattern)}".rstrip()
         )
-    row = heading_row(detail.errors, detail.pattern)
-    others = [each for each in detail.errors if each.signature != row.signature]
+    row = heading_row(detail.errors, detail.pattern, detail.title)
+    others = [each for each in detail.errors if detail.title or each.signature != row.signature]
     others.sort(key=lambda each: -each.total)
     facts = [
-        ("Error", exact_span(row.signature)),
+        ("Error", exact_span(detail.group if detail.title else row.signature)),
         *pattern,
         ("Together with", ", ".join(exact_span(restore(each.title)) for each in others[:ERRORS])),
         ("Severity", row.severity),
@@ -71,7 +72,9 @@ def error_markdown(detail: Detail) -> str:
         ("By hour, until now", " ".join(map(str, detail.hours.counts))),
         *((name, exact_span(text)) for name, text in share_texts(detail.shares)),
         ("State", reason_text(row)),
+        *((name, exact_span(text)) for name, text in rule_facts(detail.rules)),
         ("Muted because", (reason := reason_of(detail.mute)) and exact_span(reason)),
+        ("Assignee", ", ".join(map(exact_span, row.assignees))),
         ("Issue", ", ".join(issue.url for issue in row.issues)),
     ]
     parts = [

@@ -29,6 +29,7 @@ def read_own_status(services: CommonServices, started: float) -> Status:
         if name.startswith("refused_")
     }
     remedy = remedy_for_copy(store.path.parent)
+    unfinished = services.eraser and services.eraser.trouble
     return Status(
         node=peer,
         machines={peer: machine_name(services.known.shared, peer)},
@@ -49,6 +50,11 @@ def read_own_status(services: CommonServices, started: float) -> Status:
         warnings=[
             *([f"{COPIED}. {remedy}"] if remedy else []),
             *([sentry.trouble] if sentry and sentry.trouble else []),
+            *(
+                [f"erased samples are still in the files of this machine. {unfinished}"]
+                if unfinished
+                else []
+            ),
         ],
         max_log_lines=settings.config.client.max_log_lines,
         config_files=[str(each) for each in settings.loaded.places],

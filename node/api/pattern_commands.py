@@ -7,6 +7,7 @@ from aggregator.patterns.plan import Plan
 from aggregator.patterns.words import BadPattern
 from aggregator.state import SharedState, canonical, generation_of, issue_subject, joined
 from aggregator.state.lookups import pattern_of, patterns_of
+from node.api.deeds import local_deed
 from node.api.error_index import ErrorIndex
 from node.api.pattern_list import PatternList
 from node.api.pattern_schemas import Match, PatternMerge, PatternRequest
@@ -20,7 +21,7 @@ class PatternCommands:
         self._services, self._state = services, services.known.shared
         self._errors, self._list = ErrorIndex(services), PatternList(services)
 
-    async def merge_like(self, request: PatternRequest) -> PatternMerge:
+    async def merge_like(self, request: PatternRequest, user: str = "") -> PatternMerge:
         """Raises `BadRequestError` and `StoreError`."""
         assert self._services.patterns is not None
         try:
@@ -28,7 +29,10 @@ class PatternCommands:
         except BadPattern as error:
             raise BadRequestError(str(error)) from None
         if plan.changes and not request.dry_run:
-            await self._services.state.decide_for_operator("merge", plan.pattern.name, plan.changes)
+            name, deed = plan.pattern.name, local_deed(self._services, "merge", user)
+            await self._services.state.decide_for_operator(
+                "merge", name, plan.changes, deed=deed, groups=[name]
+            )
         return self._describe(plan, request.dry_run)
 
     def _describe(self, plan: Plan, dry_run: bool) -> PatternMerge:
@@ -58,7 +62,7 @@ class PatternCommands:
             duplicates=sum(len(found) - 1 for found in issues.values()),
         )
 
-    async def split(self, subject: str, other: str) -> Ruled:
+    async def split(self, subject: str, other: str, user: str = "") -> Ruled:
         """Raises `UnknownNameError`, `BadRequestError` and `StoreError`."""
         state = self._state
         group, second = self._errors.find(subject), other and self._errors.find(other)
@@ -73,7 +77,11 @@ class PatternCommands:
             raise BadRequestError(f"{group} was not merged with {second or 'any other error'}")
         if second and pattern and group == pattern.name:
             group = second  # the answer names the error that leaves
-        await self._services.state.decide_for_operator("split", group, changes)
+        deed, groups = (
+            local_deed(self._services, "split", user),
+            [group, second or canonical(state, group)],
+        )
+        await self._services.state.decide_for_operator("split", group, changes, deed=deed, groups=groups)
         if any(kind == "pattern" for kind, _, _ in changes):
             pattern = patterns_of(state)[group]
         decisions = [f"{kind} {about}" for kind, about, _ in changes]

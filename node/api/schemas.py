@@ -10,22 +10,24 @@ import msgspec
 
 from aggregator import limits
 from node.api.pattern_schemas import PatternRow
+from node.api.rule_schemas import RuleRow
 from node.upgrade.fields import OldGroup, OldRotate, OldRotated, OldRow, OldRuled, OldRunner
 
 NOTE_HEADER = "aggregator-note"
+USER_HEADER = "aggregator-user"  # who gives a command; older nodes would refuse a further field
 NOT_JOINED = "this machine has not joined"  # begins a warning
 
 
 class ErrorFilter(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Which errors to list. An empty value selects all."""
 
-    state: str = ""  # as in `ErrorRow`, or `unmuted`; several with commas
+    state: str = ""  # as in `ErrorRow`, or `unmuted`, `resolved` or `active`; several with commas
     service: str = ""
     environment: str = ""
     severity: str = ""
     limit: Annotated[int, msgspec.Meta(ge=0)] = 0
     page: Annotated[int, msgspec.Meta(ge=1)] = 1  # of `limit` rows
-    text: Annotated[str, msgspec.Meta(max_length=1_000)] = ""  # words that must all occur
+    text: str = ""  # words that must all occur, a pasted message, and filters such as service:shop
     since: str = ""  # such as 7d; empty: the lookback, or with `text` 30 days
     release: str = ""
     machine: str = ""
@@ -34,6 +36,12 @@ class ErrorFilter(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     # A row can have thousands of machines. With `count` it names one only if there is no other.
     list_machines: Literal["all", "count", "none"] = "all"
 
+    def why_too_long(self) -> str:
+        """Empty if the text is within its limit."""
+        if len(self.text) <= limits.SEARCH_CHARS:
+            return ""
+        return f"a search has at most {limits.SEARCH_CHARS:,} characters: paste only the message"
+
 
 class DecisionRequest(msgspec.Struct, frozen=True, kw_only=True):
     """A decision about one error."""
@@ -41,7 +49,7 @@ class DecisionRequest(msgspec.Struct, frozen=True, kw_only=True):
     action: str
     subject: str
     other: str = ""  # merge, split
-    further: list[str] = []  # mute, unmute, forget, merge: more errors
+    further: list[str] = []  # mute, unmute, forget, merge, resolve, unresolve: more errors
     until: str = "forever"  # mute: forever, time, rate, release, environment
     seconds: Annotated[float, msgspec.Meta(ge=0, le=366 * 86_400)] = 0.0  # mute for this time
     # mute until more than this occur in one window
@@ -119,6 +127,13 @@ class ErrorRow(OldRow, msgspec.Struct, frozen=True, kw_only=True):
     machine_count: int = 0  # may exceed `machines`: the history from a neighbour names only 20 a day
     pattern: str = ""  # the name of the pattern to which it belongs
     at_least: bool = False  # a sender drops repeats, so the counts are lower bounds
+    excluded: int = (
+        0  # if it is below its threshold: the occurrences that rules keep from counting towards it
+    )
+    resolved: bool = False  # it was resolved or its issue was closed, and it has not returned
+    regression: bool = False  # it has returned after a fix, and was not resolved since
+    assignees: list[str] = []  # of its issue
+    repository: str = ""  # that has its issue, or would get it
 
     @property
     def issues(self) -> list[IssueRef]:
@@ -128,7 +143,7 @@ class ErrorRow(OldRow, msgspec.Struct, frozen=True, kw_only=True):
 class ErrorPage(msgspec.Struct, frozen=True, kw_only=True):
     """One page of a search. Merged errors share a row, and so do those of an outage.
 
-    Such a row is that of its most frequent error, with `matched`, `trend`, times, services and machines of all.
+    Such a row is that of its most frequent error, with `matched`, `trend`, times, users and places of all.
     The row of a pattern has the pattern's name and title, and also `count` and `total` of all.
     """
 
@@ -143,6 +158,7 @@ class ErrorPage(msgspec.Struct, frozen=True, kw_only=True):
     new: int
     rising: int
     new_by_release: dict[str, int]  # the releases that brought the most new errors
+    repositories: list[str] = []  # that get the issues of the fleet
 
 
 class Series(msgspec.Struct, frozen=True):
@@ -170,13 +186,16 @@ class Event(msgspec.Struct, frozen=True):
 
 
 class DecisionRow(msgspec.Struct, frozen=True):
-    """A decision that is in force, and the machine on which it was made."""
+    """A decision that is in force, or with the kind `history` a past command, closing or reopening."""
 
     kind: str
     subject: str
     value: Any
     machine: str  # empty: no person made it
     title: str = ""  # of the error that it is about
+    at: str = ""  # empty: unknown
+    by: str = ""  # a user of that machine
+    on_github: bool = False  # `by` is a login there
 
 
 class Detail(OldRow, msgspec.Struct, frozen=True):
@@ -196,6 +215,9 @@ class Detail(OldRow, msgspec.Struct, frozen=True):
     decisions: list[DecisionRow] = []
     titles: dict[str, str] = {}  # of the `related` groups
     pattern: PatternRow | None = None
+    rules: list[RuleRow] = []  # that match some of its occurrences
+    erased: str = ""  # RFC 3339: an operator erased its samples up to then; empty: never
+    title: str = ""  # of an outage; its errors keep their own
 
 
 class BundleRow(OldRow, msgspec.Struct, frozen=True, kw_only=True):
@@ -269,6 +291,7 @@ class Planned(OldGroup, msgspec.Struct, frozen=True):
     body: str
     state: str = ""  # as in `ErrorRow`
     reason: str = ""
+    assignees: list[str] = []
 
 
 class Listed(msgspec.Struct, frozen=True):
@@ -433,8 +456,12 @@ class Status(msgspec.Struct, frozen=True, kw_only=True):
 class Delivery(msgspec.Struct, frozen=True):
     """Whether one notification arrived."""
 
-    target: str  # command, webhook
+    target: str  # command, webhook, chat, `chat NAME`, or machine
     trouble: str  # why it did not arrive; empty: it did
+
+
+class ChatTest(msgspec.Struct, frozen=True):
+    name: Annotated[str, msgspec.Meta(min_length=1)]
 
 
 class Notified(msgspec.Struct, frozen=True, kw_only=True):
@@ -446,7 +473,7 @@ class Notified(msgspec.Struct, frozen=True, kw_only=True):
     failed: int = 0
     waiting: int = 0  # events that wait to be sent
     dropped: int = 0  # events that found no room
-    last: list[Delivery] = []  # the last notification
+    last: list[Delivery] = []  # the last notification of each target
     trouble: str = ""  # why the webhook cannot be used
 
 
@@ -537,6 +564,9 @@ class Ruled(OldRuled, msgspec.Struct, frozen=True):
     value: Any
     decisions: list[str]  # "kind subject"
     pattern: PatternRow | None = None  # split: the one that has ended, or that the subject has left
+    issues: list[IssueRef] = []  # resolve, unresolve: those that the filer will close or reopen
+    notes: list[str] = []
+    warnings: list[str] = []  # why the fleet does not follow it yet
 
 
 class Reloaded(msgspec.Struct, frozen=True):

@@ -1,10 +1,11 @@
 """Selects and sorts the errors that a filter asks for."""
 
-import re
 from collections import Counter
 from functools import cached_property
 from itertools import islice
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
+
+from msgspec.structs import replace
 
 from aggregator import limits
 from aggregator.counts.catalog import Catalog, Entry, chunks, fold, in_order, keep
@@ -12,11 +13,11 @@ from aggregator.counts.history import DAY, KEPT_DAYS
 from aggregator.counts.sums import machine_id
 from aggregator.counts.tally import counted_name
 from aggregator.counts.trend import HOUR, Bins, Scope
-from aggregator.state.lookups import joined, patterns_of, peers_named
-from aggregator.state.outages import all_outages, is_outage
-from aggregator.state.patterns import is_pattern
+from aggregator.search.query import WORDS as WORDS
+from aggregator.search.query import Pair
+from aggregator.state.lookups import joined, peers_named
 from aggregator.steps import Slowly
-from aggregator.text import BREAK, rfc3339
+from aggregator.text import rfc3339
 from aggregator.times import BadTimeError, seconds_since
 from node.api.error_index import OwnErrors
 from node.api.schemas import ErrorFilter, ErrorPage
@@ -24,12 +25,12 @@ from node.api.services import CommonServices
 from node.clock import run_in_slices
 from node.store.sample_index import SampleIndex
 
+if TYPE_CHECKING:
+    from node.api.text_search import TextSearch
+
 RELEASES = 3  # that a page names for its new errors
 QUARTER = HOUR // 4
 SHORT_ID = 6  # characters at the end of a peer id that stand for it
-WORDS = 12  # of one search
-_WORD = re.compile(r'["“]([^"”]+)["”]|([^\s"“”]+)')
-_LINE = re.compile(r"(\.[a-z]{1,5})(?::\d+){1,2}$")  # as in cart.py:31, which changes with each release
 
 
 class BadFilterError(ValueError):
@@ -46,61 +47,51 @@ class Search:
     def __init__(self, services: CommonServices, errors: OwnErrors) -> None:
         self._known, self._context, self._errors = services.known, services.context, errors
         self._samples = SampleIndex(services.context.store)
+        if services.eraser:
+            services.eraser.on_deleted(lambda _: self._samples.clear())
 
     @cached_property
     def _catalog(self) -> Catalog:
         return Catalog(self._known.ledger, self._known.history)
+
+    @cached_property
+    def _text(self) -> "TextSearch":
+        from node.api.text_search import TextSearch  # it loads all readers of output
+
+        return TextSearch(self._known, self._samples)
 
     async def select(self, wanted: ErrorFilter, *, folded: bool) -> Selection:
         """The errors that match all but `wanted.change`, in any order. Raises `BadFilterError`.
 
         `folded`: merged errors share one entry, and so do those of an outage.
         """
-        text = wanted.text.replace(BREAK, "").casefold()  # people copy it from an issue
-        words = [quoted or _LINE.sub(r"\1", bare) for quoted, bare in _WORD.findall(text)]
-        if len(words) > WORDS:
-            raise BadFilterError(
-                f"the search has {len(words)} words: use at most {WORDS}, or put them in quotes"
-            )
-        start = self._find_start(wanted.since or (f"{KEPT_DAYS}d" if words else ""))
-        return await run_in_slices(self._select(wanted, start, await self._samples.find(words), folded))
+        if refusal := wanted.why_too_long():
+            raise BadFilterError(refusal)
+        text, filters = wanted.text.strip(), list[Pair]()
+        start = self._find_start(wanted.since or (f"{KEPT_DAYS}d" if text else ""))
+        entries = await run_in_slices(self._catalog.entries(self._context.clock.now()))
+        if text:
+            entries, filters = await self._text.select(entries, text)
+        wanted = _add_filters(wanted, filters)
+        names = (wanted.service, wanted.release, wanted.environment)
+        service, release, environment = map(counted_name, names)
+        machines = self._find_machines(wanted.machine)
+        scope = Scope(start, service, release, environment, machines, any_case=bool(filters))
+        return await run_in_slices(self._select(entries, wanted, scope, folded))
 
     def _select(
-        self, wanted: ErrorFilter, start: float | None, words: dict[str, set[str]], folded: bool
+        self, entries: list[Entry], wanted: ErrorFilter, scope: Scope, folded: bool
     ) -> Slowly[Selection]:
-        entries = yield from self._catalog.entries(self._context.clock.now())
-        for word, sampled in words.items():
-            entries = yield from self._with_word(entries, word, sampled)
         if wanted.severity:
             entries = yield from keep(
                 entries, lambda each: limits.SEVERITIES[each.severity] == wanted.severity
             )
-        service, release, environment = map(
-            counted_name, (wanted.service, wanted.release, wanted.environment)
-        )
-        scope = Scope(start, service, release, environment, self._find_machines(wanted.machine))
         entries = yield from self._catalog.within(entries, scope)
         if wanted.state:
-            entries = yield from self._in_states(entries, wanted.state.split(","))
+            entries = yield from self._in_lists(entries, wanted.state.split(","))
         if folded:
             entries = yield from fold(entries, (yield from self._errors.find_shared_rows()))
-        return Selection(entries, scope, self.bins_from(start))
-
-    def _with_word(self, entries: list[Entry], word: str, sampled: set[str]) -> Slowly[list[Entry]]:
-        if word.startswith("s1-") or is_pattern(word):
-            sampled = sampled | {each.signature for each in entries if each.signature.startswith(word)}
-        elif is_outage(word):
-            outages = all_outages(self._known.shared)
-            groups = {group for name in outages if name.startswith(word) for group in outages[name]}
-            sampled = sampled | {each.signature for each in entries if each.group in groups}
-        members = set[str]()
-        for name, pattern in patterns_of(self._known.shared).items():
-            title = pattern.title.replace(BREAK, "").casefold()
-            if word in title or (is_pattern(word) and name.startswith(word)):
-                members |= joined(self._known.shared, name)
-        return keep(
-            entries, lambda each: word in each.text or each.signature in sampled or each.group in members
-        )
+        return Selection(entries, scope, self.bins_from(scope.start))
 
     def _find_start(self, since: str) -> float | None:
         """The start of the window, or in the history of the day, that was so long ago. None: the lookback."""
@@ -132,6 +123,25 @@ class Search:
             peers |= self._known.ledger.cache.peers_ending(end)
         return frozenset(map(machine_id, peers))
 
+    def _in_lists(self, entries: list[Entry], states: list[str]) -> Slowly[list[Entry]]:
+        """`_in_states`, and also `resolved` and `active`, which is neither that nor muted."""
+        plain = [each for each in states if each not in ("active", "resolved")]
+        if plain == states:
+            return (yield from self._in_states(entries, states))
+        groups, ended, rest = set[str](), list[Entry](), list[Entry]()
+        for chunk in chunks(entries):
+            yield
+            groups.update([each.group for each in chunk])
+        resolved = yield from self._errors.find_resolved(groups)
+        for chunk in chunks(entries):
+            yield
+            for each in chunk:
+                (ended if each.group in resolved else rest).append(each)
+        if "resolved" not in states:
+            ended = (yield from self._in_states(ended, plain)) if plain else []
+        plain += ["unmuted"] if "active" in states else []
+        return ended + (yield from self._in_states(rest, plain)) if plain else ended
+
     def _in_states(self, entries: list[Entry], states: list[str]) -> Slowly[list[Entry]]:
         """To judge an error takes long, so this judges only those that may differ from most."""
 
@@ -155,6 +165,16 @@ class Search:
         if not exceptions:
             return entries if usual else []
         return (yield from keep(entries, lambda each: (each.group in exceptions) != usual))
+
+
+def _add_filters(wanted: ErrorFilter, filters: list[Pair]) -> ErrorFilter:
+    for key, value, *_ in filters:
+        if key == "severity" and (value := value.casefold()) not in limits.SEVERITIES:
+            raise BadFilterError(f"{value!r} is no severity: use one of {', '.join(limits.SEVERITIES)}")
+        if (other := getattr(wanted, key)) and other.casefold() != value.casefold():
+            raise BadFilterError(f"a search takes one {key}: remove {other!r} or {value!r}")
+        wanted = replace(wanted, **{key: value})
+    return wanted
 
 
 def cut_page(entries: list[Entry], wanted: ErrorFilter, now: float) -> Slowly[tuple[list[Entry], int]]:

@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from contextlib import aclosing
 from itertools import islice
 from typing import TYPE_CHECKING, Any, TypeVar, cast
-from urllib.parse import quote
+from urllib.parse import quote, unquote
 
 import msgspec
 import structlog
@@ -27,12 +27,24 @@ from starlette.types import Receive, Scope, Send
 
 from aggregator.steps import Slowly
 from aggregator.text import UNREADABLE, brief
+from node.api.erase_schemas import EraseRequest
 from node.api.error_index import UnknownNameError
 from node.api.job_schemas import JobRemoval
 from node.api.metrics import CONTENT_TYPE, CommonMetrics
 from node.api.pattern_schemas import MatchRequest, PatternRequest
 from node.api.refusals import BadRequestError, LightNodeError, NoFleetError
-from node.api.schemas import NOTE_HEADER, Ban, DecisionRequest, ErrorFilter, Panic, Rotate, SettingChange
+from node.api.rule_schemas import RuleRemoval, RuleRequest
+from node.api.schemas import (
+    NOTE_HEADER,
+    USER_HEADER,
+    Ban,
+    ChatTest,
+    DecisionRequest,
+    ErrorFilter,
+    Panic,
+    Rotate,
+    SettingChange,
+)
 from node.api.search import BadFilterError
 from node.clock import run_in_slices
 from node.config import SetupError
@@ -46,6 +58,7 @@ if TYPE_CHECKING:
 
 ONLY_OWN = "This light node shows only the errors of this machine."
 BODY_BYTES = 64 * 1024  # of a request; a decision is far smaller
+HEAD_BYTES = 512 * 1024  # of a request; its address may hold a search, with 12 bytes for a character
 GRACE = 2.0  # seconds that open requests get at the end
 PART = 100  # rows of a list that are encoded and sent at once
 BACKLOG = 512  # connections that wait to be accepted
@@ -78,6 +91,7 @@ async def serve(
     config = ServerConfig()
     config.bind = [f"fd://{os.dup(listening.fileno())}"]  # hypercorn closes what it was given
     config.backlog = BACKLOG  # the default is smaller
+    config.h11_max_incomplete_size = config.h2_max_header_list_size = HEAD_BYTES
     config.graceful_timeout = GRACE
     config.certfile, config.keyfile = tls or (None, None)
     config.accesslog = None
@@ -107,6 +121,10 @@ def control_application(queries: "Queries", commands: "Commands", metrics: Commo
         await commands.test_notifications()
         return await queries.notifications()
 
+    async def test_chat(request: ChatTest) -> object:
+        await commands.test_notifications(request.name)
+        return await queries.notifications()
+
     async def peers(request: Request) -> object:
         if request.query_params.get("brief"):
             return await queries.peers()
@@ -117,7 +135,9 @@ def control_application(queries: "Queries", commands: "Commands", metrics: Commo
 
     handlers: Handlers = {
         ("GET", "status"): lambda _: queries.status(),
-        ("GET", "decisions"): lambda _: queries.decisions(),
+        ("GET", "decisions"): lambda request: queries.decisions(
+            bool(request.query_params.get("history"))
+        ),
         ("GET", "errors/{name}/preview"): lambda request: queries.preview(request.path_params["name"]),
         **_error_handlers(queries),
         ("GET", "bundles"): lambda _: queries.bundles(),
@@ -125,6 +145,9 @@ def control_application(queries: "Queries", commands: "Commands", metrics: Commo
         ("GET", "ci"): lambda _: queries.ci(),
         ("GET", "jobs"): lambda _: queries.jobs(),
         ("POST", "jobs/remove"): _with_body(JobRemoval, commands.remove_job),
+        ("GET", "rules"): lambda _: commands.rules.rows(),
+        ("POST", "rules"): _with_body(RuleRequest, commands.rules.add),
+        ("POST", "rules/remove"): _with_body(RuleRemoval, commands.rules.remove),
         ("GET", "pulls"): lambda _: queries.pulls(),
         ("GET", "fixes"): lambda _: queries.fix_report(),
         ("GET", "causes"): lambda _: queries.proven_causes(),
@@ -139,8 +162,10 @@ def control_application(queries: "Queries", commands: "Commands", metrics: Commo
         ("POST", "settings"): _with_body(SettingChange, commands.change_setting),
         ("POST", "bundle"): bundle,
         ("POST", "notify"): notify,
-        ("POST", "decisions"): _with_body(DecisionRequest, commands.decide),
-        ("POST", "patterns"): _with_body(PatternRequest, commands.patterns.merge_like),
+        ("POST", "notify/chat"): _with_body(ChatTest, test_chat),
+        ("POST", "decisions"): _with_user(DecisionRequest, commands.decide),
+        ("POST", "patterns"): _with_user(PatternRequest, commands.patterns.merge_like),
+        ("POST", "erase"): _with_user(EraseRequest, commands.erase),
         ("POST", "bans"): _with_body(Ban, commands.ban),
         ("POST", "keys"): _with_body(Rotate, commands.rotate_key),
         ("POST", "reload"): lambda _: commands.reload(),
@@ -217,6 +242,16 @@ def _with_body(body: type[T], run: Callable[[T], Awaitable[object]]) -> Handler:
                 if len(data) > BODY_BYTES:
                     raise BadRequestError(f"the request is larger than {BODY_BYTES} bytes")
         return await run(msgspec.json.decode(data, type=body))
+
+    return handler
+
+
+def _with_user(body: type[T], run: Callable[[T, str], Awaitable[object]]) -> Handler:
+    """`run` also gets the name of the person who gives the command."""
+
+    def handler(request: Request) -> Awaitable[object]:
+        user = unquote(request.headers.get(USER_HEADER, ""))
+        return _with_body(body, lambda asked: run(asked, user))(request)
 
     return handler
 

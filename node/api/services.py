@@ -11,6 +11,7 @@ from node.context import Context
 
 if TYPE_CHECKING:
     from node.api.filers import Filers
+    from node.api.progress import ProgressIndex
     from node.cluster.light.sender import LightSender
     from node.cluster.service import Cluster
     from node.cluster.unattended import Joiner
@@ -22,6 +23,7 @@ if TYPE_CHECKING:
     from node.notify import Notifier
     from node.patterns.naming import Naming
     from node.patterns.service import PatternService
+    from node.store.eraser import Eraser
     from node.store.state import StateStore
 
 
@@ -42,12 +44,19 @@ class Services:
     joiner: "Joiner | None" = None
     patterns: "PatternService | None" = None
     schedules: "ScheduleService | None" = None
+    eraser: "Eraser | None" = None
 
     @cached_property
     def filers(self) -> "Filers":
         from node.api.filers import Filers  # a light node does without
 
         return Filers(self.context, self.issues, self.cluster, self.ci)
+
+    @cached_property
+    def progress(self) -> "ProgressIndex":
+        from node.api.progress import ProgressIndex
+
+        return ProgressIndex(self)
 
 
 @dataclass(frozen=True)
@@ -62,6 +71,7 @@ class LightServices:
     sentry: "SentryReceiver"
     joiner: "Joiner"
     seeds: Sequence[str]  # addresses of full nodes
+    eraser: "Eraser | None" = None
 
     @property
     def patterns(self) -> "Naming | None":

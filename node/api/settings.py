@@ -100,6 +100,8 @@ def find_differences(services: Services) -> dict[str, list[Difference]]:
             value = presence.settings.get(key, common[key])
             if key in settings.fleet:
                 other, source = common[key], ""
+            elif key == "web.url":  # the filer needs none
+                continue
             elif filer in presences and (presence.candidate or key in presence.settings):
                 other = presences[filer].settings.get(key, common[key])
                 source = machine_name(services.known.shared, filer)

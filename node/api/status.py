@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from aggregator.counts.writer import OVERFLOW_NAME
 from aggregator.issues.due import Verdict
+from aggregator.notify.routing import destination_of
 from aggregator.pulls.restraint import records, why_off, why_rest
 from aggregator.reason import Reason
 from aggregator.redact import redact_command
@@ -212,10 +213,15 @@ class StatusQueries(Reader):
         targets, outcomes = notifier.targets, Counter[str]()
         for (_, outcome), count in notifier.sent.items():
             outcomes[outcome] += count
+        directory = notifier.directory()
         shown = {
             "command": " ".join(redact_command(targets.command)),  # an argument may be a secret
             "webhook": targets.source if targets.webhook else "",
-            "chat": targets.chat_source if targets.chat else "",
+            **{
+                destination_of(name): f"on {self._machine(directory.holders(destination_of(name))[0])}"
+                for name in sorted(directory.chat_names())
+            },
+            **{destination_of(name): chat.source for name, chat in targets.chats.items()},
             "machine": self._machine(relay) if (relay := notifier.find_relay()) else "",
         }
         return Notified(
@@ -226,7 +232,7 @@ class StatusQueries(Reader):
             waiting=len(notifier.waiting),
             dropped=notifier.dropped,
             last=[Delivery(target, trouble) for target, trouble in sorted(notifier.last.items())],
-            trouble=targets.trouble or targets.chat_trouble,
+            trouble=targets.trouble or targets.chat_trouble or targets.named_trouble,
         )
 
 

@@ -13,6 +13,7 @@ from aggregator.state.lookups import machine_names
 from aggregator.state.patterns import is_automatic, is_pattern
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
+from node.api.deeds import deed_text, deeds_of, with_author
 from node.api.schemas import DecisionRow, Event, Series, Shares
 
 RELEASES = 5  # that the events of an error name: the newest ones
@@ -74,8 +75,10 @@ def events_of(parts: Sequence[Part], groups: Iterable[str], shared: SharedState)
     counts = sorted((part.counted for part in parts), key=lambda each: each.first)
     began = dict[str, float]()
     for counted in counts:
-        for release in counted.releases:
-            began.setdefault(release, counted.first)
+        for index, release in enumerate(counted.releases):
+            # Only its first release has a known beginning. The others had failed by its end.
+            at = counted.last if index else counted.first
+            began[release] = min(at, began.get(release, at))
     first_release = next(iter(counts[0].releases), "")
     events = [
         (counts[0].first, f"First seen in release {first_release}" if first_release else "First seen")
@@ -83,7 +86,7 @@ def events_of(parts: Sequence[Part], groups: Iterable[str], shared: SharedState)
     later = [name for name in began if name not in (first_release, OTHER)]
     events += [(began[name], f"Seen in release {name}") for name in later[-RELEASES:]]
     steps = dict[str, float]()  # merged errors have the same ones
-    for group in groups:
+    for group in (groups := set(groups)):
         for key, fact in shared.facts_about(group):
             text = (
                 f"Got issue {key.repository}#{fact.number}" if fact.number else "Reached its threshold"
@@ -92,13 +95,14 @@ def events_of(parts: Sequence[Part], groups: Iterable[str], shared: SharedState)
     filing = sorted((at, text) for text, at in steps.items())
     del filing[STEPS:-STEPS]
     events += filing
+    events += [(deed.at / 1000, deed_text(deed)) for deed in deeds_of(shared, groups)]
     events.append((max(each.last for each in counts), "Last seen"))
     return [Event(rfc3339(at), text) for at, text in sorted(events, key=lambda each: each[0])]
 
 
 def decisions_of(shared: SharedState, groups: Container[str] | None = None) -> list[DecisionRow]:
     """The patterns and the decisions of people that are in force: about these groups, or all."""
-    return [
+    rows = [
         DecisionRow(kind, each.subject, None if kind == "ban" else each.value, author_of(shared, each))
         for kind in ("pattern", *BY_PEOPLE)
         for each in shared.decisions(kind)
@@ -106,6 +110,7 @@ def decisions_of(shared: SharedState, groups: Container[str] | None = None) -> l
         and (groups is None or any(name in groups for name in each.subject.split(" ")))
         and not _is_about_member(shared, each)
     ]
+    return [with_author(shared, row) for row in rows]
 
 
 def author_of(shared: SharedState, decision: Decision) -> str:

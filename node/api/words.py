@@ -24,6 +24,7 @@ NAME = 11  # characters of the name of an error that people see
 UNITS = (("d", 86_400), ("h", 3_600), ("min", 60))
 SHORT_REASONS = {
     Reason.DUE.name: "due",
+    Reason.EXCLUDED.name: "no issue",
     Reason.FILING_OFF.name: "issues off",
     Reason.NO_ROUTE.name: "no repository",
     Reason.NO_FILER.name: "no machine",
@@ -31,6 +32,7 @@ SHORT_REASONS = {
     Reason.BAD_CREDENTIALS.name: "bad token",
     Reason.CAP_REACHED.name: "limit reached",
     Reason.SHARE_REACHED.name: "service limit",
+    Reason.RESOLVED.name: "resolved",
     Reason.DROPPED.name: "forgotten",
     Reason.NOT_PLANNED.name: "not planned",
     Reason.GONE.name: "issue deleted",
@@ -59,6 +61,10 @@ NAMED = 3  # machines in one text; further ones are counted
 SHARES = 6  # names in one line
 AT_LEAST = "≥ means at least: the SDK drops repeats. See Dedupe in docs/sentry.md."
 INEXACT = "The filter only selects rows marked with ≤: their stored counts cannot be split by it."
+ONLY_SAMPLES = (
+    "Only a few samples of each error are kept, so a value such as an order number may be in none of them. "
+    "Search for the whole message instead. A filter needs whole names and no space, as in environment:production."
+)
 TURN_ON = "aggregator enable --github-repo OWNER/REPOSITORY"
 
 
@@ -246,11 +252,12 @@ def bound_sign(row: ErrorRow) -> str:
 def state_text(row: ErrorRow) -> str:
     """The state of an error in a few characters. `aggregator show` has the whole reason."""
     if row.state == "filed" and row.issues:
-        return f"{'closed' if row.closed else 'issue'} {', '.join(f'#{issue.number}' for issue in row.issues)}"
+        state = "closed" if row.closed else "closing" if row.resolved else "issue"
+        return f"{state} {', '.join(f'#{issue.number}' for issue in row.issues)}"
     if _is_quiet(row):
         return "quiet"
     if row.reason == Reason.BELOW_THRESHOLD.name:
-        return f"{row.counted or row.merged_count or row.count} of {row.threshold}"
+        return f"{(row.counted or row.merged_count or row.count) - row.excluded} of {row.threshold}"
     return SHORT_REASONS.get(row.reason, row.state)
 
 
@@ -261,7 +268,10 @@ def _is_quiet(row: ErrorRow) -> bool:
 
 def threshold_text(row: ErrorRow) -> str:
     """Follows a count. A light node knows no threshold."""
-    return f"; threshold {row.threshold:,}" if row.threshold else ""
+    if not row.threshold or row.reason == Reason.EXCLUDED.name:
+        return ""
+    without = f", but rules leave out {row.excluded:,}" if row.excluded else ""
+    return f"; threshold {row.threshold:,}{without}"
 
 
 def why_state(row: ErrorRow) -> str:
@@ -304,9 +314,22 @@ def turn_text(runner: Runner) -> str:
 
 
 def change_text(row: ErrorRow) -> str:
-    """Whether an error is new or rising; empty if it is neither."""
+    """Whether an error has come back, is new or is rising; else empty."""
     rising = f"rising: {row.rise:,.0f} times its usual rate" if row.rise else ""
-    return ", ".join(filter(None, ["new" if row.new else "", rising]))
+    age = "regression" if row.regression else "new" if row.new else ""
+    return ", ".join(filter(None, [age, rising]))
+
+
+def environments_of(row: ErrorRow) -> list[str]:
+    """The most frequent first."""
+    return sorted(filter(None, row.environments), key=lambda name: -row.environments[name])
+
+
+def first_of(names: Sequence[str], chars: int = 40) -> str:
+    """`production +2`."""
+    first, *others = names or [""]
+    first = first if len(first) <= chars else f"{first[: chars - 1]}…"
+    return f"{first} +{len(others)}" if others else first
 
 
 def percent(count: int, total: int) -> str:
@@ -340,6 +363,10 @@ def share_texts(shares: Shares) -> list[tuple[str, str]]:
 
 
 def author_text(decision: DecisionRow) -> str:
+    if decision.by:
+        return f"by {decision.by} on {'GitHub' if decision.on_github else decision.machine}"
+    if decision.kind == "history" and not decision.machine:
+        return "on GitHub"
     return f"decided on {decision.machine}" if decision.machine else "automatic"
 
 
@@ -353,6 +380,8 @@ def decision_text(decision: DecisionRow) -> str:
             return "pattern split"
         case "pattern":
             return "pattern learned" if decision.value.get("frames") else "pattern added"
+        case "history":
+            return decision.value["text"]
         case "suppress":
             return why(decision.value)
         case "panic":

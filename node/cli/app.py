@@ -16,7 +16,7 @@ from node.cli.help import EVERYDAY
 from node.cli.parser import ERROR, USAGE, Verb, Verbs
 from node.upgrade.commands import current_arguments, explain_retired
 
-STATES = ("new", "due", "waiting", "filed", "muted", "refused")
+STATES = ("new", "due", "waiting", "filed", "muted", "refused", "active", "resolved")
 JSON_LINES = "a name from `aggregator errors` (default: read errors as JSON lines from standard input)"
 
 
@@ -45,6 +45,7 @@ def make_parser() -> Verb:
     add_reports(verbs)
     add_queries(verbs)
     add_decisions(verbs)
+    add_rules(verbs)
     add_pulls(verbs)
     add_jobs(verbs)
     add_ci(verbs)
@@ -63,7 +64,7 @@ def add_queries(verbs: Verbs) -> None:
     verb = verbs.add_query("errors", "errors.errors", "list and search errors, most severe first")
     verb.text(
         "words",
-        "only errors with all these words in their title, message, functions or files",
+        "words, an id or a pasted message, and filters such as environment:production",
         metavar="WORD",
         nargs="*",
         default=[],
@@ -113,6 +114,10 @@ def add_queries(verbs: Verbs) -> None:
 
 def add_decisions(verbs: Verbs) -> None:
     verbs.title("Triage an error")
+    verb = verbs.add("resolve", "resolve.resolve", "mark an error as fixed, and close its issue")
+    verb.text("name", ERROR, metavar="ERROR")
+    verb.further_errors()
+    verb.flag("--undo", "make it active again, and reopen its issue")
     verb = verbs.add_decision("mute", "do not create an issue for an error")
     verb.further_errors()
     verb.add_argument("--for", dest="duration", metavar="TIME", help="for a time such as 2h")
@@ -151,6 +156,44 @@ def add_decisions(verbs: Verbs) -> None:
     verb.text(
         "other", "separate ERROR from this error only (default: from all)", metavar="OTHER", nargs="?"
     )
+    verb = verbs.add(
+        "erase", "erase.erase", "delete stack traces, log lines and context on all machines"
+    )
+    verb.usage = "%(prog)s (ERROR ... | --service NAME | --all) [--yes] [--dry-run]"
+    verb.text("names", ERROR, metavar="ERROR", nargs="*", default=[])
+    verb.text("--service", "all errors from this service", metavar="NAME", action="append", default=[])
+    verb.flag("--all", "all errors")
+    verb.flag("--yes", "do not ask")
+    verb.flag("--dry-run", "show what it would delete, but change nothing")
+
+
+def add_rules(verbs: Verbs) -> None:
+    text = "list the rules that choose issues, assignees and chats"
+    verbs = Verbs(verbs.add("rules", "rules.rules", text), required=False)
+    verb = verbs.add("add", "rules.add", "add a rule for all machines")
+    verb.usage = "%(prog)s [CONDITION ...] EFFECT [EFFECT ...]"
+    verb.epilog = (
+        "An occurrence must meet all conditions. In them, * stands for any text, and letter case does not "
+        "matter. --assignee, --label and --chat may be repeated."
+    )
+    for name, value, text in (
+        ("--service", "NAME", "this service, such as 'billing*'"),
+        ("--environment", "NAME", "this environment, such as staging"),
+        ("--severity", "SEVERITY", f"one of {', '.join(limits.SEVERITIES)}"),
+        ("--title", "TEXT", "this masked title, such as '*BrokenPipe*'"),
+    ):
+        verb.text(name, f"condition: {text}", metavar=value, action="append", default=[])
+    verb.flag("--no-issue", "count the occurrences, but create and reopen no issue")
+    verb.number("--threshold", "create an issue after N occurrences")
+    for name, value, text in (
+        ("assignee", "LOGIN", "assign new issues to this person"),
+        ("label", "LABEL", "add this label to new issues"),
+        ("chat", "NAME", "notify the chat notify.chats.NAME, not notify.chat"),
+    ):
+        verb.text(f"--{name}", text, dest=f"{name}s", metavar=value, action="append", default=[])
+    verb.flag("--no-chat", "send no notification")
+    verb = verbs.add("remove", "rules.remove", "end a rule on all machines")
+    verb.text("name", "a name from `aggregator rules`", metavar="RULE")
 
 
 def add_pulls(verbs: Verbs) -> None:
@@ -356,6 +399,9 @@ def add_operation(verbs: Verbs) -> None:
     verb.flag("--dry-run", "show the issues, but do not create them")
     verb = verbs.add("notify", "operate.notify", "show notification settings and results")
     verb.flag("--test", "send a test notification")
+    verb.add_argument(
+        "--chat", default="", metavar="NAME", help="with --test: only this chat, on any machine"
+    )
     verbs.add("reload", "operate.reload", "reload the settings and the token")
     verbs = Verbs(verbs.add_bare("config", "", "show and change settings"))
     verbs.add("show", "settings.show_settings", "show every setting, its value and its source")

@@ -16,16 +16,20 @@ from aggregator.text import plural
 from aggregator.times import is_bare_number, read_duration
 from node.api.pattern_schemas import PatternRow
 from node.api.pattern_words import pattern_facts
+from node.api.rule_words import rule_facts
 from node.api.schemas import Detail, ErrorFilter, ErrorPage, ErrorRow, Listed, Series, Stats
 from node.api.words import (
     AT_LEAST,
     COUNTING,
     INEXACT,
     NAME,
+    ONLY_SAMPLES,
     ago,
     bound_sign,
     change_text,
     count_text,
+    environments_of,
+    first_of,
     literal,
     mute_text,
     muted_text,
@@ -36,12 +40,13 @@ from node.api.words import (
     threshold_text,
 )
 from node.cli.command import Answer, Cli
-from node.cli.tables import BOLD, fields, paint, table, wrap_fields
+from node.cli.tables import BOLD, GAP, fields, paint, table, wrap_fields
 
 SHOWN = 50  # errors on a terminal without --limit
 LINE = 80  # characters
 WIDE = 120  # columns of a terminal that has room for a whole row
 SERVICE = 16  # characters in a row
+ENVIRONMENT = 14
 TREND = 9  # bars in a row
 BARS = "·▁▂▃▄▅▆▇█"
 MEMBERS = 10  # of a pattern that `show` prints
@@ -93,11 +98,12 @@ def page_text(page: ErrorPage, wanted: ErrorFilter) -> str:
     pages = math.ceil(page.total / wanted.limit) if wanted.limit else 1
     if page.total and not page.rows:
         return f"The list has only {plural(pages, 'page')}."
+    hint = f"\n{textwrap.fill(ONLY_SAMPLES, LINE)}" if wanted.text else ""
     if not page.rows and (wanted.service or wanted.release or wanted.machine or wanted.environment):
         longer = "" if wanted.since or wanted.text else " For older errors: --since 30d"
-        return f"No errors match. A filter needs the whole name.{longer}"
+        return f"No errors match. A filter needs the whole name.{longer}{hint}"
     if not page.rows and (wanted.text or wanted.state or wanted.severity):
-        return "No errors match."
+        return f"No errors match.{hint}"
     lines = [errors_table(page.rows)]
     if not all(row.exact for row in page.rows):
         lines.append(textwrap.fill(INEXACT, LINE))
@@ -114,36 +120,46 @@ def page_text(page: ErrorPage, wanted: ErrorFilter) -> str:
 
 
 def errors_table(found: Sequence[ErrorRow]) -> str:
-    """On a narrow terminal, each title has a line of its own."""
+    """On a narrow terminal, each title has a line of its own. Environments get a column if it fits."""
     columns = ("ERROR", "TIMES", "LAST SEEN", "STATE", "TREND", "SERVICE", "TITLE")
     rows, severities = [cells_of(row) for row in found], [row.severity for row in found]
-    if not rows or not sys.stdout.isatty() or shutil.get_terminal_size().columns >= WIDE:
+    width = shutil.get_terminal_size().columns if sys.stdout.isatty() else sys.maxsize
+    used = sum(max(map(len, each)) + len(GAP) for each in list(zip(columns, *rows, strict=True))[:-1])
+    room = min(width - used, ENVIRONMENT)
+    if room >= ENVIRONMENT // 2 and any(row.environments for row in found):
+        places = [fit_names(environments_of(row), room) for row in found]
+        head = "ENVIRONMENT" if room >= len("ENVIRONMENT") else "ENV"
+        columns, width = (*columns[:-1], head, columns[-1]), width - room
+        rows = [(*row[:-1], place, row[-1]) for row, place in zip(rows, places, strict=True)]
+    if not rows or width >= WIDE:
         return table(columns, rows, "No errors.", severities)
     head, *facts = table(columns[:-1], [row[:-1] for row in rows], "").split("\n")
     _, *titles = table([""], [[f"  {row[-1]}"] for row in rows], "", severities).split("\n")
     return "\n".join([head, *chain.from_iterable(zip(facts, titles, strict=True))])
 
 
+def fit_names(names: Sequence[str], room: int) -> str:
+    return first_of(names, room - len(f" +{len(names) - 1}") if names[1:] else room)
+
+
 def cells_of(row: ErrorRow) -> tuple[str, ...]:
-    service, *others = sorted(row.services, key=lambda name: -row.services[name]) or [""]
-    service = service if len(service) <= SERVICE else f"{service[: SERVICE - 1]}…"
     outage = row.outage if row.members > 1 else ""
-    members = f"{'outage, ' if outage else ''}{row.members:,} errors"
-    remark = (
-        "[pattern] "
-        if row.signature == row.pattern and not outage
-        else f"[{members}] "
-        if row.members > 1
-        else ""
-    )
+    members = f"{row.members:,} errors"
+    remarks = ["regression"] if row.regression else []
+    if row.signature == row.pattern and not outage:
+        remarks.append("pattern")
+    elif row.members > 1:
+        remarks.append(members)
+    if row.assignees:
+        remarks.append(f"@{first_of(row.assignees)}")
     return (
         (outage or row.signature)[:NAME],
         f"{bound_sign(row)}{row.matched or row.count:,}",
         ago(row.last_seen),
         state_text(row),
         sparkline(row.trend, TREND) + ("↑" if row.rise else ""),
-        f"{service} +{len(others)}" if others else service,
-        remark + row.title,
+        first_of(sorted(row.services, key=lambda name: -row.services[name]), SERVICE),
+        f"[{', '.join(remarks)}] {row.title}" if remarks else row.title,
     )
 
 
@@ -183,7 +199,7 @@ def detail_text(detail: Detail) -> str:
     from aggregator.records.traceback_text import request_and_task, trace
 
     if detail.errors and detail.errors[0].outage == detail.group:
-        parts = [outage_text(detail.errors), errors_table(detail.errors)]
+        parts = [outage_text(detail.errors, detail.title), errors_table(detail.errors)]
     elif detail.pattern:
         parts = pattern_texts(detail.pattern, detail.errors)
     else:
@@ -195,6 +211,8 @@ def detail_text(detail: Detail) -> str:
         ("Merged with", [] if detail.pattern else detail.joined),
         ("Similar", detail.related),
         ("Muted", mute_text(detail.mute)),
+        *wrap_fields(rule_facts(detail.rules)),
+        ("Samples", detail.erased and f"erased {ago(detail.erased)}"),
     ]
     if any(value for _, value in links):
         parts.append(fields((name, value) for name, value in links if value))
@@ -232,14 +250,17 @@ def pattern_texts(pattern: PatternRow, rows: list[ErrorRow]) -> list[str]:
     return parts
 
 
-def outage_text(rows: Sequence[ErrorRow]) -> str:
+def outage_text(rows: Sequence[ErrorRow], title: str = "") -> str:
     first, last = min(row.first_seen for row in rows), max(row.last_seen for row in rows)
     return fields(
         [
             ("Outage", f"{rows[0].outage}: {plural(len(rows), 'error')} with one cause"),
+            *([("Title", title)] if title else []),
             ("Seen", f"first {ago(first)}, last {ago(last)}"),
-            ("State", reason_text(rows[0])),
+            *([("Trend", "regression")] if rows[0].regression else []),
+            *wrap_fields([("State", reason_text(rows[0]))]),
             ("Issue", [issue.url for issue in rows[0].issues]),
+            *([("Assignee", rows[0].assignees)] if rows[0].assignees else []),
         ]
     )
 
@@ -261,8 +282,9 @@ def error_text(row: ErrorRow, more: Sequence[tuple[str, str]] = ()) -> str:
             *([("First release", row.first_release)] if row.first_release else []),
             *([("Affected", users(row.affected))] if row.affected else []),
             *([("Outage", row.outage)] if row.outage else []),
-            ("State", reason_text(row)),
+            *wrap_fields([("State", reason_text(row))]),
             *([("Issue", [issue.url for issue in row.issues])] if row.threshold else []),
+            *([("Assignee", row.assignees)] if row.assignees else []),
         ]
     )
 

@@ -19,7 +19,7 @@ See and fix them:
   errors        list and search errors
   show          show one error with its stack trace
   web           show all errors on a web page
-  mute          do not create an issue for an error
+  resolve, mute close the issue of a fixed error, or create none for it
   pulls         see the pull requests that fix errors
   jobs, ci      show the health of scheduled jobs, or of GitHub Actions
 Operate:
@@ -38,6 +38,9 @@ SYNONYMS = {
     "ls": "errors",
     "list": "errors",
     "search": "errors",
+    "close": "resolve",
+    "reopen": "resolve --undo",
+    "unresolve": "resolve --undo",
     "ignore": "mute",
     "snooze": "mute",
     "settings": "config",

@@ -16,7 +16,7 @@ from aggregator.text import restore
 from node.api.client import Refused, Unreachable
 from node.api.markdown import error_markdown
 from node.api.schemas import ErrorFilter
-from node.api.words import change_text, state_text
+from node.api.words import ONLY_SAMPLES, change_text, state_text
 from node.cli.command import DONE, Answer, Cli, Problem, format_json
 from node.cli.preview import explain, explained_text
 from node.cli.role import require_full_node
@@ -73,7 +73,8 @@ class Tools:
     ) -> str:
         """List errors, 20 on a page, by default rising and new ones first.
 
-        `text`: words in titles, messages, functions or files.
+        `text`: a whole message, log line or stack trace, whose numbers and other values may differ. Or words and ids
+        in titles, messages, functions, files, context and logs. It may have filters and tags: severity:high tier:gold.
         `since`: such as 1h, 7d, yesterday or 2026-12-26 (UTC); by default 24h, with text 30d.
         """
         wanted = ErrorFilter(
@@ -136,7 +137,8 @@ class Tools:
             }
             for row in found.rows
         ]
-        return format_json({"total": found.total, "page": wanted.page, "errors": rows}, -1)
+        note = {"note": ONLY_SAMPLES} if wanted.text and not found.total else {}
+        return format_json({"total": found.total, "page": wanted.page, "errors": rows, **note}, -1)
 
 
 def as_data(read: Callable[[], str]) -> str:

@@ -90,7 +90,8 @@ def planned_text(plan: Planned) -> str:
         f"{plan.action} an issue in {place}" if plan.action else f"write nothing now: {why(plan.reason)}"
     )
     waits = [("Waits", why(plan.reason))] if plan.state == "waiting" else []
-    head = fields([("Would", would), *waits, ("Title", plan.title), ("Labels", plan.labels)])
+    people = [("Assignees", plan.assignees)] if plan.assignees else []
+    head = fields([("Would", would), *waits, ("Title", plan.title), ("Labels", plan.labels), *people])
     visible = HIDDEN.sub("", plan.body).split("\n")
     body = "\n".join(safe(line) if line else "" for line in visible)
     return f"{head}\n\n{body}"
@@ -113,18 +114,27 @@ def reloaded_text(reloaded: Reloaded) -> str:
     return "\n".join(lines) or "nothing has changed"
 
 
-def notify(cli: Cli, test: bool = False) -> Answer:
+def notify(cli: Cli, test: bool = False, chat: str = "") -> Answer:
     """The exit code is 1 if the last notification did not arrive."""
-    state = cli.node.notify() if test else cli.node.notified()
+    if chat and not test:
+        raise Usage("--chat chooses where a test goes: add --test")
+    ask = cli.node.notify if test else cli.node.notified
+    state = cli.node.notify_chat(chat) if chat else ask()
     if test and not state.targets:
         raise Problem(state.trouble or f"notifications are off: {TO_NOTIFY}")
+    if test and not state.last:
+        raise Problem("only other machines have chats, and these have names: add --chat NAME")
     has_failed = state.trouble or any(each.trouble for each in state.last)
     return Answer(state, notified_text, PROBLEM if has_failed else DONE)
 
 
 def notified_text(state: Notified) -> str:
+    first, *others = [f"{name}: {where}" for name, where in state.targets.items()] or [
+        f"nobody: {TO_NOTIFY}"
+    ]
     pairs: list[tuple[str, object]] = [
-        ("Notified", state.targets or f"nobody: {TO_NOTIFY}"),
+        ("Notified", first),
+        *(("", each) for each in others),
         ("Events", state.events),
     ]
     pairs.append(("Sent", f"{state.sent:,}, {state.failed:,} failed, {state.waiting:,} waiting"))

@@ -8,6 +8,7 @@ import os
 import secrets
 import sys
 import time
+from collections import Counter
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any
@@ -17,22 +18,27 @@ from msgspec.structs import replace
 
 from aggregator import limits
 from aggregator.counts.affected import bit_of, pack
+from aggregator.counts.facets import Facet
 from aggregator.counts.tally import Total, counted_name
 from aggregator.issues import render
 from aggregator.issues.content import Bundle
 from aggregator.issues.task import FilingSettings
 from aggregator.patterns.statement import read_statement
+from aggregator.reason import Reason
 from aggregator.records.record import BadRecord, ErrorRecord, decode
 from aggregator.records.severity import severity_of
 from aggregator.redact import redact_text, redact_value
 from aggregator.signature import Signed, sign
 from aggregator.signature import explain as explain_steps
+from aggregator.state.rules import Rules
 from aggregator.steps import finish
 from aggregator.text import how_often
 from node.api.client import Refused, Unreachable
 from node.api.markdown import heading_row
 from node.api.pattern_schemas import MatchRequest, PatternRow
 from node.api.pattern_words import pattern_steps
+from node.api.rule_schemas import RuleRow
+from node.api.rule_words import describe_rule, rule_facts
 from node.api.schemas import ErrorRow, Planned
 from node.api.words import reason_text, threshold_text
 from node.cli.command import PROBLEM, Answer, Cli, Usage
@@ -58,6 +64,7 @@ class Explained(OldExplained, msgspec.Struct, frozen=True, kw_only=True):
     decision: list[ErrorRow] = []
     pattern: PatternRow | None = None
     error: str = ""  # why a line is not a record
+    rules: list[RuleRow] = []
 
 
 class Previewed(msgspec.Struct, frozen=True, kw_only=True):
@@ -109,22 +116,47 @@ def explain(cli: Cli, name: str = "") -> Answer | Iterator[Answer]:
         is_stored = any(row.signature == explained.signature for row in detail.errors)
         signature = explained.signature if is_stored else detail.pattern.name
         explained = replace(explained, signature=signature, group=detail.group)
+    if detail.title:  # the steps would be those of one of its errors
+        steps = [("outage", detail.group), ("title", detail.title)]
+        severity = heading_row(detail.errors).severity if detail.errors else ""
+        explained = replace(explained, title=detail.title, steps=steps, severity=severity)
+    explained = replace(explained, rules=detail.rules)
     return Answer(replace(explained, decision=detail.errors, pattern=detail.pattern), explained_text)
 
 
 def explain_input(cli: Cli) -> Iterator[Answer]:
     """Only a running node knows the patterns. If it has none or does not answer, it is not asked again."""
-    has_patterns = False
+    has_patterns, rules = False, Rules()
     with suppress(Unreachable, Refused, SetupError):
         has_patterns = bool(cli.node.patterns())
+        rules = read_rules(cli)
     for record in read_records():
         answer = explain_record(record)
+        if rules.all and isinstance(record, ErrorRecord):
+            matching = rules.matching([facet_of(record, answer.value.title, cli.loaded.config)])
+            answer = Answer(
+                replace(answer.value, rules=list(map(describe_rule, matching))), explained_text
+            )
         if has_patterns and isinstance(record, ErrorRecord):
             try:
                 answer = Answer(replace(answer.value, pattern=find_pattern(cli, record)), explained_text)
             except (Unreachable, Refused) as error:
                 has_patterns = isinstance(error, Refused)
         yield answer
+
+
+def read_rules(cli: Cli) -> Rules:
+    """Only a running full node knows them."""
+    try:
+        return Rules(row.rule for row in cli.node.rules())
+    except (Unreachable, Refused, SetupError):
+        return Rules()
+
+
+def facet_of(record: ErrorRecord, title: str, config: Config) -> Facet:
+    severity = limits.SEVERITIES.index(severity_of(record))
+    service = counted_name(record.service or config.node.service_default)
+    return Facet(service, counted_name(record.environment), severity, title)
 
 
 def find_pattern(cli: Cli, record: ErrorRecord) -> PatternRow | None:
@@ -158,15 +190,30 @@ def explain_record(record: ErrorRecord | BadRecord) -> Answer:
 
 def explained_text(explained: Explained) -> str:
     rows, pattern = explained.decision, explained.pattern
-    severity = [("severity", explained.severity)] if explained.steps or not pattern else []
+    severity = [("severity", explained.severity)] if explained.severity else []
     parts = [fields([*explained.steps, *severity, *wrap_fields(pattern_steps(pattern))])]
     for row in [heading_row(rows, pattern)] if pattern and rows else rows:
         seen = f"{how_often(row.count, row.at_least)}{threshold_text(row)}"
         issues = [("issue", [issue.url for issue in row.issues])] if row.issues else []
-        parts.append(
-            fields([("error", row.signature), ("seen", seen), ("state", reason_text(row)), *issues])
-        )
-    return "\n\n".join([*parts, ""])
+        places = [] if pattern or not row.environments else [("in", environments_text(row))]
+        facts = [
+            ("error", row.signature),
+            ("seen", seen),
+            *wrap_fields([*places, ("state", reason_text(row))]),
+        ]
+        parts.append(fields([*facts, *issues]))
+    if explained.rules:
+        parts.append(fields(wrap_fields(rule_facts(explained.rules, "rule"))))
+    return "\n\n".join([*filter(None, parts), ""])
+
+
+def environments_text(row: ErrorRow) -> str:
+    """`production: 620, staging: 4`."""
+    first = Counter(row.environments).most_common(render.NAMES)
+    more = len(row.environments) - len(first)
+    return ", ".join(f"{name}: {count:,}" for name, count in first) + (
+        f" and {more:,} more" if more else ""
+    )
 
 
 def preview(cli: Cli, name: str = "") -> Answer | Iterator[Answer]:
@@ -175,16 +222,20 @@ def preview(cli: Cli, name: str = "") -> Answer | Iterator[Answer]:
     config = in_force(cli, read_fleet(cli)).config
     # A random key signs the marker in the issue, so nobody can use it.
     settings = settings_of(config, "preview", "", secrets.token_bytes(32))
-    return (preview_record(record, config, settings) for record in read_records())
+    rules = read_rules(cli)
+    return (preview_record(record, config, settings, rules) for record in read_records())
 
 
-def preview_record(record: ErrorRecord | BadRecord, config: Config, settings: FilingSettings) -> Answer:
+def preview_record(
+    record: ErrorRecord | BadRecord, config: Config, settings: FilingSettings, rules: Rules | None = None
+) -> Answer:
     if isinstance(record, BadRecord):
         reason = redact_text(str(record))
         return Answer(Previewed(error=reason), reason, PROBLEM)
     now = time.time()
     signed = sign(record)
-    bundle = bundle_of(record, signed, now, config)
+    rules, facet = rules or Rules(), facet_of(record, signed.title, config)
+    bundle = replace(bundle_of(record, signed, now, config), additions=rules.additions([facet]))
     plan = Planned(
         group=bundle.group,
         repository=bundle.repository,
@@ -192,7 +243,10 @@ def preview_record(record: ErrorRecord | BadRecord, config: Config, settings: Fi
         title=render.title(bundle, record, settings),
         labels=list(render.labels(bundle, settings)),
         body=render.body(bundle, record, settings, now),
+        assignees=list(render.assignees(bundle)),
     )
+    if rules.excludes(facet):
+        plan = replace(plan, action="", state="new", reason=Reason.EXCLUDED.name)
     redacted = redact_value(msgspec.to_builtins(record))
     return Answer(
         Previewed(signature=signed.name, record=redacted, issue=plan), lambda _: planned_text(plan)

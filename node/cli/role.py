@@ -8,7 +8,7 @@ from node.api.client import NeedsFullNode, Refused, Unreachable
 from node.api.refusals import LightNodeError
 from node.cli.command import Cli, Problem
 
-FULL_SECTIONS = ("filing", "bundle", "github", "pulls", "ci", "notify")
+FULL_SECTIONS = ("filing", "bundle", "github", "pulls", "ci", "notify", "web")
 
 
 class _FleetFile(msgspec.Struct):

@@ -101,7 +101,7 @@ def entry_of(loaded: Loaded, fleet: Mapping[str, FleetSetting] | None, setting: 
 
 def get_setting(cli: Cli, key: str) -> Answer:
     try:
-        setting, name = find_entry(key)
+        setting, name = find_place(key)
     except ConfigError as error:
         raise Usage(str(error)) from None
     fleet = read_fleet(cli) if setting.key in SHARED else None
@@ -314,11 +314,9 @@ def change(cli: Cli, values: Mapping[str, object], warnings: Sequence[str] = ())
         }
     except ConfigError as error:
         raise Usage(str(error)) from None
-    if values.get("notify.chat"):
-        from node.notify.chat import find_mistake  # takes a moment
-
-        if mistake := find_mistake(Secret(str(checked["notify.chat"][2]))):
-            raise Usage(mistake)
+    for setting, entry, value in checked.values():
+        if value and setting.key in ("notify.chat", "notify.chats"):
+            check_addresses({entry: value} if isinstance(value, str) else value)
     path = target(cli)
     other = other_file(cli, path)
     if other and not cli.config_path:
@@ -340,6 +338,15 @@ def change(cli: Cli, values: Mapping[str, object], warnings: Sequence[str] = ())
     changed = Changed(str(path), shown, node, [*warnings, *units, *overridden])
     is_in_effect = node == NOT_RUNNING or node.startswith(RELOADED)
     return Answer(changed, changed_text, DONE if is_in_effect else PROBLEM)
+
+
+def check_addresses(chats: Mapping[str, str]) -> None:
+    """Raises `Usage` if Apprise cannot use an address."""
+    from node.notify.chat import find_mistake  # takes a moment
+
+    for name, addresses in chats.items():
+        if mistake := find_mistake(Secret(addresses), name):
+            raise Usage(mistake)
 
 
 def other_file(cli: Cli, path: Path) -> str:

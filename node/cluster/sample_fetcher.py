@@ -6,7 +6,7 @@ copies fill a quarter of `retention.size`, and a full database keeps that quarte
 
 import math
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from functools import partial
 from itertools import islice
@@ -22,6 +22,7 @@ from aggregator.counts.history import DAY
 from aggregator.counts.page import INCARNATION_CHARS, Origin
 from aggregator.counts.tally import MAX_USER, OTHERS, Key
 from aggregator.records.record import BadRecord, decode
+from aggregator.state.erasures import Erasures
 from aggregator.text import UNREADABLE
 from node.clock import wait_beat
 from node.cluster import samples
@@ -108,6 +109,11 @@ class SampleFetcher:
         """Answer a member. Raises ValueError or `StoreError`."""
         question = msgspec.msgpack.decode(decompress(request), type=FetchCopies)
         return await self._store.read(partial(_write_answer, question=question))
+
+    def on_erased(self, signatures: Iterable[str], erasures: Erasures) -> None:
+        self._wanted.on_erased(signatures, erasures)
+        self._changed.set()
+        self._measured_at = -math.inf
 
     def _on_change(self, signature: str) -> None:
         self._wanted.on_change(signature)

@@ -21,7 +21,8 @@ from aggregator.counts.tally import Key
 from aggregator.records.record import BadRecord, ErrorRecord, decode
 from node.cluster.network import Network
 from node.store import Connection, Store, StoreError
-from node.store.copies import Copy, find_named, name_source, put_copies
+from node.store.copies import Copy, find_named, name_source, put_copies, read_source
+from node.store.cutoffs import is_erased
 from node.store.store import Sample, find_sample, read_sample
 
 PROTOCOL = "/error-aggregator/sample/1"
@@ -192,7 +193,7 @@ class SampleExchange:
     async def _ask_in_turn(self, question: FindSample) -> bytes:
         with trio.move_on_after(NEARBY):
             for peer in self.find_keepers():
-                if found := await self._ask(peer, question):
+                if found := await self._fetch(peer, question):
                     return found
         return b""
 
@@ -201,7 +202,7 @@ class SampleExchange:
         records: list[bytes] = []
 
         async def ask(peer: str) -> None:
-            if found := await self._ask(peer, question):
+            if found := await self._fetch(peer, question):
                 records.append(found)
                 nursery.cancel_scope.cancel()
 
@@ -210,6 +211,15 @@ class SampleExchange:
                 if peer != asked_by:
                     nursery.start_soon(ask, peer)
         return records[0] if records else b""
+
+    async def _fetch(self, peer: str, question: FindSample) -> bytes:
+        """Empty if the peer has no such record, or only one that it should have erased."""
+        if record := await self._ask(peer, question):
+            sources = filter(None, map(read_source, question.ids))
+            with suppress(StoreError):  # `status` shows it
+                if not await self._store.read(lambda db: is_erased(db, record, sources)):
+                    return record
+        return b""
 
     async def _ask(self, peer: str, question: FindSample | KeepSample | OfferSamples) -> bytes | None:
         """None if the peer does not answer."""

@@ -21,6 +21,7 @@ from aggregator.cluster.messages import Presence
 from aggregator.cluster.presence import FirstSync, pulse_of
 from aggregator.cluster.replica import LocalNode, Replica
 from aggregator.issues.election import ranked
+from aggregator.notify.routing import Offer
 from aggregator.reason import Reason
 from node.cluster import direct, history, key_rotation, sample_fetcher, samples, sync, voucher
 from node.cluster.attendance import Attendance
@@ -172,6 +173,7 @@ class Cluster:
         self._clock, self._state = clock, state
         self._counts, self._settings = counts, context.settings
         self._notifies: Callable[[], bool] = lambda: False
+        self._destinations: Callable[[], Offer] = dict
         node = LocalNode(counts.origin, file.length, identity.sign)
         self.replica = Replica(node, file.roster(), counts.ledger, state.shared, pulse)
         self.first_sync = FirstSync(clock.elapsed(), (directory / KEY_NAME).exists())
@@ -215,9 +217,11 @@ class Cluster:
         """It came with `sync/2`, which a hello names long before a presence arrives."""
         return [peer for peer in self._neighbours_by_age() if peer in self.replica.followed]
 
-    def set_notifier(self, has_targets: Callable[[], bool]) -> None:
+    def set_notifier(
+        self, has_targets: Callable[[], bool], destinations: Callable[[], Offer] = dict
+    ) -> None:
         """`has_targets` says whether this node sends notifications now. The other nodes must know it."""
-        self._notifies = has_targets
+        self._notifies, self._destinations = has_targets, destinations
 
     async def run(self, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Until cancelled; started when it listens. Raises `NetworkError` when it cannot listen."""
@@ -335,6 +339,7 @@ class Cluster:
             refused=self.election.trouble(),
             addresses=self.network.addresses[:ADDRESSES],
             notifies=self._notifies(),
+            destinations=self._destinations(),
             network_key=self.rotation.keys[0].generation,
             features=list(FEATURES),
             settings=self._settings.own,

@@ -23,7 +23,7 @@ import tomlkit
 from node.config.load import ConfigError, convert, find_entry, parse, read_text, read_toml
 from node.config.schema import SECTIONS, SETTINGS, Setting
 from node.config.typed import clean_value
-from node.config.values import Secret, to_toml
+from node.config.values import to_toml
 
 
 def check(key: str, value: object) -> tuple[Setting, str, Any]:
@@ -49,12 +49,7 @@ def set_values(path: Path, values: Mapping[str, object]) -> None:
         (*find_place(key), None) if value is None else check(key, value) for key, value in values.items()
     ]
     for setting, _, value in changes:
-        if (
-            value
-            and isinstance(setting.default, Secret)
-            and path.exists()
-            and path.stat().st_mode & stat.S_IROTH
-        ):
+        if value and setting.is_secret and path.exists() and path.stat().st_mode & stat.S_IROTH:
             raise ConfigError(
                 f"{path}: other users can read this file, and {setting.key} is a secret. "
                 f"Use the systemd credential {setting.section}-{setting.name}, or {setting.variable}"
@@ -69,6 +64,9 @@ def set_values(path: Path, values: Mapping[str, object]) -> None:
             raise ConfigError(
                 f"{path}: a section of the settings is not a table. Edit the file by hand"
             ) from None
+        for setting, entry, value in changes:
+            if entry and value and setting.is_secret:  # the table may be full
+                convert(setting, wanted[setting.section][setting.name])
         text = tomlkit.dumps(document)  # pyright: ignore[reportUnknownMemberType]  # it is untyped
         if not is_toml_of(text, wanted):
             raise ConfigError(f"{path}: cannot change {', '.join(values)} in this file. Edit it by hand")
@@ -78,6 +76,12 @@ def set_values(path: Path, values: Mapping[str, object]) -> None:
 def put(changes: Iterable[tuple[Setting, str, Any]], document: MutableMapping[str, Any]) -> None:
     """Change settings, or entries of their tables, in the content of a file."""
     for setting, entry, value in changes:
+        entries: dict[str, Any] = (
+            document.get(setting.section, {}).get(setting.name, {}) if entry else {}
+        )
+        for name in list(entries):  # other spellings of this entry
+            if name != entry and find_place(f"{setting.key}.{name}")[1] == entry:
+                del entries[name]
         if value is None:
             table = document.get(setting.section, {})
             (table.get(setting.name, {}) if entry else table).pop(entry or setting.name, None)

@@ -14,8 +14,8 @@ from node.config.values import to_toml
 if TYPE_CHECKING:
     from aggregator.state.settings import FleetValue
 
-# Any member can change these on all machines. So never add a command, an address, a token or a consent.
-# A running node must be able to change each of them.
+# Any member can change these on all machines. So never add a command, a token, a consent, or an address that
+# a node calls. A running node must be able to change each of them.
 SHARED = (
     "github.repository",
     "github.routes",
@@ -34,6 +34,7 @@ SHARED = (
     "ci.branches",
     "ci.workflows",
     "ci.excluded_workflows",
+    "web.url",
 )
 
 REPOSITORY = "github.repository"

@@ -102,7 +102,7 @@ def run_address(config: Config, repository: str, run: int) -> str:
 
 # Reloading
 
-LIVE_SECTIONS = frozenset({"filing", "bundle", "github", "pulls", "ci", "notify", "sentry"})
+LIVE_SECTIONS = frozenset({"filing", "bundle", "github", "pulls", "ci", "notify", "sentry", "web"})
 AT_START = frozenset({"bundle.window", "bundle.lookback"})  # of these sections
 
 

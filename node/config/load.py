@@ -179,6 +179,8 @@ def find(key: str) -> Setting:
     near = [each for each in SETTINGS if each.endswith(f".{name}")] or get_close_matches(
         key.lower(), SETTINGS, n=1
     )
+    if key.lower().startswith("notify.chat."):
+        near = ["notify.chats.NAME"]
     if key.lower() in SECTIONS:
         near = [f"the section [{key.lower()}]"]
     hint = (
@@ -219,12 +221,19 @@ def convert(setting: Setting, value: object) -> Any:
             reason = reason.replace(name, words)
         shown = show(display(setting, value))
         shown = shown if len(shown) <= VALUE_CHARS else f"{shown[:VALUE_CHARS]}…"
+        if setting.is_secret and "`key`" in str(error):
+            reason = "a name is not valid"
         raise ConfigError(f"{setting.key} is {shown}: {show(reason)}. {setting.effect}") from None
 
 
 def display(setting: Setting, value: object) -> Any:
     """`value` for people. Secrets are hidden, also among the arguments of a command."""
-    if value and isinstance(setting.default, Secret):
+    if value and setting.is_secret:
+        entries = cast("dict[str, object]", value) if isinstance(value, dict) else {}
+        if any(
+            isinstance(each, Secret) for each in entries.values()
+        ):  # an unchecked name may be an address
+            return {name: display(setting, each) for name, each in entries.items()}
         return "(hidden)"
     if isinstance(value, list | tuple):
         return redact_command([str(each) for each in cast("list[Any]", value)])

@@ -23,6 +23,7 @@ from node.config.values import (
     Lookback,
     NodeAddress,
     Pause,
+    Secret,
     Size,
     TransportAddress,
     Webhook,
@@ -41,6 +42,9 @@ Dollars = Annotated[float, Meta(ge=0.01, le=100_000)]
 Threshold = Annotated[int, Meta(ge=1, le=2**31)]
 Number = Annotated[int, Meta(ge=0, le=2**31)]
 Severity = Annotated[str, Meta(pattern=rf"^({'|'.join(limits.SEVERITIES)})\Z")]
+CHAT_NAME = limits.CHAT_NAME
+ChatName = Annotated[str, Meta(pattern=CHAT_NAME)]
+CHATS = 50  # named ones on a machine; its presence must have room for them
 SENTRY_ADDRESS = "127.0.0.1:9465"  # unless the operator chooses another one
 EventKind = Literal[
     "first", "regression", "filed", "failure", "breaker", "human", "pull", "spike", "offline", "workflow"
@@ -319,6 +323,23 @@ class Notify(Struct, frozen=True):
         "Addresses of chats, pagers and e-mail in the form of Apprise, separated by blanks. They are secrets, so "
         "prefer the systemd credential notify-chat, which takes precedence, or AGGREGATOR_NOTIFY_CHAT.",
     ] = ChatAddresses("")
+    chats: Annotated[
+        Mapping[ChatName, ChatAddresses],
+        Meta(max_length=CHATS),
+        f"Up to {CHATS} chats that rules can name, each with addresses as in `chat`. "
+        "A name has letters, digits, - and _. The systemd credential notify-chats takes precedence.",
+    ] = {}
+
+
+class Web(Struct, frozen=True):
+    """The web page."""
+
+    url: Annotated[
+        str,
+        Meta(pattern=r"^(https?://[A-Za-z0-9\[][A-Za-z0-9._:\]-]{0,200}/?)?\Z"),
+        'Where people open the page, such as "https://errors.example.org", without a path or a secret. '
+        "Notifications link to it.",
+    ] = ""
 
 
 class Client(Struct, frozen=True):
@@ -389,6 +410,7 @@ class Config(Struct, frozen=True):
     retention: Retention = Retention()
     log: Log = Log()
     network: Network = Network()
+    web: Web = Web()
 
 
 class Setting(NamedTuple):
@@ -407,6 +429,10 @@ class Setting(NamedTuple):
     def variable(self) -> str:
         """The environment variable that overrides it."""
         return f"AGGREGATOR_{self.section}_{self.name}".upper()
+
+    @property
+    def is_secret(self) -> bool:
+        return isinstance(self.default, Secret) or ChatAddresses in get_args(self.type.__origin__)
 
     @property
     def for_tests(self) -> bool:

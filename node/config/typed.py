@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from typing import Annotated, Any, Literal, cast, get_args, get_origin
 
 from aggregator.client.settings import NO, YES, trim
-from node.config.schema import LoopbackPort, Repository, RepositoryOrNone, Severity, Text
+from node.config.schema import ChatName, LoopbackPort, Repository, RepositoryOrNone, Severity, Text
 
 MARKS = (  # the mark of UTF-32 begins with that of UTF-16
     ((codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE), "utf-32"),
@@ -53,6 +53,8 @@ def _clean_word(kind: Any, bare: Any, text: str) -> object:
     lower = text.lower()
     if _is_kind(kind, Repository, RepositoryOrNone):
         return clean_repository(text)
+    if _is_kind(kind, ChatName):
+        return lower
     if get_origin(bare) is Literal or _is_kind(kind, Severity, LoopbackPort):
         return SYNONYMS.get(lower, lower)
     if bare is bool and lower in YES + NO:

@@ -20,6 +20,7 @@ import trio
 from github import Github, GithubException
 
 from aggregator.github import (
+    AddAssignees,
     AddComment,
     AdvanceClaim,
     Call,
@@ -34,9 +35,11 @@ from aggregator.github import (
     ListNewer,
     ReadClaim,
     ReadIssue,
+    ReadReopening,
     ReadRights,
     Rejected,
 )
+from aggregator.issues.changes import ListChangedIssues
 from aggregator.issues.comments import ListNewComments
 from aggregator.issues.election import Troubles
 from aggregator.issues.source import ReadTree
@@ -94,6 +97,7 @@ HANDLERS: dict[type[Call[Any]], Callable[[Session, Any], Awaitable[Any]]] = {
     CreateClaim: claims.create_claim,
     AdvanceClaim: claims.advance_claim,
     ListIssues: issues.list_issues,
+    ListChangedIssues: issues.list_changed_issues,
     HighestNumber: issues.read_highest_number,
     ListNewer: issues.list_newer,
     ReadIssue: issues.read_issue,
@@ -101,6 +105,7 @@ HANDLERS: dict[type[Call[Any]], Callable[[Session, Any], Awaitable[Any]]] = {
     EditIssue: issues.edit_issue,
     ListComments: issues.list_comments,
     AddComment: issues.add_comment,
+    AddAssignees: issues.add_assignees,
     DuplicateOf: issues.read_duplicate_of,
     ListNewComments: comments.list_new_comments,
     ReadTree: source.read_tree,
@@ -112,6 +117,7 @@ HANDLERS: dict[type[Call[Any]], Callable[[Session, Any], Awaitable[Any]]] = {
     ListFiles: pulls.list_files,
     ReadChecks: checks.read_checks,
     ListLabelled: timeline.list_labelled,
+    ReadReopening: timeline.read_reopening,
     ReadTimeline: timeline.read_timeline,
     RequestReview: pulls.request_review,
     PushCommit: pulls.push_commit,

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from requests.utils import parse_header_links
 
 from aggregator.github import (
+    AddAssignees,
     AddComment,
     Comment,
     CreateIssue,
@@ -30,7 +31,9 @@ from aggregator.github import (
     ReadIssue,
     Rejected,
 )
+from aggregator.issues.changes import ChangedIssues, ListChangedIssues
 from aggregator.issues.gap import shorten_body
+from aggregator.issues.review import CHANGED
 from aggregator.issues.task import OWN_LABEL
 from aggregator.pulls.calls import AddLabels, UnassignCopilot
 from node.github.client import PER_PAGE, GitHubClient, get, send
@@ -130,6 +133,7 @@ class WireIssue(msgspec.Struct, frozen=True):
     closed_by: WireUser | None = None
     pull_request: Any = None  # present: it is one
     repository_url: str = ""
+    assignees: tuple[WireUser | None, ...] | None = None
 
     @property
     def repository(self) -> str:
@@ -157,6 +161,7 @@ def issue_of(wire: WireIssue, repository: str) -> Issue:
         created_at=wire.created_at.timestamp(),
         closed_at=wire.closed_at.timestamp() if wire.closed_at else 0.0,
         closed_by=_login(wire.closed_by),
+        assignees=tuple(user.login for user in wire.assignees or () if user),
     )
 
 
@@ -198,6 +203,14 @@ async def list_issues(session: Session, call: ListIssues) -> Listed:
     query = {**NEWEST_FIRST, "labels": call.label or OWN_LABEL}
     part = await read_list(session.client, f"{repository.url}/issues", query, convert, MOST_PAGES)
     return Listed(tuple(part.items), part.at)
+
+
+async def list_changed_issues(session: Session, call: ListChangedIssues) -> ChangedIssues:
+    repository = await session.readable(call.repository)
+    convert = partial(read_issues, call.repository, pulls=False)
+    query = {**NEWEST_FIRST, "sort": "updated", "labels": OWN_LABEL, "per_page": str(CHANGED)}
+    page = await read_page(session.client, f"{repository.url}/issues", query, convert, call.etag)
+    return ChangedIssues(tuple(page.items), page.etag)
 
 
 async def list_newer(session: Session, call: ListNewer) -> tuple[Issue, ...]:
@@ -288,6 +301,18 @@ async def edit_issue(session: Session, call: EditIssue) -> None:
 
 async def add_comment(session: Session, call: AddComment) -> None:
     await change_part(session, call, "POST", "comments", {"body": call.body})
+
+
+async def add_assignees(session: Session, call: AddAssignees) -> tuple[str, ...]:
+    repository = await session.writable(call.repository)
+    url = f"{repository.url}/issues/{call.number}/assignees"
+
+    def add(g: Github) -> tuple[str, ...]:
+        with about_issue(call.number):
+            answer = send(g, "POST", url, {"assignees": list(call.logins)})
+        return issue_of(msgspec.convert(answer, WireIssue), call.repository).assignees
+
+    return await session.client.write(call.action, add)
 
 
 async def change_part(

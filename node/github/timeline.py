@@ -1,11 +1,11 @@
-"""The issues with a label, who labelled them, and the pull requests that refer to them."""
+"""The issues with a label, who labelled or reopened them, and the pull requests that refer to them."""
 
 from datetime import datetime
 from functools import partial
 
 import msgspec
 
-from aggregator.github import Issue
+from aggregator.github import Issue, ReadReopening
 from aggregator.pulls.calls import IssueEvent, Labelled, ListLabelled, ReadTimeline
 from node.github.client import PER_PAGE
 from node.github.issues import WireIssue, WireLabel, WireUser, issue_of, read_list, read_page
@@ -52,6 +52,11 @@ async def read_timeline(session: Session, call: ReadTimeline) -> tuple[IssueEven
     return tuple((await read_list(session.client, url, {}, convert, MOST_PAGES)).items)
 
 
+async def read_reopening(session: Session, call: ReadReopening) -> tuple[float, str] | None:
+    events = await read_timeline(session, ReadTimeline(call.repository, call.number))
+    return next(((each.at, each.actor) for each in reversed(events) if each.kind == "reopened"), None)
+
+
 def read_events(repository: str, text: str) -> list[IssueEvent]:
     events = list[IssueEvent]()
     for wire in msgspec.json.decode(text, type=list[WireIssueEvent]):
@@ -62,6 +67,6 @@ def read_events(repository: str, text: str) -> list[IssueEvent]:
             events.append(event._replace(label=wire.label.name))
         elif source and source.repository.lower() == repository.lower():
             events.append(event._replace(source=source.number))
-        elif wire.event == "connected":
+        elif wire.event in ("connected", "reopened"):
             events.append(event)
     return events

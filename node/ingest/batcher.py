@@ -26,11 +26,13 @@ from aggregator.records.record import BadRecord
 from aggregator.redact import redact_text
 from aggregator.shapes import Freedom
 from aggregator.state.check_ins import CheckIn, RecordCheckIns
+from aggregator.state.erasures import Erasures
 from aggregator.text import UNREADABLE
 from node.clock import Clock, Load, Slice
 from node.config.schema import Client as ClientSettings
 from node.ingest.check_ins import SentCheckIn, accept_check_in
 from node.ingest.known_errors import KnownError, KnownErrors, Reservoir
+from node.ingest.latest_records import LatestRecords, Received
 from node.ingest.messages import LENGTH, Answer, Sent, decode
 from node.ingest.repeats import LARGEST, Repeats, decode_head
 from node.ingest.sampler import Sampler
@@ -38,6 +40,7 @@ from node.ingest.sessions import Session, Sessions
 from node.patterns.naming import Naming
 from node.store import Store, StoreError
 from node.store.counts import CountStore
+from node.store.eraser import Eraser
 from node.store.store import Mark
 
 log = structlog.get_logger("ingest")
@@ -162,6 +165,7 @@ class Batcher:
         self._known = KnownErrors(self._service, self._naming)
         self._reported: dict[str, float] = {}  # by signature: when it last occurred
         self._recorders: list[RecordCheckIns] = []
+        self._latest = LatestRecords()
         self._committing: Batch | None = None
         self._changed = trio.Event()
         self._round_began = trio.Event()
@@ -170,6 +174,18 @@ class Batcher:
     def on_check_ins(self, record: RecordCheckIns) -> None:
         """Call `record` with the check-ins of each batch, before its clients get their answers."""
         self._recorders.append(record)
+
+    def obey(self, eraser: Eraser) -> None:
+        """Sample no occurrence that an order covers, but the first one after it."""
+        self.sampler.obey(eraser)
+        eraser.on_orders(self._sample_again)
+
+    def _sample_again(self, orders: Erasures) -> None:
+        self._forget_errors()
+        self.sampler.renew_quota()
+        for error, frame, json, sender, at in self._latest.take(orders):
+            self.sampler.choose(error, Reservoir(passed=1), self._day, frame, json, sender, at)
+        self._changed.set()
 
     def begin_round(self) -> None:
         """Read the clock. Call it before each round of `take`."""
@@ -214,6 +230,7 @@ class Batcher:
             at = min(max(sent.seconds(self._now), self.oldest), self._now)
         if error.batch != batch.number:
             self._add_to_batch(error, at)
+            self._latest.put(Received(error.template, bytes(frame), json, sender, at))
         elif at > error.last:
             error.last = at
         elif at < error.first:
@@ -226,7 +243,7 @@ class Batcher:
         reservoir = error.reservoir
         reservoir.passed += 1
         if reservoir.passed >= reservoir.due:
-            self.sampler.choose(error.template, reservoir, self._day, bytes(frame), json, sender)
+            self.sampler.choose(error.template, reservoir, self._day, bytes(frame), json, sender, at)
         return error
 
     def take_repeats(self, data: memoryview, enough: int, session: Session, user: int) -> int:
@@ -267,6 +284,8 @@ class Batcher:
                 if batch.room <= 0:
                     break
                 self._add_to_batch(error, at)
+                frame = bytes(data[start + prefix : stop])
+                self._latest.put(Received(error.template, frame, False, {"uid": user}, at))
             elif at > error.last:
                 error.last = at
             elif at < error.first:

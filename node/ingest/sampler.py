@@ -16,12 +16,16 @@ from msgspec.structs import replace
 from aggregator.counts.tally import Seen
 from aggregator.records.record import BadRecord, ErrorRecord, decode, encode
 from aggregator.records.sample import SLOTS, next_due, redact_in_steps
+from aggregator.records.stamp import Stamp, add_stamp, date_lines, select_lines
+from aggregator.state.erasures import milliseconds
 from node.clock import Slice
 from node.config.schema import Client
 from node.ingest.defences.fair_queue import FairQueue
 from node.ingest.defences.sample_quota import DAY_BYTES, SampleQuota
 from node.ingest.known_errors import Reservoir
 from node.store.counts import CountStore
+from node.store.cutoffs import Obeyed
+from node.store.eraser import Eraser
 from node.store.store import SAMPLE_BYTES, Sample
 
 __all__ = ["DAY_BYTES", "FairQueue", "Sampler"]
@@ -45,11 +49,18 @@ class Sampler:
         self._queues: dict[int, deque[Redaction]] = {}  # by user; none is empty
         self._spent = Counter[int]()  # nanoseconds by user; a new queue starts level with the lowest
         self._quota = SampleQuota()
+        self._eraser: Eraser | None = None
 
     @property
     def waiting(self) -> bool:
         """Whether there is something to redact."""
         return bool(self._queues)
+
+    def obey(self, eraser: Eraser) -> None:
+        self._eraser = eraser
+
+    def renew_quota(self) -> None:
+        self._quota = SampleQuota()
 
     def choose(
         self,
@@ -59,8 +70,19 @@ class Sampler:
         frame: bytes,
         json: bool,
         sender: dict[str, Any],
+        at: float = 0.0,
     ) -> None:
-        """Keep the record if its user has room left for the day, and draw the number of the next one."""
+        """Keep the record if its user has room left for the day, and draw the number of the next one.
+
+        `at`: when it occurred, in Unix seconds.
+        """
+        stamp = Stamp(
+            milliseconds(at), error.service, tuple(dict.fromkeys((error.signature, error.group)))
+        )
+        erased = self._eraser.find(stamp.service, *stamp.names) if self._eraser else Obeyed(0, 0)
+        if erased.cutoff and stamp.at <= erased.local:
+            reservoir.passed -= 1  # the next record gets its turn
+            return
         reservoir.due = next_due(reservoir.passed, self._random.random())
         self._quota.set_day(day)
         size = max(len(frame), LEAST_BYTES) + SAMPLE_BYTES
@@ -76,7 +98,7 @@ class Sampler:
         if error.user not in self._queues:
             self._spent[error.user] = min((self._spent[user] for user in self._queues), default=0)
             self._queues[error.user] = deque()
-        self._queues[error.user].append(self._redact(sample, json, sender))
+        self._queues[error.user].append(self._redact(sample, json, sender, stamp, erased))
 
     def redact(self) -> list[Sample]:
         """Redact samples for one slice of time. A large one goes on in the next slice."""
@@ -103,13 +125,15 @@ class Sampler:
         finally:
             self._spent[user] += thread_time_ns() - began
 
-    def _redact(self, sample: Sample, json: bool, sender: dict[str, Any]) -> Redaction:
+    def _redact(
+        self, sample: Sample, json: bool, sender: dict[str, Any], stamp: Stamp, erased: Obeyed
+    ) -> Redaction:
         """The sample without its secrets, in small steps; None if the record is only good enough to be counted."""
         try:
             record = self._leave_out(decode(sample.record, json=json))
             yield
             redacted = yield from redact_in_steps(record, sender)
-            data = encode(redacted)
+            data = _encode_stamped(redacted, stamp, erased)
             # A stack trace can grow to 300 times its size when the node reads it.
             growth = len(data) - max(len(sample.record), LEAST_BYTES)
             if growth > 0 and not self._quota.take(sample.user, sample.service, growth, first=True):
@@ -132,3 +156,13 @@ class Sampler:
         if lines < DEFAULT.max_log_lines:
             record = replace(record, logs=record.logs[max(0, len(record.logs) - lines) :])
         return record
+
+
+def _encode_stamped(record: ErrorRecord, stamp: Stamp, erased: Obeyed) -> bytes:
+    """Call it after redaction, which needs all lines to find a secret that spans several."""
+    if record.time is None:
+        record = replace(record, time=stamp.at / 1000)
+    if erased.cutoff:
+        record = replace(record, logs=select_lines(record.logs, stamp.at, erased.local))
+    at = max(date_lines(record.logs, stamp.at), erased.cutoff + 1)
+    return add_stamp(encode(record), stamp._replace(at=at))

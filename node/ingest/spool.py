@@ -86,6 +86,11 @@ class SpoolReader:
 
     async def drain(self, seconds: float) -> None:
         """Read the files that wait now, while `run` still runs. The machine may never start again."""
+        if not await self.read_waiting(seconds):
+            log.warning("some spool files stay behind", remedy="the node reads them at its next start")
+
+    async def read_waiting(self, seconds: float) -> bool:
+        """Returns whether no file is left."""
         waiting: set[Path] | None = None
         with trio.move_on_after(seconds):
             while True:
@@ -97,8 +102,7 @@ class SpoolReader:
                 if not waiting or (waiting == before and not is_busy and not self._users):
                     break
                 await trio.sleep(AGAIN)
-        if waiting is None or waiting:
-            log.warning("some spool files stay behind", remedy="the node reads them at its next start")
+        return waiting == set()
 
     async def _look(self, nursery: trio.Nursery) -> None:
         found = await trio.to_thread.run_sync(find_spools, self._directories)

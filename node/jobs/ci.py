@@ -13,13 +13,15 @@ from typing import TYPE_CHECKING, Any
 import structlog
 import trio
 
+from aggregator import limits
 from aggregator.ci.analyze import Analyzer
 from aggregator.ci.health import describe_fall
 from aggregator.ci.patterns import Matcher
-from aggregator.ci.shared import CURSOR, service_of
+from aggregator.ci.shared import CURSOR, SEVERITY, service_of
 from aggregator.ci.watch import Watch, slowdown
+from aggregator.counts.facets import Facet
 from aggregator.github import Failure
-from aggregator.notify.events import WORKFLOW, Event
+from aggregator.notify.events import WORKFLOW, Event, with_facets
 from aggregator.reason import Reason
 from aggregator.records.sample import redact_in_steps
 from aggregator.state.ci import Summary
@@ -149,7 +151,12 @@ class CiService:
     def _report_fall(self, repository: str, summary: Summary) -> None:
         url = run_address(self._context.settings.config, repository, summary.last_run)
         at, text = rfc3339(self._context.clock.now()), f"{describe_fall(summary)}: {url}"
-        self._notify(Event(kind=WORKFLOW, at=at, text=text, repository=repository, url=url))
+        event = Event(kind=WORKFLOW, at=at, text=text, repository=repository, url=url)
+        # Rules see it as an error of this repository's CI.
+        facet = Facet(
+            service_of(repository), "", limits.SEVERITIES.index(SEVERITY), describe_fall(summary)
+        )
+        self._notify(with_facets(event, {facet: 1}, self._state.shared))
 
     async def _commit(self, watch: Watch, is_new: bool) -> None:
         """Raises `StoreError`; then the next poll commits the rest."""

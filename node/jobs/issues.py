@@ -24,6 +24,7 @@ import trio
 from aggregator.cluster.presence import pulse_of
 from aggregator.counts.catalog import chunks
 from aggregator.counts.tally import Total
+from aggregator.issues.changes import LastLook, review_changes
 from aggregator.issues.filed import Filed
 from aggregator.issues.knowledge import Knowledge, find_issue
 from aggregator.issues.orders import expired_mutes
@@ -40,6 +41,7 @@ from node.context import Context
 from node.jobs.outages import OutageService
 from node.jobs.perform import Performer, SampleReader, draw_nonce
 from node.jobs.perform import drive as drive
+from node.jobs.resolutions import ResolutionService
 from node.store import StoreError
 from node.store.state import StateStore
 
@@ -105,6 +107,7 @@ class IssueService:
         self.github = github
         self.performer = Performer(context, state, known.shared, others.read_sample)
         self.outages = OutageService(context, known, state, self.read_sample)
+        self.resolutions = ResolutionService(context, known, self)
         self.last: BundleResult | None = None
         self.outcome_counts = Counter[str]()  # since the start, by name of the reason
         self._context = context
@@ -129,6 +132,11 @@ class IssueService:
     def unfiled(self) -> list[Outcome]:
         """The last outcome of each group that is due and has no issue."""
         return [each for place, each in self.outcomes.items() if place in self._schedule.due]
+
+    @property
+    def window(self) -> int:
+        """The length of one, in seconds."""
+        return self._others.window or int(self._context.settings.config.bundle.window)
 
     @property
     def filing_settings(self) -> FilingSettings:
@@ -178,6 +186,7 @@ class IssueService:
         async with self._bundling:
             for prepare in self._preparations:
                 await prepare()
+            await self.resolutions.obey()
             await self.outages.review()
             calls = self.github.statistics.calls
             settings = self._context.settings
@@ -204,6 +213,16 @@ class IssueService:
             for listener in self._listeners:
                 listener(outcomes)
             return self.last
+
+    async def review_changes(self, repository: str, last: LastLook) -> None:
+        """Does nothing unless this node files there. Raises `Failure` and `StoreError`."""
+        async with self._bundling:  # else it might record a closing that a run has just ended
+            if self.why_not(repository) or await self.github.check_token() or not self.github.github:
+                return
+            settings, now = self._context.settings, self._context.clock.now()
+            filed = Filed(repository, self._known, settings.policy, self.window)
+            steps = review_changes(filed, last, self.filing_settings, self._retries[repository], now)
+            await self.performer.run(self.github.github, steps)
 
     async def end_timed_mutes(self) -> None:
         """Raises `StoreError`."""
@@ -250,8 +269,7 @@ class IssueService:
                 if github is None:
                     return []
                 shared = self._known.shared
-                window = self._others.window or int(self._context.settings.config.bundle.window)
-                filed = Filed(repository, self._known, tick.policy, window)
+                filed = Filed(repository, self._known, tick.policy, self.window)
                 job = FilingRun(repository, tuple(own), partial(canonical, shared), tick.now, filed)
                 steps = run(job, self._retries[repository], self.filing_settings)
                 outcomes = await self.performer.run(github, steps)

@@ -1,25 +1,34 @@
-"""Commits the decisions about outages: all of them at each tick, and new members within seconds."""
+"""Commits the decisions about outages: all of them at each tick, and new members within seconds.
 
-from collections.abc import Awaitable, Callable
+An outage gets its title in the commit that begins it, so no node shows it under another one.
+"""
+
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import suppress
 
+import msgspec
 import trio
 
 from aggregator.counts.tally import Total
 from aggregator.issues.compose import narrow_to_outage
-from aggregator.issues.knowledge import Knowledge, known_total
+from aggregator.issues.knowledge import Knowledge, total_of_member
 from aggregator.issues.outages import Outages
 from aggregator.records.record import ErrorRecord
+from aggregator.redact import redact_strictly
 from aggregator.signature.cause import find_cause
 from aggregator.state import Decision
-from aggregator.state.outages import PREFIX
+from aggregator.state.outages import PREFIX, WORDS_CHARS, CauseName, Cover, all_outages, members_of
 from aggregator.steps import Slowly
+from aggregator.text import one_line
 from node.clock import run_in_slices
 from node.context import Context
 from node.store import StoreError
 from node.store.state import StateStore
 
-NAMES = 1_000  # of causes, that are remembered
+NAMES = 1_000  # of outages without a title, whose last try is remembered
+NAMING = 3.0  # seconds that a commit waits for samples
+RETRY = 30.0  # seconds until a missing sample is sought again
+ASKED = 5  # errors of an outage whose samples are read
 
 
 class OutageService:
@@ -35,40 +44,66 @@ class OutageService:
         self._context, self._known, self._state = context, known, state
         self._lock = trio.Lock()
         self._read_sample = read_sample
-        self._names: dict[str, str] = {}  # by outage
+        self._tried: dict[str, float] = {}  # elapsed seconds, by outage
 
     async def review(self) -> None:
         """Errors leave last, because those that come back together are the next outage."""
         async with self._lock:
             await self._commit(self._outages().end(self._context.clock.now()))
-            await self._commit(self._outages().cover())
+            await self._commit(self._outages().cover(), list(all_outages(self._known.shared)))
             await self._commit(self._outages().release())
 
     async def cover_new_errors(self) -> None:
         """Look only at the causes that have spread since the last call."""
         async with self._lock:
             if causes := self._known.ledger.take_spreading():
-                await self._commit(self._outages().cover(causes))
+                await self._commit(self._outages().cover(causes), [PREFIX + each for each in causes])
 
     async def name_cause(self, outage: str) -> str:
-        """`no connection to db:5432`; empty if no sample tells. It may wait for another node."""
-        if outage in self._names:
-            return self._names[outage]
-        total, sample = await run_in_slices(known_total(outage, self._known)), None
-        with suppress(StoreError):
-            for each in narrow_to_outage(total) if total else ():
-                sample = sample or await self._read_sample(each)
-        cause = await run_in_slices(find_cause(sample)) if sample else None
-        if not cause or PREFIX + cause.hash != outage:
-            return ""
-        if len(self._names) == NAMES:
-            self._names.clear()
-        self._names[outage] = cause.text
-        return cause.text
+        """`no connection to db:5432`; empty if no sample tells. It records the name if the fleet has none."""
+        shared = self._known.shared
+        async with self._lock:
+            with suppress(StoreError):
+                await self._state.merge([], await self._name({outage: members_of(shared, outage)}))
+        name = shared.value("cause", outage)
+        return name["words"] if name else ""
 
     def _outages(self) -> Outages:
         return Outages(self._known, self._context.settings.policy, self._context.peer)
 
-    async def _commit(self, steps: Slowly[list[Decision]]) -> None:
-        if decisions := await run_in_slices(steps):
+    async def _commit(self, steps: Slowly[list[Decision]], existing: Iterable[str] = ()) -> None:
+        """`existing`: outages that may lack a title, because an older node began them or no sample was found."""
+        decisions = await run_in_slices(steps)
+        outages = {name: dict(members_of(self._known.shared, name)) for name in existing}
+        for each in decisions:
+            cover = msgspec.convert(each.value, Cover)
+            outages.setdefault(PREFIX + cover.cause, {})[each.subject] = cover
+        if decisions := [*await self._name(outages), *decisions]:
             await self._state.merge([], decisions)
+
+    async def _name(self, outages: Mapping[str, Mapping[str, Cover]]) -> list[Decision]:
+        shared, elapsed, names = self._known.shared, self._context.clock.elapsed(), list[Decision]()
+        self._tried = {
+            name: at for name, at in list(self._tried.items())[-NAMES:] if elapsed - at < RETRY
+        }
+        with trio.move_on_after(NAMING), suppress(StoreError):
+            for outage, covers in outages.items():
+                if not covers or shared.value("cause", outage) or outage in self._tried:
+                    continue
+                self._tried[outage] = elapsed
+                if (words := await self._read_words(covers)) and not shared.value("cause", outage):
+                    name = CauseName(words, min(each.since for each in covers.values()))
+                    names.append(
+                        shared.decide("cause", outage, msgspec.to_builtins(name), self._context.peer)
+                    )
+        return names
+
+    async def _read_words(self, covers: Mapping[str, Cover]) -> str:
+        for group in sorted(covers, key=lambda each: (-covers[each].since, each))[:ASKED]:
+            total = await run_in_slices(total_of_member(group, covers[group], self._known, None))
+            for each in narrow_to_outage(total) if total else ():
+                sample = await self._read_sample(each)
+                cause = await run_in_slices(find_cause(sample)) if sample else None
+                if cause and cause.hash == covers[group].cause:
+                    return one_line(redact_strictly(cause.text or each.title))[:WORDS_CHARS]
+        return ""

@@ -9,7 +9,7 @@ import structlog
 import trio
 
 from aggregator.counts.history import DAY
-from aggregator.counts.tally import Key, Total
+from aggregator.counts.tally import Key, Total, counted_name
 from aggregator.github import (
     Call,
     Compute,
@@ -26,9 +26,12 @@ from aggregator.github import (
 from aggregator.reason import Reason
 from aggregator.records.record import BadRecord, ErrorRecord, decode
 from aggregator.state import SharedState, is_stopped
+from aggregator.state.erasures import Erasures
+from aggregator.state.triage import make_deed
 from node.context import Context
 from node.store import StoreError
 from node.store.copies import Held, find_named, name_source
+from node.store.cutoffs import covers_total
 from node.store.state import StateStore
 from node.store.store import add_to_audit_log, find_sample
 
@@ -61,6 +64,11 @@ class Performer:
         if len(self._latest) > LATEST:
             del self._latest[next(iter(self._latest))]
 
+    def forget_samples(self, orders: Erasures) -> None:
+        for group, record in list(self._latest.items()):
+            if orders.find(counted_name(record.service), group):
+                del self._latest[group]
+
     async def run(self, github: "GitHub", steps: Steps[T]) -> T:
         """Run a procedure to its end. Raises the failures that it does not handle, and `StoreError`."""
         return await drive(steps, partial(self.perform, github))
@@ -83,7 +91,10 @@ class Performer:
             case SaveDecision():
                 return await self._state.decide(call.kind, call.subject, call.value)
             case SaveOrder():
-                return await self._state.decide_for_operator(call.order, call.subject, call.decisions)
+                deed = make_deed(self._context.clock.now(), call.order, call.by, detail=call.detail)
+                return await self._state.decide_for_operator(
+                    call.order, call.subject, call.decisions, deed=deed, groups=call.groups
+                )
             case _ if is_stopped(self._shared):  # perhaps since the procedure began
                 raise NotSent(Reason.STOPPED)
             case _ if not self._context.settings.config.filing.is_on:
@@ -123,22 +134,25 @@ class Performer:
         """A sample of one of the services in `total`: if possible of the lowest user, and then a recent one."""
         sources = sorted(total.sources, key=lambda source: (source[2], source))
         day = int(max(total.first, total.last - DAY) // DAY)
+        # Counts go on naming erased samples, and a search for those would wait for each slow node.
+        is_erased = await self._context.store.read(partial(covers_total, total=total))
+        elsewhere = _ask_nobody if is_erased else self._read_elsewhere
         if len(total.users) > 1:
             lowest = [source for source in sources if source[2] == sources[0][2]]
-            if record := await self._read_any_sample(total.preferred, lowest, day):
+            if record := await self._read_any_sample(total.preferred, lowest, day, elsewhere):
                 return record
-        return await self._read_any_sample(total.samples, sources, day)
+        return await self._read_any_sample(total.samples, sources, day, elsewhere)
 
     async def _read_any_sample(
-        self, ids: tuple[str, ...], sources: list[Key], day: int
+        self, ids: tuple[str, ...], sources: list[Key], day: int, elsewhere: SampleReader
     ) -> ErrorRecord | None:
         """One from this node, else from another. One from before `day` must do if nobody has one of the `ids`."""
         names = [name_source(source) for source in sources]
         for held in await self._context.store.read(lambda db: find_named(db, (*ids, *names))):
             if record := await self._read_record(held):
                 is_recent = held.day >= day or held.id in ids
-                return record if is_recent else await self._read_elsewhere(ids) or record
-        return await self._read_elsewhere((*ids, *names[:ASKED]))
+                return record if is_recent else await elsewhere(ids) or record
+        return await elsewhere((*ids, *names[:ASKED]))
 
     async def _read_record(self, held: Held) -> ErrorRecord | None:
         row = await self._context.store.read(lambda db: find_sample(db, held.id))
@@ -147,6 +161,10 @@ class Performer:
         except BadRecord as error:
             log.warning("could not read the details of an error", sample=held.id, reason=str(error))
             return None
+
+
+async def _ask_nobody(_names: tuple[str, ...]) -> None:
+    return None
 
 
 async def drive(steps: Steps[T], perform: Callable[[Call[Any]], Awaitable[Any]]) -> T:

@@ -1,4 +1,6 @@
-"""Notifications: `service` gathers events, `alerts` looks for further ones, and `targets` and `chat` deliver them."""
+"""Notifications: `service` gathers events, and `alerts` looks for further ones. They wait in `queues`, until the
+`courier` brings them to another machine, or to `targets` and `chat`.
+"""
 
 from node.notify.service import ROOM, ROOM_OF_USER, Notifier
 from node.notify.targets import Targets, find_targets, post, run_command

@@ -96,4 +96,4 @@ class Alerts:
             url=issue_address(settings.config, verdict.repository, number) if number else "",
             group=spike.group,
         )
-        return [(yield from describe(event, self._known))]
+        return [(yield from describe(event, self._known, since=spike.window))]

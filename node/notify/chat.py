@@ -4,13 +4,19 @@ An address is a secret. Apprise logs addresses and the answers of servers, so it
 """
 
 import logging
+import time
+from collections.abc import Callable
+from functools import partial
 
 import apprise
 import trio
 
 from aggregator.notify.chat import Form, chat_messages, chat_subject
 from aggregator.notify.events import Notification
+from node.config.chats import key_of
 from node.config.values import Secret
+from node.notify import targets
+from node.notify.retry import retrying
 
 SHARE = 0.8  # of a service's limit that the text may fill; Apprise adds the subject and escapes
 MARKDOWN_IN_TEXT = ("Discord", "Mattermost")  # they render Markdown in what Apprise calls plain text
@@ -23,28 +29,41 @@ ASSET = apprise.AppriseAsset(
     http_redirects=False,
     interpret_emojis=False,
     async_mode=False,
+    service_timeout=0,  # with a limit, all chats would share the few threads of Apprise
 )
+# A slow chat keeps its thread, so chats have their own. The unit of systemd allows 256 tasks.
+THREADS = trio.CapacityLimiter(128)
 
 for _name in ("apprise", "urllib3"):
     logging.getLogger(_name).setLevel(logging.CRITICAL + 1)
 
 
-def find_mistake(addresses: Secret) -> str:
+def find_mistake(addresses: Secret, name: str = "") -> str:
     """Why an address cannot be used; empty: all can. Sends nothing."""
     for number, address in enumerate(addresses.reveal().split(), 1):
         if _open(address) is None:
-            return _explain(number)
+            return _explain(number, name)
     return ""
 
 
 async def send(addresses: Secret, note: Notification, seconds: float) -> str:
-    """Send to all addresses at once, and once. Returns why some failed, or nothing."""
+    """Send to all addresses at once. Returns why some failed, or nothing."""
+    return await send_each(addresses, lambda _: note, seconds)
+
+
+async def send_each(
+    addresses: Secret, write_for: Callable[[str], Notification], seconds: float, name: str = ""
+) -> str:
+    """The same with a notification for each address, which may be empty. `name`: of the chat."""
     troubles: list[str] = []
 
     async def send_one(number: int, address: str) -> None:
+        note = write_for(address)
+        if not note.events:
+            return
         service = await trio.to_thread.run_sync(_open, address, abandon_on_cancel=True)
         if service is None:
-            troubles.append(_explain(number))
+            troubles.append(_explain(number, name))
         elif trouble := await _send_to(service, note, seconds):
             troubles.append(f"{service.service_name} {trouble}")
 
@@ -72,14 +91,33 @@ async def _send_to(service: apprise.NotifyBase, note: Notification, seconds: flo
         return bool(sender.notify(text, subject, kind, body_format=given))  # pyright: ignore[reportUnknownMemberType]  # a bare dict
 
     for text in chat_messages(note, int(service.body_maxlen * SHARE), form):
-        with trio.move_on_after(
-            seconds + service.request_rate_per_sec
-        ) as scope:  # that is Apprise's pause
-            if not await trio.to_thread.run_sync(post, text, abandon_on_cancel=True):
-                return FAILED
-        if scope.cancelled_caught:
-            return f"did not answer within {seconds:g} s"
+        # Apprise pauses between two messages
+        if trouble := await _post(partial(post, text), seconds, service.request_rate_per_sec):
+            return trouble
     return ""
+
+
+async def _post(post: Callable[[], bool], seconds: float, spare: float) -> str:
+    """Run `post` in a thread. Each attempt has `seconds` and `spare`. Returns why it failed, or nothing."""
+    pauses, trouble, is_over = list(targets.PAUSES), FAILED, False
+
+    async def wait(status: int, retry_after: str) -> bool:
+        nonlocal trouble
+        if is_over or not pauses:
+            trouble = f"kept refusing the message with status {status}"
+            return False
+        pause = targets.choose_pause(pauses.pop(0), retry_after, time.time())
+        scope.deadline = trio.current_time() + pause + seconds + spare
+        await trio.sleep(pause)
+        return not is_over
+
+    try:
+        with trio.move_on_after(seconds + spare) as scope, retrying(partial(trio.from_thread.run, wait)):
+            is_sent = await trio.to_thread.run_sync(post, abandon_on_cancel=True, limiter=THREADS)
+            return "" if is_sent else trouble
+    finally:
+        is_over = True
+    return f"did not answer within {seconds:g} s"
 
 
 def _open(address: str) -> apprise.NotifyBase | None:
@@ -89,5 +127,5 @@ def _open(address: str) -> apprise.NotifyBase | None:
         return None
 
 
-def _explain(number: int) -> str:
-    return f"address {number} of notify.chat names no known service, or is incomplete. See docs/notifications.md"
+def _explain(number: int, name: str) -> str:
+    return f"address {number} of {key_of(name)} names no known service, or is incomplete. See docs/notifications.md"

@@ -1,12 +1,10 @@
-"""Gathers events and sends them. A node without a target hands its events to a node that has one.
+"""Gathers the events that this node reports, and puts them into the `queues` of their destinations.
 
-The first event is sent at once, then at most one notification per `notify.interval`. The node stores what it reported
-before it sends it, so a restart reports nothing twice. If a notification does not arrive, that is logged and counted,
-and the notification is lost.
+The node stores what it reported before it sends it, so a restart reports nothing twice.
 """
 
 from collections import Counter
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -14,13 +12,12 @@ import msgspec
 import structlog
 import trio
 
-from aggregator.cluster.messages import Presence
+from aggregator.counts.facets import Facet
 from aggregator.issues.due import judge
-from aggregator.issues.election import ranked
 from aggregator.issues.knowledge import Knowledge, known_total
+from aggregator.issues.rules import counted_in, facets_of, without_excluded
 from aggregator.issues.task import Outcome
 from aggregator.notify import (
-    FIRST,
     PULL,
     Dedup,
     Event,
@@ -30,21 +27,34 @@ from aggregator.notify import (
     filing_event,
     is_first,
     new_error,
-    notification,
     reports_problem,
 )
-from aggregator.notify.events import with_cause
+from aggregator.notify.batch import ROOM as ROOM
+from aggregator.notify.batch import ROOM_OF_USER as ROOM_OF_USER
+from aggregator.notify.events import with_facets
+from aggregator.notify.routing import TAKES_EVENTS, Offer, Route
+from aggregator.notify.turns import Turns
 from aggregator.schedules.entries import is_job
-from aggregator.state import machine_name
-from aggregator.state.outages import is_outage
+from aggregator.state.rules import DEFAULT_CHAT
 from aggregator.steps import Slowly
-from aggregator.text import rfc3339
 from node.clock import run_in_slices, until_beat
-from node.config import Loaded
 from node.config.live import issue_address
 from node.context import Context
+from node.notify.alerts import STORED as ALERTS
 from node.notify.alerts import Alerts
-from node.notify.targets import Targets, find_targets, post, run_command, send_to_chats
+from node.notify.courier import (
+    DELIVER,
+    TOPIC,
+    TRY,
+    Courier,
+    HandedOver,
+    Letters,
+)
+from node.notify.courier import HANDING_OVER as HANDING_OVER
+from node.notify.courier import TEST as TEST
+from node.notify.news import SUBJECT, NewsWatcher
+from node.notify.queues import Queues
+from node.notify.targets import Targets
 from node.store import StoreError
 from node.store.store import put_value, read_value
 
@@ -52,28 +62,16 @@ if TYPE_CHECKING:
     from node.cluster.service import Cluster
 
 LOOK = 2.0  # seconds between two searches for new errors
-ROOM = 50  # events in one notification
-# new errors that one user reported; less than half, because a user can also report as the unknown user
-ROOM_OF_USER = 20
-FEATURE = "events"
-TOPIC = "events"  # of direct requests
-HANDING_OVER = 10.0  # seconds
-NAMING = 5.0  # seconds that a notification waits for the samples that name its outages
-TEST = "test"  # a kind that no setting turns off
+FEATURE = TAKES_EVENTS
 STORED = "notified"  # key in the store
 
 log = structlog.get_logger("notify")
 
 
-class HandedOver(msgspec.Struct, frozen=True):
-    events: list[Event]
-    omitted: int
-
-
 class Notifier:
     """`window`: its length in seconds. `cluster`: None if this node belongs to no fleet.
 
-    `name_cause` returns the words for an outage.
+    `name_cause` gives an outage its title. `key`: a secret of the fleet, for fingerprints of addresses.
     """
 
     def __init__(
@@ -83,15 +81,15 @@ class Notifier:
         window: int,
         cluster: "Cluster | None",
         name_cause: Callable[[str], Awaitable[str]] | None = None,
+        key: bytes = b"",
     ) -> None:
-        self.sent: Counter[tuple[str, str]] = Counter()  # notifications by target and outcome
-        # by target: why the last notification did not arrive, or an empty text
-        self.last: dict[str, str] = {}
-        self.waiting: list[Event] = []
         self.events = Counter[str]()  # by kind
-        self.dropped = 0  # events that found no room
-        self._omitted = 0  # the same, since the last notification
-        self._places = Counter[int]()  # new errors in `waiting`, by the user who reported them
+        self.news: NewsWatcher | None = (
+            None  # without one, a return is announced when its issue is reopened
+        )
+        self._courier = Courier(context, known.shared, cluster, key)
+        self._queues = Queues(context, self._courier)
+        self.sent, self.directory = self._courier.sent, self._courier.directory
         self._context = context
         self._known = known
         self._cluster = cluster
@@ -100,38 +98,65 @@ class Notifier:
         self._pulls: list[News] = []
         self._dedup = Dedup()
         self._new = NewErrors(known, window)
+        self._turns = Turns(known)
         self._alerts = Alerts(context, known, window, cluster)
-        self._found: tuple[Loaded, Targets] | None = None
         self._wake = trio.Event()
-        self._sending = trio.Lock()
 
     @property
     def targets(self) -> Targets:
-        """They are looked for again after a reload."""
-        settings = self._context.settings
-        if self._found is None or self._found[0] is not settings.loaded:
-            targets = find_targets(settings.loaded, settings.environment)
-            self._found = settings.loaded, targets
-            if targets.trouble:
-                log.error("cannot use the webhook", place=targets.source, reason=targets.trouble)
-            if targets.chat_trouble:
-                log.error("cannot use the chat", place=targets.chat_source, reason=targets.chat_trouble)
-        return self._found[1]
+        return self._courier.targets
+
+    @property
+    def offer(self) -> Offer:
+        return self._courier.offer
+
+    @property
+    def last(self) -> dict[str, str]:
+        return self._courier.last
+
+    @property
+    def waiting(self) -> list[Event]:
+        return self._queues.waiting
+
+    @property
+    def dropped(self) -> int:
+        return self._queues.dropped
+
+    def notifies(self) -> bool:
+        return bool(self.offer) and self.directory().notifies()
+
+    def chat_names(self) -> set[str]:
+        """The named chats of this machine and of all others that are online, in lower case."""
+        return self.directory().chat_names()
 
     def find_relay(self) -> str:
-        """The peer id of the node that sends for this one; empty if this one has a target, or none has."""
-        relays = [] if self.targets else self._current_speakers()
-        return ranked(TOPIC, relays)[0] if relays else ""
+        """The peer id of another node that gets the events for which no rule decides; empty: none does."""
+        legs = Route([DEFAULT_CHAT]).plan(self.directory())
+        return next((leg.peer for leg in legs if leg.peer != self._context.peer), "")
 
     async def on_handed_over(self, handed: HandedOver) -> bool:
-        """Queue the events of another node. Returns False if the targets are gone: events never travel twice."""
+        """Route the events of an older node, which knows no rules. Returns False if the targets are gone."""
         if not self.targets:
             return False
-        for event in handed.events:
-            self._put(event)
-        self._omitted += handed.omitted
-        self._wake.set()
+        omitted = handed.omitted
+        for event in await run_in_slices(self._apply_rules(handed.events[:ROOM])):
+            if self.news and self.news.is_repeat(event):
+                continue
+            if self._queues.put(event, omitted=omitted):
+                self.events[event.kind] += 1
+                omitted = 0
+        self._queues.flush()
         return True
+
+    def _apply_rules(self, events: list[Event]) -> Slowly[list[Event]]:
+        routed: list[Event] = []
+        for event in events:
+            facets, shared = Counter[Facet](), self._known.shared
+            if event.group:
+                facets = yield from facets_of(event.group, self._known, without_excluded(shared))
+                facets = facets or (yield from facets_of(event.group, self._known))
+            routed.append(with_facets(event, facets, shared))
+        return routed
 
     def on_outcomes(self, outcomes: Sequence[Outcome]) -> None:
         """A run of filing has ended."""
@@ -153,91 +178,27 @@ class Notifier:
         await self._load()
         if self._cluster:
             self._cluster.direct.serve(TOPIC, HandedOver, self.on_handed_over)
+            self._cluster.direct.serve(DELIVER, Letters, self._queues.on_letters)
+            self._cluster.direct.serve(TRY, str, self._courier.on_try)
         await self._gather()
-        task_status.started()
-        next_at = 0.0
-        while True:
-            try:
-                await self._gather()
-                if self.waiting and trio.current_time() >= next_at:
-                    events, omitted = self.waiting, self._omitted
-                    self.waiting, self._omitted = [], 0
-                    self._places.clear()
-                    await self._send(await self._name_outages(events), omitted)
-                    next_at = trio.current_time() + self._context.settings.config.notify.interval
-            except Exception as error:  # a bug in this optional part must not stop the node
-                log.error(
-                    "notifications failed", reason=f"{type(error).__name__}: {error}", exc_info=True
-                )
-            self._wake = trio.Event()
-            with trio.move_on_after(until_beat(LOOK)):
-                await self._wake.wait()
-
-    async def test(self) -> None:
-        """Send a test to all targets. Returns when it has arrived, or the node has given up."""
-        text = "This is a test. Notifications from error-aggregator arrive here."
-        now = self._context.clock.now()
-        await self._send([Event(kind=TEST, at=rfc3339(now), text=text)])
-
-    async def _name_outages(self, events: list[Event]) -> list[Event]:
-        causes = dict[str, str]()
-        with trio.move_on_after(NAMING):
-            for event in events:
-                if self._name_cause and is_outage(event.group):
-                    causes[event.group] = await self._name_cause(event.group)
-        return [with_cause(each, causes.get(each.group, "")) for each in events]
-
-    async def _send(self, events: list[Event], omitted: int = 0) -> None:
-        async with self._sending:
-            fleet = self._cluster.name if self._cluster else ""
-            note = notification(events, omitted, self._context.peer, fleet, self._context.clock.now())
-            targets = self.targets
-            body = msgspec.json.encode(note)
-            troubles = dict[str, str]()
-            seconds = self._context.settings.config.notify.timeout
-
-            async def to_command() -> None:
-                environment = self._context.settings.environment
-                troubles["command"] = await run_command(
-                    targets.command, body + b"\n", environment, seconds
-                )
-
-            async def to_webhook() -> None:
-                troubles["webhook"] = await post(targets.webhook, body, seconds)
-
-            async def to_chat() -> None:
-                troubles["chat"] = await send_to_chats(targets.chat, note, seconds)
-
-            if self._cluster and (relay := self.find_relay()):
-                troubles["machine"] = await self._hand_over(
-                    self._cluster, relay, HandedOver(events, omitted)
-                )
-            async with trio.open_nursery() as nursery:
-                if targets.chat:
-                    nursery.start_soon(to_chat)
-                if targets.command:
-                    nursery.start_soon(to_command)
-                if targets.webhook:
-                    nursery.start_soon(to_webhook)
-            for target, trouble in troubles.items():
-                self.sent[target, "failed" if trouble else "sent"] += 1
-                if trouble:
-                    log.warning(
-                        "could not deliver a notification",
-                        place=target,
-                        reason=trouble,
-                        events=len(events),
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(self._queues.run)
+            task_status.started()
+            while True:
+                self._wake = trio.Event()
+                try:
+                    await self._gather()
+                except Exception as error:  # a bug in this optional part must not stop the node
+                    log.error(
+                        "notifications failed", reason=f"{type(error).__name__}: {error}", exc_info=True
                     )
-            self.last = troubles
+                self._queues.flush()
+                with trio.move_on_after(until_beat(LOOK)):
+                    await self._wake.wait()
 
-    async def _hand_over(self, cluster: "Cluster", relay: str, handed: HandedOver) -> str:
-        """Returns why it failed, or nothing."""
-        name = machine_name(self._known.shared, relay)
-        try:
-            is_taken = await cluster.direct.ask(relay, TOPIC, handed, bool, HANDING_OVER)
-        except OSError:
-            return f"{name} did not answer"
-        return "" if is_taken else f"{name} no longer has a target"
+    async def test(self, chat: str = "") -> None:
+        """Returns when the test has arrived, or the node has given up. Raises `ConfigError` for an unknown chat."""
+        await self._courier.test(chat.lower())
 
     async def _gather(self) -> None:
         """Find news in the outcomes of filing, new errors, and problems that last."""
@@ -245,15 +206,24 @@ class Notifier:
         pulls, self._pulls = self._pulls, []
         filed = [] if outcomes is None else self._dedup.learn(outcomes, self._context.clock.now())
         for news in (*filed, *pulls):
+            if self.news and self.news.take_over(news.outcome):
+                continue
             if not is_job(self._known.shared, news.outcome.group):  # a miss has its own event
                 await self._put_news(news)
-        if self.targets:
-            await run_in_slices(self._find_new())
-            for event in await self._alerts.take(self._current_speakers()):
+        # In this order, the watcher knows each error before its first event, and so misses no later environment.
+        new = await self._take_new() if self.targets else []
+        if self.news:
+            for event in await self.news.take(self.directory(), self._is_settled()):
                 self._put(event)
+        if self.targets:
+            await run_in_slices(self._announce_new(new))
+            directory = self.directory()
+            for event in await self._alerts.take(directory.finders()):
+                self._put(event, only_named=directory.is_left_to_older(ALERTS, FEATURE))
         else:  # the nodes with a target find those by themselves
             self._new.reset()
-            if not self.find_relay():
+            self._turns.waiting.clear()
+            if not self.directory().offers:
                 return
         problems = self._dedup.due(self._context.clock.now())
         for news in problems:
@@ -267,45 +237,41 @@ class Notifier:
                     "cannot record which notifications were sent; some may repeat", reason=str(error)
                 )
 
-    def _find_new(self) -> Slowly[None]:
+    def _is_settled(self) -> bool:
+        return self._cluster is None or self._cluster.election.is_synced()
+
+    async def _take_new(self) -> list[str]:
+        if self._name_cause:
+            for outage in self._new.new_outages():  # an older node begins them without a title
+                await self._name_cause(outage)
+        return await run_in_slices(self._new.take(self._context.clock.now(), self._is_settled()))
+
+    def _announce_new(self, new: list[str]) -> Slowly[None]:
+        """One node announces all of them. A rank by repository fails where machines have different routes."""
         now = self._context.clock.now()
-        settled = self._cluster is None or self._cluster.election.is_synced()
-        for group in (yield from self._new.take(now, settled)):
+        for group in (yield from self._turns.take(new)):
             yield
             verdicts = yield from judge(group, self._known, self._context.settings.policy)
             repository = verdicts[0].repository
-            if is_first(self._context.peer, repository or group, self._other_speakers().keys()):
+            directory, subject = self.directory(), repository or group
+            if is_first(self._context.peer, SUBJECT, directory.finders()):
                 total = yield from known_total(group, self._known)
                 user = min(total.users, default=0) if total else 0
-                self._put((yield from new_error(group, self._known, repository, now)), user)
+                event = yield from new_error(group, self._known, repository, now)
+                self._put(event, user, directory.is_left_to_older(subject))
+        if self._turns.waiting:
+            self._wake.set()
 
     async def _put_news(self, news: News) -> None:
         url_of = partial(issue_address, self._context.settings.config)
         now = self._context.clock.now()
-        self._put(await run_in_slices(filing_event(news, self._known, now, url_of)))
+        counts = counted_in(news.outcome.repository, self._known.shared, self._context.settings.policy)
+        self._put(await run_in_slices(filing_event(news, self._known, now, url_of, counts)))
 
-    def _put(self, event: Event, user: int | None = None) -> None:
-        """Queue an event. If the queue is full, new errors give way to all others. `user`: who reported a new error."""
-        is_wanted = event.kind in (TEST, *self._context.settings.config.notify.events)
-        if not is_wanted or not (self.targets or self.find_relay()):
-            return
-        self.events[event.kind] += 1
-        if user is not None:
-            self._places[user] += 1
-            if self._places[user] > ROOM_OF_USER:
-                self._omit()
-                return
-        if len(self.waiting) >= ROOM:
-            self._omit()
-            least = next((each for each in self.waiting if each.kind == FIRST), None)
-            if event.kind == FIRST or least is None:
-                return
-            self.waiting.remove(least)
-        self.waiting.append(event)
-
-    def _omit(self) -> None:
-        self.dropped += 1
-        self._omitted += 1
+    def _put(self, event: Event, user: int | None = None, only_named: bool = False) -> None:
+        """`user`: who reported a new error. `only_named`: an older node sends the event, too."""
+        if (self.offer or self._queues.is_wanted(event)) and self._queues.put(event, user, only_named):
+            self.events[event.kind] += 1
 
     async def _load(self) -> None:
         try:
@@ -324,14 +290,3 @@ class Notifier:
         here = self._cluster.replica.peers.here(self._context.clock.elapsed())
         able = {peer: each for peer, each in here.items() if each.notifies or FEATURE in each.features}
         return reports_problem(self._context.peer, repository, reason, candidates, able)
-
-    def _current_speakers(self) -> list[str]:
-        """The other nodes that send notifications, and whose version takes over events and looks for alerts."""
-        return [peer for peer, each in self._other_speakers().items() if FEATURE in each.features]
-
-    def _other_speakers(self) -> Mapping[str, Presence]:
-        """The other nodes that send notifications."""
-        if self._cluster is None:
-            return {}
-        presences = self._cluster.replica.peers.here(self._context.clock.elapsed())
-        return {peer: presence for peer, presence in presences.items() if presence.notifies}

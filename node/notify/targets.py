@@ -5,9 +5,12 @@ import logging
 import os
 import signal
 import subprocess
+import time
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from email.utils import mktime_tz, parsedate_tz
 from importlib import import_module
+from types import ModuleType
 
 import trio
 
@@ -15,7 +18,9 @@ from aggregator.client.settings import trim
 from aggregator.notify import (
     Notification,
 )
+from aggregator.state.rules import DEFAULT_CHAT
 from node.config import Loaded, value_of
+from node.config.chats import Chat, find_named_chats
 from node.config.load import find_credential
 from node.config.typed import decode_file
 from node.config.values import ChatAddresses, Secret, Webhook
@@ -23,6 +28,7 @@ from node.config.values import ChatAddresses, Secret, Webhook
 SECONDS = 10.0  # for the command, and for one attempt to post
 KILLED = 1.0  # seconds in which a killed command ends
 PAUSES = (1.0, 4.0, 15.0)  # seconds before the second, third and fourth attempt
+LONGEST_PAUSE = 120.0  # seconds, whatever `Retry-After` demands
 VARIABLES = ("PATH", "HOME", "USER", "LOGNAME", "LANG", "LC_ALL", "LC_CTYPE", "TZ", "TMPDIR")
 
 for _name in ("httpx", "httpcore"):  # they log addresses
@@ -40,17 +46,27 @@ class Targets:
     chat: Secret = Secret("")  # noqa: RUF009  # immutable
     chat_source: str = ""
     chat_trouble: str = ""
+    named: Mapping[str, Chat] = field(default_factory=dict[str, Chat])
+    named_trouble: str = ""
+
+    @property
+    def chats(self) -> Mapping[str, Chat]:
+        """The default chat and the named ones."""
+        return (
+            {DEFAULT_CHAT: Chat(self.chat, self.chat_source), **self.named} if self.chat else self.named
+        )
 
     def __bool__(self) -> bool:
-        return bool(self.command or self.webhook or self.chat)
+        return bool(self.command or self.webhook or self.chats)
 
 
 def find_targets(loaded: Loaded, environment: Mapping[str, str]) -> Targets:
-    """A systemd credential wins over its setting. Reads two small files."""
+    """A systemd credential wins over its setting. Reads three small files."""
     return Targets(
         loaded.config.notify.command,
         *_find_secret("notify.webhook", Webhook, loaded, environment),
         *_find_secret("notify.chat", ChatAddresses, loaded, environment),
+        *find_named_chats(loaded, environment),
     )
 
 
@@ -74,9 +90,22 @@ def _find_secret(
 
 async def send_to_chats(addresses: Secret, note: Notification, seconds: float) -> str:
     """Returns why it failed, or nothing."""
-    # the first import takes a moment, in which the node must go on counting
-    chat = await trio.to_thread.run_sync(import_module, "node.notify.chat")
-    return await chat.send(addresses, note, seconds)
+    return await (await import_chat()).send(addresses, note, seconds)
+
+
+async def import_chat() -> ModuleType:
+    """The first import takes a moment, in which the node must go on counting."""
+    return await trio.to_thread.run_sync(import_module, "node.notify.chat")
+
+
+def choose_pause(least: float, retry_after: str, now: float) -> float:
+    """The seconds before the next attempt. `retry_after`: the header, with seconds or a date."""
+    try:
+        date = parsedate_tz(retry_after)
+        asked = mktime_tz(date) - now if date else float(retry_after)
+    except (ValueError, OverflowError):
+        return least
+    return min(asked, LONGEST_PAUSE) if asked > least else least
 
 
 async def run_command(
@@ -131,16 +160,17 @@ async def post(address: Secret, body: bytes, seconds: float | None = None) -> st
     """
     import httpx  # it takes 3 MiB, and most nodes have no webhook
 
-    reason = ""
+    reason = retry_after = ""
     seconds = seconds or SECONDS
     headers = {"content-type": "application/json"}
     async with httpx.AsyncClient(headers=headers, follow_redirects=False, timeout=seconds) as http:
         for pause in (0.0, *PAUSES):
-            await trio.sleep(pause)
+            await trio.sleep(choose_pause(pause, retry_after, time.time()))
+            retry_after = ""
             try:
                 with trio.fail_after(seconds):  # httpx counts each read anew
                     async with http.stream("POST", address.reveal(), content=body) as answer:
-                        status = answer.status_code
+                        status, retry_after = answer.status_code, answer.headers.get("retry-after", "")
             except trio.TooSlowError:
                 reason = f"no answer within {seconds:g} s"
             # UnicodeError: an address such as `https://a..b`

@@ -1,7 +1,7 @@
 """A full node on one page: its services, who tells whom, and in which order they start and stop."""
 
 import contextlib
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Sequence
 from functools import partial
 from typing import NamedTuple
 
@@ -9,6 +9,9 @@ import trio
 
 from aggregator.issues.knowledge import Knowledge
 from aggregator.pulls.fixers import search_fix
+from aggregator.state import Decision
+from aggregator.state.erasures import ERASE
+from aggregator.state.lookups import erasures_of
 from node import sandbox
 from node.api import filers, remote_runs
 from node.api.commands import Commands
@@ -33,6 +36,7 @@ from node.identity import (
 from node.ingest.otlp import SdkReceiver
 from node.ingest.service import IngestService
 from node.ingest.sockets import Passed
+from node.jobs.changes import ChangeService
 from node.jobs.ci import CiService
 from node.jobs.comments import CommentService
 from node.jobs.issues import IssueService, OtherNodes
@@ -40,13 +44,15 @@ from node.jobs.misses import MissService, Outlets
 from node.jobs.pulls import PullService, Workshop
 from node.jobs.schedules import ScheduleService
 from node.notify import Notifier
+from node.notify.news import NewsWatcher
 from node.ops.doctor.filing import TOKEN_TOPIC, answer_token_check
 from node.ops.doctor.running import examine_node
 from node.patterns.service import PatternService
 from node.ports import serve_control, serve_sentry
 from node.store import Store, StoreError
 from node.store.counts import CountStore
-from node.store.state import StateStore, open_state
+from node.store.eraser import Eraser
+from node.store.state import Facts, StateStore, open_state
 from node.upgrade.fleet import keep_port
 
 TICK_DELAY = 6.0  # seconds after a tick until all nodes know what was counted before it
@@ -118,7 +124,7 @@ async def build(
     patterns = PatternService(known, state, store, clock)
     ingest = IngestService(config, paths, store, counts, clock, issues.url_of, naming=patterns)
     ingest.batcher.on_check_ins(schedules.record)
-    notifier = Notifier(context, known, window, cluster, issues.outages.name_cause)
+    notifier = Notifier(context, known, window, cluster, issues.outages.name_cause, issue_key)
     workshop = Workshop(sandbox.read_checkout, search_fix, sandbox.check, sandbox.SandboxError)
     pulls = PullService(context, known, issues, paths.directory, workshop, notifier.on_pull)
     ci = CiService(context, state, issues, ingest, notifier.on_event)
@@ -145,7 +151,9 @@ async def build(
         joiner,
         patterns,
         schedules,
+        eraser=Eraser(store, clock, paths.spools),
     )
+    notifier.news = NewsWatcher(context, known, state, services.filers, issues.outages, window)
     return Parts(
         services,
         paths,
@@ -177,16 +185,33 @@ async def connect(parts: Parts) -> None:
     issues.on_outcomes(notifier.on_outcomes)
     issues.on_outcomes(pulls.on_outcomes)
     state.on_commit(pulls.on_commit)
+    if services.eraser:
+        connect_eraser(services.eraser, parts)
     if cluster := services.cluster:
         counts.on_pages(cluster.gossip.add_pages)
         counts.on_pages(cluster.handover.add_pages)
         counts.on_samples(cluster.samples.add)
         state.on_commit(cluster.gossip.add_state)
-        cluster.set_notifier(lambda: bool(notifier.targets))
+        cluster.set_notifier(notifier.notifies, lambda: notifier.offer)
         cluster.direct.serve(filers.TOPIC, bytes, services.filers.answer)
         cluster.direct.serve(remote_runs.TOPIC, str, parts.requested_runs.answer)
         cluster.direct.serve(TOKEN_TOPIC, type(None), partial(answer_token_check, services, parts.paths))
         await offer_repository(services)
+
+
+def connect_eraser(eraser: Eraser, parts: Parts) -> None:
+    services, shared = parts.services, parts.services.known.shared
+
+    def on_commit(_facts: Facts, decisions: Sequence[Decision]) -> None:
+        if any(each.kind == ERASE for each in decisions):
+            eraser.add(erasures_of(shared).cutoffs)
+
+    services.ingest.batcher.obey(eraser)
+    eraser.on_orders(services.issues.performer.forget_samples)
+    if cluster := services.cluster:
+        eraser.on_deleted(lambda signatures: cluster.fetcher.on_erased(signatures, eraser.erasures))
+    services.state.on_commit(on_commit)
+    eraser.add(erasures_of(shared).cutoffs)  # an earlier release may have stored them
 
 
 @contextlib.asynccontextmanager
@@ -217,11 +242,15 @@ async def keep_running(parts: Parts) -> AsyncGenerator[trio.Nursery]:
 async def start_jobs(nursery: trio.Nursery, parts: Parts) -> None:
     services = parts.services
     nursery.start_soon(services.loop.run)
+    if services.eraser:
+        nursery.start_soon(services.eraser.run)
     nursery.start_soon(parts.patterns.run)
     if services.cluster:
         nursery.start_soon(services.cluster.light.patterns.run, parts.patterns.catch_up)
     nursery.start_soon(services.issues.run)
+    nursery.start_soon(services.issues.resolutions.run)
     nursery.start_soon(parts.requested_runs.run)
+    nursery.start_soon(ChangeService(services.context, services.known, services.issues).run)
     nursery.start_soon(CommentService(services.context, services.known.shared, services.issues).run)
     nursery.start_soon(parts.pulls.run)
     await nursery.start(services.notifier.run)

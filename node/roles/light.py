@@ -28,6 +28,7 @@ from node.ops.doctor.light import examine_light_node
 from node.ports import serve_control, serve_sentry
 from node.store import Store, StoreError
 from node.store.counts import CountStore
+from node.store.eraser import Eraser
 
 log = structlog.get_logger("node")
 
@@ -54,8 +55,14 @@ async def run_role(
     sentry = SdkReceiver(
         ingest.batcher, paths.directory, fleet.id if fleet else joiner.fleet_id, ingest.failed_runs
     )
+    eraser = Eraser(store, clock, paths.spools)
+    ingest.batcher.obey(eraser)
+    if sender:
+        sender.obey(eraser)
     seeds = fleet.seeds if fleet else ()
-    services = LightServices(context, known, sender, ingest, LoopDelay(LOOK), sentry, joiner, seeds)
+    services = LightServices(
+        context, known, sender, ingest, LoopDelay(LOOK), sentry, joiner, seeds, eraser
+    )
     answers = LightAnswers(services, partial(examine_light_node, services, paths))
     metrics = LightMetrics(services)
 
@@ -64,6 +71,7 @@ async def run_role(
             await nursery.start(sender.run)
         nursery.start_soon(expire, counts, sender, config, clock)
         nursery.start_soon(services.loop.run)
+        nursery.start_soon(eraser.run)
         await serve_control(
             nursery, settings, paths, passed, light_application(answers, metrics), metrics
         )

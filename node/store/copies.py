@@ -10,7 +10,7 @@ from sqlite3 import Connection
 from typing import NamedTuple
 
 from aggregator.counts.tally import Key
-from node.store.store import PUT_SAMPLE, SAMPLE_BYTES, Operation, Sample, find_sample, read_sample
+from node.store.store import SAMPLE_BYTES, Operation, Sample, find_sample, read_sample, write_sample
 
 LAST_DAY = 2**31
 
@@ -35,6 +35,12 @@ def name_source(source: Key) -> str:
     return f"{signature}/{user}/{service}"
 
 
+def read_source(name: str) -> Key | None:
+    """None if the name is an id."""
+    source = _SOURCE.fullmatch(name)
+    return (source[1], source[3], int(source[2])) if source else None
+
+
 def put_copies(copies: Iterable[Copy]) -> Operation:
     """Each one replaces the copy of its source. A sample that is already here stays as it is."""
     listed = list(copies)
@@ -42,7 +48,7 @@ def put_copies(copies: Iterable[Copy]) -> Operation:
     def write(db: Connection) -> None:
         for sample, recurred in listed:
             if find_sample(db, sample.id) is None:
-                db.execute(PUT_SAMPLE, (*sample.origin, *sample[1:], True, recurred))
+                write_sample(db, sample, is_copy=True, recurred=recurred)
 
     return write
 
@@ -66,8 +72,8 @@ def find_named(db: Connection, names: Iterable[str]) -> list[Held]:
     """The lowest user comes first. Within a user, ids come in their order, and then the newest of the sources."""
     by_id, by_source = list[Held](), list[Held]()
     for name in names:
-        if source := _SOURCE.fullmatch(name):
-            if held := find_newest(db, (source[1], source[3], int(source[2]))):
+        if source := read_source(name):
+            if held := find_newest(db, source):
                 by_source.append(held)
         elif row := db.execute("SELECT id, user, day FROM samples WHERE id = ?", (name,)).fetchone():
             by_id.append(Held(*row))

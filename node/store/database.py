@@ -61,6 +61,8 @@ class Trouble(Enum):
         "another node uses this directory: stop that node, or give this one a node.directory of its own"
     )
     FAILED = "the operation failed"
+    NO_ROOM = "the disk has no room to rewrite the database: free some space"
+    HELD = "another program holds the database open, such as a backup: let it finish, or end it"
 
 
 class StoreError(Exception):
@@ -169,6 +171,45 @@ def shrink(path: Path) -> None:
             connection.execute("PRAGMA wal_checkpoint(TRUNCATE)")
     except sqlite3.Error as error:
         raise explain(error, path) from error
+
+
+def rewrite(writer: sqlite3.Connection, path: Path) -> None:
+    """Replace all pages in one transaction, so that none keeps a part of a deleted row. Then call `empty_log`.
+
+    `secure_delete` would miss rows that an earlier release deleted, and the traces of rows that moved between pages.
+    A plain VACUUM needs a temporary directory, which may be small or missing.
+    """
+    copy = path.with_name(f".{path.name}.new")
+    for leftover in path.parent.glob(f"{copy.name}*"):
+        leftover.unlink()
+    needed = 2 * measure(writer) + FULL_BYTES  # the copy and the log
+    if shutil.disk_usage(path.parent).free < needed:  # a failed attempt would stop the counting, too
+        raise StoreError(Trouble.NO_ROOM, path, f"it needs {needed // 10**6 + 1:,} MB")
+
+    def give_up_if_busy(status: int, _left: int, _pages: int) -> None:
+        if status in (sqlite3.SQLITE_BUSY, sqlite3.SQLITE_LOCKED):
+            raise StoreError(Trouble.HELD, path)
+
+    try:
+        copy.touch(0o600)
+        writer.execute("VACUUM INTO ?", (str(copy),))
+        with contextlib.closing(_connect(copy, "ro&immutable=1")) as source:
+            source.backup(writer, progress=give_up_if_busy)
+    finally:
+        copy.unlink(missing_ok=True)
+
+
+def empty_log(writer: sqlite3.Connection, path: Path) -> None:
+    """Move the log into the file, so that neither has earlier versions of a page."""
+    if writer.execute("PRAGMA wal_checkpoint(TRUNCATE)").fetchone()[0]:
+        raise StoreError(Trouble.HELD, path)
+
+
+def measure(db: sqlite3.Connection) -> int:
+    """Bytes that are in use."""
+    query = """SELECT (page_count - freelist_count) * page_size
+        FROM pragma_page_count, pragma_freelist_count, pragma_page_size"""
+    return db.execute(query).fetchone()[0]
 
 
 def why_not(path: Path) -> StoreError | None:

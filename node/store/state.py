@@ -13,6 +13,7 @@ from aggregator.cluster.replica import is_host_decision
 from aggregator.cluster.retiring import find_extensions
 from aggregator.state import MACHINE_CHARS, Decision, Fact, FactKey, SharedState, join
 from aggregator.state.archive import peer_of
+from aggregator.state.triage import Deed, log_command
 from node.clock import Clock
 from node.store.archive import CHUNK, StoredArchive, keep_current, read_other_decisions, read_unindexed
 from node.store.database import StoreError
@@ -118,13 +119,20 @@ class StateStore:
         subject: str,
         decisions: Sequence[tuple[str, str, Any]],
         seal: Seal = lambda decision: decision,
+        deed: Deed | None = None,
+        groups: Iterable[str] = (),
     ) -> None:
-        """Make the decisions (kind, subject, value) of one command, with an entry in the audit log."""
+        """Make the decisions (kind, subject, value) of one command, with an entry in the audit log.
+
+        `deed` goes into the history of these `groups`.
+        """
         async with self._lock:
             made: list[Decision] = []
             for kind, about, value in decisions:
                 decision = self.shared.decide(kind, about, value, self._peer)
                 made.append(seal(decision))
+            if deed:
+                made += log_command(self.shared, groups, deed, self._peer)
             entry = add_to_audit_log(
                 self._clock.now(), self._peer, action, subject, {"decisions": list(decisions)}
             )

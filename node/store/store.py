@@ -27,12 +27,14 @@ from node.store.count_tables import read_history as read_history
 from node.store.count_tables import read_pages as read_pages
 from node.store.count_tables import remove_history as remove_history
 from node.store.count_tables import remove_pages as remove_pages
+from node.store.cutoffs import is_erased
 from node.store.database import (
     NAME,
     StoreError,
     Trouble,
     explain,
     lock_directory,
+    measure,
     open_reader,
     open_writer,
 )
@@ -120,10 +122,16 @@ class Store:
             raise self.trouble from error
 
     async def size(self) -> int:
-        """Bytes of the database that are in use. The file never shrinks, but its free part is used again."""
-        query = """SELECT (page_count - freelist_count) * page_size
-            FROM pragma_page_count, pragma_freelist_count, pragma_page_size"""
-        return await self.read(lambda db: db.execute(query).fetchone()[0])
+        """Bytes of the database that are in use. The free part of the file is used again."""
+        return await self.read(measure)
+
+    async def maintain(self, work: Callable[[Connection, Path], None]) -> None:
+        """Lend the writer to `work`, outside of a transaction. Commits wait, and reads go on. Raises `StoreError`."""
+        async with self._lock:
+            try:
+                await trio.to_thread.run_sync(work, self._writer, self.path, limiter=self._writer_thread)
+            except (Error, OSError) as error:
+                raise explain(error, self.path) from error
 
     def close(self) -> None:
         """Call it when no other method runs."""
@@ -264,8 +272,14 @@ class Sample(NamedTuple):
 
 
 def put_samples(samples: Iterable[Sample]) -> Operation:
-    rows = [(*sample.origin, *sample[1:], False, 0) for sample in samples]
-    return lambda db: db.executemany(PUT_SAMPLE, rows)
+    listed = list(samples)
+    return lambda db: [write_sample(db, each) for each in listed]
+
+
+def write_sample(db: Connection, sample: Sample, *, is_copy: bool = False, recurred: int = 0) -> None:
+    """All samples enter the database here, unless an order has erased them."""
+    if not is_erased(db, sample.record, [(sample.signature, sample.service, sample.user)], sample.day):
+        db.execute(PUT_SAMPLE, (*sample.origin, *sample[1:], is_copy, recurred))
 
 
 def remove_samples(ids: Iterable[str]) -> Operation:

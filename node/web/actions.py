@@ -6,10 +6,10 @@ from starlette.responses import RedirectResponse, Response
 from node.api.client import Client, Refused
 from node.api.pattern_schemas import PatternRequest
 from node.api.schemas import DecisionRequest
-from node.web.render import NOTICES, link
+from node.web.render import NOTICES, View, link, problem
 
 
-def decide(node: Client, form: QueryParams) -> Response:
+def decide(node: Client, form: QueryParams) -> Response | View:
     """Carry out a form, and lead back to its page. Raises `Refused` and `Unreachable`."""
     action, _, seconds = form.get("action", "").partition(" ")
     names = list(dict.fromkeys(each.strip() for each in form.getlist("error") if each.strip()))
@@ -36,6 +36,10 @@ def decide(node: Client, form: QueryParams) -> Response:
                 action=action, subject=names[0], further=names[1:], until=until, seconds=length
             )
         )
+        if ruled.warnings:
+            return problem(200, "Saved, but GitHub does not follow yet", " ".join(ruled.warnings))
+        if action == "resolve" and ruled.issues:
+            action = "close"
         if ruled.pattern:
             action = "end" if ruled.pattern.name == ruled.subject else "leave"
     path, _, query = form.get("back", "").partition("?")

@@ -21,6 +21,7 @@ from node.web.render import STATIC, View, link, problem, render
 FORM_BYTES = 32 * 1024
 COOKIE_SECONDS = 30 * 86_400
 THREADS = 4  # requests that the node answers at once; further ones wait here
+USER = "the web page"  # it has no accounts, and the person who started it may not be the one who clicks
 MEDIA = {".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml"}
 HEADERS = {
     "content-security-policy": "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "
@@ -119,7 +120,7 @@ class Site:
 
     async def _answer(self, request: Request, make: Callable[[Client], View | Response]) -> Response:
         def answer() -> Response:
-            node = Client(self._node.socket)  # its note is about this request alone
+            node = Client(self._node.socket, USER)  # its note is about this request alone
             try:
                 made = make(node)
             except Unreachable as error:

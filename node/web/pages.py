@@ -20,6 +20,7 @@ from node.api.client import Client, Refused
 from node.api.markdown import error_markdown, heading_row
 from node.api.pattern_schemas import PatternRequest
 from node.api.pattern_words import pattern_steps
+from node.api.rule_schemas import RuleRow
 from node.api.schemas import ErrorFilter, PeerRow
 from node.web.render import View, problem
 from node.web.stack import log_of, split_frame, stack_of
@@ -45,14 +46,18 @@ def paging(request: Request, key: str, total: int, size: int) -> Paging:
 
 def errors(node: Client, request: Request) -> View:
     given = {key: value.strip() for key, value in request.query_params.items() if value.strip()}
-    tab = given.get("state", "all" if "text" in given else "unmuted")
+    tab = given.get("state", "all" if "text" in given else "active")
     fields = (
-        {"sort": "trend", "since": "30d" if "text" in given else "24h"}
+        {"sort": "trend", "since": "30d" if "text" in given or tab == "resolved" else "24h"}
         | given
         | {"limit": ROWS, "list_machines": "count", "state": "" if tab == "all" else tab}
     )
     wanted = msgspec.convert(fields, ErrorFilter, strict=False)
     found = node.search(wanted)
+    if tab == "active" and not found.errors:  # an older running node does not know this state
+        older = msgspec.structs.replace(wanted, state="unmuted")
+        if (unmuted := node.search(older)).rows and not any(row.resolved for row in unmuted.rows):
+            wanted, found = older, unmuted
     pages = paging(request, "page", found.total, ROWS)
     if pages.number != wanted.page:  # its last rows were just muted
         found = node.search(msgspec.structs.replace(wanted, page=pages.number))
@@ -83,7 +88,7 @@ def error(node: Client, request: Request) -> View:
     values = {
         "detail": detail,
         "rows": rows,
-        "row": heading_row(rows, detail.pattern),
+        "row": heading_row(rows, detail.pattern, detail.title),
         "members": members,
         "member_pages": paging(request, "members", len(members), MEMBERS),
         "pulls": [each for each in node.pulls() if each.group in (detail.group, *detail.joined)],
@@ -153,11 +158,15 @@ def ci(node: Client, _request: Request) -> View:
 
 def activity(node: Client, request: Request) -> View:
     pulls = node.pulls()[::-1]
+    rules: list[RuleRow] = []
+    with contextlib.suppress(Refused):  # the running node is older
+        rules = node.rules()
     lists = {
+        "rules": rules,
         "waiting": [each for each in pulls if each.state == "waiting"],
         "issues": node.issues()[::-1],
         "pulls": [each for each in pulls if each.number],
-        "decisions": node.decisions()[::-1],
+        "decisions": node.decisions(history=True)[::-1],
         "log": node.actions()[::-1],
     }
     pages = {key: paging(request, key, len(rows), ACTIVITY_ROWS) for key, rows in lists.items()}

@@ -4,7 +4,6 @@ import hashlib
 import json
 import re
 from collections.abc import Mapping, Sequence
-from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple, cast
@@ -20,11 +19,16 @@ from aggregator.counts.history import DAY
 from aggregator.text import plural
 from node.api import pattern_words, words
 from node.api.schemas import Series
+from node.web.stack import source_lines
+from node.web.times import date_text, sample_time, split_times, starts_of
 
 HERE = Path(__file__).parent
 STATIC = {path.name: path.read_bytes() for path in sorted((HERE / "static").iterdir())}
 NOTICES = {  # after each action
     "mute": "Muted on all machines.",
+    "resolve": "Resolved on all machines, until it occurs again.",
+    "close": "Resolved on all machines. GitHub follows in a moment.",
+    "unresolve": "No longer resolved.",
     "unmute": "No longer muted.",
     "merge": "Merged. These errors now share one issue.",
     "split": "Split. The error is separate again.",
@@ -78,8 +82,7 @@ def spark_path(counts: Sequence[int]) -> str:
 
 
 def labels_of(series: Series) -> list[str]:
-    start, form = datetime.fromisoformat(series.start), "%-d %b" if series.step >= DAY else "%H:%M"
-    return [f"{start + timedelta(seconds=n * series.step):{form}}" for n in range(len(series.counts))]
+    return [date_text(start, "day" if series.step >= DAY else "clock") for start in starts_of(series)]
 
 
 def split_title(title: str) -> tuple[str, ...]:
@@ -94,10 +97,6 @@ def short_number(count: int) -> str:
         if count >= size:
             return f"{count / size:.1f}{unit}"
     return f"{count // 1_000}k" if count >= 100_000 else f"{count:,}"
-
-
-def date_text(moment: str) -> str:
-    return f"{datetime.fromisoformat(moment):%-d %b, %H:%M} UTC"
 
 
 def sentence(text: str) -> str:
@@ -129,6 +128,10 @@ cast("Any", _templates).filters.update(
     users=users,
     spark_path=spark_path,
     labels=labels_of,
+    starts=starts_of,
+    split_times=split_times,
+    sample_time=sample_time,
+    source_lines=source_lines,
     split_title=split_title,
     from_json=json.loads,
 )

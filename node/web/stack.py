@@ -59,6 +59,16 @@ def split_frame(frame: Frame, language: str) -> tuple[str, str, str]:
     return text, "", ""
 
 
+def source_lines(frame: Frame) -> list[tuple[int, str]]:
+    """The numbered lines of a snippet, without their common indentation and without empty ones at its ends."""
+    lines = [line.expandtabs(4) for line in frame.snippet]
+    filled = [at for at, line in enumerate(lines) if line.strip()]
+    if not filled:
+        return []
+    margin = min(len(lines[at]) - len(lines[at].lstrip()) for at in filled)
+    return [(frame.snippet_start + at, lines[at][margin:]) for at in range(filled[0], filled[-1] + 1)]
+
+
 def log_of(record: ErrorRecord, is_whole: bool) -> list[str]:
     fitting = sum(size <= LOG_CHARS for size in accumulate(map(len, reversed(record.logs))))
     return record.logs if is_whole else record.logs[-max(fitting, 1) :]

@@ -16,6 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import httpx
+import psutil
 import trio
 
 from aggregator.counts.history import DAY
@@ -33,6 +34,9 @@ VIEWS = {
     "list": "/",
     "search, a tenth matches": "/?text=gateway",
     "search, all match": "/?text=paid",
+    "search, nothing matches": "/?text=order+977977",
+    "search, in all logs": "/?text=giving",
+    "pasted message": "/?text=ERROR+crawler:+HTTPError:+430+Too+Many+Requests",
     "filter": "/?since=7d&service=shop-3&sort=count",
     "detail": f"/errors/{name(0)}",
 }
@@ -105,6 +109,7 @@ def measure(errors, rounds):
             client.get(web["address"])
             pids = node.pid, web["pid"]
             views = {label: measure_view(client, path, pids, rounds) for label, path in VIEWS.items()}
+            views["node, MiB"] = round(psutil.Process(node.pid).memory_info().rss / 2**20)
             return views | measure_ingest(node, client)
 
 

@@ -92,12 +92,15 @@ async def test_three_nodes_keep_the_budget_of_requests_and_replace_a_killed_file
         await some.linked()
         first = await some.leader()
         for bugs, issues, budget in ((range(24), 24, 200), ([24], 25, 14), ([], 25, 1)):
-            before = len(sent(some))
+            before, began = len(sent(some)), trio.current_time()
             if bugs:
                 await due(some, *bugs)
             await some.bundle()
             assert len(some.issues()) == issues
-            assert 0 < len(sent(some)) - before <= budget
+            new = sent(some)[before:]
+            polls = sum("sort=updated" in each["query"] for each in new)
+            assert 0 < len(new) - polls <= budget
+            assert polls <= 2 + 14 * (trio.current_time() - began) / 60
 
         await due(some, 25)
         some[first].kill()

@@ -80,6 +80,7 @@ def test_old_and_new_nodes_share_a_fleet(tmp_path, shop):
         wait_for(comparisons_are_small)
         assert [row.peer for row in one.control.peers() if row.outdated] == [old.peer]
         assert "outdated" in one.run("machines")
+        assert "too old to obey" in one.run("rules", "add", "--service", "other", "--no-issue")
         old.run("enable", "--github-repo", shop.name)
         wait_for(lambda: "0.1.0 is outdated" in one.warnings())
         assert "0.1.0 is outdated" in one.problems()

@@ -1,6 +1,7 @@
 """Real nodes notify a command of new errors, issues and problems: only one node, and only once."""
 
 import json
+from itertools import count
 from pathlib import Path
 from typing import Any
 
@@ -8,7 +9,7 @@ import pytest
 
 from tests.fleet.conftest import Start
 from tests.fleet.filing_node import BY_HAND
-from tests.fleet.fleet import PATIENCE, SETTINGS, fleet, name, until
+from tests.fleet.fleet import PATIENCE, SETTINGS, all_of, fleet, name, until
 from tests.fleet.founding import Founded
 from tests.fleet.shop import Shop, eventually
 from tests.integration.standin import Hub
@@ -40,10 +41,16 @@ def test_node_notifies_of_news_and_repeats_nothing_after_a_kill(
     eventually(lambda: "filed" in kinds(), "the node notifies of its issue", shown=node.story)
     filed = events()[-1]
     assert filed["url"].endswith(f"{shop.name}/issues/{shop.issues()[0]['number']}")
+    node.report(error(1) | {"environment": "production"})
+    eventually(
+        lambda: events()[-1]["reason"] == "NEW_ENVIRONMENT",
+        "the node notifies of production",
+        shown=node.story,
+    )
     node.report(*[error(2)] * 3)
     node.bundle()
     eventually(
-        lambda: {"first", "breaker"} <= set(kinds()[2:]),
+        lambda: {"first", "breaker"} <= set(kinds()[3:]),
         "the node notifies of the cap",
         shown=node.story,
     )
@@ -51,7 +58,7 @@ def test_node_notifies_of_news_and_repeats_nothing_after_a_kill(
     node.start()
     node.bundle()
     assert node.cli("notify", "--test")["last"] == [{"target": "command", "trouble": ""}]
-    assert sorted(kinds()) == ["breaker", "filed", "first", "first", "test"]
+    assert sorted(kinds()) == ["breaker", "filed", "first", "first", "first", "test"]
     assert "TOKEN" not in environment.read_text()
 
 
@@ -93,3 +100,50 @@ async def test_only_one_of_three_nodes_notifies_of_each_event(
 
 async def _all(seen: bool) -> bool:
     return seen
+
+
+@pytest.mark.long
+async def test_relapse_after_a_closing_on_github_is_announced_once_without_a_run(
+    tmp_path: Path, founded: Founded, hub: Hub
+) -> None:
+    told, script = tmp_path / "told", tmp_path / "page"
+    script.write_text(SCRIPT.format(told=told, environment="/dev/null"))
+    script.chmod(0o755)
+    told.touch()
+
+    def reasons() -> list[str]:
+        lines = told.read_text().split("\n")[:-1]
+        return [
+            event["reason"] for line in lines for event in json.loads(line)["events"] if event["reason"]
+        ]
+
+    async def knows_relapse(node) -> bool:
+        return [row.reason for row in await node.errors()] == ["REOPENING"]
+
+    async def is_settled(node) -> bool:
+        return (await node.status()).settled
+
+    async def relapse() -> bool:
+        await some["bob"].report(error(1) | {"release": f"2.{next(releases)}", "environment": "staging"})
+        return "REOPENING" in reasons()
+
+    releases = count()
+    settings = f'{SETTINGS}closing_grace = "1s"\n[notify]\ncommand = ["{script}"]\ninterval = "1s"\n'
+    async with fleet(founded, hub, tmp_path, "alice", "bob", settings=settings) as some:
+        await some.linked()
+        await until(lambda: all_of(map(is_settled, some)), PATIENCE)
+        await some["bob"].report(*[error(1) | {"environment": "staging"}] * 3)
+        await some.agree({name(1): 3})
+        await some.bundle()
+        await until(lambda: _all(reasons() == ["CREATED"]), PATIENCE)
+        some.hub.steer(
+            "/issues",
+            {"repository": some.hub.repository, "action": "close", "number": 1, "login": "alice"},
+        )
+        await until(relapse, PATIENCE, 1.0)
+        await until(lambda: all_of(map(knows_relapse, some)), PATIENCE)
+        await some.bundle()
+        assert len(some.issues()) == 1
+        await some["alice"].report(error(1) | {"environment": "production"})
+        await until(lambda: _all("NEW_ENVIRONMENT" in reasons()), PATIENCE)
+    assert reasons() == ["CREATED", "REOPENING", "NEW_ENVIRONMENT"]

@@ -160,7 +160,7 @@ def test_occurrence_within_the_grace_period_after_closing_is_no_regression(
     number = bug.filed()
     bug.close(number)
     bug.occur_later(3)
-    bug.stays("filed", "CLOSED_QUIET")
+    bug.stays("filed", "CLOSED_GRACE")
     assert not is_open(bug.issue(number))
 
 

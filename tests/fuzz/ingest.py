@@ -10,6 +10,7 @@ from aggregator.counts.writer import PageWriter
 from aggregator.records.record import BadRecord, decode, encode
 from aggregator.records.sample import redact_in_steps
 from aggregator.records.sentry import read_event
+from aggregator.records.stamp import add_stamp, read_stamp
 from aggregator.signature import sign
 from aggregator.steps import finish
 from node.clock import Slice
@@ -98,7 +99,10 @@ def _converse(data: bytes, pieces: int, *, only_writer: bool) -> None:
     _check_counts(batcher.batch)
     while batcher.sampler.waiting:
         for sample in batcher.sampler.redact():
-            assert encode(decode(sample.record)) == sample.record
+            assert (
+                add_stamp(encode(decode(sample.record)), read_stamp(sample.record, sample.day))
+                == sample.record
+            )
 
 
 def _feed(stream: RecordStream, data: bytes) -> None:

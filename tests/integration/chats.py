@@ -86,3 +86,12 @@ def mail_server():
             yield server.server_address[1], messages
         finally:
             server.shutdown()
+
+
+def address_of(server, topic):
+    """A topic of ntfy on a `Hook`."""
+    return f"ntfy://{urlsplit(server.url).netloc}/{topic}?mode=private"
+
+
+def text_in(server, topic):
+    return "\n".join(got["message"] for _, got in server.got if got.get("topic") == topic)

@@ -142,7 +142,10 @@ async def test_errors_as_json_have_a_stable_schema(tmp_path: Path):
         rows = (await home.run("errors", "--json")).json
     assert [row["state"] for row in rows] == ["due", "filed", "muted", "new"]
     assert all(
-        row.keys() == ERROR_KEYS | {"root", "kept_by", "machine_count", "pattern", "at_least"}
+        row.keys()
+        == ERROR_KEYS
+        | {"root", "kept_by", "machine_count", "pattern", "at_least"}
+        | {"excluded", "resolved", "regression", "assignees", "repository"}
         for row in rows
     )
     assert rows[0]["first_seen"].endswith("Z")

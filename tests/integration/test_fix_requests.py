@@ -2,6 +2,7 @@
 
 import pytest
 
+from aggregator.github import CreateIssue, issue_marker
 from aggregator.issues.listing import DAY
 from aggregator.issues.task import Outcome
 from aggregator.pulls.report import make_report, proven_causes
@@ -140,6 +141,17 @@ async def test_each_request_without_a_fix_gets_one_reason(node):
     await node.work()
     await node.act("comment", body="/fix")
     assert ["pulls.model" in each for each in await node.answers()] == [True, False, True]
+
+
+async def test_label_that_a_filer_set_under_other_settings_asks_for_no_fix(node):
+    body = issue_marker(b"k" * 32, SHOP, name(1), 0)
+    await node.world.github().perform(CreateIssue(SHOP, "It broke", body, ("Auto-Heal",)))
+    await node.work()
+    assert node.checked == []
+    await node.act("unlabel", labels=["Auto-Heal"])
+    await node.world.control("POST", "/clock", advance=5)
+    await node.act("label", labels=["Auto-Heal"])
+    assert len(node.checked) == 1
 
 
 async def test_requests_share_the_limit_on_pull_requests(node):

@@ -395,7 +395,7 @@ async def test_if_the_webhook_fails_the_command_still_runs_and_both_are_counted(
     script.chmod(0o755)
     async with machine(tmp_path, there.url, command=str(script)) as made:
         made.came(Reason.CREATED, issue=7)
-        await until(lambda: made.notifier.last)
+        await until(lambda: made.notifier.last.keys() == {"command", "webhook"})
         assert json.loads(out.read_text())["events"][0]["number"] == 7
     assert made.notifier.last == {"command": "", "webhook": "status 403"}
     assert made.notifier.sent == {("command", "sent"): 1, ("webhook", "failed"): 1}

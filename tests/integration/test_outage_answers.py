@@ -1,5 +1,7 @@
 """The API and the notifications show an outage as one thing, and count the month of a job."""
 
+from types import SimpleNamespace
+
 import msgspec
 import pytest
 
@@ -10,11 +12,12 @@ from aggregator.signature.cause import find_cause
 from aggregator.state import Fact, FactKey, IssueState
 from aggregator.steps import finish
 from node.api.commands import BadRequestError, Commands
+from node.api.markdown import error_markdown
 from node.api.queries import Queries
 from node.api.schemas import DecisionRequest, ErrorFilter, ErrorRow
 from node.api.words import reason_text, state_text
 from node.cli.errors import detail_text, errors_table
-from node.notify import Notifier
+from node.cli.preview import explain, explained_text
 from tests.integration.view import NOW, REPOSITORY, WINDOW, FakeView, examine
 from tests.unit.desk import expire
 from tests.unit.factories import name, tally
@@ -64,7 +67,7 @@ async def test_list_shows_an_outage_as_one_row_and_show_lists_its_errors(tmp_pat
     queries = Queries(view.services)
     _, outage, single = errors_table((await queries.search(ErrorFilter())).rows).splitlines()
     assert outage.split()[:2] == [OUTAGE[:11], "18"]
-    assert "[outage, 6 errors]" in outage
+    assert "[6 errors] Outage: " in outage
     assert "issue #3" in single
     assert f"{OUTAGE}: 6 errors with one cause" in detail_text(await queries.show(OUTAGE))
 
@@ -121,19 +124,31 @@ async def test_old_error_of_a_job_is_quiet_until_it_occurs_again(tmp_path):
     assert [state_text(row) for row in await rows_of(view)] == ["due"]
 
 
-async def test_list_and_notification_name_the_host_of_an_outage(tmp_path, monkeypatch):
+@pytest.mark.parametrize("host", ["db", "10.0.0.5", "8.8.4.4", "eu-west." * 12 + "db"])
+async def test_outage_has_one_title_everywhere(tmp_path, monkeypatch, host):
     async def read_sample(_total):
         return sample
 
-    view, sample = FakeView(tmp_path), ErrorRecord(message="connect ECONNREFUSED db:5432")
+    view, sample = FakeView(tmp_path), ErrorRecord(message=f"connect ECONNREFUSED {host}:5432")
     monkeypatch.setattr(view.issues.performer, "read_sample", read_sample)
     strike(view, range(6), finish(find_cause(sample)).hash)
     await view.issues.outages.review()
-    (row,) = (await Queries(view.services).search(ErrorFilter())).rows
-    assert row.title == "no connection to db:5432"
-    notifier = Notifier(view.services.context, view.known, 900, None, view.issues.outages.name_cause)
-    (event,) = await notifier._name_outages([finish(new_error(row.outage, view.known, REPOSITORY, NOW))])
-    assert event.text.startswith("6 errors with one cause: Outage: no connection to db:5432 (")
+    queries = Queries(view.services)
+    (row,) = (await queries.search(ErrorFilter())).rows
+    assert row.title.startswith("Outage: no connection to " + ("db:5432" if host == "db" else ""))
+    assert (await queries.preview(row.outage)).title == row.title
+    (found,) = (await queries.search(ErrorFilter(text=row.title))).rows
+    assert (found.title, found.members) == (row.title, 6)
+    sample = None  # as on a node that has none
+    detail = await queries.show(row.outage)
+    explained = explain(SimpleNamespace(node=SimpleNamespace(show=lambda _: detail)), row.outage).value
+    event = finish(new_error(row.outage, view.known, REPOSITORY, NOW))
+    assert event.text.startswith(f"6 errors with one cause: {row.title} (")
+    view.known.shared.put_fact(FactKey(REPOSITORY, row.outage), Fact(IssueState.FILED, NOW, 8))
+    for each in (detail, explained, await queries.preview(row.outage), *await queries.issues()):
+        assert each.title == row.title
+    for text in (detail_text(detail), error_markdown(detail), explained_text(explained)):
+        assert row.title in text
 
 
 async def test_errors_of_an_outage_count_as_due(tmp_path):

@@ -18,11 +18,13 @@ from aggregator.counts.page import Origin
 from aggregator.counts.sums import as_sum
 from aggregator.counts.tally import total
 from aggregator.records.record import ErrorRecord, encode
+from aggregator.state.erasures import scope_of_error
 from node.cluster import sample_fetcher, samples
 from node.cluster.sample_fetcher import Copies, SampleFetcher
 from node.cluster.samples import SampleExchange
 from node.jobs.perform import Performer
 from node.store.copies import Copy, list_sources, measure_copies, put_copies
+from node.store.cutoffs import Obeyed, write_orders
 from node.store.store import Sample, put_samples, remove_old_samples, remove_samples, samples_to_remove
 from tests.unit.factories import name, tally
 
@@ -360,3 +362,27 @@ async def test_sample_that_only_earlier_releases_have_is_fetched_by_its_id(new, 
     host.ledger.add()
     await trio.sleep(10 * MINUTE)
     assert (host.ids(), host.work["requests"]) == ({"trace"}, 1)
+
+
+async def test_reader_does_not_wait_for_samples_that_were_erased(new, autojump_clock):
+    host = new(frozen := new())
+    frozen.freeze()
+    cutoff = (TODAY + 1) * DAY * 1000
+    write_orders(host.db, {"all": Obeyed(cutoff, cutoff)})
+    assert await host.find() is None
+    assert not host.work["requests"]
+
+
+async def test_erased_sample_is_neither_read_nor_passed_on_nor_fetched_nor_kept(new, autojump_clock):
+    host = new(unaware := new())
+    cutoff = TODAY * DAY * 1000
+    write_orders(host.db, {scope_of_error(name(1)): Obeyed(cutoff, cutoff)})
+    unaware.exchange.add([unaware.make("erased")])
+    unaware.make("other", number=2)
+    host.ledger.add()
+    await trio.sleep(MINUTE)
+    assert not host.ids()
+    assert await host.exchange.read(["erased"]) is None
+    assert await host.find() is None
+    assert await new(host).find() is None
+    assert await host.find(number=2) == "other"

@@ -16,38 +16,9 @@ from node.api.queries import Queries
 from node.api.schemas import ErrorFilter
 from node.api.search import BadFilterError
 from node.cli.errors import detail_text, page_text, search_text, sparkline
-from tests.integration.view import NOW, RECORD, WINDOW, FakeView, some_view
+from tests.integration.search_world import World
+from tests.integration.view import NOW, RECORD, WINDOW, some_view
 from tests.unit.factories import ALICE, BOB, name, tally
-
-
-class World(FakeView):
-    def __init__(self, directory):
-        super().__init__(directory)
-        self.queries, self.pages = Queries(self.services), 0
-        self.decide("machine", "alice", "gpu1")
-        self.decide("machine", "bob", "gpu2")
-
-    def decide(self, kind, subject, value):
-        self.known.shared.put_decision(self.known.shared.decide(kind, subject, value, "bob"))
-
-    def occur(self, number, count, ago=0, origin=ALICE, **more):
-        at, self.pages = WINDOW - ago, self.pages + 1
-        self.count(
-            tally(number, count, first=at, last=at, **more), origin=origin, window=at, number=self.pages
-        )
-
-    def age(self):
-        ledger, history = self.known.ledger, self.known.history
-        ledger.set_lookback(int(self.clock.time) - DAY - 2 * HOUR, int(self.clock.time) - DAY)
-        old = ledger.expired()
-        history.put(history.add_up((key, ledger.tallies_of(key)) for key in old))
-        ledger.drop(old)
-
-    async def page(self, **wanted):
-        return await self.queries.search(ErrorFilter(**wanted))
-
-    async def found(self, **wanted):
-        return [(int(row.signature[3:], 16), row.matched) for row in (await self.page(**wanted)).rows]
 
 
 @pytest.fixture
@@ -84,9 +55,9 @@ async def test_search_covers_titles_and_samples_of_all_days(world):
     assert await world.found() == [(2, 4)]
     for text in ("timeout", " STRASSE  read ", "%", "@scope", name(1)):
         assert await world.found(text=text) == [(1, 1)], text
-    for text in ("owner", "orders.load", "shop/orders.py number", '"no owner"'):
+    for text in ("owner", "begins", "orders.load", "shop/orders.py number", '"no owner"'):
         assert await world.found(text=text) == [(2, 4)], text
-    for text in ("begins", "owner timeout", '"owner no"', ".*", "frames"):
+    for text in ("owner timeout", '"owner no"', ".*", "frames"):
         assert await world.found(text=text) == [], text
     assert await world.found(text="timeout", since="7d") == []
 
@@ -206,8 +177,8 @@ async def test_bad_filters_are_refused_with_a_reason(world):
     for since in ("soon", "tomorrow", "-1d", "nan", "9999d"):
         with pytest.raises(BadFilterError, match="such as 1h"):
             await world.page(since=since)
-    with pytest.raises(BadFilterError, match="at most 12"):
-        await world.page(text="a " * 13)
+    with pytest.raises(BadFilterError, match="at most 32,768 characters"):
+        await world.page(text="a " * 16_385)
 
 
 async def test_show_has_hours_days_shares_and_history(world):
@@ -307,3 +278,13 @@ async def test_merged_errors_have_one_age_and_trend_in_list_and_detail(world):
     assert (row.new, row.first_release) == (False, "1.0")
     text = error_markdown(await world.queries.show(name(2)))
     assert "**First release:** `1.0`\n- **Trend:** rising" in text
+
+
+async def test_later_release_of_one_window_has_a_later_time_and_the_first_sample(world):
+    world.count(tally(1, 8, first=WINDOW, last=WINDOW + 60, releases={"1": 4, "2": 4}))
+    for slot, time in enumerate((1_000.0, "2026-01-01T00:00:00Z")):
+        world.keep(1, encode(ErrorRecord(message="m", release=str(slot + 1), time=time)), slot)
+    detail = await world.queries.show(name(1))
+    assert [each["release"] for each in detail.records] == ["2", "1"]
+    times = {each.text: each.at for each in detail.events}
+    assert times["First seen in release 1"] < times["Seen in release 2"]

@@ -6,14 +6,17 @@ from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.page import Page, PageKey, write_body
 from aggregator.issues.due import Knowledge, judge
+from aggregator.issues.filed import is_closed
 from aggregator.issues.source import find_path
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.state import joined
 from aggregator.steps import finish
+from node.api.deeds import deed_text, deeds_of
 from node.clock import SystemClock
 from node.context import Context
 from node.github.access import GitHubAccess
+from node.jobs.changes import ChangeService
 from node.jobs.comments import CommentService
 from node.jobs.issues import IssueService, OtherNodes
 from node.store import open_store
@@ -46,6 +49,7 @@ class Filer:
         access.token, access.github = TOKEN, self.world.github()
         others = OtherNodes(lambda _: self.reason, self.read_sample)
         self.issues = IssueService(context, self.known, self.state, others, access, b"k" * 32)
+        self.changes = ChangeService(context, self.known, self.issues)
         self.comments = CommentService(context, self.state.shared, self.issues)
 
     async def read_sample(self, _ids):
@@ -221,3 +225,34 @@ def test_file_on_a_machine_is_found_in_the_repository_unless_it_is_in_doubt():
         "/": "",
     }
     assert {file: find_path(file, paths) for file in cases} == cases
+
+
+async def test_history_names_the_author_of_a_comment(filer):
+    await filer.say("/mute 1h")
+    assert list(map(deed_text, deeds_of(filer.state.shared, [name(1)]))) == ["Muted for 1 hour by trent"]
+
+
+async def test_poll_records_what_people_do_and_is_free_while_nothing_changes(filer):
+    shared = filer.state.shared
+    for action, closed in (("close", True), ("reopen", False)):
+        await filer.world.person(action, number=1, login="trent")
+        await filer.changes.poll()
+        assert is_closed(shared, name(1), SHOP) is closed
+    calls = filer.issues.github.github.client.statistics.calls
+    await filer.changes.poll()
+    assert filer.issues.github.github.client.statistics.calls == calls + 1
+    assert (await filer.world.asked("GET", "/issues"))[-1]["status"] == 304
+
+
+async def test_occurrence_after_a_pause_or_in_a_further_release_makes_the_filer_look(filer, monkeypatch):
+    start, looks = filer.clock.now(), []
+    monkeypatch.setattr(filer.clock, "now", lambda: start + filer.clock.ahead)
+    monkeypatch.setattr(filer.clock, "elapsed", lambda: filer.clock.ahead)
+    for second, release in ((0, "1"), (6, "1"), (12, "2"), (13, "3"), (18, "3"), (24, "3"), (40, "3")):
+        filer.clock.ahead, before = second, len(await filer.world.asked("GET", "/issues"))
+        tallies = [tally(1, last=start + second, releases={release: 1})]
+        key = PageKey(ALICE, int(start // 900) * 900, 2 + second)
+        filer.known.ledger.put(Page(key, 1, write_body(tallies)), tallies)
+        await filer.changes.poll_suspected()
+        looks += [second] * (len(await filer.world.asked("GET", "/issues")) - before)
+    assert looks == [0, 12, 18, 40]

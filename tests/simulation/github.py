@@ -13,6 +13,7 @@ from typing import Any, cast
 import msgspec
 
 from aggregator.github import (
+    AddAssignees,
     AddComment,
     AdvanceClaim,
     Call,
@@ -32,6 +33,7 @@ from aggregator.github import (
     NotSent,
     ReadClaim,
     ReadIssue,
+    ReadReopening,
     ReadRights,
     Rejected,
     Rights,
@@ -45,8 +47,9 @@ from tests.simulation.world import World
 # seconds: takeover age minus the deadline for creating; the one exception to one issue per bug
 LATE = 600.0 - 20.0
 BOT = "aggregator[bot]"  # account of the token of all nodes
+EMOJI = ("🔥",)  # a label must contain more than that
 WRITES = (
-    *(CreateClaim, AdvanceClaim, CreateIssue, EditIssue, AddComment),
+    *(CreateClaim, AdvanceClaim, CreateIssue, EditIssue, AddComment, AddAssignees),
     *(PushCommit, CreatePull, AddLabels, RemoveLabel, MarkReady),
 )
 
@@ -241,6 +244,8 @@ class VirtualGitHub:
                 return self._read_issue(call)
             case ListComments():
                 return tuple(self._there(call.repository, call.number).comments)
+            case ReadReopening():
+                return self.world.now, "maintainer"
             case DuplicateOf():
                 return self._there(call.repository, call.number).duplicate_of
             case ReadClaim(group=group):
@@ -260,6 +265,17 @@ class VirtualGitHub:
                 if number in self.locked:
                     raise Rejected(Reason.LOCKED, "Unable to create comment because issue is locked.")
                 return self._there(call.repository, number).comments.append(Comment(body, BOT))
+            case AddLabels(number=number):
+                if any(each in EMOJI for each in call.labels):
+                    raise Rejected(Reason.REJECTED, "Validation Failed")
+                labels = self._there(call.repository, number).issue.labels
+                return self.label(number, *dict.fromkeys((*labels, *call.labels)))
+            case AddAssignees(number=number):
+                stored = self._there(call.repository, number)
+                known = (each for each in call.logins if each in self.writers | self.triagers)
+                logins = tuple(dict.fromkeys((*stored.issue.assignees, *known)))
+                stored.issue = msgspec.structs.replace(stored.issue, assignees=logins)
+                return logins
             case RemoveLabel(number=number):
                 labels = self._there(call.repository, number).issue.labels
                 return self.label(number, *(each for each in labels if each != call.label))

@@ -154,6 +154,11 @@ class Desk:
         """Run one tick and return the outcome of one error."""
         return self.tick(script)[name(number)]
 
+    def follow(self, steps: Steps[Any], script: Script = lambda _: None) -> None:
+        """Run a procedure outside a tick."""
+        for event in self._drive(steps):
+            script(event)
+
     def wait(self) -> None:
         """Advance the time to the next run of this process."""
         self.world.now = next_run(self.last, self.world.now, WINDOW)

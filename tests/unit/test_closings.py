@@ -9,6 +9,7 @@ from aggregator.issues.orders import FOREVER, mute_until
 from aggregator.issues.render import read_status
 from aggregator.issues.review import POLLED
 from aggregator.issues.task import OWN_LABEL, Caps
+from aggregator.issues.triage import find_assignees
 from aggregator.notify import new_error
 from aggregator.reason import Reason
 from aggregator.state import issue_subject, merge_subject
@@ -256,3 +257,10 @@ def test_notification_names_the_first_release_also_days_later(desk):
     event = finish(new_error(name(1), desk.known, "acme/app", desk.world.now))
     assert event.first_release == "1.0"
     assert "first seen in release 1.0" in event.text
+
+
+def test_filer_shares_the_present_assignees(desk):
+    for logins in (["ann", "bob"], []):
+        desk.github.issues[1].issue = replace(issue(desk), assignees=tuple(logins))
+        desk.tick()
+        assert find_assignees(desk.known.shared, name(1), "acme/app") == logins

@@ -31,6 +31,7 @@ MODULES = modules_of(
     "aggregator.redact",
     "aggregator.signature",
     "aggregator.patterns",
+    "aggregator.search",
     "aggregator.issues",
     "aggregator.text",
     "aggregator.records",

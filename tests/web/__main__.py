@@ -10,15 +10,25 @@ from pathlib import Path
 
 import msgspec
 
+from node.api.rule_schemas import RuleRequest
 from node.api.schemas import DecisionRequest
 from tests.fleet.shop import eventually
 from tests.web.month import MACHINES, NOTABLE, name_of, outage, record_of
 from tests.web.stage import chromium, shop_fleet, web_process
 
+RULES = (
+    RuleRequest(environment="staging", no_issue=True),
+    RuleRequest(service="checkout", assignees=("alice",), labels=("team:checkout",)),
+    RuleRequest(service="billing*", assignees=("trent",)),
+)
+
 
 def triage(nodes):
-    """Report an outage, mute one error, and let the fleet create its issues."""
+    """Add rules, report an outage, mute one error, create the issues, and resolve two. One comes back."""
     first, *_, last = nodes
+    for rule in RULES:
+        for node in nodes:  # so that the filer has it at once
+            node.control.add_rule(rule)
     first.report_now(list(outage()))
     last.control.decide(DecisionRequest(action="mute", subject=name_of("assets.stream")))
     eventually(first.control.decisions, "the mute arrives")
@@ -28,6 +38,20 @@ def triage(nodes):
         ),
         "issues exist",
     )
+    relapse = next(bug for bug in NOTABLE if bug.place == "feeds.fetch")
+    for place in ("export.write", relapse.place):
+        name = name_of(place)
+        eventually(lambda name=name: row_after_run(nodes, name).issue, "it has an issue")
+        first.control.decide(DecisionRequest(action="resolve", subject=name))
+        eventually(lambda name=name: row_after_run(nodes, name).closed, "its issue is closed")
+    first.report_now([msgspec.to_builtins(record_of(relapse)) | {"release": "2.1.1", "count": 12}])
+    eventually(lambda: not row_after_run(nodes, name_of(relapse.place)).closed, "its issue is reopened")
+
+
+def row_after_run(nodes, name):
+    for node in nodes:
+        node.ask_for_bundle()
+    return nodes[0].control.show(name).errors[0]
 
 
 def keep_failing(nodes):
@@ -51,7 +75,7 @@ def main():
     parser.add_argument("--screenshot", metavar="FILE", help="save a picture of the page, and stop")
     screenshot = parser.parse_args().screenshot
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    print("Starting three nodes with four weeks of invented errors (about half a minute).", flush=True)
+    print("Starting three nodes with four weeks of invented errors (about a minute).", flush=True)
     with (
         contextlib.suppress(KeyboardInterrupt),
         tempfile.TemporaryDirectory() as directory,

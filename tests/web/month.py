@@ -10,6 +10,7 @@ import msgspec
 from msgspec.structs import replace
 
 from aggregator import limits
+from aggregator.counts.affected import bit_of, pack
 from aggregator.counts.history import DAY, History
 from aggregator.counts.page import Origin, Page, PageKey, window_at, write_body
 from aggregator.counts.tally import Seen, add
@@ -111,7 +112,16 @@ def bugs(draw):
 
 def frame(place, line, source, own=False, **variables):
     module, _, function = place.rpartition(".")
-    return Frame(function, module, f"{module.replace('.', '/')}.py", line, own, source, variables)
+    made = Frame(function, module, f"{module.replace('.', '/')}.py", line, own, source, variables)
+    lines = (
+        f"def {function}(item, attempt=1):",
+        '    log.info("item %s begins", item.id)',
+        f'    with metrics.timer("{function}"):',
+        f"        {source}",
+        "    item.finished = clock.now()",
+        "    return item",
+    )
+    return replace(made, snippet=lines, snippet_start=line - 3) if own else made
 
 
 def record_of(bug, number=48_213):
@@ -157,6 +167,10 @@ def record_of(bug, number=48_213):
             f"ERROR {bug.service}.{topic}: giving up on item {number}",
         ],
         context={"python": "3.12.4", "command": f"python -m {bug.service}"}
+        | {
+            "host": MACHINES[bug.service][0],
+            "env": {"LANG": "C.UTF-8", "PATH": "/srv/shop/bin:/usr/bin"},
+        }
         | ({"request": request} if is_web else {"task": {"name": bug.place, "id": f"{number:x}"}}),
     )
 
@@ -190,7 +204,8 @@ def month(now, peers, repository):
         signed, severity = sign(record_of(bug)), limits.SEVERITIES.index(bug.severity)
         ids = (f"{signed.name}-0", f"{signed.name}-1")
         for slot, sample in enumerate(ids):
-            data = encode(record_of(bug, 48_213 + 77 * slot))
+            at = now - (bug.ended + slot + 0.3) * HOUR
+            data = encode(replace(record_of(bug, 48_213 + 77 * slot), time=at))
             samples.append(
                 Sample(origins["web1"], signed.name, bug.service, 0, int(now // DAY), slot, sample, data)
             )
@@ -214,6 +229,8 @@ def month(now, peers, repository):
             seen = replace(
                 base, count=count, first=at, last=at, release=release_at(age), environment=place
             )
+            if machine in WEB:
+                seen = replace(seen, affected=pack(bit_of(f"{machine} {window // HOUR}")))
             tallies[PageKey(origins[machine], window, 0)].append(add(None, seen))
     old = [(key, tallies.pop(key)) for key in list(tallies) if key.window < now - 26 * HOUR]
     decisions = [

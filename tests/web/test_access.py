@@ -17,7 +17,7 @@ from mcp import Client as Agent
 from mcp import StdioServerParameters
 from starlette.requests import Request
 
-from node.api.schemas import PullRow
+from node.api.schemas import ErrorFilter, PullRow
 from node.cli.command import Cli, Problem, Usage
 from node.cli.web import parse_listen, web
 from node.web import pages
@@ -144,6 +144,14 @@ def test_list_comes_in_pages_and_wrong_addresses_get_a_clear_page(operator):
         assert (answer.status_code, text in answer.text) == (status, True), path
 
 
+def test_pasted_text_reaches_the_node_up_to_its_limit(node, operator):
+    FleetNode.report_now(node, [{"type": "ShopError", "message": "voucher 48213 was used twice"}])
+    text = "ShopError: voucher 977 was used twice\n".ljust(32_768, "語")
+    [row] = node.control.search(ErrorFilter(text=text)).rows
+    assert row.signature in operator.get("/", params={"text": text[:7_000]}).text
+    assert "at most 32,768 characters" in operator.get("/", params={"text": "a" * 32_769}).text
+
+
 def test_long_sample_is_short_until_the_reader_asks_for_all(node, operator):
     frames = [
         {
@@ -170,7 +178,9 @@ def test_fix_for_the_issue_of_a_person_is_approved_by_its_number():
     pull = PullRow(
         "a/b", "issue-7", "Slow cart", "waiting", 0, "", "agent", "", 1, "", ("cart.py",), "", True
     )
-    node = SimpleNamespace(pulls=lambda: [pull], issues=list, decisions=list, actions=list)
+    node = SimpleNamespace(
+        pulls=lambda: [pull], issues=list, decisions=lambda history: [], actions=list, rules=list
+    )
     request = Request({"type": "http", "method": "GET", "path": "/", "query_string": b"", "headers": []})
     html = render(pages.activity(node, request), request, "write", "token").body.decode()
     assert all(each in html for each in ('value="a/b#7"', "Slow cart", "cart.py"))
@@ -258,6 +268,7 @@ async def test_official_mcp_client_lists_the_tools_and_reads_an_error(node):
         }
         assert all(tool.annotations.read_only_hint for tool in tools)
         [found] = json.loads(await read("search_errors", text=name(1)))["errors"]
+        assert "samples" in json.loads(await read("search_errors", text="nowhere"))["note"]
         assert error(1)["message"] in await read("show_error", name=found["name"])
         assert "has not reached its threshold" in await read("explain_error", name=found["name"])
         assert json.loads(await read("ci_health"))["enabled"] is False

@@ -165,7 +165,9 @@ def test_outage_is_one_row_that_leads_to_its_errors(visit, nodes):
     [row] = nodes[0].control.search(ErrorFilter(text="ConnectionRefused")).rows
     page = visit()
     page.goto(f"/?text={row.outage[:11]}")
-    page.locator("li.row", has_text="Outage: 8 errors").locator(".title").click()
+    title = row.title.replace("Outage:", "Outage")  # the page sets the type in bold
+    page.locator("li.row", has_text="8 errors").locator(".title", has_text=title).click()
+    expect(page.locator("h1")).to_contain_text(title)
     expect(page.locator("section", has_text="8 errors with one cause").locator("li")).to_have_count(8)
 
 
@@ -204,9 +206,10 @@ def test_markup_in_every_field_stays_text(visit, nodes):
         "in_app": True,
         "variables": {markup("local"): markup("held")},
     }
+    library = {"in_app": False, "line": 1, "snippet": [markup("snippet")], "snippet_start": 1}
     record = fields("message", "type", "service", "release", "environment") | {
         "exceptions": [
-            {"type": markup("type"), "frames": [fields("module") | {"in_app": False}, frame]},
+            {"type": markup("type"), "frames": [fields("module") | library, frame]},
             {"type": markup("cause"), "link": "cause"},
         ],
         "messages": [markup("inner")],
@@ -215,6 +218,8 @@ def test_markup_in_every_field_stays_text(visit, nodes):
         "context": {
             markup("label"): [markup("item")],
             "request": fields("method", "route", "more"),
+            "env": fields("variable"),
+            "host": markup("host"),
             "task": fields("name", "id"),
         },
     }

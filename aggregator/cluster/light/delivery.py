@@ -46,12 +46,13 @@ class Deliveries(msgspec.Struct):
     name: str = ""
     lost: int = 0
     version: int = 1
+    erases: bool = False
 
     # Events on this machine
 
-    def on_start(self, name: str, now: float) -> None:
-        if name != self.name:
-            self.name = name
+    def on_start(self, name: str, now: float, erases: bool = False) -> None:
+        if (name, erases) != (self.name, self.erases):
+            self.name, self.erases = name, erases
             self._change_proof(now)
         for each in self.pages.values():
             each.has_late_sample |= bool(each.missing)  # it may have been stored just before a crash

@@ -13,6 +13,7 @@ from aggregator.cluster.messages import BadAnswer
 from aggregator.counts.page import Page, PageKey
 from aggregator.counts.tally import MAX_USER, OTHERS, Key
 from aggregator.state.check_ins import CheckIn
+from aggregator.state.erasures import ErasureOffer
 from aggregator.text import UNREADABLE, brief
 
 PAGES_SENT = 64  # in one request
@@ -56,6 +57,7 @@ class Deliver(msgspec.Struct, frozen=True, tag="deliver", omit_defaults=True):
     samples: Annotated[list[LightSample], msgspec.Meta(max_length=SAMPLES_SENT)] = []
     excerpt: ExcerptRequest | None = None
     check_ins: Annotated[list[CheckIn], msgspec.Meta(max_length=CHECK_INS_SENT)] = []
+    erasures: Hash | None = None  # the tag of the orders that the caller has; None: it wants none
 
 
 class Receipt(msgspec.Struct, frozen=True, tag="receipt", omit_defaults=True):
@@ -73,6 +75,7 @@ class Receipt(msgspec.Struct, frozen=True, tag="receipt", omit_defaults=True):
     edition: Hash | None = None  # of its patterns; None: keep yours
     excerpt: Excerpt | None = None  # if the request has asked, and has another one
     checked_in: bool = False  # it has stored the check-ins, which an earlier release ignores
+    erasures: ErasureOffer | None = None  # if the request has another tag
 
 
 class Busy(msgspec.Struct, frozen=True, tag="busy"):

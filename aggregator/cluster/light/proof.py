@@ -22,11 +22,12 @@ class LightProof(msgspec.Struct, frozen=True, array_like=True):
     member: Member  # without a sig until a full node has vouched
     name: Annotated[str, msgspec.Meta(max_length=MACHINE_CHARS)] = ""  # of the host
     lost: Number = 0  # occurrences that expired before a full node had them
-    version: Number = 0  # grows when `name` or `lost` changes
+    version: Number = 0  # grows when another field than `member` changes
+    erases: bool = False  # it obeys orders to erase; a full node of an earlier release drops this field
 
-    def rank(self) -> tuple[float, int, int, str, bytes]:
+    def rank(self) -> tuple[float, int, int, str, bytes, bool]:
         """If a machine has two proofs, the higher rank wins."""
-        return self.member.joined, self.version, self.lost, self.name, self.member.signature
+        return self.member.joined, self.version, self.lost, self.name, self.member.signature, self.erases
 
 
 def is_light(key: PageKey) -> bool:

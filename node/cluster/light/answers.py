@@ -25,6 +25,7 @@ from aggregator.cluster.replica import Replica
 from aggregator.reason import Reason
 from aggregator.state import machine_name
 from aggregator.state.check_ins import RecordCheckIns
+from aggregator.state.lookups import erasures_of
 from node.clock import Clock
 from node.cluster.light.keeper import ParcelKeeper
 from node.cluster.light.pattern_offer import PatternOffer
@@ -99,6 +100,9 @@ class CallAnswers:
             addresses=self._find_addresses(),
             network_keys=self._find_keys(),
         )
+        offer = erasures_of(replica.state).offer
+        if offer.cutoffs and request.erasures not in (None, offer.tag):
+            receipt = replace(receipt, erasures=offer)
         if parcel.proof.member != request.proof.member:
             receipt = replace(receipt, member=parcel.proof.member, path=parcel.path)
         for record in self._recorders if request.check_ins else ():

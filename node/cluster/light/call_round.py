@@ -18,6 +18,7 @@ from aggregator.cluster.messages import BadAnswer
 from node.cluster import NetworkError
 from node.cluster.light.conversation import Conversation, Declined
 from node.cluster.light.credentials import Credentials
+from node.cluster.light.received_erasures import ReceivedErasures
 from node.cluster.light.received_patterns import ReceivedPatterns
 from node.cluster.light.stagger import HEAD_START, Attempt, Stagger
 from node.cluster.light.waiting_check_ins import WaitingCheckIns
@@ -71,12 +72,14 @@ class CallRound:
         self.trouble: CallTrouble | None = None
         self._context, self._credentials, self._state = context, credentials, state
         self._patterns, self._open_call, self._check_ins = patterns, open_call, check_ins
+        self._erasures: ReceivedErasures | None = None
         self._stagger = Stagger()
         self._keys = state.contacts.order_keys(credentials.file.network_keys, context.clock.now())
         self._routes: list[Route] = []
         self._declining: set[str] = set()  # peers; one may have several addresses
 
-    async def run(self, addresses: Sequence[str]) -> None:
+    async def run(self, addresses: Sequence[str], erasures: ReceivedErasures | None = None) -> None:
+        self._erasures = erasures
         self._routes = [
             Route(address, key, peer_in(address)) for key in self._keys for address in addresses
         ]
@@ -138,7 +141,7 @@ class CallRound:
         )
         await conversation.identify()
         await self._stagger.take_turn()
-        self.result = route.result = await conversation.deliver(self._check_ins)
+        self.result = route.result = await conversation.deliver(self._check_ins, self._erasures)
         self.trouble = conversation.trouble
 
     def _note_contacts(self) -> None:

@@ -32,6 +32,7 @@ from aggregator.reason import Reason
 from aggregator.state import MACHINE_CHARS
 from aggregator.state.check_ins import CheckIn
 from node.cluster.light.credentials import Credentials
+from node.cluster.light.received_erasures import ReceivedErasures
 from node.cluster.light.received_patterns import ReceivedPatterns
 from node.cluster.light.waiting_check_ins import WaitingCheckIns
 from node.config.values import is_seed
@@ -69,6 +70,7 @@ class Conversation:
         self._credentials, self._patterns = credentials, patterns
         self._state, self._deliveries = state, state.deliveries
         self._peer, self._ask = peer, ask
+        self._erasures: ReceivedErasures | None = None
 
     async def identify(self) -> None:
         """Let the node prove its full membership, unless it has done so before."""
@@ -77,8 +79,11 @@ class Conversation:
             if not self._credentials.check_full_member(self._peer, answer.path):
                 raise BadAnswer("the node there is not a full member of this fleet")
 
-    async def deliver(self, check_ins: WaitingCheckIns | None = None) -> CallResult:
+    async def deliver(
+        self, check_ins: WaitingCheckIns | None = None, erasures: ReceivedErasures | None = None
+    ) -> CallResult:
         """Offer each due page once. A long backlog takes several calls, so that new errors need not wait for it."""
+        self._erasures = erasures
         await self.identify()
         await self._join()
         if check_ins is not None:
@@ -186,9 +191,10 @@ class Conversation:
         check_ins: Iterable[CheckIn] = (),
     ) -> Receipt:
         file, state, own = self._credentials.file, self._state, self._deliveries
-        proof = LightProof(file.member, own.name, own.lost, own.version)
+        proof = LightProof(file.member, own.name, own.lost, own.version, own.erases)
         signed = [self._credentials.sign(page) for page, _ in pages]
-        request = Deliver(proof, file.path, signed, list(samples), excerpt, list(check_ins))
+        held = self._erasures.tag if self._erasures else None
+        request = Deliver(proof, file.path, signed, list(samples), excerpt, list(check_ins), held)
         receipt = await self._request(request, Receipt)
         self._credentials.on_receipt(receipt)
         if file.member.signature and file.member != self._credentials.file.member:
@@ -196,6 +202,8 @@ class Conversation:
         state.contacts.learn(filter(is_seed, receipt.addresses))
         state.last_call = self._clock.now()
         state.holder = receipt.name[:MACHINE_CHARS] if receipt.name.isprintable() else ""
+        if self._erasures and receipt.erasures:
+            await self._erasures.on_offer(receipt.erasures)
         return receipt
 
     async def _request(self, request: LightRequest, expected: type[A]) -> A:

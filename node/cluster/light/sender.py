@@ -3,7 +3,7 @@
 import math
 import os
 import random
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
@@ -24,6 +24,7 @@ from aggregator.state import MACHINE_CHARS
 from node.cluster.fleet_file import FleetFile
 from node.cluster.light.call_round import CallRound, OpenCall
 from node.cluster.light.credentials import Credentials
+from node.cluster.light.received_erasures import ReceivedErasures
 from node.cluster.light.received_patterns import ReceivedPatterns
 from node.cluster.light.waiting_check_ins import WaitingCheckIns
 from node.cluster.network.call import open_call
@@ -33,6 +34,7 @@ from node.store import StoreError
 from node.store.counts import CountStore
 from node.store.delivery import NAME, read_sender_state
 from node.store.delivery import count_undelivered as count_undelivered
+from node.store.eraser import Eraser
 from node.store.store import Sample, put_value
 
 log = structlog.get_logger("light")
@@ -70,9 +72,11 @@ class LightSender:
         self._keep = keep_seconds(config.bundle.lookback)
         self._state = context.store.read_nowait(lambda db: read_sender_state(db, identity.peer, file.id))
         self.patterns = ReceivedPatterns(context.store, file.id)  # for ingest
+        self._erasures: ReceivedErasures | None = None
+        self._erased: set[str] = set()  # signatures that have had no sample since the last order
         self.check_ins = WaitingCheckIns(context.store, lambda: self._on_new_errors({}))
         self._deliveries, self._contacts = self._state.deliveries, self._state.contacts
-        self._deliveries.on_start(name[:MACHINE_CHARS] if name.isprintable() else "", now)
+        self._deliveries.on_start(name[:MACHINE_CHARS] if name.isprintable() else "", now, erases=True)
         self._set_seeds()
         self._saved = b""
         self._logged_loss = self._deliveries.lost
@@ -84,6 +88,11 @@ class LightSender:
         counts.on_pages(self._on_pages)
         counts.on_new_errors(self._on_new_errors)
         counts.on_samples(self._on_samples)
+
+    def obey(self, eraser: Eraser) -> None:
+        """Ask for orders to erase in each call."""
+        self._erasures = ReceivedErasures(eraser)
+        eraser.on_deleted(self._on_erased)
 
     async def run(self, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Call whenever it is due, until cancelled."""
@@ -167,8 +176,13 @@ class LightSender:
         self._move_wake_up()
 
     def _on_samples(self, samples: Sequence[Sample]) -> None:
-        if samples and self._deliveries.on_samples({each.signature for each in samples}):
+        signatures = {each.signature for each in samples}
+        if samples and (self._deliveries.on_samples(signatures) or signatures & self._erased):
+            self._erased -= signatures
             self._on_new_errors({})
+
+    def _on_erased(self, signatures: Collection[str]) -> None:
+        self._erased = self._erased.union(signatures).intersection(self._ledger.summaries)
 
     def _move_wake_up(self) -> None:
         self._sleep.deadline = self._schedule.due
@@ -191,7 +205,7 @@ class LightSender:
             )
             try:
                 addresses = self._contacts.order(self._deliveries.find_holders(), now, self._chance)
-                await attempts.run(self.check_ins.order(addresses, self._contacts))
+                await attempts.run(self.check_ins.order(addresses, self._contacts), self._erasures)
             finally:
                 self._trouble = attempts.trouble
                 self._plan_next_call(attempts.result)

@@ -11,6 +11,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from aggregator.github import Failure
+from aggregator.notify.routing import chat_of, destination_of
 from node.api.fleet_health import NOBODY_ANSWERS, OFFLINE
 from node.api.schemas import Finding
 from node.cluster.fleet_file import NODE_KEY, load_fleet
@@ -181,13 +182,23 @@ def check_notify(case: Case) -> list[Finding]:
         found.append(problem("notify", targets.trouble, remedy, "webhook"))
     elif targets.webhook:
         found.append(check_webhook(Path(targets.source), case))
-    if targets.chat_source:
+    if targets.chat_trouble:
+        found.append(
+            problem("notify", targets.chat_trouble, f"correct it in {targets.chat_source}", "chat")
+        )
+    if targets.named_trouble:
+        found.append(
+            problem(
+                "notify", targets.named_trouble, "correct the credential, and restart the node", "chats"
+            )
+        )
+    for name, (addresses, source) in targets.chats.items():
         from node.notify.chat import find_mistake  # takes a moment
 
-        if trouble := targets.chat_trouble or find_mistake(targets.chat):
-            found.append(problem("notify", trouble, f"correct it in {targets.chat_source}", "chat"))
+        if trouble := find_mistake(addresses, name):
+            found.append(problem("notify", trouble, f"correct it in {source}", destination_of(name)))
         else:
-            found.append(check_webhook(Path(targets.chat_source), case, "chat"))
+            found.append(check_webhook(Path(source), case, destination_of(name)))
     return found or [
         ok("notify", "off: this machine has no notify.chat, notify.command or notify.webhook")
     ]
@@ -207,7 +218,8 @@ def check_webhook(source: Path, case: Case, target: str = "webhook") -> Finding:
     """`source`: the configuration file, if the address comes from there."""
     if source != case.loaded.path or not source.stat().st_mode & 0o044:
         return ok("notify", "is configured; `aggregator notify --test` sends a test", target)
-    remedy = f"keep the address in the systemd credential notify-{target}, and remove it from the file"
+    credential = "notify-chats" if chat_of(target) else f"notify-{target}"
+    remedy = f"keep the address in the systemd credential {credential}, and remove it from the file"
     if source.stat().st_uid == case.user:  # else the node could no longer read its configuration
         remedy = f"chmod 600 {source}"
     return problem("notify", f"other users can read the {target} address in {source}", remedy, target)

@@ -15,9 +15,11 @@ from node.api.services import LightServices
 from node.cluster.fleet_file import NODE_KEY, FleetFile, load_fleet
 from node.cluster.light.admission import call_full_nodes
 from node.config import Loaded, Places
+from node.config.chats import find_named_chats, key_of
+from node.config.load import find_credential
 from node.identity import Identity, IdentityError, load
 from node.ops.doctor import COMMON_CHECKS, machine, run_checks
-from node.ops.doctor.case import Case, NodeFacts, ok, owner_of, problem, unknown
+from node.ops.doctor.case import Case, NodeFacts, advice, ok, owner_of, problem, unknown
 from node.store import NAME
 from node.store.delivery import read_addresses
 
@@ -47,7 +49,17 @@ async def examine_light_machine(
     """`node`: None if none runs here."""
     user = os.geteuid() or owner_of(paths.directory)
     case = Case(loaded=loaded, environment=environment, places=paths, user=user, node=node)
-    return await run_checks(COMMON_CHECKS | {"key": machine.check_key, CHECK: check_full_nodes}, case)
+    own = {"key": machine.check_key, CHECK: check_full_nodes, "notify": check_unused_chats}
+    return await run_checks(COMMON_CHECKS | own, case)
+
+
+def check_unused_chats(case: Case) -> list[Finding]:
+    """Only advice, because many fleets give all machines the same file."""
+    names = sorted(find_named_chats(case.loaded, case.environment)[0])
+    if case.config.notify.chat or find_credential(case.environment, "notify-chat"):
+        names.insert(0, "")
+    found = f"a light node sends no notifications, so it ignores {', '.join(map(key_of, names))}"
+    return [advice("notify", found, "set each chat on a full node")] if names else []
 
 
 async def check_full_nodes(case: Case) -> list[Finding]:

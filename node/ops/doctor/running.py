@@ -9,6 +9,7 @@ from node.api.services import Services
 from node.api.settings import find_setting_problems
 from node.config import Places
 from node.ops import doctor
+from node.ops.doctor.chats import check_chats
 from node.ops.doctor.filing import check_filing
 from node.ops.doctor.roles import advise_light, check_second_node
 
@@ -48,5 +49,6 @@ async def examine_node(
         found += advise_light(current, everyone - current, facts.light_machines)
         if facts.light_machines:
             found += await check_second_node(cluster, services.context.clock)
+    found += check_chats(services.notifier.directory(), services.known.shared)
     found += await check_filing(services, offline)
     return found + find_join_problems(services.joiner) + find_setting_problems(services)

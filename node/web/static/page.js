@@ -1,4 +1,4 @@
-// Keys, the copy button, and rules for the parts that htmx renews. The page works without all of this.
+// Local times, keys, the copy button, and rules for the parts that htmx renews. The page works without all of this.
 "use strict";
 
 const one = (selector) => document.querySelector(selector);
@@ -6,6 +6,35 @@ const all = (selector) => [...document.querySelectorAll(selector)];
 const on = (name, listener) => document.addEventListener(name, listener);
 
 on("htmx:load", () => all("[data-scripted]").forEach((each) => (each.hidden = false)));
+
+// The server writes times in UTC. These are the forms of times.py.
+const format = (options) => new Intl.DateTimeFormat("en-US", { hourCycle: "h23", ...options });
+const month = format({ month: "short" }).format;
+const clock = format({ hour: "2-digit", minute: "2-digit" }).format;
+const seconds = format({ timeStyle: "medium" }).format;
+const zones = new Intl.DateTimeFormat(undefined, { timeZoneName: "short" });
+const zone = (at) => zones.formatToParts(at).find((part) => part.type === "timeZoneName").value;
+const year = (at) => (at.getFullYear() === new Date().getFullYear() ? "" : ` ${at.getFullYear()}`);
+const day = (at) => `${at.getDate()} ${month(at)}${year(at)}`;
+const FORMS = {
+  clock,
+  zoned: (at) => `${clock(at)} ${zone(at)}`,
+  date: (at) => `${day(at)}, ${clock(at)}`,
+  exact: (at) => `${day(at)}, ${seconds(at)} ${zone(at)}`,
+};
+
+function showLocalTimes() {
+  for (const time of all("time")) {
+    const at = new Date(time.dateTime);
+    time.title = `${FORMS.exact(at)} (${at.toISOString().slice(11, 19)} UTC)`;
+    if (time.dataset.form) time.textContent = FORMS[time.dataset.form](at);
+  }
+  for (const bar of all("title[data-at]")) {
+    bar.textContent = bar.textContent.replace(/^\d+:\d+/, clock(new Date(bar.dataset.at)));
+  }
+}
+showLocalTimes();
+on("htmx:afterSwap", showLocalTimes);
 
 // A reload or a shared link must not repeat the notice of an action.
 const address = new URL(location);

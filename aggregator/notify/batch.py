@@ -1,0 +1,36 @@
+"""The events that wait for one destination. If it is full, new errors give way to all other events."""
+
+from collections import Counter
+from typing import Generic, TypeVar
+
+from aggregator.notify.events import FIRST
+
+ROOM = 50  # events in one notification
+# new errors that one user reported; less than half, because a user can also report as the unknown user
+ROOM_OF_USER = 20
+
+T = TypeVar("T")
+
+
+class Batch(Generic[T]):
+    def __init__(self) -> None:
+        self.items: list[T] = []
+        self.omitted = 0  # events that found no room
+        self._kinds: list[str] = []  # of the items
+        self._places = Counter[int]()  # new errors by user
+
+    def put(self, item: T, kind: str, user: int | None) -> bool:
+        """Returns False if this event or another one was left out. `user`: who reported a new error."""
+        if user is not None:
+            self._places[user] += 1
+            if self._places[user] > ROOM_OF_USER:
+                self.omitted += 1
+                return False
+        self.items.append(item)
+        self._kinds.append(kind)
+        if len(self.items) <= ROOM:
+            return True
+        self.omitted += 1
+        least = self._kinds.index(FIRST) if kind != FIRST and FIRST in self._kinds else -1
+        del self._kinds[least], self.items[least]
+        return False

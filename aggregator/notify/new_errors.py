@@ -1,0 +1,159 @@
+"""Finds the errors that occur for the first time."""
+
+from collections.abc import Collection, Iterable
+
+from aggregator.counts.facets import Facet
+from aggregator.counts.writer import OVERFLOW
+from aggregator.issues.knowledge import Knowledge, possible_facets, signatures_of
+from aggregator.issues.outages import FEWEST
+from aggregator.issues.periods import TOGETHER
+from aggregator.issues.rules import facets_of
+from aggregator.schedules.entries import is_job
+from aggregator.state import canonical, joined
+from aggregator.state.lookups import rules_of
+from aggregator.state.outages import (
+    PREFIX,
+    is_outage,
+    lasting_outages,
+    members_of,
+    outage_of,
+    returned_at,
+)
+from aggregator.state.patterns import is_pattern
+from aggregator.steps import Slowly
+
+FRESH = 600.0  # seconds; an error that another part of the fleet counted earlier is not new
+
+
+def _cause_of(group: str, known: Knowledge) -> str:
+    """The latest one within the lookback."""
+    ledger = known.ledger
+    errors = (ledger.summaries[each] for each in ledger.signatures_of(group))
+    causes = [
+        (max(each.windows[kind]), kind.cause) for each in errors for kind in each.recent if kind.cause
+    ]
+    return max(causes, default=(0, ""))[1]
+
+
+def find_outage(group: str, known: Knowledge, lasting: Collection[str]) -> str:
+    """The one of the `lasting` outages that covers a canonical group, or will in a moment. Empty: none."""
+    shared = known.shared
+    if not lasting or shared.value("mute", group):
+        return ""
+    if (outage := outage_of(shared, group)) in lasting:
+        return outage
+    outage = PREFIX + _cause_of(group, known)
+    has_issue = any(fact.number for _, fact in shared.facts_about(group))
+    return outage if outage in lasting and not has_issue else ""
+
+
+class CauseLimit:
+    """Of the errors that begin together with one cause, only four are news in each environment and chat."""
+
+    def __init__(self, known: Knowledge) -> None:
+        self._known = known
+        self._moments: dict[tuple[str, str, str], list[float]] = {}  # of the last errors
+        self._swept = 0.0
+
+    def admits(self, group: str, facets: Iterable[Facet], now: float) -> bool:
+        """Count an error that has begun with these occurrences."""
+        if now != self._swept:
+            self._moments = {key: at for key, at in self._moments.items() if now - at[-1] <= TOGETHER}
+            self._swept = now
+        cause, rules = _cause_of(group, self._known), rules_of(self._known.shared)
+        if not cause:
+            return True
+        keys = {
+            (cause, each.environment.casefold(), chat) for each in facets for chat in rules.chats([each])
+        }
+        for key in keys:
+            self._moments[key] = [*self._moments.get(key, ()), now][-FEWEST:]
+        return any(sum(now - at <= TOGETHER for at in self._moments[key]) < FEWEST for key in keys)
+
+
+class NewErrors:
+    """Finds errors that occurred for the first time. The first call of `take` only learns which errors are old.
+
+    Of the errors that begin together with one cause, only four are news. After them, their outage is.
+    """
+
+    def __init__(self, known: Knowledge, window: int) -> None:
+        self._known, self._window = known, window
+        self._seen: set[str] | None = None
+        self._since = 0.0  # Unix seconds; errors that began earlier are not new
+        self._limit = CauseLimit(known)
+
+    def reset(self) -> None:
+        """Learn again which errors are old."""
+        self._seen = None
+
+    def new_outages(self) -> list[str]:
+        """Those that the next `take` may return."""
+        return (
+            []
+            if self._seen is None
+            else [each for each in lasting_outages(self._known.shared) if each not in self._seen]
+        )
+
+    def take(self, now: float, settled: bool) -> Slowly[list[str]]:
+        """The groups that are new since the last call.
+
+        A node that has just started learns old errors from others. So it waits until it has settled, and then returns
+        only errors that began after its start.
+        """
+        lasting = lasting_outages(self._known.shared)
+        groups = self._known.ledger.groups()
+        groups.update(lasting)
+        if self._seen is None:
+            self._seen, self._since = groups, 0.0 if settled else now
+        if not settled:
+            return []
+        new, since = groups - self._seen, self._since
+        # A pattern is news in the place of its members, unless one of them was known before.
+        patterns = set(filter(is_pattern, (canonical(self._known.shared, each) for each in new)))
+        new -= patterns
+        new |= {each for each in patterns if self._seen.isdisjoint(joined(self._known.shared, each))}
+        self._seen, self._since = groups, 0.0
+        found: list[str] = []
+        for group in sorted(new):
+            yield
+            if (yield from self._is_new(group, since, now)) and (
+                yield from self._has_room(group, lasting, now)
+            ):
+                found.append(group)
+        return found
+
+    def _has_room(self, group: str, lasting: Collection[str], now: float) -> Slowly[bool]:
+        known = self._known
+        if not _cause_of(group, known):
+            return True
+        facets = possible_facets(signatures_of(group, known), known, None) or (
+            yield from facets_of(group, known)
+        )
+        if find_outage(group, known, lasting):  # that is the news, except where rules keep it out
+            facets = filter(rules_of(known.shared).excludes, facets)
+        return self._limit.admits(group, facets, now)
+
+    def _is_new(self, group: str, since: float, now: float) -> Slowly[bool]:
+        ledger, history, shared = self._known
+        if returned_at(shared, group):
+            return False  # see `news`
+        if is_outage(group):
+            lasting = [cover.since for cover in members_of(shared, group).values() if not cover.until]
+            return bool(lasting) and min(lasting) >= max(int(since), now - TOGETHER - FRESH)
+        is_old = history.signatures_of(group) and not group.startswith(OVERFLOW)  # each storm is news
+        if (
+            is_old
+            or canonical(shared, group) != group
+            or outage_of(shared, group)
+            or is_job(shared, group)
+        ):
+            return False
+        signatures = (
+            signatures_of(group, self._known) if is_pattern(group) else ledger.signatures_of(group)
+        )
+        if is_pattern(group) and any(each in history for each in signatures):
+            return False
+        windows = [window for each in signatures for window in ledger.windows_of(each)]
+        total = yield from ledger.total(signatures)
+        return total is not None and total.first >= since and now <= min(windows) + self._window + FRESH

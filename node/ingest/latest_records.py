@@ -1,0 +1,50 @@
+"""A recent record of each error, in memory only.
+
+An order to erase reaches a light node with its next call, and it is often the next occurrence that causes this call.
+By then the sampler has passed over that occurrence. It finds the record here.
+"""
+
+from collections import OrderedDict
+from typing import Any, NamedTuple
+
+from aggregator.counts.tally import Key, Seen
+from aggregator.state.erasures import Erasures
+
+BYTES = 1024 * 1024  # then the error that occurred longest ago is forgotten
+ENTRY_BYTES = 1024  # beside its frame
+
+
+class Received(NamedTuple):
+    error: Seen
+    frame: bytes
+    json: bool
+    sender: dict[str, Any]
+    at: float  # Unix seconds
+
+
+class LatestRecords:
+    def __init__(self) -> None:
+        self._records = OrderedDict[Key, Received]()
+        self._bytes = 0
+
+    def put(self, record: Received) -> None:
+        key = record.error.signature, record.error.service, record.error.user
+        if key in self._records:
+            self._pop(key)
+        self._records[key] = record
+        self._bytes += len(record.frame) + ENTRY_BYTES
+        while self._bytes > BYTES:
+            self._pop(next(iter(self._records)))
+
+    def take(self, orders: Erasures) -> list[Received]:
+        """Remove and return the records of the errors that these orders are about."""
+        return [
+            self._pop(key)
+            for key, (error, *_) in list(self._records.items())
+            if orders.find(error.service, error.signature, error.group)
+        ]
+
+    def _pop(self, key: Key) -> Received:
+        record = self._records.pop(key)
+        self._bytes -= len(record.frame) + ENTRY_BYTES
+        return record

@@ -1,0 +1,206 @@
+"""Brings one batch of events to one destination: a target of this machine, or the machine that has it."""
+
+from collections import Counter
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Annotated
+
+import msgspec
+import structlog
+import trio
+
+from aggregator.notify.batch import ROOM
+from aggregator.notify.events import Event, Notification, notification, with_page
+from aggregator.notify.routing import (
+    COMMAND,
+    GENERAL,
+    MACHINE,
+    WEBHOOK,
+    Directory,
+    Offer,
+    chat_of,
+    destination_of,
+    fingerprint,
+)
+from aggregator.state import SharedState, machine_name
+from aggregator.text import rfc3339
+from node.config import ConfigError, Loaded
+from node.context import Context
+from node.notify.targets import Targets, find_targets, import_chat, post, run_command
+
+if TYPE_CHECKING:
+    from node.cluster.service import Cluster
+
+TOPIC, DELIVER, TRY = "events", "deliver", "try"  # of direct requests; older nodes know only the first
+HANDING_OVER = 10.0  # seconds
+TRYING = 24.0  # seconds that another machine has for a test; a direct request lasts no longer
+TEST = "test"  # a kind that no setting turns off
+TEST_TEXT = "This is a test. Notifications from error-aggregator arrive here."
+
+log = structlog.get_logger("notify")
+
+
+class HandedOver(msgspec.Struct, frozen=True):
+    """Events from or for an older node."""
+
+    events: list[Event]
+    omitted: int
+
+
+class Letter(msgspec.Struct, frozen=True):
+    event: Event
+    user: int | None = None  # who reported a new error
+    skipped: frozenset[bytes] = frozenset()  # fingerprints of addresses that get it under another name
+
+
+class Letters(msgspec.Struct, frozen=True):
+    destination: str
+    letters: Annotated[list[Letter], msgspec.Meta(max_length=ROOM)]
+    omitted: Annotated[int, msgspec.Meta(ge=0)] = 0
+
+
+class Courier:
+    """`key` makes the fingerprints of addresses. All nodes of a fleet have the same one."""
+
+    def __init__(
+        self, context: Context, shared: SharedState, cluster: "Cluster | None", key: bytes
+    ) -> None:
+        self.sent: Counter[tuple[str, str]] = Counter()  # notifications by target and outcome
+        self.last: dict[str, str] = {}  # by target: why its last notification did not arrive, or nothing
+        self._context, self._shared, self._cluster, self._key = context, shared, cluster, key
+        self._found: tuple[Loaded, Targets, Offer] | None = None
+
+    @property
+    def targets(self) -> Targets:
+        return self._find()[1]
+
+    @property
+    def offer(self) -> Offer:
+        return self._find()[2]
+
+    def directory(self) -> Directory:
+        here = self._cluster.replica.peers.here(self._context.clock.elapsed()) if self._cluster else {}
+        return Directory(self._context.peer, self.offer, here)
+
+    async def bring(self, peer: str, batch: Letters) -> str:
+        """Returns why it failed, or nothing."""
+        if self._cluster and peer != self._context.peer:
+            target, trouble = MACHINE, await self._hand_over(self._cluster, peer, batch)
+        else:
+            target, trouble = batch.destination, await self._send(batch)
+        self.sent[target, "failed" if trouble else "sent"] += 1
+        self.last[target] = trouble
+        if trouble:
+            log.warning(
+                "could not deliver a notification",
+                place=target,
+                reason=trouble,
+                events=len(batch.letters),
+            )
+        return trouble
+
+    async def test(self, chat: str = "") -> None:
+        """Test one named chat, or else the targets of this machine and the unnamed ones of the fleet.
+
+        The results are in `last`. Raises `ConfigError` if nobody has that chat.
+        """
+        directory = self.directory()
+        names = directory.chat_names()
+        if chat and chat not in names:
+            others = f"Known chats: {', '.join(sorted(names))}. " if names else ""
+            raise ConfigError(
+                f"no machine that is online has this chat. {others}"
+                "To add one: aggregator config set notify.chats.NAME ADDRESS"
+            )
+        general = list(filter(directory.holders, GENERAL)) or [MACHINE]
+        results: dict[str, str] = {}
+
+        async def test_one(destination: str) -> None:
+            results[destination] = await self._test_at(directory.holders(destination)[0], destination)
+
+        async with trio.open_nursery() as nursery:
+            for each in (
+                [destination_of(chat)] if chat else filter(directory.holders, {*general, *self.offer})
+            ):
+                nursery.start_soon(test_one, each)
+        self.last = results
+
+    async def on_try(self, destination: str) -> str:
+        """Another machine tests a destination of this one."""
+        if destination not in self.offer:
+            return "its machine no longer has it"
+        return await self._test_at(self._context.peer, destination)
+
+    async def _test_at(self, peer: str, destination: str) -> str:
+        if not self._cluster or peer == self._context.peer or destination == MACHINE:
+            event = Event(kind=TEST, at=rfc3339(self._context.clock.now()), text=TEST_TEXT)
+            return await self.bring(peer, Letters(destination, [Letter(event)]))
+        try:
+            trouble = await self._cluster.direct.ask(peer, TRY, destination, str, TRYING)
+        except OSError:
+            trouble = "no result yet; run the test there"
+        self.sent[MACHINE, "failed" if trouble else "sent"] += 1
+        return trouble and f"on {machine_name(self._shared, peer)}: {trouble}"
+
+    async def _hand_over(self, cluster: "Cluster", peer: str, batch: Letters) -> str:
+        topic, question = DELIVER, batch
+        if batch.destination == MACHINE:
+            topic, question = TOPIC, HandedOver([each.event for each in batch.letters], batch.omitted)
+        name = machine_name(self._shared, peer)
+        try:
+            is_taken = await cluster.direct.ask(peer, topic, question, bool, HANDING_OVER)
+        except OSError:
+            return f"{name} did not answer"
+        return "" if is_taken else f"{name} no longer has a target"
+
+    async def _send(self, batch: Letters) -> str:
+        settings, targets = self._context.settings, self.targets
+        seconds = settings.config.notify.timeout
+        if batch.destination not in self.offer:
+            return "it was removed from the settings"
+        if (name := chat_of(batch.destination)) is not None:
+
+            def write_for(address: str) -> Notification:
+                mark = fingerprint(self._key, address)
+                return self._write(
+                    [each for each in batch.letters if mark not in each.skipped], batch.omitted
+                )
+
+            return await (await import_chat()).send_each(
+                targets.chats[name].addresses, write_for, seconds, name
+            )
+        body = msgspec.json.encode(self._write(batch.letters, batch.omitted))
+        if batch.destination == COMMAND:
+            return await run_command(targets.command, body + b"\n", settings.environment, seconds)
+        return await post(targets.webhook, body, seconds)
+
+    def _write(self, letters: Sequence[Letter], omitted: int) -> Notification:
+        settings, _, clock, peer = self._context
+        events = [with_page(each.event, settings.config.web.url) for each in letters]
+        return notification(
+            events, omitted, peer, self._cluster.name if self._cluster else "", clock.now()
+        )
+
+    def _find(self) -> tuple[Loaded, Targets, Offer]:
+        """The targets are looked for again after a reload."""
+        settings = self._context.settings
+        if self._found and self._found[0] is settings.loaded:
+            return self._found
+        targets = find_targets(settings.loaded, settings.environment)
+        if targets.trouble:
+            log.error("cannot use the webhook", place=targets.source, reason=targets.trouble)
+        if targets.chat_trouble:
+            log.error("cannot use the chat", place=targets.chat_source, reason=targets.chat_trouble)
+        if targets.named_trouble:
+            log.error("cannot use a named chat", reason=targets.named_trouble)
+        offer = {
+            destination_of(name): sorted(
+                {fingerprint(self._key, each) for each in chat.addresses.reveal().split()}
+            )
+            for name, chat in targets.chats.items()
+        }
+        for destination, target in ((COMMAND, targets.command), (WEBHOOK, targets.webhook)):
+            if target:
+                offer[destination] = []
+        self.last = {target: trouble for target, trouble in self.last.items() if target in offer}
+        self._found = settings.loaded, targets, offer
+        return self._found

@@ -1,0 +1,79 @@
+"""Rows and times, on the page and on a terminal, without a node."""
+
+import sys
+import time
+from datetime import datetime
+from types import SimpleNamespace
+
+import pytest
+from msgspec.structs import replace
+from starlette.requests import Request
+
+from aggregator.records.record import ErrorRecord
+from aggregator.text import clock_time
+from node.api.schemas import ErrorPage, ErrorRow, IssueRef
+from node.cli.errors import errors_table
+from node.web import pages
+from node.web.render import render
+from node.web.times import sample_time, split_times
+
+AT = "2026-01-02T03:04:05Z"
+ROW = ErrorRow(
+    signature="s1-0123456789", group="s1-0123456789", title="KeyError: 'currency'", count=1_900, total=1_900,
+    nodes=[], machines=[], services={"storefront": 1_000, "billing": 900}, releases={},
+    environments={"staging": 4, "production": 1_896}, first_seen=AT, last_seen=AT, severity="medium", threshold=3,
+    state="filed", reason="", issue=IssueRef("acme/shop", 117, ""), repository="acme/shop", trend=[1] * 24,
+    regression=True, assignees=["ann", "bob"],
+)  # fmt: skip
+
+
+def list_page(rows_by_state, repositories=()):
+    def search(wanted):
+        rows = rows_by_state.get(wanted.state, [])
+        return ErrorPage(
+            rows=rows, total=len(rows), errors=len(rows), trend_start=AT, trend_step=1, occurrences=0, exact=True,
+            new=0, rising=0, new_by_release={}, repositories=list(repositories),
+        )  # fmt: skip
+
+    request = Request({"type": "http", "method": "GET", "path": "/", "query_string": b"", "headers": []})
+    return render(pages.errors(SimpleNamespace(search=search), request), request, "read").body.decode()
+
+
+def test_row_names_its_repository_only_if_the_fleet_has_several():
+    assert "acme/shop" not in list_page({"active": [ROW]}, ["acme/shop"])
+    assert "acme/shop" in list_page({"active": [ROW]}, ["acme/shop", "acme/billing"])
+
+
+def test_active_tab_lists_the_errors_of_a_node_that_does_not_know_this_state():
+    assert "KeyError" in list_page({"unmuted": [ROW]})
+    assert "KeyError" not in list_page({"unmuted": [replace(ROW, resolved=True)]})
+
+
+@pytest.mark.parametrize("columns", [80, 120, 160])
+def test_terminal_shows_regression_environment_and_assignee(monkeypatch, columns):
+    monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
+    monkeypatch.setenv("COLUMNS", str(columns))
+    monkeypatch.setenv("NO_COLOR", "1")
+    shown = errors_table([ROW, replace(ROW, regression=False, resolved=True, environments={})])
+    assert all(each in shown for each in ("[regression, @ann +1] KeyError", "prod", "closing #117"))
+    assert max(map(len, shown.splitlines())) <= columns
+
+
+def test_time_in_a_sentence_is_found_with_its_date():
+    at = time.time() // 60 * 60 + 400 * 86_400
+    before, (_, moment), after = split_times(f"until {clock_time(at, time.time())} UTC: known")
+    assert (before, datetime.fromisoformat(moment).timestamp(), after) == (
+        ("until ", ""),
+        at,
+        (": known", ""),
+    )
+
+
+@pytest.mark.parametrize("text", ["at 25:61 UTC", "31 Feb 10:00 UTC", "10:00 UTC+2", "10:11:12 UTC"])
+def test_other_times_in_a_sentence_stay_text(text):
+    assert list(split_times(text)) == [(text, "")]
+
+
+@pytest.mark.parametrize("given", [None, "yesterday", -1.0, 1e300, float("nan")])
+def test_sample_with_an_unreadable_time_shows_none(given):
+    assert sample_time(ErrorRecord(message="failed", time=given)) == ""

@@ -60,8 +60,9 @@ class Reason(Enum):
         "restore that file, or run aggregator refile"
     )
     FLAPPING = "its issue was reopened too often and stays closed; reopen it by hand if needed"
-    CI_GREEN = "its issue is closed, because the failed jobs are green again"
-    CI_FLAKY = "its issue is closed, because the failure is flaky"
+    CI_GREEN = "its issue is closed, because the failed step passed or was removed"
+    CI_FLAKY = "its issue is closed, because the failure is flaky and has been rare lately"
+    CI_BROKEN = "was flaky, and is now broken"
     CI_OF_FLEET = "its issue belongs to a fleet or another account, and is left alone"
     JOB_LATE = "a scheduled job did not run on time"
     JOB_ENDED = "its issue is closed, because the job ran again or was removed"

@@ -3,6 +3,9 @@
 import ast
 import sys
 from collections.abc import Iterator
+from functools import cache
+from graphlib import TopologicalSorter
+from importlib import import_module
 from pathlib import Path
 
 ROOT = Path(__file__).parent.parent
@@ -13,12 +16,22 @@ LAYERS = (
     {"redact", "output"},
     {"records", "counts", "state"},
     {"signature", "cluster", "github"},
-    {"issues", "ci", "patterns", "schedules"},
+    {"ci", "patterns", "schedules"},
+    {"issues"},
     {"pulls", "probes", "search"},
     {"notify"},
 )
+# These only keep released import paths working. They belong to no layer, because the product never imports them.
+FORMER = {
+    "aggregator.ci.issue",
+    "aggregator.ci.report",
+    "aggregator.ci.text",
+    "aggregator.issues.phases",
+    "aggregator.patterns.plan",
+    "aggregator.schedules.issue",
+}
 PURE = {
-    "__future__", "aggregator", "ast", "base64", "binascii", "bisect", "codecs",
+    "__future__", "abc", "aggregator", "ast", "base64", "binascii", "bisect", "codecs",
     "collections", "configparser", "dataclasses",
     "difflib", "ruamel.yaml",
     "datetime", "enum", "fnmatch", "functools", "hashlib", "heapq", "hmac", "itertools", "json", "math", "msgspec",
@@ -56,6 +69,7 @@ OWNERS = {
 }
 
 
+@cache
 def modules(name: str) -> set[str]:
     """The modules that a file imports at run time, including imports within functions."""
     found = set[str]()
@@ -66,7 +80,7 @@ def modules(name: str) -> set[str]:
             found |= {
                 f"{node.module}.{alias.name}"
                 for alias in node.names
-                if node.module in ("aggregator", "node")
+                if node.module in ("aggregator", "node") or f"{node.module}.{alias.name}" in FORMER
             }
             found |= {node.module} - {"aggregator", "node"}
     return found
@@ -97,13 +111,41 @@ def test_domain_uses_no_io_clock_or_event_loop() -> None:
         assert not [each for each in modules(name) if not within(each, PURE)], name
 
 
-def test_domain_imports_only_lower_layers() -> None:
+def is_former(name: str) -> bool:
+    return within(name.removesuffix(".py").replace("/", "."), FORMER)
+
+
+def uses() -> Iterator[tuple[str, str, set[str]]]:
+    """Each file of the domain, its package, and the other packages that it imports."""
     for name in domain():
-        own = name.split("/")[1].removesuffix(".py")
+        if not is_former(name):
+            own = name.split("/")[1].removesuffix(".py")
+            used = {each.split(".")[1] for each in modules(name) if each.startswith("aggregator.")}
+            yield name, own, used - {own, "__version__"}
+
+
+def test_domain_imports_only_lower_layers() -> None:
+    for name, own, used in uses():
         level = next(number for number, layer in enumerate(LAYERS) if own in layer)
         allowed = set[str]().union(*LAYERS[: level + 1])
-        used = {each.split(".")[1] for each in modules(name) if each.startswith("aggregator.")}
-        assert used <= allowed | {"__version__"}, f"{name} imports {sorted(used - allowed)}"
+        assert used <= allowed, f"{name} imports {sorted(used - allowed)}"
+
+
+def test_packages_of_the_domain_form_no_circle() -> None:
+    packages = TopologicalSorter[str]()
+    for _, own, used in uses():
+        packages.add(own, *used)
+    packages.prepare()  # its error names the circle
+
+
+def test_product_imports_no_former_path() -> None:
+    for name in files("aggregator") + files("node"):
+        assert is_former(name) or not modules(name) & FORMER, name
+
+
+def test_former_paths_can_be_imported() -> None:
+    for module in FORMER:
+        import_module(module)
 
 
 def test_client_imports_only_the_standard_library() -> None:

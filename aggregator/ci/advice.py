@@ -1,5 +1,13 @@
 """What to do about each category of CI failure."""
 
+import re
+
+from aggregator.redact import redact_lines
+
+SCRIPT_CHARS = 3_000  # the context of a record has room for them
+COMMAND, SCRIPT, ACTION = "This command failed:", "This script failed:", "This action failed:"
+_ACTION = re.compile(r"[\w\-]++/[^\s@]++@\S++|(?:docker://|\./\.github/actions/)\S++")
+
 ADVICE = {
     "formatting": "Run the project's formatter on the named files, and commit the result.",
     "lint": "Run the linter locally, and correct the lines that it names.",
@@ -28,3 +36,18 @@ ADVICE = {
     "no_output": "The step printed nothing. If it only checks the results of other jobs, look at those.",
     "unknown": "Run the command of the step locally, and look at the commits since the last green run.",
 }
+
+
+def choose_advice(category: str, command: str) -> str:
+    """For an unknown category, that is a heading and the lines of the failed command."""
+    if not command or (category in ADVICE and category != "unknown"):
+        return ADVICE.get(category, ADVICE["unknown"])
+    heading = SCRIPT if "\n" in command else ACTION if _ACTION.fullmatch(command) else COMMAND
+    text = "\n".join([heading, *redact_lines(command.split("\n"))])
+    return text if len(text) <= SCRIPT_CHARS else text[:SCRIPT_CHARS].rpartition("\n")[0] + "\n…"
+
+
+def split_advice(advice: str) -> tuple[str, str]:
+    """Its words, and the command that follows them."""
+    heading, _, command = advice.partition("\n")
+    return (heading, command) if heading in (COMMAND, SCRIPT, ACTION) else (advice, "")

@@ -6,19 +6,26 @@ The caller must redact the result.
 
 import re
 from collections.abc import Iterable, Sequence
+from functools import partial
+from itertools import islice
 from typing import Any
 
 import msgspec
 
-from aggregator.ci.advice import ADVICE
+from aggregator.ci.advice import ADVICE, choose_advice
 from aggregator.ci.patterns import Matcher, Pattern
 from aggregator.output import forms
 from aggregator.output.categories import match_rule
 from aggregator.output.clue import Clue
 from aggregator.output.clue import NumberedLine as Line
+from aggregator.output.docker import Build
+from aggregator.output.failed_tests import FailedTests
 from aggregator.output.forms import Form
+from aggregator.output.headings import NO_TEST, follow_heading
 from aggregator.output.lines import LineSplitter
-from aggregator.output.ranking import Clues
+from aggregator.output.ranking import TESTS, Clues
+from aggregator.output.reports import Report
+from aggregator.output.structured import remove_locals
 from aggregator.redact import hide_multiline
 
 KEY_LINES = 5
@@ -50,6 +57,13 @@ class KeyLine(msgspec.Struct, frozen=True):
     text: str
 
 
+class FailedTest(msgspec.Struct, frozen=True):
+    name: str
+    line: str = ""  # the key line, if only this test had failed
+    reason: str = ""  # empty if the log only names the test
+    excerpt: str = ""
+
+
 class Analysis(msgspec.Struct, frozen=True):
     key_lines: tuple[KeyLine, ...] = ()  # the best first
     excerpt: str = ""
@@ -62,11 +76,14 @@ class Analysis(msgspec.Struct, frozen=True):
     reason: str = ""  # why the first test failed; empty if the log only names it
     style_report: tuple[str, ...] = ()  # lines in which a formatter or linter names files
     fix: bool = True  # False: a pattern of the operator forbids a pull request
+    failed_tests: tuple[FailedTest, ...] = ()  # it begins with `tests`, less those that passed a retry
+    has_more_tests: bool = False  # than `failed_tests` has room for
 
     def summary(self) -> dict[str, Any]:
         """The object that `aggregator ci analyze --json` prints."""
         fields: dict[str, Any] = msgspec.to_builtins(self)
-        return {key: fields[key] for key in fields if key not in ("reason", "style_report", "fix")}
+        inner = ("reason", "style_report", "fix", "failed_tests", "has_more_tests")
+        return {key: fields[key] for key in fields if key not in inner}
 
 
 class _Step:
@@ -74,7 +91,9 @@ class _Step:
         self.title = title
         self.script: list[Line] = []
         self.part = "script" if title else "output"  # between them are the settings
-        self.clues = Clues(own)
+        self.tests = FailedTests()
+        self.build = Build()
+        self.clues = Clues(own, on_line=partial(_on_line, self.tests, self.build))
         self.has_exited = False  # with a status other than 0
         self.was_killed = False
         self.after_error: int | None = None  # lines since the last `##[error]`
@@ -98,6 +117,12 @@ class _Step:
         if self.after_error is None:
             return 0
         return 2 if self.has_exited or self.after_error <= LAST_LINES else 1
+
+
+def _on_line(tests: FailedTests, build: Build, line: Line, text: str, form: Form | None) -> None:
+    """A method of `_Step` would form a cycle, which keeps the lines of ended steps in memory."""
+    tests.add(line, text, form)
+    build.add(line, text)
 
 
 class Analyzer:
@@ -193,34 +218,68 @@ class Analyzer:
         return self._patterns.get(best.form)
 
     def _describe(self, step: _Step, ranked: list[Clue]) -> Analysis:
-        best, detail = ranked[0], ranked[0].find_detail()
-        chosen = {} if detail and best.form is forms.MOCHA else {best.line.bare: best}
-        if detail:
-            chosen.setdefault(detail.bare, best._replace(line=detail))
-        for clue in ranked:
-            is_filler = clue.form.weight == forms.LAST_WORDS and best.form.weight >= forms.DIAGNOSTIC
-            if len(chosen) < KEY_LINES and not is_filler:
-                chosen.setdefault(clue.line.bare, clue)
+        outer, names = ranked[0], step.clues.list_tests(ranked)
+        own = self._find_pattern(outer)
+        has_tests = names != (NO_TEST,) and (names or outer.form.is_test)
+        inner = [] if own or has_tests else _look_inside(step, outer)
+        best = inner[0] if inner else outer
+        detail = best.find_detail()
+        chosen = _choose_key_lines(best, detail, ranked)
         title = step.title.text if step.title else ""
         command = "\n".join(line.text for line in step.script).strip() or title.removeprefix("Run ")
-        own = self._find_pattern(best)
+        own = own or self._find_pattern(best)
         category = (own and own.category) or _categorize(best, detail, title)
-        if step.was_killed and best.form.weight < forms.FATAL:
+        if category == "unknown" and inner:
+            category = inner[-1].form.category or category
+        if step.was_killed and outer.form.weight < forms.FATAL:
             category = "killed"
         confidence = next(share for weight, share in _CONFIDENCE if best.form.weight >= weight)
+        form = None if inner else step.clues.find_test_form(ranked)
+        tests, has_more = step.tests.finish(form) if form else ([], False)
         return Analysis(
             key_lines=tuple(KeyLine(clue.line.number, text) for text, clue in chosen.items()),
             excerpt=_cut_excerpt(list(chosen.values()), step.clues.lines or step.script),
             step=title,
             command=command,
-            tests=step.clues.list_tests(ranked),
+            tests=() if inner else names,
             category=category,
             confidence=own.confidence if own else confidence,
-            advice=(own and own.advice) or ADVICE.get(category, ADVICE["unknown"]),
+            advice=(own and own.advice) or choose_advice(category, command),
             reason=_explain(best, detail),
             style_report=tuple(step.clues.style_report) if category in _OF_STYLE else (),
             fix=own.fix if own else True,
+            failed_tests=tuple(_describe_test(*each) for each in tests[:TESTS]),
+            has_more_tests=has_more or len(tests) > TESTS,
         )
+
+
+def _look_inside(step: _Step, outer: Clue) -> list[Clue]:
+    """The reason within a failed build or below a heading. Empty: `outer` is the reason."""
+    below = follow_heading(outer)
+    return step.build.explain(outer) or ([] if below is outer else [below])
+
+
+def _choose_key_lines(best: Clue, detail: Line | None, ranked: list[Clue]) -> dict[str, Clue]:
+    chosen = {} if detail and best.form is forms.MOCHA else {best.line.bare: best}
+    if detail:
+        chosen.setdefault(detail.bare, best._replace(line=detail))
+    if best is not ranked[0]:  # an earlier release has named the error after one of these
+        summaries = (each for each in ranked if each.form in (forms.DOCKER, forms.ANNOTATION))
+        for clue in (ranked[0], *islice(summaries, 2)):
+            chosen.setdefault(clue.line.bare, clue)
+    for clue in ranked:
+        is_filler = clue.form.weight == forms.LAST_WORDS and best.form.weight >= forms.DIAGNOSTIC
+        if len(chosen) < KEY_LINES and not is_filler:
+            chosen.setdefault(clue.line.bare, clue)
+    return chosen
+
+
+def _describe_test(name: str, named: Line, report: Report) -> FailedTest:
+    head = report.head if report.key_line else named
+    shown = {line.number: line.text for line in [head, *_hide_keys(report.lines)]}
+    return FailedTest(
+        name, report.key_line or named.bare, report.reason, "\n".join(_join(shown)).strip("\n")
+    )
 
 
 def _shorten(text: str) -> str:
@@ -277,7 +336,7 @@ def _cut_excerpt(clues: Sequence[Clue], end: Sequence[Line]) -> str:
 
 def _hide_keys(lines: Sequence[Line]) -> list[Line]:
     """An excerpt may begin inside a private key, which later redaction would not recognise."""
-    texts = hide_multiline([line.text for line in lines])
+    texts = hide_multiline([remove_locals(line.text) for line in lines])
     return [line._replace(text=text) for line, text in zip(lines, texts, strict=True)]
 
 

@@ -18,11 +18,12 @@ class RunPage(NamedTuple):
 
 
 class ListRuns(Call[RunPage], frozen=True):
-    """100 runs. It has no filter, because filtered lists may be stale. It costs nothing if the page is unchanged."""
+    """It has no filter, because filtered lists may be stale. It costs nothing if the page is unchanged."""
 
     repository: str
     page: int = 1
     path: str = ""  # only the runs of this workflow
+    size: int = 100  # runs on a page
 
 
 class ListWorkflows(Call[dict[str, str]], frozen=True):
@@ -41,7 +42,7 @@ class ReadRun(Call[Run | None], frozen=True):
 
 
 class ListJobs(Call[tuple[Job, ...] | None], frozen=True):
-    """None: the run was deleted."""
+    """None: the run was deleted. It costs nothing if the jobs of an unfinished run are unchanged."""
 
     run: Run
 
@@ -57,6 +58,13 @@ class ReadWorkflow(Call[str], frozen=True):
     """The text of the run's workflow file; empty if it cannot be read."""
 
     run: Run
+
+
+class ReadRef(Call[str], frozen=True):
+    """Its commit; empty if there is no such ref, or the token cannot read it."""
+
+    repository: str
+    ref: str  # such as `tags/v1.2.0`
 
 
 class AnalyzeLog(Call[Analysis | str], frozen=True):

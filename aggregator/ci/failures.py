@@ -1,11 +1,11 @@
-"""Finds the failed jobs of a finished attempt, and why they failed.
+"""Finds the failed jobs of an attempt, and why they failed.
 
 GitHub calls a job that exceeded its time limit *cancelled*, like one that a person or a newer run stopped. Only an
 annotation tells them apart. Some tokens cannot read annotations; then the job's duration is compared with its limit.
 """
 
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -29,7 +29,8 @@ TIMED_OUT = "exceeded the maximum execution time"
 _NO_REASON = re.compile(r"Process completed with exit code|The operation was cancell?ed")
 _OF_OTHER_JOBS = re.compile(
     r"(?i)alls-green|\bneeds\.|\b(?:required|dependent|upstream|needed|previous|matrix|some|more) "
-    r"(?:\w+ ){0,5}jobs?\b|\"result\": \"failure\"|\bfailure\W* [!=]=? \W*(?:success|failure)\b"
+    r"(?:\w+ ){0,5}jobs?\b|\"result\": \"(?:failure|cancelled)\""
+    r"|\b(?:failure|cancelled)\W* [!=]=? \W*(?:success|failure|cancelled)\b"
 )
 _KEY = re.compile(r"^( +)([\w-]+):[ \t]*(.*)", re.MULTILINE)
 
@@ -40,20 +41,21 @@ class Attempt(NamedTuple):
 
 
 def read_attempt(run: Run) -> Steps[Attempt | None]:
-    """None: the attempt is neither green nor red, or was deleted."""
-    if not run.is_green and not run.is_red and run.conclusion != "cancelled":
+    """A cancelled or unfinished attempt with a failed job is red. None: it was skipped or deleted."""
+    if not run.is_green and not run.is_red and run.conclusion not in ("cancelled", ""):
         return None
     jobs = yield from ask(ListJobs(run))
     if jobs is None:
         return None
-    late = set[int]() if run.is_green else (yield from find_timed_out(run, jobs))
-    if run.conclusion == "cancelled":
-        if not late:
-            return None
-        run = replace(run, conclusion="timed_out")
-    return Attempt(
-        run, [replace(job, conclusion="timed_out") if job.id in late else job for job in jobs]
-    )
+    if run.is_green:
+        return Attempt(run, jobs)
+    late = yield from find_timed_out(run, jobs)
+    jobs = [replace(job, conclusion="timed_out") if job.id in late else job for job in jobs]
+    if not run.conclusion:
+        run = replace(run, ended=max([run.ended, *(job.ended for job in jobs)]))
+    if not run.is_red and any(job.conclusion in RED and not is_copy(job, run) for job in jobs):
+        run = replace(run, conclusion="timed_out" if late else "failure")
+    return Attempt(run, jobs)
 
 
 def find_timed_out(run: Run, jobs: Sequence[Job]) -> Steps[set[int]]:
@@ -75,17 +77,25 @@ def find_timed_out(run: Run, jobs: Sequence[Job]) -> Steps[set[int]]:
 
 def has_reached_limit(job: Job, workflow: str) -> bool:
     for name, minutes in read_time_limits(workflow):
-        start, is_computed, _ = name.partition("${{")
-        fits = (
-            job.name.startswith(start) if is_computed else name in (job.name, without_matrix(job.name))
-        )
-        if fits and 0 <= job.seconds - 60 * minutes <= STOPPING:
+        if has_name(job, name) and 0 <= job.seconds - 60 * minutes <= STOPPING:
             return True
     return 0 <= job.seconds - 60 * DEFAULT_LIMIT <= STOPPING
 
 
+def has_name(job: Job, name: str) -> bool:
+    """`name`: as the workflow file has it."""
+    start, is_computed, _ = name.partition("${{")
+    return job.name.startswith(start) if is_computed else name in (job.name, without_matrix(job.name))
+
+
 def read_time_limits(workflow: str) -> list[tuple[str, int]]:
     """The display name and the minutes of each job that states its limit as a number."""
+    stated = [(job["name"], job.get("timeout-minutes", "")) for job in read_job_settings(workflow)]
+    return [(name, int(minutes)) for name, minutes in stated if minutes.isdecimal() and len(minutes) < 7]
+
+
+def read_job_settings(workflow: str) -> list[dict[str, str]]:
+    """The keys of each job with their values as text. Each has a `name`."""
     keys = _KEY.findall(re.split(r"(?m)^jobs:", workflow)[-1])
     jobs: list[dict[str, str]] = []
     for indent, key, value in keys:
@@ -93,8 +103,7 @@ def read_time_limits(workflow: str) -> list[tuple[str, int]]:
             jobs.append({"name": key})
         elif indent == keys[1][0]:
             jobs[-1][key] = value.partition(" #")[0].strip("\r \"'")
-    stated = [(job["name"], job.get("timeout-minutes", "")) for job in jobs]
-    return [(name, int(minutes)) for name, minutes in stated if minutes.isdecimal() and len(minutes) < 7]
+    return jobs
 
 
 def is_copy(job: Job, run: Run) -> bool:
@@ -103,8 +112,9 @@ def is_copy(job: Job, run: Run) -> bool:
 
 
 def find_failures(
-    attempt: Attempt, siblings: Sequence[Run], new_analyzer: NewAnalyzer
+    attempt: Attempt, siblings: Sequence[Run], new_analyzer: NewAnalyzer, left_out: Collection[int] = ()
 ) -> Steps[list[JobFailure]]:
+    """`left_out`: ids of jobs."""
     run, jobs = attempt
     failed = [job for job in jobs if job.conclusion in RED]
     if not run.is_red:
@@ -117,7 +127,7 @@ def find_failures(
             earlier += (yield from ask(ListJobs(green))) or ()
     failures: list[JobFailure] = []
     logs: dict[tuple[str, str], list[Analysis | str]] = {}
-    for job in (each for each in failed if not is_copy(each, run)):
+    for job in (each for each in failed if not is_copy(each, run) and each.id not in left_out):
         alike = logs.setdefault((without_matrix(job.name), job.step), [])
         if len(alike) < LOGS:
             alike.append((yield from read_log(run, job, new_analyzer)))
@@ -133,8 +143,11 @@ def is_gate(job: Job, failure: JobFailure, failed: Sequence[Job]) -> bool:
     follows = any(each.started < job.started and each.ended <= job.started for each in failed)
     if not follows or job.seconds > GATE_SECONDS or failure.job.tests:
         return False
-    words = f"{failure.job.command}\n{failure.excerpt}"
-    return failure.job.category == "no_output" or bool(_OF_OTHER_JOBS.search(words))
+    return failure.job.category == "no_output" or speaks_of_other_jobs(failure)
+
+
+def speaks_of_other_jobs(failure: JobFailure) -> bool:
+    return bool(_OF_OTHER_JOBS.search(f"{failure.job.command}\n{failure.excerpt}"))
 
 
 def read_log(run: Run, job: Job, new_analyzer: NewAnalyzer) -> Steps[Analysis | str]:
@@ -155,6 +168,7 @@ def _about(run: Run) -> FailedJob:
         name=run.name,
         branch=run.branch,
         commit=run.commit,
+        title=run.title if run.task else "",
         url=f"{run.site}/actions/runs/{run.id}",
     )
 
@@ -191,7 +205,9 @@ def describe_job(run: Run, job: Job, log: Analysis | str) -> JobFailure:
     message = lines[0] if lines else f"{place} printed no reason"
     if log.category == "killed":  # its last line is chance
         message = f"{place} was killed"
-    return JobFailure(job.id, about, message, log.excerpt, log.reason)
+    return JobFailure(
+        job.id, about, message, log.excerpt, log.reason, log.failed_tests, log.has_more_tests
+    )
 
 
 def as_timeout(failure: JobFailure, earlier: Sequence[Job]) -> JobFailure:
@@ -212,4 +228,6 @@ def as_timeout(failure: JobFailure, earlier: Sequence[Job]) -> JobFailure:
         tests=(),
         earlier_seconds=seconds,
     )
-    return failure._replace(job=job, message=f"Job {without_matrix(job.job)} {TIMED_OUT}")
+    return failure._replace(
+        job=job, failed_tests=(), message=f"Job {without_matrix(job.job)} {TIMED_OUT}"
+    )

@@ -1,6 +1,6 @@
 """The health of a workflow on the default branch. It comes from runs, because two filers may double a count."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Iterable, Sequence
 from itertools import takewhile
 
 import msgspec
@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from aggregator.ci.runs import Run, short_hash
 from aggregator.counts.tally import clip
 from aggregator.redact import redact_public
-from aggregator.state.ci import Result, Summary
+from aggregator.state.ci import CiError, Result, Summary
 from aggregator.text import plain
 
 RECENT, EARLIER = 20, 100  # runs
@@ -21,7 +21,7 @@ class Health(msgspec.Struct, frozen=True):
     """Rates are from 0 to 1."""
 
     success_rate: float  # runs whose last attempt is green
-    flaky_rate: float  # runs that were red, and later green on the same commit
+    flaky_rate: float  # runs with only flaky failures, or red and later green on the same commit
     usual_seconds: int | None  # median of the green runs
     seconds_to_green: int | None  # median from the end of a first red run to that of the next green one
 
@@ -33,11 +33,18 @@ def add_run(summary: Summary | None, run: Run) -> Summary:
     if run.number < min(results, default=0) and run.id > summary.last_run:
         results.clear()  # the workflow was made again, and counts from 1
     old = results.get(run.number)
-    if old and old.attempt >= run.attempt:
+    # A waiting run with a failed job ends green if that job was allowed to fail.
+    if old and (old.attempt, old.green) >= (run.attempt, run.is_green):
         return summary
-    commit = int(short_hash(f"{run.commit} {run.event}", 8), 16)  # other events may run other jobs
+    commit = int(short_hash(f"{run.commit} {run.event}{run.task}", 8), 16)  # others run other jobs
     for each in list(results.values()):
-        if run.is_green and not each.green and each.commit == commit and each.ended <= run.ended:
+        if (
+            run.is_green
+            and not each.green
+            and each.commit == commit
+            and each.ended <= run.ended
+            and each[:2] != run.position[:2]
+        ):
             results[each.number] = each._replace(flaky=True)
     flaky = old is not None and results[run.number].flaky
     seconds = max(0, run.ended - run.started, old.seconds if old else 0)  # a re-run may be partial
@@ -51,6 +58,23 @@ def add_run(summary: Summary | None, run: Run) -> Summary:
     recent, earlier = compare_rates(kept)
     falling = round(100 * (earlier - recent), 6) >= (RECOVERED if summary.falling else FALL)
     return replace(summary, results=kept, red_since=_red_since(kept, summary), falling=falling)
+
+
+def mark_flaky(summary: Summary, numbers: Collection[int], *, is_flaky: bool) -> Summary:
+    """Correct the verdict on these runs. Only a red one turns flaky."""
+    results = (
+        each._replace(flaky=is_flaky)
+        if each.number in numbers and not (each.green and is_flaky)
+        else each
+        for each in summary.results
+    )
+    return replace(summary, results=tuple(results))
+
+
+def with_broken(summary: Summary, errors: Iterable[CiError]) -> Summary:
+    """A workflow is red while a step of it is, although its last run may have skipped that step."""
+    broken = (each.since for each in errors if each.phase == "broken" and each.on_default)
+    return replace(summary, red_since=summary.red_since or min(broken, default=0))
 
 
 def _red_since(results: Sequence[Result], before: Summary) -> int:

@@ -11,8 +11,10 @@ from typing import Literal, NamedTuple
 import msgspec
 
 from aggregator import limits
+from aggregator.ci.analyze import FailedTest
 from aggregator.ci.runs import short_hash, without_matrix
 from aggregator.ci.shared import SEVERITY, service_of
+from aggregator.output.docker import find_failed_command
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_for_signature, redact_text
 from aggregator.signature import sign
@@ -21,12 +23,16 @@ from aggregator.signature.message import make_template
 from aggregator.state.ci import CiError
 
 TESTS = 50  # that a record names
+_TEST = "test "  # begins the cause of an error that is named after a test
+_IDS = re.compile(r"/actions/runs/(\d{1,20})(?:/job/(\d{1,20}))?\Z")
 _ASSERTION = re.compile(r"assert|\bexpect|\bwant\b|\bshould\b|not equal|!=", re.IGNORECASE)
 _LABELS = re.compile(r"^(?:\W|(?:FAILED|FAIL|ERROR|E)\b)+")
 _DURATION = re.compile(r"\s*[(\[][\d.]+ ?m?s[)\]]")
 _WORD = re.compile(r"(?<![<\w])\w")
 _NAME = re.compile(r"""['"`]((?!tmp)[A-Za-z_:.-]{2,80})['"`]""")
+_NUMBER = re.compile(r"\b[\da-f]{7,}\b|\d[\d.]*")
 _POSITION = re.compile(r"(?<=\w)(?::\d+){1,2}\b|\(\d+,\d+\)")
+_BARE_POSITION = re.compile(r" *+\d++:\d++ ")
 _RUNNER = re.compile(r"(?i)\b(?:ubuntu|macos|windows)-(?:latest|\d)[\w.-]*")
 _OFFERED = re.compile(r" \(from versions: .*")  # pip lists other ones for each Python, and each week
 # What differs in the name of one test between the jobs of a matrix, or after lines were added above it.
@@ -58,6 +64,7 @@ class FailedJob(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     earlier_seconds: tuple[int, ...] = ()  # that it took in the last green runs; only after a time-out
     fix: bool = True  # these two as in `Analysis`
     style_report: tuple[str, ...] = ()
+    title: str = ""  # of a manual run that has one of its own
 
 
 class JobFailure(NamedTuple):
@@ -66,6 +73,23 @@ class JobFailure(NamedTuple):
     message: str  # the best key line, or our own words
     excerpt: str = ""
     reason: str = ""  # why its first test failed
+    failed_tests: tuple[FailedTest, ...] = ()  # these two as in `Analysis`
+    has_more_tests: bool = False
+
+
+def is_superseded(record: ErrorRecord, error: CiError) -> bool:
+    """Whether the error has a newer failure than this one. Ids grow, and a re-run gives its jobs new ones."""
+    job = failed_job_of(record)
+    ids = _IDS.search(job.url) if job else None
+    if ids is None:
+        return False
+    first = min((each for each, _ in error.jobs), default=0)
+    return int(ids[1]) < error.run or 0 < int(ids[2] or 0) < first
+
+
+def key_line_of(record: ErrorRecord) -> str:
+    """A second line of the message only serves the title."""
+    return record.message.partition("\n")[0]
 
 
 def failed_job_of(record: ErrorRecord) -> FailedJob | None:
@@ -77,39 +101,68 @@ def failed_job_of(record: ErrorRecord) -> FailedJob | None:
 
 
 def make_records(failures: Sequence[JobFailure], known: Mapping[str, CiError]) -> list[ErrorRecord]:
-    """One record for each failed job of an attempt. `known`: by group."""
-    reasons = [_reason_of(each) for each in failures]
-    tests_by_reason = dict[str, set[str]]()
-    for failure, reason in zip(failures, reasons, strict=True):
-        tests_by_reason.setdefault(reason, set()).update(_tests_of(failure))
-    records: list[ErrorRecord] = []
-    for failure, reason in zip(failures, reasons, strict=True):
-        is_shared = len(tests_by_reason[reason]) > 1 and reason and not _ASSERTION.search(reason)
-        if failure.job.tests and not is_shared:
-            records.append(_choose_test(failure, known))
-        else:
-            step = failure.job.step if failure.job.key_lines and not reason else ""
-            records.append(_record(failure, reason or _place_of(failure.job), step))
-    return records
-
-
-def _choose_test(failure: JobFailure, known: Mapping[str, CiError]) -> ErrorRecord:
-    """A test that is broken already keeps its issue. A flaky one must not hide the others."""
+    """One record for each failed job of an attempt; `owners` may split a job. `known`: by group."""
 
     def rank(record: ErrorRecord) -> tuple[bool, bool]:
         error = known.get(sign(record).group)
         return (error.is_flaky, not error.is_open) if error else (False, True)
 
-    return min(
-        (_record(failure, f"test {test}", test.rpartition("::")[2]) for test in _tests_of(failure)),
-        key=rank,
+    return [
+        min(
+            (
+                name_failure(failure, cause)
+                for cause in (causes if causes[0].startswith(_TEST) else causes[:1])
+            ),
+            key=rank,
+        )
+        for failure, causes in zip(failures, find_causes(failures), strict=True)
+    ]
+
+
+def find_causes(failures: Sequence[JobFailure]) -> list[list[str]]:
+    """For each failed job of an attempt: the texts that may name its error, the best first."""
+    reasons = [mask_reason(each) for each in failures]
+    tests_by_reason = dict[str, set[str]]()
+    for failure, reason in zip(failures, reasons, strict=True):
+        tests_by_reason.setdefault(reason, set()).update(_tests_of(failure))
+    causes: list[list[str]] = []
+    for failure, reason in zip(failures, reasons, strict=True):
+        is_shared = (
+            len(tests_by_reason[reason]) > 1 and reason and not _ASSERTION.search(_reason_of(failure))
+        )
+        tests = [cause_of_test(each) for each in _tests_of(failure)]
+        causes.append([reason, *tests] if is_shared else tests or [reason or _place_of(failure.job)])
+    return causes
+
+
+def name_failure(failure: JobFailure, cause: str) -> ErrorRecord:
+    job = failure.job
+    if job.tests and cause.startswith(_TEST):
+        return _record(failure, cause, bare_test(job.tests[0]).rpartition("::")[2])
+    return _record(failure, cause, job.step if job.key_lines and not _reason_of(failure) else "")
+
+
+def fingerprint_of(repository: str, workflow: str, cause: str) -> list[str]:
+    return [_shorten(part) for part in (CI_FINGERPRINT, repository, workflow, cause)]
+
+
+def cause_of_test(bare: str) -> str:
+    return _shorten(_TEST + bare)
+
+
+def mask_reason(failure: JobFailure) -> str:
+    return _shorten(_reason_of(failure))
+
+
+def bare_test(name: str) -> str:
+    """Without parameters, and the same on every operating system."""
+    return _OLD_UNITTEST.sub(
+        r"\1 (\2.\1)", _VARYING.sub("", name[: limits.NAME_CHARS]).replace("\\", "/")
     )
 
 
 def _tests_of(failure: JobFailure) -> list[str]:
-    """Without parameters, and the same on every operating system."""
-    names = (_VARYING.sub("", test).replace("\\", "/") for test in failure.job.tests)
-    return sorted({_OLD_UNITTEST.sub(r"\1 (\2.\1)", name) for name in names})
+    return sorted(set(map(bare_test, failure.job.tests)))
 
 
 def _reason_of(failure: JobFailure) -> str:
@@ -126,6 +179,8 @@ def _reason_of(failure: JobFailure) -> str:
                 line = line.replace(value, "0")
     line = _LABELS.sub("", _POSITION.sub("", _DURATION.sub("", line))).replace("\\", "/")
     line = redact_for_signature(line)
+    if job.category == "docker_build" and (command := find_failed_command(line)):
+        return f"RUN {_NUMBER.sub('0', command)}"  # a template would mask all of it
     template = make_template(line) if line else ""
     if not _WORD.search(template):  # such as the bare name of a file
         return ""
@@ -141,17 +196,42 @@ def _place_of(job: FailedJob) -> str:
 def _record(failure: JobFailure, cause: str, subject: str) -> ErrorRecord:
     """`subject`: the test or step that the title names, unless the key line does."""
     job, message = failure.job, re.sub(f"{_DURATION.pattern}$", "", failure.message)
+    if (
+        not job.tests
+        and job.key_lines
+        and (job.category == "no_output" or message.startswith("[warn] "))
+    ):
+        subject = job.step  # the line is only a command or a file
     name = job.name if subject in message else redact_text(subject)
-    parts = [CI_FINGERPRINT, job.repository, job.workflow, cause]
     return ErrorRecord(
         type=f"{name} failed",
-        message=message,
+        message="\n".join(filter(None, [message, _find_sequel(failure)])),
         severity=SEVERITY,
         service=service_of(job.repository),
-        fingerprint=[_shorten(part) for part in parts],
+        fingerprint=fingerprint_of(job.repository, job.workflow, cause),
         logs=failure.excerpt.split("\n") if failure.excerpt else [],
         context={"ci": msgspec.json.decode(msgspec.json.encode(job))},
     ).cut()
+
+
+def _find_sequel(failure: JobFailure) -> str:
+    """The reason or the file that the key line lacks. The title shows both."""
+    job, line = failure.job, failure.message
+    if job.kind != "failure" or job.category == "killed":
+        return ""
+    if job.tests and failure.reason not in line:
+        after = _line_after(failure.reason, failure.excerpt)
+        return f"{failure.reason}, {after}" if after.startswith("Received") else failure.reason
+    if _BARE_POSITION.match(line):  # ESLint names the file once, above its problems
+        above = failure.excerpt.partition(line)[0].rstrip().split("\n")
+        heading = next((each for each in reversed(above) if not _BARE_POSITION.match(each)), "")
+        return heading if "." in heading and " " not in heading else ""
+    after = _line_after(line, failure.excerpt)
+    return after if line.endswith(":") or after.startswith("--> ") else ""
+
+
+def _line_after(line: str, excerpt: str) -> str:
+    return excerpt.partition(f"{line}\n")[2].partition("\n")[0].strip(" \t…")
 
 
 def _shorten(part: str) -> str:

@@ -24,8 +24,25 @@ IGNORED_EVENTS = (
 )
 # Only these edit an issue when a failure repeats. Others, such as `workflow_run`, may follow from that edit.
 EDITING_EVENTS = ("push", "schedule")
+MANUAL_EVENTS = ("workflow_dispatch", "repository_dispatch")
+TAGS = "t"  # begins the `branch_key` of tags
 COMMIT_CHARS = 12
 JOB_CHARS, STEM_CHARS = 9, 3  # of a job's key, after the part that names the branch
+
+_HASH = re.compile(
+    r"(?i)[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|(?:(?<![0-9a-z])|(?<=-g))[0-9a-f]{7,64}(?![0-9a-z])"
+)
+_NUMBER = re.compile(r"\d+")
+# These two read a text whose numbers are all 0.
+_LONG_VERSION = re.compile(r"0(?:\.0){2,9}")
+_MONTH = (
+    r"(?:jan(?:uary)?|feb(?:ruary)?|mar(?:ch)?|apr(?:il)?|may|june?|july?|aug(?:ust)?"
+    r"|sep(?:t|tember)?|oct(?:ober)?|(?:nov|dec)(?:ember)?)"
+)
+_DATE = re.compile(
+    r"(?i)\b(?:(?:mon|tues?|wed(?:nes)?|thu(?:rs)?|fri|sat(?:ur)?|sun)(?:day)?,? )?"
+    rf"(?:{_MONTH}[ .-]{{1,2}})?0(?:st|nd|rd|th| ?[ap]m)?(?:[ -]{_MONTH})?\b"
+)
 
 
 class Run(msgspec.Struct, frozen=True, kw_only=True):
@@ -47,6 +64,9 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
     started: int
     ended: int
     site: str = ""  # address of the repository's pages
+    title: str = ""  # as the list of runs shows it
+    is_tag: bool = False  # `branch` names a tag
+    status: str = ""  # such as `in_progress`, `queued`, or `waiting` for an approval
 
     @property
     def workflow(self) -> str:
@@ -84,25 +104,46 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def branch_key(self) -> str:
+        """A short name for its line of history: a branch, or all tags that differ only in numbers."""
+        if self.is_tag:
+            return TAGS + short_hash(mask_numbers(self.branch), 4)
         return "" if self.on_default else short_hash(self.branch, 5)
 
-    def key_of(self, job: str) -> str:
+    @property
+    def title_key(self) -> str:
+        return short_hash(mask_numbers(self.title), 4)
+
+    @property
+    def task(self) -> str:
+        """The `title_key` of a manual run with a title of its own. Empty: it does what the workflow always does."""
+        has_title = self.title not in ("", self.name, self.path)
+        return self.title_key if has_title and self.event in MANUAL_EVENTS else ""
+
+    def key_of(self, job: str, task: str = "") -> str:
         """A short name for a job on this branch. Jobs of one matrix share its beginning."""
         stem = short_hash(re.split(r" \(| / ", job)[0], STEM_CHARS)
-        return self.branch_key + stem + short_hash(job, JOB_CHARS - STEM_CHARS)
+        return self.branch_key + stem + short_hash(job + task, JOB_CHARS - STEM_CHARS)
 
     def siblings(self, runs: Iterable["Run"]) -> list["Run"]:
-        """The other runs of this workflow on this branch that are green or red, the oldest first."""
+        """The other runs of this workflow, line and task that are green or red, the oldest first."""
+        line, task, title = self.branch_key, self.task, self.title_key
         found = (
             each
             for each in runs
-            if (each.path, each.branch, each.from_fork) == (self.path, self.branch, False)
+            if (each.path, each.from_fork) == (self.path, False)
+            and each.branch_key == line
+            and (each.task == task or each.title_key == title)
             and not each.tests_other_branch
             and (self.is_ignored or not each.is_ignored)
             and each.id != self.id
             and (each.is_green or each.is_red)
         )
         return sorted(found, key=lambda each: each.number)
+
+
+class Step(NamedTuple):
+    name: str
+    conclusion: str
 
 
 class Job(msgspec.Struct, frozen=True):
@@ -115,6 +156,8 @@ class Job(msgspec.Struct, frozen=True):
     step_started: int = 0
     has_run: bool = True  # a runner took it
     check: int = 0  # id of its check run
+    steps: tuple[Step, ...] = ()
+    is_running: bool = False
 
     @property
     def seconds(self) -> int:
@@ -124,7 +167,7 @@ class Job(msgspec.Struct, frozen=True):
 class Scope(NamedTuple):
     """The watched runs, as patterns of a shell. A workflow matches by its name, its file, or that file's stem."""
 
-    branches: Sequence[str] = ()  # besides the default branch
+    branches: Sequence[str] = ()  # besides the default branch and the tags
     workflows: Sequence[str] = ()  # empty: all
     excluded: Sequence[str] = ()
 
@@ -136,7 +179,8 @@ class Scope(NamedTuple):
             return "it checks a pull request into another branch"
         if run.branch.startswith(OWN_BRANCHES):
             return "it checks a fix of error-aggregator"
-        if not run.on_default and not any(fnmatchcase(run.branch, each) for each in self.branches):
+        is_listed = any(fnmatchcase(run.branch, each) for each in self.branches)
+        if not (run.on_default or run.is_tag or is_listed):
             return "its branch is not the default branch, and ci.branches does not list it"
         return "" if self.includes(run.path, run.name) else "the settings exclude its workflow"
 
@@ -155,6 +199,13 @@ class Scope(NamedTuple):
 
 def workflow_key(path: str) -> str:
     return short_hash(path, 16)
+
+
+def mask_numbers(text: str) -> str:
+    """A title or tag without its numbers, hashes and dates."""
+    for expression in (_HASH, _NUMBER, _DATE):
+        text = expression.sub("0", text)
+    return _LONG_VERSION.sub("0.0", text)
 
 
 def without_matrix(job: str) -> str:

@@ -35,10 +35,15 @@ permissions:
 jobs:
   report:
     # A run that an issue or a comment started gets no issue. If it is green, it may close one.
+    # GitHub does not say whether a run is on a tag. Names with a dot or a leading v pass, and the command checks them.
     if: >-
       github.event_name == 'workflow_dispatch' ||
       (github.event.workflow_run.head_repository.full_name == github.repository &&
-      github.event.workflow_run.head_branch == github.event.repository.default_branch &&
+      (github.event.workflow_run.head_branch == github.event.repository.default_branch ||
+      github.event.workflow_run.event == 'release' ||
+      (!startsWith(github.event.workflow_run.event, 'pull_request') &&
+      (startsWith(github.event.workflow_run.head_branch, 'v') ||
+      contains(github.event.workflow_run.head_branch, '.')))) &&
       (github.event.workflow_run.conclusion == 'success' ||
       !contains(fromJSON('%(ignored)s'),
       github.event.workflow_run.event)))

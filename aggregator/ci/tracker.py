@@ -1,26 +1,31 @@
 """Takes finished attempts into the errors and summaries of a repository. The filer and `ci report` both use it."""
 
-from collections.abc import Iterable, Sequence
-from functools import partial
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from functools import partial, reduce
 from typing import NamedTuple
 
 from aggregator.ci import flaky, health
 from aggregator.ci.calls import NewAnalyzer
-from aggregator.ci.failures import Attempt, find_failures, read_attempt
-from aggregator.ci.record import JobFailure, make_records
-from aggregator.ci.runs import Run
+from aggregator.ci.failures import Attempt, read_attempt
+from aggregator.ci.outside import Outside, find_outside
+from aggregator.ci.owners import Owners
+from aggregator.ci.passes import is_over, spot_of
+from aggregator.ci.record import JobFailure
+from aggregator.ci.runs import Job, Run
+from aggregator.ci.verdict import judge
 from aggregator.github import Compute, Steps, ask
 from aggregator.records.record import ErrorRecord
-from aggregator.signature import sign
 from aggregator.state.ci import CiError, Summary
 
 
 class Found(NamedTuple):
-    """A failed job."""
+    """A failed job, or those of its tests that belong to one error."""
 
     key: str  # names the job of this attempt, which must count once
     group: str
     record: ErrorRecord
+    tests: flaky.Tests = flaky.NO_TESTS
+    outside: Outside | None = None  # its reason, if that may be an outage
 
 
 class Examined(NamedTuple):
@@ -34,15 +39,23 @@ class Examined(NamedTuple):
 
 
 class Tracker:
-    """`errors`: by group. `summaries`: by `Run.workflow`."""
+    """`errors`: by group. `summaries`: by `Run.workflow`. `counts_returns`: see `Owners`."""
 
     def __init__(
-        self, errors: dict[str, CiError], summaries: dict[str, Summary], new_analyzer: NewAnalyzer
+        self,
+        errors: dict[str, CiError],
+        summaries: dict[str, Summary],
+        new_analyzer: NewAnalyzer,
+        *,
+        counts_returns: bool = True,
     ) -> None:
         self.errors, self.summaries, self.new_analyzer = errors, summaries, new_analyzer
+        self._counts_returns = counts_returns
 
-    def examine(self, run: Run, others: Iterable[Run]) -> Steps[Examined | None]:
-        """Changes nothing. `others`: runs that were taken in. None: the attempt counts as neither green nor red."""
+    def examine(
+        self, run: Run, others: Iterable[Run], counted: Collection[int] = ()
+    ) -> Steps[Examined | None]:
+        """Changes nothing. `others`: runs that were taken in. None: the attempt tells nothing."""
         if run.is_ignored and not run.is_green:
             return None
         if run.is_green and not any(flaky.is_waiting_for(each, run) for each in self.errors.values()):
@@ -51,37 +64,86 @@ class Tracker:
         if attempt is None:
             return None
         siblings = run.siblings(others)
-        failures = yield from find_failures(attempt, siblings, self.new_analyzer)
-        found = yield from ask(Compute(partial(self._name, run, failures)))
+        attempt, failures = yield from judge(run, attempt, siblings, self.new_analyzer, counted)
+        failures, found = yield from ask(Compute(partial(self._name, run, failures)))
         later = (yield from read_later_green(run, siblings)) if failures else None
+        if later and run.attempt > 1:  # a re-run of an old commit begins no error that is over already
+            passed = {job.id for job in attempt.jobs if _passes_later(run, job, later)}
+            kept = [
+                at
+                for at, each in enumerate(found)
+                if each.group in self.errors or failures[at].id not in passed
+            ]
+            failures, found = [failures[at] for at in kept], [found[at] for at in kept]
         return Examined(attempt, failures, found, siblings, later)
 
-    def _name(self, run: Run, failures: Sequence[JobFailure]) -> list[Found]:
-        return [
-            Found(f"{run.repository} {run.id} {run.attempt} {failure.id}", sign(record).group, record)
-            for failure, record in zip(failures, make_records(failures, self.errors), strict=True)
-        ]
+    def _name(self, run: Run, failures: Sequence[JobFailure]) -> tuple[list[JobFailure], list[Found]]:
+        shares = Owners(run, self.errors, counts_returns=self._counts_returns).share(failures)
+        found: dict[str, Found] = {}
+        for each in shares:
+            key = f"{run.repository} {run.id} {run.attempt} {each.failure.id}"
+            key = f"{key} {each.group}" if key in found else key
+            found[key] = Found(key, each.group, each.record, each.tests, find_outside(each.failure))
+        return [each.failure for each in shares], list(found.values())
 
     def add(self, examined: Examined, *, is_first: bool = False) -> None:
         """`is_first`: earlier runs were not examined, so the error may be older than this run."""
-        run, before = examined.attempt.run, dict(self.errors)
-        jobs = dict[str, list[tuple[int, str]]]()
+        (run, jobs), before = examined.attempt, dict(self.errors)
+        steps = {each.id: each.job.step for each in examined.failures}
+        spots = {
+            job.id: spot_of(run, job, has_step=bool(steps[job.id])) for job in jobs if job.id in steps
+        }
+        by_group = dict[str, list[tuple[JobFailure, Found]]]()
         for failure, found in zip(examined.failures, examined.found, strict=True):
-            jobs.setdefault(found.group, []).append((failure.id, failure.job.job))
+            by_group.setdefault(found.group, []).append((failure, found))
         commits = self._find_commits(run, examined.siblings, is_first)
-        for group, failed in jobs.items():
+        for group, parts in by_group.items():
             error = self.errors.get(group) or CiError(run.repository, run.workflow)
-            self.errors[group] = flaky.add_failure(error, run, failed, commits)
-        for attempt in filter(None, (examined.attempt, examined.later)):
+            failed = [(failure.id, failure.job.job) for failure, _ in parts]
+            tests = reduce(flaky.Tests.join, (found.tests for _, found in parts))
+            own = spots
+            if flaky.belongs_to_event(error, run, examined.siblings):
+                own = {job: each._replace(needs_event=True) for job, each in spots.items()}
+                tests = tests._replace(starts=())
+            self.errors[group] = flaky.add_failure(error, run, failed, commits, own, tests)
+        tested = {
+            run.key_of(each.job.job, run.task): spots[each.id]
+            for each in examined.failures
+            if each.job.tests and not each.has_more_tests and each.id in spots
+        }
+        self.errors = {
+            group: flaky.add_green_jobs(each, examined.attempt, tested)
+            for group, each in self.errors.items()
+        }
+        if later := examined.later:
             self.errors = {
-                group: flaky.add_green_jobs(each, attempt) for group, each in self.errors.items()
+                group: flaky.add_green_jobs(each, later) for group, each in self.errors.items()
             }
         self.add_to_summary(run)
-        summary = self.summaries.get(run.workflow)
-        runs = [run, *examined.siblings, *(summary.results if summary and run.on_default else ())]
+        self._rate_flaky(examined, before)
+
+    def _rate_flaky(self, examined: Examined, before: Mapping[str, CiError]) -> None:
+        """Bring the rates of errors and of the workflow in line with the new verdicts."""
+        run = examined.attempt.run
+        summary = self.summaries.get(run.workflow) if run.on_default else None
+        results = summary.results if summary else ()
+        numbers = [each.number for each in (run, *examined.siblings, *results)]
+        flaked, broken = set[int](), set[int]()
         for group, error in self.errors.items():
-            if error.is_flaky and error != before.get(group):
-                self.errors[group] = flaky.with_rate(error, [each.number for each in runs])
+            old = before.get(group)
+            has_turned = old is None or old.turn != error.turn
+            if not error.was_flaky or (old and not has_turned and old.count == error.count):
+                continue
+            self.errors[group] = flaky.with_rate(error, numbers)
+            if error.phase == "broken":
+                broken.update(error.streak)
+            elif not (old and old.was_flaky):
+                flaked.update(each.number for each in results if each.ended in error.starts[:-1])
+        if examined.found and all(self.errors[each.group].is_flaky for each in examined.found):
+            flaked.add(run.number)
+        if summary and (flaked or broken):
+            summary = health.mark_flaky(summary, flaked, is_flaky=True)
+            self.summaries[run.workflow] = health.mark_flaky(summary, broken, is_flaky=False)
 
     def add_to_summary(self, run: Run) -> None:
         counts = self._ends_red_state(run) if run.is_ignored else run.is_green or run.is_red
@@ -110,6 +172,11 @@ class Tracker:
         )
 
 
+def _passes_later(run: Run, job: Job, later: Attempt) -> bool:
+    return is_over(run.key_of(job.name, run.task), spot_of(run, job, has_step=True), run.position, later)
+
+
 def read_later_green(run: Run, siblings: Sequence[Run]) -> Steps[Attempt | None]:
     later = [each for each in siblings if each.is_green and each.number > run.number]
-    return (yield from read_attempt(later[-1])) if later else None
+    alike = [each for each in later if each.event == run.event] or later
+    return (yield from read_attempt(alike[-1])) if alike else None

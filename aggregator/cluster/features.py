@@ -24,6 +24,7 @@ FEATURES = {
     "chats": "the names of chats",
     "resolve": "orders to resolve an error",
     "erase": "orders to erase samples",
+    "verdicts": "outages of CI, and the newer rules for flaky and broken tests",
 }
 
 

@@ -45,9 +45,10 @@ def review_changes(
     settings: FilingSettings,
     retries: MutableMapping[str, RetryState],
     now: float,
+    listed: ChangedIssues | None = None,
 ) -> Steps[None]:
-    """Record closings, reopenings and assignments. Raises the failure of the list."""
-    issues, etag = yield from ask(ListChangedIssues(filed.repository, last.etag))
+    """Record closings, reopenings and assignments. Raises the failure of the list, unless it is given."""
+    issues, etag = listed or (yield from ask(ListChangedIssues(filed.repository, last.etag)))
     if changed := {each.number: each for each in issues if _state_of(each) not in last.states}:
         groups = {key.group for key, fact in filed.shared.facts() if fact.number in changed}
         ours = {

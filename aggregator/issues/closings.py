@@ -11,7 +11,6 @@
 | in any other way | fixed |
 """
 
-import re
 from collections.abc import Sequence
 from typing import NamedTuple
 
@@ -32,6 +31,7 @@ from aggregator.issues.filed import Filed
 from aggregator.issues.listing import Work, event_of, has_comment, read_own_issue
 from aggregator.issues.releases import count_before, failed_before
 from aggregator.issues.returns import Progress, find_progress
+from aggregator.issues.stale import stale_labels
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.triage import describe_closing, find_log
 from aggregator.reason import Reason
@@ -40,15 +40,6 @@ from aggregator.state.closing import Closing, Meaning
 from aggregator.state.triage import KEPT, Deed, IssueLog, as_value
 
 STEPS = 5  # the node follows this many links from a duplicate to its original
-
-# The whole name must fit: `never-stale` and `stale-cache` mean something else.
-_STALE = re.compile(
-    r"\A((s|status|state|lifecycle|issue|is|marked|as|auto|bot|closed|for|due|to) )*"
-    r"(stale|staled|staleness|stalled|rotten|inactive|inactivity|abandoned|dormant|auto ?closed"
-    r"|no (recent |issue )?activity)( (issue|bot|closed))*"
-)
-_EMOJI = re.compile(r"(?<![\w:]):\w+:")
-_WORD = re.compile(r"[a-z]+")
 
 
 class Case(NamedTuple):
@@ -202,16 +193,6 @@ def is_automatic(issue: Issue) -> bool:
 
 def is_app(login: str) -> bool:
     return login.endswith("[bot]")
-
-
-def stale_labels(issue: Issue) -> list[str]:
-    """The labels with which stale bots mark an issue."""
-
-    def is_stale(label: str) -> bool:
-        name = _EMOJI.sub("", label.lower()).replace(":", "/").rpartition("/")[2]  # without its scope
-        return _STALE.fullmatch(" ".join(_WORD.findall(name))) is not None
-
-    return [label for label in issue.labels if is_stale(label)]
 
 
 # Duplicates

@@ -14,10 +14,8 @@ covers is not due. The outage is, under a name of its own (see `outages`).
 """
 
 from collections import ChainMap
-from collections.abc import Iterable
 from typing import NamedTuple
 
-from aggregator.counts.tally import ServiceFilter
 from aggregator.counts.writer import OVERFLOW
 from aggregator.issues.content import (
     MACHINES,
@@ -30,12 +28,13 @@ from aggregator.issues.content import (
     related_to,
     sketch,
 )
+from aggregator.issues.kinds import find_kind
+from aggregator.issues.kinds.interface import Subject
 from aggregator.issues.knowledge import (
     Knowledge,
     Member,
     Policy,
     all_totals,
-    brief_of,
     count_by_window,
     filed_number,
     find_issue,
@@ -45,25 +44,20 @@ from aggregator.issues.knowledge import (
     known_outline,
     known_total,
     signatures_of,
-    total_of_member,
 )
-from aggregator.issues.periods import total_after
 from aggregator.issues.returns import is_resolved, is_return_excluded
 from aggregator.issues.rules import without_excluded
-from aggregator.issues.thresholds import Threshold, find_thresholds, is_ruled, threshold_for
+from aggregator.issues.thresholds import threshold_for
 from aggregator.reason import Reason
-from aggregator.schedules.entries import find_job
 from aggregator.state import (
     IssueState,
-    canonical,
     generation_of,
     is_muted,
     issue_subject,
     joined,
 )
 from aggregator.state.lookups import first_name
-from aggregator.state.outages import is_outage, members_of, outage_of
-from aggregator.state.patterns import is_pattern
+from aggregator.state.outages import outage_of
 from aggregator.steps import Slowly
 
 # Programs also import the names of `content` and `knowledge` from here.
@@ -197,78 +191,10 @@ def _judge_in(
         and (yield from is_return_excluded(group, repository, known, policy))
     ):
         return "new", Reason.EXCLUDED
-    if is_outage(group):
-        return (yield from _judge_outage(group, repository, known, without_excluded(shared, services)))
     if is_covered:
         return "covered", Reason.OUTAGE
-    dropped_at = shared.value("forget", group)
-    if is_pattern(group) and not dropped_at and not refiled:  # it is forgotten if all its members are
-        members = joined(shared, group) - {group}
-        dropped_at = min((shared.value("forget", each) or 0 for each in members), default=0)
-    # A rule also holds for an error that was due before, or that an older node has made due.
-    is_pending = since is not None and not is_ruled(signatures, known, services)
-    if is_pending and repository and not dropped_at:
-        return "due", Reason.DUE
-    job = find_job(shared, group)
-    ever = bool(job and job.is_late)  # a miss counts once, however long it lasts
-    thresholds = yield from find_thresholds(signatures, known, policy, services, ever=ever)
-    if since is not None and not (is_pending and thresholds):
-        thresholds = yield from find_thresholds(signatures, known, policy, services, ever=True)
-    if job:
-        thresholds = [each._replace(needed=1) for each in thresholds]
-    if all(each.missing for each in thresholds) and not refiled and not is_pending:
-        is_excluded = not thresholds and (yield from _is_excluded(signatures, known, services))
-        return "new", Reason.EXCLUDED if is_excluded else Reason.BELOW_THRESHOLD
-    if dropped_at and not (yield from _is_reached_after(dropped_at, thresholds, signatures, known)):
-        return "refused", Reason.DROPPED
-    return ("due", Reason.DUE) if repository else ("refused", Reason.NO_ROUTE)
-
-
-def _is_excluded(signatures: tuple[str, ...], known: Knowledge, services: ServiceFilter) -> Slowly[bool]:
-    """Whether the rules are the reason why nothing counts, rather than the age of the occurrences."""
-    if not is_ruled(signatures, known, services):
-        return False
-    if known.ledger.brief(signatures, services):
-        return True
-    return not (
-        yield from brief_of(signatures, known, without_excluded(known.shared, services), ever=True)
-    )
-
-
-def _is_reached_after(
-    moment: int, thresholds: Iterable[Threshold], signatures: tuple[str, ...], known: Knowledge
-) -> Slowly[bool]:
-    ledger, history, _ = known
-    for needed, total, counts, _ in thresholds:
-        if total.ended:
-            after = yield from total_after(moment, signatures, ledger, history, counts)
-            count = after.count if after else 0
-        else:
-            windows = count_by_window(signatures, ledger, counts)
-            count = sum(count for window, count in windows.items() if window > moment)
-        if count >= needed:
-            return True
-    return False
-
-
-def _judge_outage(
-    outage: str, repository: str, known: Knowledge, services: ServiceFilter
-) -> Slowly[tuple[str, Reason]]:
-    """An outage needs no threshold. It is due wherever one of its errors relies on it."""
-    shared = known.shared
-    covers = members_of(shared, outage)
-    for group, cover in covers.items():
-        yield
-        if (whole := canonical(shared, group)) != group and whole in covers:
-            continue
-        if cover.left or shared.value("mute", group) or filed_number(group, repository, shared):
-            continue
-        if cover.since <= (shared.value("forget", outage) or 0):
-            continue
-        if (yield from total_of_member(group, cover, known, services)):
-            return ("due", Reason.DUE) if repository else ("refused", Reason.NO_ROUTE)
-    return (
-        ("refused", Reason.DROPPED)
-        if shared.value("forget", outage)
-        else ("new", Reason.BELOW_THRESHOLD)
-    )
+    subject = Subject(group, repository, known, services)
+    reason = yield from find_kind(shared, group).judge_due(subject, policy, was_due=since is not None)
+    if reason is Reason.DUE:
+        return ("due", reason) if repository else ("refused", Reason.NO_ROUTE)
+    return "refused" if reason is Reason.DROPPED else "new", reason

@@ -37,7 +37,9 @@ from aggregator.github import (
 )
 from aggregator.issues.allowance import DAY, Created, why_no_room
 from aggregator.issues.allowance import HOUR as HOUR
+from aggregator.issues.endings import Progress
 from aggregator.issues.filed import Filed
+from aggregator.issues.returns import find_progress
 from aggregator.issues.task import FilingSettings, FilingTask, RetryState
 from aggregator.reason import Reason
 from aggregator.state import Fact, FactKey, IssueState, canonical
@@ -155,6 +157,18 @@ class Work(NamedTuple):
     retry: RetryState
     settings: FilingSettings
     listed: IssueList
+
+    def owns(self, issue: Issue) -> bool:
+        return is_own(self, issue)
+
+    def may_write(self, issue: Issue) -> bool:
+        return issue.repository.lower() in {self.task.repository.lower(), *self.settings.repositories}
+
+    def find_progress(self) -> Progress:
+        filed, grace = self.listed.filed, self.settings.closing_grace
+        return find_progress(
+            self.task.group, filed.repository, filed.known, filed.policy, grace, filed.window
+        )
 
 
 def read_own_issue(settings: FilingSettings, issue: Issue, holder: str = "") -> OwnIssue | None:

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from aggregator.issues.content import Bundle
+from aggregator.issues.bundles import Bundle
 from aggregator.issues.knowledge import Member
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_public, redact_strictly

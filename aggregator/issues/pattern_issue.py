@@ -21,24 +21,26 @@ from aggregator.github import (
     Failure,
     Issue,
     ReadIssue,
-    RemoveLabel,
     SaveDecision,
     Steps,
     ask,
     try_ask,
 )
 from aggregator.issues import render
-from aggregator.issues.closings import Case, find_meaning, is_duplicate, note_reopening, stale_labels
+from aggregator.issues.bundles import Bundle
+from aggregator.issues.closings import Case, find_meaning, is_duplicate, note_reopening
 from aggregator.issues.compose import read_sample_of
-from aggregator.issues.content import Bundle
 from aggregator.issues.filed import Filed, FiledIssue
+from aggregator.issues.kinds import kind_of
+from aggregator.issues.kinds.interface import IssuePlan, Remark
 from aggregator.issues.late_trace import find_unedited_gap
-from aggregator.issues.listing import comment_once, read_open
+from aggregator.issues.listing import read_open
 from aggregator.issues.mute_note import with_mute
 from aggregator.issues.pattern_text import read_shown_pattern, with_pattern_line, write_pattern_line
-from aggregator.issues.phases import find_phased
 from aggregator.issues.review import CHANGED, DECLINED, draw, may_edit
 from aggregator.issues.task import FilingSettings
+from aggregator.issues.turns import change_issue
+from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.state import SharedState, canonical, issue_subject, joined, merge_subject
 from aggregator.state.lookups import pattern_of, patterns_of
@@ -106,10 +108,8 @@ def _reopen(case: Case, other: int) -> Steps[Issue | None]:
     if (yield from find_meaning(case, issue)) == "declined":
         return None
     text = f"A pattern has joined this error with #{other}, which was still open. This issue now stands for both."
-    yield from comment_once(case.settings, issue, f"pattern-{issue.number}-{other}", text, case.settled)
-    for label in stale_labels(issue):
-        yield from try_ask(RemoveLabel(issue.repository, issue.number, label))
-    yield from ask(EditIssue(issue.repository, issue.number, open=True))
+    remark = Remark(f"pattern-{issue.number}-{other}", text)
+    yield from change_issue(case, issue, IssuePlan(Reason.REOPENED, open=True, remark=remark))
     yield from note_reopening(case, issue)
     return replace(issue, open=True, state_reason="reopened", closed_at=0.0)
 
@@ -145,7 +145,7 @@ def _is_outdated(shared: SharedState, group: str, issue: Issue) -> bool:
 
 def _rewrite(filed: Filed, known: FiledIssue, settings: FilingSettings, now: float) -> Steps[None]:
     bundle = filed.bundle(canonical(filed.shared, known.group), now)
-    if bundle is None or find_phased(bundle):
+    if bundle is None or kind_of(bundle).has_phases:
         return
     totals = filed.own_totals(known.group)
     sample = yield from read_sample_of(known.group, totals[0] if totals else bundle.total)

@@ -1,36 +1,28 @@
-"""Some errors end by themselves: a workflow turns green, or a late job runs. Their issues follow that phase."""
+"""Released names of what is in `aggregator.issues.kinds`."""
 
-from typing import Protocol
-
-from aggregator.ci.issue import CiIssue
 from aggregator.github import Issue, Steps
-from aggregator.issues.content import Bundle
+from aggregator.issues.bundles import Bundle
+from aggregator.issues.kinds import ci, job, phased
 from aggregator.issues.listing import Work
-from aggregator.issues.task import FilingSettings
+from aggregator.issues.turns import follow_plan
 from aggregator.reason import Reason
-from aggregator.records.record import ErrorRecord
-from aggregator.schedules.issue import JobIssue
 
 
-class PhasedIssue(Protocol):
-    @property
-    def is_over(self) -> bool: ...
-
-    def write_body(
-        self, bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings, now: float
-    ) -> str: ...
-
+class PhasedIssue(phased.PhasedIssue):
     def why_current(self, issue: Issue) -> Reason | None:
-        """None: the issue may need a change."""
-        ...
+        return self.leave(issue).reason if self.is_current(issue) else None
 
     def follow(self, work: Work, issue: Issue) -> Steps[Reason]:
-        """`issue` is ours, was just read, and was not declined."""
-        ...
+        plan = yield from self.plan_turn(work, issue)
+        yield from follow_plan(work, issue, plan)
+        return plan.reason
+
+
+class CiIssue(ci.CiIssue, PhasedIssue): ...
+
+
+class JobIssue(job.JobIssue, PhasedIssue): ...
 
 
 def find_phased(bundle: Bundle) -> PhasedIssue | None:
-    """None: an ordinary error, whose issue people close."""
-    if bundle.ci:
-        return CiIssue(bundle.ci)
-    return JobIssue(bundle.job) if bundle.job else None
+    return CiIssue(bundle.ci) if bundle.ci else JobIssue(bundle.job) if bundle.job else None

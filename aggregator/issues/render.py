@@ -39,8 +39,8 @@ from aggregator.counts.affected import estimate, users
 from aggregator.counts.tally import MAX_COUNT, MAX_TIME, OTHER, Total
 from aggregator.github import issue_marker
 from aggregator.issues.advice import advise
+from aggregator.issues.bundles import Bundle
 from aggregator.issues.consent import is_fix_label, may_assign
-from aggregator.issues.content import Bundle
 from aggregator.issues.gap import NO_TRACE
 from aggregator.issues.outage_text import describe_outage, name_cause
 from aggregator.issues.pattern_text import write_pattern_line
@@ -236,6 +236,14 @@ def replace_status(body: str, line: str) -> str:
     return new if len(new) <= BODY_CHARS else body
 
 
+def with_line(body: str, ending: re.Pattern[str], line: str) -> str:
+    """`body` with `line` in the place of the line with this ending, or at its end if somebody removed that."""
+    new = f"{body}\n\n{line}"
+    if found := ending.search(body):
+        new = body[: body.rfind("\n", 0, found.start()) + 1] + line + body[found.end() :]
+    return new if len(new) <= BODY_CHARS else body
+
+
 # Title, labels and body
 
 TITLE_CHARS = 256  # GitHub takes no more
@@ -278,6 +286,10 @@ def title(bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings) 
         short(one_line(redact_public(_DANGLING.sub("", text) or values["type"])), TITLE_CHARS)
         or bundle.group
     )
+
+
+def with_ending(title: str, ending: str) -> str:
+    return short(title, TITLE_CHARS - len(ending)) + ending
 
 
 def _words(known: str, record: ErrorRecord | None) -> tuple[str, str, str]:

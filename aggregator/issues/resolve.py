@@ -11,7 +11,7 @@ from collections import Counter
 from msgspec.structs import replace
 
 from aggregator.counts.facets import select_sums
-from aggregator.github import EditIssue, Issue, ReadIssue, Rejected, SaveDecision, Steps, ask
+from aggregator.github import Issue, ReadIssue, Rejected, SaveDecision, Steps, ask
 from aggregator.issues.closings import (
     Case,
     address_of,
@@ -22,17 +22,19 @@ from aggregator.issues.closings import (
     record_reopening,
     save_log,
 )
+from aggregator.issues.kinds import find_kind
+from aggregator.issues.kinds.interface import IssuePlan
 from aggregator.issues.knowledge import Knowledge, filed_number, signatures_of
 from aggregator.issues.listing import comment_once, read_own_issue
 from aggregator.issues.releases import find_spans
+from aggregator.issues.render import with_line
 from aggregator.issues.returns import Progress, last_seen
 from aggregator.issues.rules import without_excluded
 from aggregator.issues.triage import find_log, find_resolution
-from aggregator.issues.turns import with_line
+from aggregator.issues.turns import change_issue
 from aggregator.reason import Reason
 from aggregator.state import SharedState, canonical, issue_subject, joined
 from aggregator.state.lookups import rules_of
-from aggregator.state.outages import is_outage
 from aggregator.state.triage import DETAIL_BYTES, Deed, Resolution, name_person
 from aggregator.steps import Slowly
 from aggregator.text import code_span, truncate
@@ -52,13 +54,14 @@ def make_order(group: str, known: Knowledge, deed: Deed, window: int) -> Slowly[
     ]
     # The clock of another machine may be ahead. An occurrence that the person has seen is no return.
     at = max(deed.at, math.floor(last_seen(signatures, known) * 1000) + 1, *earlier)
+    own = signatures if find_kind(shared, group).has_own_counts else ()
     start, recent = deed.at // 1000 // window * window, set[str]()
-    for signature in signatures if issues and not is_outage(group) else ():
+    for signature in own if issues else ():
         yield
         for span in find_spans([signature], ledger, history):
             recent.update(filter(None, span.releases) if span.counts.last >= start else ())
     counted = Counter[str]()
-    for signature in signatures if rules_of(shared).may_exclude and not is_outage(group) else ():
+    for signature in own if rules_of(shared).may_exclude else ():
         yield
         for each in select_sums(ledger.sums(signature, [start]), without_excluded(shared)):
             counted[each.service] += each.count
@@ -110,9 +113,7 @@ def _close(case: Case, issue: Issue, order: Resolution, not_before: float) -> St
     is_done = _mark(order) in issue.body
     if issue.open and not is_done and progress_of(case).reason is Reason.RESOLVING:
         body = with_line(issue.body, _MARK, _mark(order))
-        yield from ask(
-            EditIssue(issue.repository, issue.number, body, open=False, state_reason="completed")
-        )
+        yield from change_issue(case, issue, IssuePlan(Reason.RESOLVED, open=False, body=body))
         closed = yield from ask(ReadIssue(issue.repository, issue.number))
         if closed is None or (closed.open and _mark(order) not in closed.body):
             return
@@ -133,7 +134,7 @@ def _reopen(case: Case, issue: Issue, order: Resolution, now: float) -> Steps[No
     is_later = issue.closed_at > order.at / 1000 and issue.closed_by != case.settings.login
     if not (issue.open or is_done or is_later):
         body = with_line(issue.body, _MARK, _mark(order))
-        yield from ask(EditIssue(issue.repository, issue.number, body, open=True))
+        yield from change_issue(case, issue, IssuePlan(Reason.REOPENED, open=True, body=body))
         issue, is_done = replace(issue, open=True), True
     if issue.open and is_done:  # else it was never closed, or a person has closed it since
         yield from _comment(case, issue, order, "Reopened")

@@ -12,76 +12,37 @@
 An error that has not occurred since needs no disk.
 """
 
-from collections.abc import Sequence
-from typing import Literal, NamedTuple
-
-from msgspec.structs import replace
-
-from aggregator.ci.shared import find_error
 from aggregator.counts.facets import Excluding
-from aggregator.counts.sums import Sum
-from aggregator.counts.tally import ServiceFilter, UserRelease
+from aggregator.counts.tally import ServiceFilter
+from aggregator.issues.endings import (
+    Ending,
+    Evidence,
+    Progress,
+    end_unchanged,
+    ending_of,
+    last_seen,
+    promises_end,
+)
+from aggregator.issues.endings import judge_return as judge_return
 from aggregator.issues.filed import find_closing
+from aggregator.issues.kinds import find_kind
+from aggregator.issues.kinds.interface import Subject
 from aggregator.issues.knowledge import (
     Knowledge,
     Policy,
     filed_number,
     known_brief,
-    known_total,
     signatures_of,
 )
 from aggregator.issues.releases import (
-    ROLLOUT,
-    Span,
-    failed_before,
-    find_spans,
-    has_new_release,
-    has_unseen_release,
     is_after,
 )
 from aggregator.issues.rules import counted_in, facets_of
 from aggregator.issues.triage import find_log, find_resolution
 from aggregator.reason import Reason
-from aggregator.schedules.entries import find_job
-from aggregator.state import SharedState, issue_subject, joined
-from aggregator.state.closing import Closing
+from aggregator.state import SharedState, issue_subject
 from aggregator.state.lookups import rules_of
-from aggregator.state.outages import is_outage
-from aggregator.state.pull import read_pull
-from aggregator.state.triage import Resolution
 from aggregator.steps import Slowly, finish
-
-
-class Progress(NamedTuple):
-    state: Literal["open", "resolved", "returned"] = "open"
-    reason: Reason | None = None  # None while it is open
-    # Unix seconds: when it was closed or resolved. It stays after the reopening, and so identifies the return.
-    closed_at: float = 0.0
-    is_regression: bool = False  # code that should have the fix has failed
-    number: int = 0  # of its issue
-
-
-class Ending(NamedTuple):
-    """A closing, or an order to resolve, or both if the order has caused the closing."""
-
-    closing: Closing | None
-    order: Resolution | None = None
-
-    @property
-    def at(self) -> float:
-        if self.order:
-            return self.order.at / 1000
-        return self.closing.at if self.closing else 0.0
-
-
-class Evidence(NamedTuple):
-    """The occurrences that count for one repository."""
-
-    last: float
-    spans: Sequence[Span] = ()
-    # releases that failed before our pull request was merged
-    unfixed: frozenset[UserRelease] = frozenset()
-    outage_since: float = 0.0  # when the latest outage of this name began; 0: it is no outage
 
 
 def find_progress(
@@ -108,15 +69,13 @@ def judge_progress(
         return Progress("resolved", Reason.NOT_PLANNED, closing.at if closing else 0.0, number=number)
 
     def judge(ending: Ending, has_issue: bool) -> Slowly[Progress]:
-        progress = _judge_phases(group, shared, ending) if has_issue else None
-        counts = select_returning(group, repository, shared, policy)
-        if progress is None:
-            evidence = yield from _find_evidence(group, repository, known, counts, ending.at)
-            progress = (
-                judge_return(ending, evidence, grace, window)
-                if has_issue
-                else _judge_unfiled(ending, _end_unchanged(ending, evidence) if number else evidence)
-            )
+        kind, counts = find_kind(shared, group), select_returning(group, repository, shared, policy)
+        subject = Subject(group, repository, known, counts)
+        if has_issue:
+            progress = yield from kind.judge_ending(subject, ending, grace, window)
+        else:
+            evidence = yield from kind.find_evidence(subject, ending.at)
+            progress = _judge_unfiled(ending, end_unchanged(ending, evidence) if number else evidence)
         if isinstance(counts, Excluding) and (
             yield from _is_kept_closed(progress, group, known, counts)
         ):
@@ -147,7 +106,7 @@ def judge_progress(
 
 def select_returning(group: str, repository: str, shared: SharedState, policy: Policy) -> ServiceFilter:
     """Excluded occurrences reopen no issue. But they do bring an error without one back to the list."""
-    if is_outage(group) or filed_number(group, repository, shared):
+    if filed_number(group, repository, shared) or not find_kind(shared, group).has_own_counts:
         return counted_in(repository, shared, policy)
     return policy.routed_to(repository)
 
@@ -169,46 +128,9 @@ def is_return_excluded(group: str, repository: str, known: Knowledge, policy: Po
     if not order or order.undo or order.at <= find_log(shared, group, repository).obeyed:
         return False
     ending, counts = Ending(None, order), counted_in(repository, shared, policy)
-    evidence = yield from _find_evidence(group, repository, known, counts, ending.at)
-    return _end_unchanged(ending, evidence).last <= ending.at
-
-
-def ending_of(closing: Closing, order: Resolution | None) -> Ending:
-    return Ending(closing, order if order and order.at == closing.order else None)
-
-
-def judge_return(ending: Ending, evidence: Evidence, grace: float, window: int) -> Progress:
-    """The progress of an ordinary error or an outage whose issue is closed, or is about to be."""
-    evidence = _end_unchanged(ending, evidence)
-    (closing, order), at, last, spans = ending, ending.at, evidence.last, evidence.spans
-    back = Progress("returned", Reason.REOPENING, at)
-    if not promises_end(ending, evidence):
-        return back if order or is_after(last, at) else Progress("resolved", Reason.CLOSED_QUIET, at)
-    if order and not evidence.outage_since and has_unseen_release(spans, at, order.recent):
-        return back._replace(is_regression=True)
-    if last <= at + grace:
-        has_occurred = last > at if order else is_after(last, at)
-        return Progress("resolved", Reason.CLOSED_GRACE if has_occurred else Reason.CLOSED_QUIET, at)
-    old = evidence.unfixed.union(closing.releases if closing else failed_before(spans, at, window))
-    if evidence.outage_since or has_new_release(spans, at + grace, old):  # no release fixes an outage
-        return back._replace(is_regression=True)
-    return back if last > at + ROLLOUT else Progress("resolved", Reason.OLD_RELEASE, at)
-
-
-def promises_end(ending: Ending, evidence: Evidence) -> bool:
-    """Whether the ending promised that what occurs now would stop."""
-    closing = ending.closing
-    if evidence.outage_since > ending.at:
-        return False
-    if closing is None or closing.meaning == "fixed":
-        return True
-    # an app also closes an issue when it merges our pull request
-    return closing.reason == "completed" and bool(evidence.unfixed) and not closing.stale
-
-
-def last_seen(signatures: Sequence[str], known: Knowledge) -> float:
-    """Unix seconds: the last occurrence in any service and environment. It needs no disk."""
-    return max((each.last for each in map(known.history.summary, signatures) if each), default=0.0)
+    subject = Subject(group, repository, known, counts)
+    evidence = yield from find_kind(shared, group).find_evidence(subject, ending.at)
+    return end_unchanged(ending, evidence).last <= ending.at
 
 
 def _is_kept_closed(progress: Progress, group: str, known: Knowledge, counts: Excluding) -> Slowly[bool]:
@@ -223,62 +145,7 @@ def _is_kept_closed(progress: Progress, group: str, known: Knowledge, counts: Ex
     return any(map(counts.excludes, later))
 
 
-def _end_unchanged(ending: Ending, evidence: Evidence) -> Evidence:
-    """Excluded occurrences move the last moment of a tally. That is no return, unless its count has grown too."""
-    order, spans = ending.order, list(evidence.spans)
-    if not order or not order.counted or not spans:
-        return evidence
-    for service, count in order.counted.items():
-        own = {
-            index: each
-            for index, (_, each) in enumerate(spans)
-            if isinstance(each, Sum) and (each.service, each.window) == (service, order.window)
-        }
-        if sum(each.count for each in own.values()) == count:
-            for index, each in own.items():
-                spans[index] = Span(each.user, replace(each, last=min(each.last, ending.at)))
-    return evidence._replace(last=max(span.counts.last for span in spans), spans=spans)
-
-
 def _judge_unfiled(ending: Ending, evidence: Evidence) -> Progress:
     if evidence.last > ending.at:
         return Progress("returned", Reason.RETURNED, ending.at, promises_end(ending, evidence))
     return Progress("resolved", Reason.RESOLVED, ending.at)
-
-
-def _judge_phases(group: str, shared: SharedState, ending: Ending) -> Progress | None:
-    """None: an ordinary error (see `phases`)."""
-    if ci := find_error(shared, joined(shared, group)):
-        began = max([ci.since, *(each.position.started for each in ci.occurrences)])
-        is_back = ci.is_open and began > ending.at
-        reason = (
-            Reason.CI_FLAKY if ci.is_flaky else Reason.CLOSED_QUIET if ci.is_open else Reason.CI_GREEN
-        )
-    elif job := find_job(shared, group):
-        is_back = job.is_late and job.miss.noticed > ending.at
-        reason = Reason.CLOSED_QUIET if job.is_late else Reason.JOB_ENDED
-    else:
-        return None
-    if is_back:
-        return Progress("returned", Reason.REOPENING, ending.at)
-    return Progress("resolved", reason, ending.at)
-
-
-def _find_evidence(
-    group: str, repository: str, known: Knowledge, counts: ServiceFilter, at: float
-) -> Slowly[Evidence]:
-    ledger, history, shared = known
-    signatures = signatures_of(group, known)
-    if (last := last_seen(signatures, known)) <= at:
-        return Evidence(last)
-    if is_outage(group):
-        total = yield from known_total(group, known, counts)
-        return Evidence(total.last, outage_since=total.first) if total else Evidence(0.0)
-    spans: list[Span] = []
-    for signature in signatures:
-        yield
-        spans += find_spans([signature], ledger, history, counts)
-    subjects = (issue_subject(each, repository) for each in joined(shared, group))
-    pulls = filter(None, (read_pull(shared.value("pull", each)) for each in subjects))
-    unfixed = frozenset(release for pull in pulls for release in pull.releases)
-    return Evidence(max((span.counts.last for span in spans), default=0.0), spans, unfixed)

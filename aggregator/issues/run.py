@@ -16,11 +16,11 @@ from aggregator.github import Failure, ListIssues, NotSent, Rejected, Steps, ask
 from aggregator.issues.additions import again_if_unfinished, continue_additions
 from aggregator.issues.create import find_or_create, record_found
 from aggregator.issues.filed import Filed
+from aggregator.issues.kinds import kind_of
 from aggregator.issues.knowledge import Knowledge, Policy
 from aggregator.issues.late_trace import add_traces
 from aggregator.issues.listing import DAY, IssueList, Work, close_duplicates, with_numbers, with_triagers
 from aggregator.issues.pattern_issue import release_declined, reopen_oldest, show_patterns
-from aggregator.issues.phases import find_phased
 from aggregator.issues.review import find_filed, review
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome, RetryState
 from aggregator.issues.update import SOON, update_known
@@ -120,7 +120,7 @@ def do_task(work: Work) -> Steps[Outcome]:
         return (yield from update_known(work))
     done = yield from find_or_create(work)
     work = work._replace(task=replace(work.task, number=done.number))
-    if done.reason is Reason.CREATED and (phased := find_phased(work.task.bundle)) and phased.is_over:
+    if done.reason is Reason.CREATED and kind_of(work.task.bundle).is_over:
         return done._replace(again=SOON)  # the next run closes it
     if done.reason is not Reason.FOUND:
         return done

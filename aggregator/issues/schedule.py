@@ -23,11 +23,10 @@ from aggregator.github import STOP
 from aggregator.issues.allowance import CRITICAL
 from aggregator.issues.content import Bundle, bundle, sketch
 from aggregator.issues.due import Verdict, judge
+from aggregator.issues.kinds import find_kind, kind_of
 from aggregator.issues.knowledge import Knowledge, Policy, filed_number, known_brief, signatures_of
-from aggregator.issues.phases import find_phased
 from aggregator.issues.task import FilingTask, Outcome
 from aggregator.reason import Reason
-from aggregator.schedules.entries import find_job
 from aggregator.state import (
     Decision,
     Fact,
@@ -384,15 +383,14 @@ def filing_tasks(
 
 
 def _needs_update(group: str, verdict: Verdict, shared: SharedState) -> bool:
-    """A mute does not keep the issue of a job open."""
-    if verdict.state == "muted" and (job := find_job(shared, group)):
-        return not job.is_late
+    if verdict.state == "muted":
+        return find_kind(shared, group).closes_despite_mute
     return verdict.state == "filed"
 
 
 def _may_change_issue(made: Bundle) -> bool:
     """If rules exclude all occurrences, the issue of a workflow or job still closes."""
-    return not made.is_excluded or bool((phased := find_phased(made)) and phased.is_over)
+    return not made.is_excluded or kind_of(made).is_over
 
 
 def in_turns(due: Iterable[Waiting], last: Container[str] = ()) -> list[Waiting]:

@@ -13,7 +13,7 @@ from aggregator.reason import Reason
 
 if TYPE_CHECKING:  # the command line imports the settings from here, and must start quickly
     from aggregator.github import Issue, Kind
-    from aggregator.issues.content import Bundle
+    from aggregator.issues.bundles import Bundle
 
 OWN_LABEL = "error-aggregator"  # on every issue of ours; the list of issues is filtered by it
 
@@ -82,6 +82,8 @@ class Outcome(NamedTuple):
     number: int = 0
     again: float = 0.0  # seconds after which trying again makes sense; 0: at the next tick
     text: str = ""  # GitHub's own words, redacted
+    announce_as: Reason | None = None  # notifications go by this instead of `reason`
+    announce_title: str = ""  # and by this instead of the title of the counts
 
 
 class FilingTask(msgspec.Struct, frozen=True):

@@ -154,7 +154,9 @@ def filing_event(
         text = f"{reason.value}{detail}; waiting: {waiting} for {repository}{hint}"
         return replace(event, text=text, count=news.waiting)
     url = url_of(repository, outcome.number) if outcome.number else ""
-    event = replace(event, number=outcome.number, url=url, group=outcome.group)
+    event = replace(
+        event, number=outcome.number, url=url, group=outcome.group, title=outcome.announce_title
+    )
     return (yield from describe(event, known, counts))
 
 
@@ -172,7 +174,7 @@ def describe(
         return (yield from describe(event, known, since=since))
     if total is None:
         return replace(event, text=f"{event.text}: {where}" if where else event.text)
-    title = truncate(one_line(redact_strictly(total.title)), TEXT_BYTES)
+    title = truncate(one_line(redact_strictly(event.title or total.title)), TEXT_BYTES)
     severity = limits.SEVERITIES[total.severity]
     frequent = sorted(total.services, key=lambda name: (-total.services[name], name))
     services = [harmless(name) for name in frequent[:SERVICES]]
@@ -250,6 +252,7 @@ KEPT = 2000  # problems that are remembered
 DONE: Mapping[Reason, str] = {
     Reason.CREATED: FILED,
     Reason.REOPENED: REGRESSION,
+    Reason.CI_BROKEN: REGRESSION,
 }
 REPOSITORY_PROBLEMS: Mapping[Reason, tuple[str, float]] = {  # kind and delay
     **dict.fromkeys((*LASTING, Reason.REJECTED, Reason.NO_TOKEN), (FAILURE, AGREEMENT)),
@@ -293,7 +296,8 @@ class Dedup:
         """Take note of a run of filing. Returns what is news at once; ask `due` for problems."""
         self._problems = _find_problems(outcomes)  # a run looks at everything that waits
         self._since = {key: self._since.get(key, now) for key in self._problems}
-        return [News(DONE[each.reason], each) for each in outcomes if each.reason in DONE]
+        told = (each._replace(reason=each.announce_as or each.reason) for each in outcomes)
+        return [News(DONE[each.reason], each) for each in told if each.reason in DONE]
 
     def due(self, now: float) -> list[News]:
         """Problems that are news now."""

@@ -9,9 +9,9 @@ from typing import NamedTuple
 
 import msgspec
 
-from aggregator.ci.shared import find_error
 from aggregator.issues.due import Verdict, judge
 from aggregator.issues.filed import find_closing
+from aggregator.issues.kinds import find_kind
 from aggregator.issues.knowledge import (
     Knowledge,
     Policy,
@@ -28,7 +28,6 @@ from aggregator.notify.events import FIRST, REGRESSION, SERVICES, Event, harmles
 from aggregator.notify.misses import SILENCED, choose_kind
 from aggregator.notify.new_errors import FRESH
 from aggregator.reason import Reason
-from aggregator.schedules.entries import is_job
 from aggregator.state import SharedState, issue_subject, joined
 from aggregator.state.lookups import rules_of
 from aggregator.state.news import NO_REPOSITORY, Announcement
@@ -68,7 +67,7 @@ def _subject(group: str, repository: str) -> str:
 
 def has_phases(shared: SharedState, group: str) -> bool:
     """The filer follows workflows and jobs by itself, and announces their returns."""
-    return is_job(shared, group) or find_error(shared, joined(shared, group)) is not None
+    return find_kind(shared, group).has_phases
 
 
 def ended_at(shared: SharedState, group: str, repository: str) -> float:
@@ -85,7 +84,9 @@ def may_return(group: str, known: Knowledge, policy: Policy) -> bool:
     repositories = {
         key.repository for each in joined(shared, group) for key, _ in shared.facts_about(each)
     }
-    if is_outage(group) or any(shared.value("resolve", each) for each in joined(shared, group)):
+    if returned_at(shared, group) or any(
+        shared.value("resolve", each) for each in joined(shared, group)
+    ):
         repositories.update(map(policy.repository_of, services_of(group, known)))
     for repository in repositories:
         moment = max(ended_at(shared, group, repository), returned_at(shared, group) - TOGETHER)

@@ -25,6 +25,10 @@ class NumberedLine(NamedTuple):
     def with_content(self, unwrapped: wrappers.Line) -> "NumberedLine":
         return NumberedLine(self.number, self.text, self.is_marked, unwrapped)
 
+    def with_text(self, content: str) -> "NumberedLine":
+        """The same printed line, of which only this part counts."""
+        return self.with_content(wrappers.Line(self.source, content))
+
     @property
     def source(self) -> str:
         return self.unwrapped.source if self.unwrapped else ""

@@ -17,10 +17,16 @@ class Form(NamedTuple):
     runner: str = ""  # `runners` words the failed test in this runner's way
     is_general: bool = False  # any program may print it
     search: Callable[[str], object] | None = None  # a user's pattern, in place of `line`
+    layout: str = ""  # `failed_tests` chooses its reader by it
 
     @property
     def is_test(self) -> bool:
         return self.category == "test_failure" and not self.search
+
+    @property
+    def has_message_first(self) -> bool:
+        """Whether the message follows the name at once, also if `detail` does not know its words."""
+        return bool(self.detail and _WHY in self.detail.pattern)
 
     def name_test(self, line: str) -> str:
         """Empty if lines of this form name no test."""
@@ -33,8 +39,8 @@ def _form(weight: int, category: str, line: str, detail: str = "") -> Form:
     )
 
 
-def _test(line: str, detail: str = "", weight: int = TEST, runner: str = "") -> Form:
-    return _form(weight, "test_failure", line, detail)._replace(runner=runner)
+def _test(line: str, detail: str = "", weight: int = TEST, runner: str = "", layout: str = "") -> Form:
+    return _form(weight, "test_failure", line, detail)._replace(runner=runner, layout=layout or runner)
 
 
 def _general(weight: int, line: str, detail: str = "") -> Form:
@@ -50,6 +56,7 @@ _PLACE = rf"{_FILE}:\d++(?::\d++)?"
 _RAISED = r"(?>(?:\w++(?:\.|::|\$))*)\w*(?:Error|Exception|Failure)(?: \[\w+\])?(?::|$)"
 _WHY = rf"{_RAISED}|(?i:expected|received|assert|thrown:|failed asserting|cannot |timed? ?out|error:)"
 _ANY = r".*\w"
+EXCEPTION = re.compile(f"^(?:{_RAISED})")
 
 COUNT = _form(
     SUMMARY,
@@ -61,10 +68,12 @@ COUNT = _form(
 PYTEST = _test(
     r"(?:FAILED|ERROR) ([^\s:]++(?:::[^\s\[]++(?:\[.*?\])?|(?<=\.py)))(?: - .*)?$", runner="pytest"
 )
+UNITTEST = _test(r"(?:FAIL|ERROR): (\w+ \([\w.]+\))", _RAISED, layout="unittest")
+RSPEC = _test(r"Failure/Error: ", _WHY, TEST + 5, runner="rspec")
 GO_TEST = _test(
     r"(?:--- FAIL:|=== FAIL: \S+) (\S+)(?: \(|$)", r"\S+\.go:\d+: \S|Error: |panic: ", runner="go"
 )
-MOCHA = _test(r"[1-9]\d* failing$", _WHY, TEST - 5)  # the failed tests follow
+MOCHA = _test(r"[1-9]\d* failing$", _WHY, TEST - 5, layout="mocha")  # the failed tests follow
 ALL_PASSED = _form(
     LAST_WORDS, "", r"=+ \d+ passed|Test(?:s| Suites):? +(?:\d+ skipped, )?\d+ passed|test result: ok"
 )
@@ -140,9 +149,9 @@ FORMS = (
         runner="pytest",
     ),
     PYTEST,
-    _test(r"([^\s:]++::\S++) (?:FAILED|ERROR)\b", weight=TEST - 15),
-    _test(r"\[gw\d+\] \[[ \d%/]+\] (?:FAILED|ERROR) (\S+)", weight=TEST - 15),
-    _test(r"(?:FAIL|ERROR): (\w+ \([\w.]+\))", _RAISED),
+    _test(r"([^\s:]++::\S++) (?:FAILED|ERROR)\b", weight=TEST - 15, layout="pytest"),
+    _test(r"\[gw\d+\] \[[ \d%/]+\] (?:FAILED|ERROR) (\S+)", weight=TEST - 15, layout="pytest"),
+    UNITTEST,
     # Jest, Vitest, Playwright, Mocha, Bun, TAP, Node.js
     _test(r"● Test suite failed to run", _ANY, runner="jest"),
     _test(
@@ -158,17 +167,21 @@ FORMS = (
     _test(r"[✖✕\u00d7✗✘] (.+?) \(?[\d.]+ ?m?s\)?$", _RAISED, TEST - 12),
     # Go, Ginkgo, Rust
     GO_TEST,
-    _test(r'\{"Time":"[^"]+","Action":"fail","Package":"[^"]+","Test":"([^"]+)"'),
+    _test(r'\{"Time":"[^"]+","Action":"fail","Package":"[^"]+","Test":"([^"]+)"', layout="go"),
     _test(r"\[(?:FAIL|PANICKED!|TIMEDOUT)\] (.*\[(?:It|\w+Each|\w+Suite)\].*)", weight=TEST + 4),
     _test(r"\[(?:FAIL|FAILED|PANICKED)\] \w", weight=TEST - 8),
-    _test(r"thread '(?!main')[^']+' (?:\(\d+\) )?panicked at ", _ANY),
-    _test(r"test (\S+(?: - .+)?) \.\.\. FAILED", weight=TEST - 6),
-    _test(r"(?:FAIL|TIMEOUT|SIG[A-Z]+) \[ *[\d.]+s\] (?:\([ \d/]+\) )?\S+ (\S+)", weight=TEST - 6),
+    _test(r"thread '(?!main')[^']+' (?:\(\d+\) )?panicked at ", _ANY, layout="cargo"),
+    _test(r"test (\S+(?: - .+)?) \.\.\. FAILED", weight=TEST - 6, layout="cargo"),
+    _test(
+        r"(?:FAIL|TIMEOUT|SIG[A-Z]+) \[ *[\d.]+s\] (?:\([ \d/]+\) )?\S+ (\S+)",
+        weight=TEST - 6,
+        layout="cargo",
+    ),
     # Surefire, Gradle, .NET, RSpec, Minitest, PHPUnit, ExUnit, GoogleTest, CTest, Bazel, Automake and lit
     _test(r"(?:\[ERROR\] )?(\S++) +(?:-- )?Time elapsed: .*<<< (?:FAILURE|ERROR)!", _ANY),
     _test(r"(\w[^>]{0,200}> .+) FAILED$", _ANY),
     _test(r"Failed (\S++|[^\s(]++\(.*\)) \[[<\d]", r"(?!Error Message)\w"),
-    _test(r"Failure/Error: ", _WHY, TEST + 5, runner="rspec"),
+    RSPEC,
     _test(r"rspec \S+ # (.+)", runner="rspec"),
     _test(r"([A-Z][\w:]*+#test_.{1,255}?)(?: \[\S+\])?:$", _ANY, runner="minitest"),
     _test(r"\d+\) ([\w\\]+::\w+|test .+ \([\w.]+\)$)", r"(?!\S+:\d+$).*\w"),

@@ -8,7 +8,7 @@ counts, because the job survived the earlier ones.
 import math
 import re
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from typing import NamedTuple
 
 from aggregator.output import forms, reason
@@ -59,13 +59,22 @@ class Ranking(NamedTuple):
 
 
 class Clues:
-    """`add` each line, then `rank`. Stack traces and last words count in the last `window` lines."""
+    """`add` each line, then `rank`. Stack traces and last words count in the last `window` lines.
 
-    def __init__(self, own: Sequence[Form] = (), window: int = 5 * AROUND) -> None:
+    `on_line` gets each unwrapped line once, with its bare text and its built-in form.
+    """
+
+    def __init__(
+        self,
+        own: Sequence[Form] = (),
+        window: int = 5 * AROUND,
+        on_line: Callable[[NumberedLine, str, Form | None], None] | None = None,
+    ) -> None:
         self.lines: list[NumberedLine] = []  # the last ones
         self.style_report: list[str] = []  # lines in which formatters and linters name files
         self._own = own
         self._window = window
+        self._on_line = on_line
         self._unwrapper = Unwrapper()
         self._read = 0  # of `lines`
         self._kept: dict[int, list[Clue]] = {}  # by the id of the form
@@ -180,11 +189,13 @@ class Clues:
         fading = 4 if weight >= forms.DIAGNOSTIC or form is forms.VERDICT else 9
         return weight - fading * math.log10(1 + (self.lines[-1].number - last) / 3)
 
-    def list_tests(self, ranked: Sequence[Clue]) -> tuple[str, ...]:
+    def find_test_form(self, ranked: Sequence[Clue]) -> Form | None:
         """A runner may name a test in several forms, so only the best form counts."""
-        names = next(filter(None, (self._tests.get(id(clue.form)) for clue in ranked)), ())
-        parents = {name.rpartition("/")[0] for name in names}  # in Go, they fail with their subtests
-        return tuple(name for name in names if name not in parents)
+        return next((clue.form for clue in ranked if self._tests.get(id(clue.form))), None)
+
+    def list_tests(self, ranked: Sequence[Clue]) -> tuple[str, ...]:
+        form = self.find_test_form(ranked)
+        return without_parents(self._tests[id(form)]) if form else ()
 
     def _scan(self, end: int) -> None:
         for index in range(self._read, end):
@@ -195,9 +206,12 @@ class Clues:
                 self.style_report.append(text)
             if self._unexplained:
                 self._follow_traceback(self._unexplained, self.lines[index])
+            form = self._find_form(index, text) if text else None
+            if self._on_line:
+                self._on_line(self.lines[index], text, form)
             if done := forms.STEP_DONE.match(text):
                 self._forget(done[1])
-            elif text and (form := self._choose_form(index, text)):
+            elif text and (form := self._choose_form(index, text, form)):
                 self._keep(form, index, text)
         self._read = end
 
@@ -220,9 +234,8 @@ class Clues:
         if is_reason or line.bare.startswith(("=====", "Ran ")):
             self._unexplained = None
 
-    def _choose_form(self, index: int, text: str) -> Form | None:
+    def _choose_form(self, index: int, text: str, form: Form | None) -> Form | None:
         """A user's pattern or our own form. A fallback takes no line that we recognise as a failure or a success."""
-        form = self._find_form(index, text)
         for own in self._own:
             if not (own.search or own.line.search)(self.lines[index].text):
                 continue
@@ -317,6 +330,12 @@ class Clues:
         if ((is_last and is_alone) or is_wrapped) and is_statement(said.text):
             best = max(best, forms.SUMMARY + 11)
         return [(best if clue.line is last_words.line else score, clue) for score, clue in scored]
+
+
+def without_parents(tests: Collection[str]) -> tuple[str, ...]:
+    """In Go, a test fails with its subtests."""
+    parents = {name.rpartition("/")[0] for name in tests}
+    return tuple(name for name in tests if name not in parents)
 
 
 def rank_lines(lines: Sequence[str]) -> Ranking:

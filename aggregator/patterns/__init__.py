@@ -1,4 +1,4 @@
 """Patterns make one error of messages that differ in a word.
 
-Reading order: `statement`, `words`, `book`, `learning`, `members` and `plan` (the decisions).
+Reading order: `statement`, `words`, `book`, `learning`, `members` and `aggregator.issues.pattern_plan` (the decisions).
 """

@@ -9,13 +9,13 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from aggregator.issues.orders import Change
 from aggregator.patterns.book import PatternBook, rank
 from aggregator.patterns.statement import Statement
 from aggregator.state import Decision, SharedState, canonical, joined, merge_subject
 from aggregator.state.jobs import JOB
 from aggregator.state.lookups import joined_patterns, patterns_of
 from aggregator.state.patterns import AUTOMATIC, CORRECTED, Pattern, is_automatic, is_pattern
+from aggregator.state.settings import Change
 from aggregator.steps import Slowly
 
 MEMBERS = 1_000  # of one pattern; further errors keep their earlier counts to themselves

@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterator
 
 from aggregator.ci.facts import JobFacts
+from aggregator.ci.record import key_line_of
 from aggregator.output.categories import CATEGORIES, match_rule
 from aggregator.pulls.classify import Cause
 from aggregator.pulls.restraint import why_manual
@@ -31,15 +32,16 @@ def find_program_errors(record: ErrorRecord, facts: JobFacts) -> Iterator[ErrorR
         )
     if found := _JEST.search(output):
         yield ErrorRecord(message=f"{found[1]}\nRequire stack:\n- {found[2]}")
-    yield ErrorRecord(message=record.message, logs=record.logs)
+    yield ErrorRecord(message=key_line_of(record), logs=record.logs)
 
 
 def describe_job(record: ErrorRecord, facts: JobFacts) -> dict[str, str]:
     """The job for a coding agent, with the file and the line that its output names."""
     about = {"workflow": facts.workflow, "job": facts.job, "step": facts.step, "command": facts.command}
-    at = next((index for index, line in enumerate(record.logs) if record.message in line), 0)
+    key_line = key_line_of(record)
+    at = next((index for index, line in enumerate(record.logs) if key_line in line), 0)
     nearby = [
-        record.message,
+        key_line,
         *reversed(record.logs[max(0, at - 5) : at]),
         *facts.key_lines,
         *record.logs[at:],

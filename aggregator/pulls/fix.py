@@ -47,7 +47,7 @@ class Checkout(NamedTuple):
     files: Mapping[str, str]  # by path; empty for a file that is not UTF-8, and for large files and data
     executable: frozenset[str] = frozenset()  # paths
     optional_jobs: tuple[str, ...] = ()  # of its workflows, as the operator lists them
-    history: tuple[OldFile, ...] = ()  # of the lists of dependencies, the newest first
+    history: tuple[OldFile, ...] = ()  # of lists of dependencies and a workflow, the newest first
 
     def change(self, path: str, text: str) -> "Change":
         """New text for a file, which keeps its mode."""

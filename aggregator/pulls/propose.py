@@ -41,6 +41,7 @@ from aggregator.pulls.fix import Checked, Command, Fix, show
 from aggregator.pulls.fixers.engine import ENGINE
 from aggregator.pulls.requests import name_for_people
 from aggregator.pulls.restraint import find_conflict, records, why_ask
+from aggregator.pulls.rounds import find_pulls_of_job
 from aggregator.reason import Reason
 from aggregator.redact import redact_public, redact_strictly
 from aggregator.signature.s1 import digest
@@ -191,7 +192,8 @@ def hold_back(proposal: Proposal, shared: SharedState, protected: Iterable[str])
     if number := find_conflict(checked.changes, others):
         why = f"waits for #{number}, which changes the same file"
         return replace(record, state="waiting", why=why, after=number)
-    reason = why_ask(checked.changes, protected) or why_unwanted(proposal, others)
+    of_job = find_pulls_of_job(shared, bundle.group, bundle.repository)
+    reason = why_ask(checked.changes, protected) or why_unwanted(proposal, others, of_job)
     if proposal.diff:
         reason += f" (diff {digest([proposal.diff], 8)})"
     name = name_for_people(bundle.group, bundle.repository)
@@ -202,12 +204,18 @@ def hold_back(proposal: Proposal, shared: SharedState, protected: Iterable[str])
     return None
 
 
-def why_unwanted(proposal: Proposal, others: Iterable[PullRecord]) -> str:
-    """Several errors can have the same fix. Empty: nobody has rejected it."""
+def why_unwanted(
+    proposal: Proposal, others: Iterable[PullRecord], of_job: Iterable[PullRecord] = ()
+) -> str:
+    """Several errors can have the same fix. Empty: nobody has rejected it. `of_job`: those for the same CI job."""
     files = set(limit_paths(change.path for change in proposal.checked.changes))
     for other in others:
         if other.state == "rejected" and other.title == title(proposal) and set(other.files) == files:
             return f"somebody closed the same fix in #{other.number}"
+    for other in of_job:  # the title of an engine's fix names the error, not the change
+        is_alike = other.title == title(proposal) or other.fixer == proposal.fix.fixer == ENGINE
+        if other.state in ("rejected", "ignored") and is_alike and set(other.files) == files:
+            return f"#{other.number} changed the same files for this job, and was closed"
     return ""
 
 
@@ -363,7 +371,7 @@ def body(proposal: Proposal) -> str:
         explanation and f"The tool that wrote this change explains it:\n\n> {prose(explanation)}",
         *(_describe_check(fix, checked) if fix.check else ()),
         proposal.diff
-        and "The changed workflow passes the schema of workflows. **Only its own run proves this fix.** "
+        and "The schema of workflows finds no fault in the change. **Only its own run proves this fix.** "
         "If this pull request does not start that workflow, start it on this branch before you merge.",
         *(f"{own_span(redact_public(show(command)))} also passes with the change." for command in extra),
         "---\nerror-aggregator proposes this change. It stays a draft until all checks are green, and only a person "

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 
 import msgspec
 
+from aggregator.ci.shared import find_error
 from aggregator.counts.tally import Total
 from aggregator.github import Issue, ReadRights, Rights, SaveOrder, Steps, ask, has_marker, try_ask
 from aggregator.issues.comments import Command, Order, find_groups
@@ -124,6 +125,8 @@ def fix(order: Order) -> Steps[str]:
         return f"A fix already {record.why}."
     if is_job(shared, group):
         return "A missed run gets no fix, because no code has failed. Check what starts the job."
+    if (error := find_error(shared, [group])) and not error.workflow:
+        return "An outage gets no fix, because its cause is outside the repository."
     if not is_fixable(shared, group, issue.repository):
         return "A CI failure gets a fix only while it breaks the default branch, and not if it is flaky."
     yield from order.save("fix", request_fix(shared, issue, order.now))

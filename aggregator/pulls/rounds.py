@@ -3,12 +3,14 @@
 Each further round has its own branch, and its own generation of the claim.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
 import msgspec
 
 from aggregator.ci.shared import find_error
 from aggregator.github import SaveDecision, Steps, ask
+from aggregator.pulls.calls import Pulls
+from aggregator.pulls.restraint import records
 from aggregator.schedules.entries import is_job
 from aggregator.state import PullRecord, SharedState, issue_subject, joined, read_pull
 from aggregator.state.ci import PullRound
@@ -22,14 +24,37 @@ def read_round(shared: SharedState, group: str, repository: str) -> PullRound:
 
 
 def is_fixable(shared: SharedState, group: str, repository: str) -> bool:
-    """False for a missed run, and for a CI failure that is flaky, over, or not in the files that a fix changes."""
+    """False for a missed run, an outage, and a CI failure that is flaky, over, or not on the default branch."""
     if is_job(shared, group):
         return False
     error = find_error(shared, joined(shared, group))
-    return error is None or (error.phase, error.repository, error.on_default) == (
-        "broken",
-        repository.lower(),
-        True,
+    if error is None:
+        return True
+    is_here = error.repository == repository.lower() and error.on_default and bool(error.workflow)
+    return is_here and error.phase == "broken"
+
+
+def find_pulls_of_job(shared: SharedState, group: str, repository: str) -> Iterator[PullRecord]:
+    """The pull requests of the other errors that break one of the same CI jobs. One fix may repair all of them."""
+    error = find_error(shared, joined(shared, group))
+    if error is None:
+        return
+    for name, record in records(shared, repository).items():
+        other = find_error(shared, joined(shared, name)) if record.number and name != group else None
+        if other and other.workflow == error.workflow and other.red.keys() & error.red.keys():
+            yield record
+
+
+def awaits_run(shared: SharedState, group: str, repository: str, listed: Pulls) -> bool:
+    """Whether a fix for the same job was merged while this one waited, and the job has not failed since."""
+    error = find_error(shared, joined(shared, group))
+    record = read_pull(shared.value("pull", issue_subject(group, repository)))
+    if error is None or record is None or record.state != "waiting":
+        return False
+    numbers = {each.number for each in find_pulls_of_job(shared, group, repository)}
+    started = max((each.started for each in error.red.values()), default=0)
+    return any(
+        pull.merged and pull.number in numbers and pull.closed_at > started for pull in listed.pulls
     )
 
 

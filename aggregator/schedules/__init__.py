@@ -1,4 +1,4 @@
-"""Scheduled jobs: when the next run is expected, and the error and issue of a run that did not come."""
+"""Scheduled jobs: when the next run is expected, and the error of a run that did not come."""
 
 from aggregator.schedules.plans import check_schedule, combine
 

@@ -15,17 +15,23 @@ from typing import NamedTuple
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_text
 from aggregator.signature.frames import place_of
-from aggregator.signature.s1 import digest, find_chain, find_missing, template_of, type_of
+from aggregator.signature.s1 import (
+    CI_FINGERPRINT,
+    digest,
+    find_chain,
+    find_missing,
+    template_of,
+    type_of,
+)
 from aggregator.steps import Slowly
 
-CI_FINGERPRINT = "github-actions"  # its first part. A runner shares neither disk nor host with the fleet
-JOB_FINGERPRINT = "scheduled-job"  # likewise. A missed run has no known cause
+JOB_FINGERPRINT = "scheduled-job"  # its first part. A missed run has no known cause
 HASH_BYTES = 8
 READ = 600  # characters of a message
 EXCEPTIONS = 6  # of a chain
 
 # These two are matched against type and message in lower case.
-_NO_CONNECTION = re.compile(
+NO_CONNECTION = re.compile(
     r"connrefused|(?:actively|connection to \S{1,260}+) refused|failed to open tcp|getaddrinfo|translate host"
     r"|resolve host|refused (?:the |to )?connect"
     r"|connection[ _]?(?:refused|reset|timed out|failed|error|closed|lost)|connect ?(?:timeout|error|exception)"
@@ -69,6 +75,7 @@ class Cause(NamedTuple):
 
 def find_cause(record: ErrorRecord) -> Slowly[Cause]:
     """A step reads one message at most."""
+    # A runner shares neither disk nor host with the fleet.
     if record.fingerprint[:1] in ([CI_FINGERPRINT], [JOB_FINGERPRINT]):
         return Cause()
     root, indexes = 0, [0]
@@ -89,13 +96,13 @@ def find_cause(record: ErrorRecord) -> Slowly[Cause]:
 def _describe_failure(kind: str, message: str) -> str:
     """`no connection to db:5432`, `disk full`, or an empty text."""
     words = f"{kind}: {message}".lower()
-    if _NO_CONNECTION.search(words) and (address := _find_address(redact_text(message).lower())):
+    if NO_CONNECTION.search(words) and (address := find_address(redact_text(message).lower())):
         return f"no connection to {address}"
     return "disk full" if _DISK_FULL.search(words) else ""
 
 
-def _find_address(message: str) -> str:
-    """The first one, because a host's name stands before its address."""
+def find_address(message: str) -> str:
+    """The first one, because a host's name stands before its address. `message` is in lower case."""
     matches = [
         found
         for each in _ADDRESSES

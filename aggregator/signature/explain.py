@@ -11,6 +11,7 @@ from aggregator.signature.s1 import (
     describe,
     find_chain,
     has_exception,
+    is_ci_job,
     locate,
     sign,
     template_of,
@@ -37,6 +38,8 @@ def explain(record: ErrorRecord) -> Explanation:
     record = with_worker_frames(record)
     described = finish(describe(record))
     signed = sign(record)
+    if is_ci_job(record):
+        return Explanation(_explain_job(record) + _list_names(signed), signed)
     if has_exception(record):
         steps = _explain_types(record) + _explain_frames(record)
     else:
@@ -47,13 +50,24 @@ def explain(record: ErrorRecord) -> Explanation:
         steps.append(Step("missing", f"{described.missing.kind} {described.missing.name}"))
     if record.fingerprint:
         steps.append(Step("fingerprint", ", ".join(redact_text(part) for part in record.fingerprint)))
-    steps += [
+    return Explanation(steps + _list_names(signed), signed)
+
+
+def _explain_job(record: ErrorRecord) -> list[Step]:
+    return [
+        Step("type", "a failed CI job: grouped by its fingerprint, not by its title"),
+        Step("message", redact_text(record.message[:READ]).partition("\n")[0]),
+        Step("fingerprint", ", ".join(map(redact_text, record.fingerprint))),
+    ]
+
+
+def _list_names(signed: Signed) -> list[Step]:
+    return [
         Step("name", signed.name),
         Step("group", signed.group),
         Step("related_key", signed.related_key),
         Step("title", signed.title),
     ]
-    return Explanation(steps, signed)
 
 
 def _explain_types(record: ErrorRecord) -> list[Step]:

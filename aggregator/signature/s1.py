@@ -28,6 +28,7 @@ import msgspec
 from aggregator.records.record import MESSAGE, ErrorRecord, ExceptionInfo, Frame, bare_name
 from aggregator.redact import REDACTED, redact_for_signature, redact_text
 from aggregator.signature import browsers, minified
+from aggregator.signature.ci_title import make_ci_title
 from aggregator.signature.commands import find_command
 from aggregator.signature.frames import APP, NOWHERE, Place, choose_cycle, choose_path, place_of
 from aggregator.signature.message import READ, make_template
@@ -37,6 +38,7 @@ from aggregator.signature.wrappers import find_telling, unwrap_celery, with_work
 from aggregator.steps import Slowly, finish
 
 VERSION = "s1"
+CI_FINGERPRINT = "github-actions"  # its first part
 WHOLE_MESSAGES = 4  # of a chain; less is read of the others, so that a record costs little
 FRAMES_AT_ONCE = 32
 NAME_BYTES = 16
@@ -102,6 +104,10 @@ def has_exception(record: ErrorRecord) -> bool:
     return bool(record.exceptions) and record.exceptions[0].type != MESSAGE
 
 
+def is_ci_job(record: ErrorRecord) -> bool:
+    return record.fingerprint[:1] == [CI_FINGERPRINT] and not record.exceptions
+
+
 def describe(record: ErrorRecord) -> Slowly[Description]:
     if has_exception(record):
         described = yield from _describe_chain(record, find_chain(record.exceptions))
@@ -152,6 +158,8 @@ def sign_and_describe(record: ErrorRecord) -> Slowly[tuple[Signed, Description]]
 
 def _choose_title(record: ErrorRecord, place: Place) -> tuple[str, str]:
     """The title, and the place that it names."""
+    if is_ci_job(record):
+        return make_ci_title(record.type_name, record.message), ""
     index = find_telling(record)
     kind = record.exceptions[index].type if index else record.type_name
     if index and (path := locate(record, find_chain(record.exceptions, index))[1]):

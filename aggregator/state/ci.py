@@ -8,8 +8,10 @@ from typing import Literal, NamedTuple
 
 import msgspec
 
-# broken: a job is red. fixed: all are green again. flaky: green on the same commit. frequent: flaky too often
+# broken: a job is red. fixed: all are green again. flaky, frequent: flaky, with a closed or an open issue
 Phase = Literal["broken", "fixed", "flaky", "frequent"]
+TEST_CHARS = 5  # of the key of a test
+HIT_CHARS = 8  # of `Run.workflow`, in an outage
 
 
 class Cursor(msgspec.Struct, frozen=True):
@@ -18,6 +20,11 @@ class Cursor(msgspec.Struct, frozen=True):
     newest: int = 0  # id of a run
     at: int = 0  # attempts that ended before this were read, except those of `unfinished`
     unfinished: tuple[tuple[int, int], ...] = ()  # id of a run, and its attempts that were read
+    counted: tuple[
+        int, ...
+    ] = ()  # ids of the latest failed jobs of unfinished runs; earlier releases drop it
+    gap: tuple[int, int] | None = None  # the runs between these ids are unread, because a page failed
+    history: int = 0  # the first poll did not get to the runs below this id
 
 
 class Result(NamedTuple):
@@ -58,6 +65,35 @@ class Occurrence(NamedTuple):
     jobs: tuple[str, ...]  # keys of some failed jobs that were not green on this commit since
 
 
+class Spot(NamedTuple):
+    """Where a job failed, as short hashes."""
+
+    step: str  # empty: GitHub named none
+    event: str
+    title: str  # see `Run.title_key`
+    is_task: bool  # see `Run.task`
+    timed_out: bool
+    needs_event: bool = False  # the step passes at other events, so these prove nothing
+
+
+class Hit(NamedTuple):
+    """The first run of a workflow that failed for a reason outside the repository."""
+
+    at: int
+    run: int  # id
+    workflow: str  # the beginning of `Run.workflow`
+    name: str
+
+
+class CiOutage(msgspec.Struct, frozen=True):
+    source: str  # see `Outside`
+    onsets: tuple[Hit, ...] = ()  # the latest ones that were too few for an outage
+    hits: tuple[Hit, ...] = ()  # of its latest outage
+    has_more: bool = False  # than `hits` has room for
+    attempts: tuple[int, ...] = ()  # the latest counted ones: 100 * id of the run + attempt
+    green_at: int = 0  # when the error's `green_run` began
+
+
 class CiError(msgspec.Struct, frozen=True):
     """One cause of failed jobs."""
 
@@ -84,6 +120,20 @@ class CiError(msgspec.Struct, frozen=True):
     jobs: tuple[tuple[int, str], ...] = ()  # id and name of its first failed jobs
     more_jobs: int = 0
     green_run: int = 0  # id of the run that ended it
+    # Earlier releases lack the rest, and drop it when they write.
+    spots: dict[str, Spot] = {}  # by key of a job
+    passed_run: int = 0  # id of the run after which no job was red
+    cause: str = ""  # the test or reason in its name, under which its other tests are counted
+    tests: str = ""  # the keys of its tests, joined
+    has_more_tests: bool = False
+    starts: tuple[int, ...] = ()  # when its latest separate failures began
+    # How it showed that it is flaky; it stays so while broken or fixed.
+    # rerun: green on the same commit. returns: three separate failures
+    flaky_by: str = ""
+    streak: tuple[int, ...] = ()  # the number of a run for each of its red commits in a row
+    reasons: tuple[str, ...] = ()  # hashes of those that its tests had before the streak
+    new_reasons: dict[str, tuple[str, str]] = {}  # the others, each with its `commits`
+    outage: CiOutage | None = None  # then it belongs to no single workflow
 
     @property
     def is_open(self) -> bool:
@@ -93,6 +143,23 @@ class CiError(msgspec.Struct, frozen=True):
     @property
     def is_flaky(self) -> bool:
         return self.phase in ("flaky", "frequent")
+
+    @property
+    def was_flaky(self) -> bool:
+        """Now or earlier."""
+        return self.is_flaky or bool(self.flaky_by)
+
+    @property
+    def test_keys(self) -> set[str]:
+        return {self.tests[at : at + TEST_CHARS] for at in range(0, len(self.tests), TEST_CHARS)}
+
+    def concerns(self, workflow: str, summary: Summary) -> bool:
+        """An outage concerns the workflows that it failed, until they are green."""
+        if not self.outage:
+            return self.workflow == workflow
+        if any(workflow.startswith(each.workflow) for each in self.outage.hits):
+            return bool(summary.red_since)
+        return self.outage.has_more and self.since <= summary.red_since <= self.last
 
     def has_occurred_on(self, commit: str) -> bool:
         return any(commit.startswith(each.commit) for each in self.occurrences)

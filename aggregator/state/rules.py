@@ -4,6 +4,7 @@ A rule matches occurrences, and not errors: one error may have to page somebody 
 All matching rules apply, in no order. So two operators who add rules at once cannot undo each other.
 """
 
+import re
 from collections.abc import Iterable, Iterator
 from functools import lru_cache
 from hashlib import blake2b
@@ -23,6 +24,12 @@ NAME_CHARS = 50
 NAMES = 10  # chats, labels or assignees of one rule
 REMEMBERED = 20_000  # facets whose rules are known
 DEFAULT_CHAT = ""  # stands for `notify.chat`
+
+_LABEL = re.compile(r"(?<=failed: )(?:FAILED|FAIL:?|ERROR:|[Ee]rror:|E|>|●) ")
+_MASKS = {
+    "<path>": re.compile(r"[\w.\-]*(?:/|\.[a-z])[\w./\-]*"),
+    "<n>": re.compile(r"\d+(?:\.\d+)*"),
+}
 
 Condition = Annotated[str, msgspec.Meta(max_length=CONDITION_CHARS)]  # empty: any
 Name = Annotated[str, msgspec.Meta(min_length=1, max_length=NAME_CHARS)]
@@ -64,7 +71,7 @@ class Rule(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=True):
                 _fits(self.environment, facet.environment) if facet.environment else not self.environment
             )
             and _fits(self.severity, limits.SEVERITIES[facet.severity])
-            and _fits(self.title, facet.title)
+            and (_fits(self.title, facet.title) or _fits_masked(self.title, facet))
         )
 
 
@@ -138,6 +145,17 @@ def _fits(condition: str, text: str) -> bool:
             return False
         position = found + len(part)
     return text.endswith(parts[-1], position)
+
+
+def _fits_masked(condition: str, facet: Facet) -> bool:
+    """Earlier releases masked the titles of CI errors, and kept labels. Rules for such titles still apply."""
+    if not facet.service.startswith("ci/"):
+        return False
+    condition, title = _LABEL.sub("", condition), facet.title
+    for placeholder, values in _MASKS.items():
+        if placeholder in condition:
+            condition, title = values.sub(placeholder, condition), values.sub(placeholder, title)
+    return _fits(condition, title)
 
 
 def _fold(text: str) -> str:

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import msgspec
 
-from aggregator.ci.health import health_of
+from aggregator.ci.health import health_of, with_broken
 from aggregator.ci.shared import read_errors, read_summaries, service_of
 from aggregator.reason import Reason
 from aggregator.state import machine_name
@@ -31,15 +31,12 @@ def read_health(services: Services) -> CiHealth:
     for repository in watched_by(config):
         watch = services.ci.watches.get(repository) if services.ci else None
         summaries = watch.tracker.summaries if watch else read_summaries(shared, repository)
-        errors = [
-            (group, each.workflow) for group, each in read_errors(shared, repository) if each.is_open
-        ]
+        errors = [(group, each) for group, each in read_errors(shared, repository) if each.is_open]
         for key, summary in summaries.items():
             if scope_of(config).includes(summary.path, summary.name):
-                own = sorted(group for group, workflow in errors if workflow == key)
-                rows.append(
-                    _row(repository, summary, run_address(config, repository, summary.last_run), own)
-                )
+                own = {group: each for group, each in errors if each.concerns(key, summary)}
+                url = run_address(config, repository, summary.last_run)
+                rows.append(_row(repository, with_broken(summary, own.values()), url, sorted(own)))
         if trouble := _find_trouble(services, repository):
             troubles[repository] = trouble
     troubles |= {name: f"{cause}; {remedy}" for name, cause, remedy in _find_unwatched(config)}

@@ -2,8 +2,8 @@
 
 from aggregator.issues.knowledge import filed_number
 from aggregator.issues.orders import groups_of_issue, read_issue_name
+from aggregator.issues.pattern_plan import Plan
 from aggregator.patterns.members import split_groups
-from aggregator.patterns.plan import Plan
 from aggregator.patterns.words import BadPattern
 from aggregator.state import SharedState, canonical, generation_of, issue_subject, joined
 from aggregator.state.lookups import pattern_of, patterns_of

@@ -3,13 +3,12 @@
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from aggregator.ci.shared import find_error
 from aggregator.issues.filed import is_closed
+from aggregator.issues.kinds import find_kind
 from aggregator.issues.orders import Change
 from aggregator.issues.resolve import make_order
 from aggregator.reason import Reason
-from aggregator.schedules.entries import find_job
-from aggregator.state import is_stopped, joined, machine_name
+from aggregator.state import is_stopped, machine_name
 from aggregator.state.triage import Deed, as_value
 from aggregator.steps import Slowly
 from node.api.error_index import ErrorIndex
@@ -81,10 +80,8 @@ def _plan(services: Services, groups: list[str], deed: Deed) -> Slowly[ResolvePl
 
 def _describe_return(services: Services, group: str) -> Iterable[str]:
     shared = services.known.shared
-    if find_error(shared, joined(shared, group)):
-        yield "A CI failure returns when a later run fails."
-    elif find_job(shared, group):
-        yield "A late job returns when it has run and is late again. To stop watching it: aggregator jobs remove"
+    if hint := find_kind(shared, group).return_hint:
+        yield hint
     if shared.value("mute", group):
         yield "A muted error stays muted, also if it returns."
 

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from aggregator.ci.advice import split_advice
 from aggregator.ci.analyze import CHUNK, Analysis, Analyzer
 from aggregator.ci.patterns import Matcher
 from aggregator.redact import redact_lines, redact_text
@@ -80,12 +81,13 @@ def redact(found: Analysis) -> Analysis:
 
 def describe(found: Analysis, job: str = "") -> str:
     more = len(found.tests) - TESTS
+    advice, command = split_advice(found.advice)
     rows = {
         "Job": [job],
         "Step": [found.step],
         "Category": [f"{found.category} (confidence {found.confidence:.0%})"],
         "Tests": [*found.tests[:TESTS], f"and {more} more" if more > 0 else ""],
-        "Advice": textwrap.wrap(found.advice, 70),
+        "Advice": [*textwrap.wrap(advice, 70), *textwrap.indent(command, "  ").split("\n")],
     }
     lines = [
         f"{'' if at else name:<10}{text}" for name in rows for at, text in enumerate(rows[name]) if text

@@ -11,12 +11,13 @@ import trio
 from msgspec.structs import replace
 
 from aggregator.ci.analyze import Analysis, Analyzer
-from aggregator.ci.calls import ListWorkflows, NewAnalyzer, ReadRun
+from aggregator.ci.calls import ListJobs, ListWorkflows, NewAnalyzer, ReadRun
 from aggregator.ci.failures import describe_run, read_attempt, read_log
-from aggregator.ci.report import Report, marker_key_of
 from aggregator.ci.runs import RED, Run
-from aggregator.ci.text import WITHOUT_FLEET
+from aggregator.ci.tags import Tags
 from aggregator.github import Call, Compute, Elapsed, Failure, ReadSample, SaveDecision, SaveFact
+from aggregator.issues.ci_report import Report, marker_key_of
+from aggregator.issues.ci_text import WITHOUT_FLEET
 from aggregator.issues.task import Outcome
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
@@ -65,9 +66,10 @@ def report(cli: Cli, run_id: int | str, repository: str = "") -> Answer:
     patterns = load_matchers(find_patterns_file(cli.loaded))
 
     async def work(github: GitHub, run: Run) -> Answer:
+        run = await drive(Tags().identify(run), github.perform)
         if why := scope_of(config).why_not(run) or ("" if run.is_green else run.why_ignored):
             return Answer(Reported(run.id, run.conclusion, why, []), f"Run {run.id} is ignored: {why}.")
-        if not run.conclusion and run.attempt == 1:
+        if not run.conclusion and run.attempt == 1 and not await has_ended_job(github, run):
             raise Problem(f"run {run.id} has not finished yet; report it afterwards")
         names = await github.perform(ListWorkflows(run.repository))
         settings = settings_of(
@@ -97,6 +99,10 @@ def report(cli: Cli, run_id: int | str, repository: str = "") -> Answer:
         return Answer(Reported(run.id, run.conclusion, "", issues), text, code)
 
     return with_run(cli, repository, run_id, work, latest=True)  # a later attempt may be green
+
+
+async def has_ended_job(github: GitHub, run: Run) -> bool:
+    return any(job.conclusion for job in await github.perform(ListJobs(run)) or ())
 
 
 async def file_patiently(github: GitHub, job: Report, patience: float) -> list[Outcome]:
@@ -142,7 +148,7 @@ def analyze_run(
     """Name and analysis of each failed job, not redacted. Without a log, the advice says why."""
 
     async def work(github: GitHub, run: Run) -> list[tuple[str, Analysis]]:
-        if not run.conclusion:
+        if not run.conclusion and not await has_ended_job(github, run):
             raise Problem(f"run {run.id} has not finished yet")
         attempt, found = await drive(read_attempt(run), github.perform), list[tuple[str, Analysis]]()
         for job in (each for each in (attempt.jobs if attempt else ()) if each.conclusion in RED):

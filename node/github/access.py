@@ -8,7 +8,7 @@ A node does not ask GitHub in advance whether it may file. If a run fails becaus
 node stands back for a while, so that the next candidate files.
 """
 
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Collection, Iterable
 from email.utils import parsedate_to_datetime
 from pathlib import Path
 from typing import Any, TypeVar
@@ -19,6 +19,7 @@ import structlog
 import trio
 from github import Github, GithubException
 
+from aggregator.ci.calls import ListRuns
 from aggregator.github import (
     AddAssignees,
     AddComment,
@@ -129,26 +130,59 @@ HANDLERS: dict[type[Call[Any]], Callable[[Session, Any], Awaitable[Any]]] = {
     UnassignCopilot: pulls.unassign_copilot,
     **actions.HANDLERS,
 }
+# Filing an issue needs none of these.
+POLLS = frozenset(
+    {
+        ListChangedIssues,
+        ListNewComments,
+        ListLabelled,
+        ListPulls,
+        ListOwnCommits,
+        ListFiles,
+        ReadPull,
+        ReadChecks,
+        ReadTimeline,
+        *actions.HANDLERS,
+    }
+)
 
 
 class GitHub(Session):
+    """`with_lanes`: polls and downloads leave `client` to filing.
+
+    Lists of runs are the slowest requests. They have their own lane, so that logs and commands do not wait for them.
+    """
+
+    def __init__(
+        self,
+        client: GitHubClient,
+        clock: Clock,
+        public: Callable[[], Collection[str]] = tuple,
+        *,
+        with_lanes: bool = False,
+    ) -> None:
+        super().__init__(client, clock, public)
+        self._runs, self._polls = (self.open_lane(), self.open_lane()) if with_lanes else (self, self)
+
     async def perform(self, call: Call[T]) -> T:
         """Carry out one request. Raises NotSent, Unsure and Rejected, as the request says, and nothing else."""
+        kind = type(call)
+        lane = self._runs if kind is ListRuns else self._polls if kind in POLLS else self
         try:
-            return await HANDLERS[type(call)](self, call)
+            return await HANDLERS[kind](lane, call)
         except Elsewhere:
             self.forget_repositories()
             if isinstance(call, CreateIssue | CreatePull):  # its claim leaves no time for a second try
                 raise
-        return await HANDLERS[type(call)](self, call)  # under the repository's new name
+        return await HANDLERS[kind](lane, call)  # under the repository's new name
 
     async def download_archive(self, repository: str, sha: str, path: Path) -> None:
         """Write the files of one commit to `path`. Raises NotSent and Rejected."""
-        await pulls.download_archive(self, repository, sha, path)
+        await pulls.download_archive(self._polls, repository, sha, path)
 
     async def read_history(self, repository: str, sha: str, path: str) -> tuple[OldFile, ...]:
         """Earlier texts of a file, the newest first. Raises NotSent and Rejected."""
-        return await read_history(self, repository, sha, path)
+        return await read_history(self._polls, repository, sha, path)
 
     async def login(self) -> str:
         """The account of the token; for an app, its name with `[bot]`. Raises NotSent and Rejected."""
@@ -267,7 +301,10 @@ class GitHubAccess:
                 token, self._clock, config.github.api_url, config.github.write_interval, self.statistics
             )
             self.github = GitHub(
-                client, self._clock, lambda: self.settings.config.filing.public_repositories
+                client,
+                self._clock,
+                lambda: self.settings.config.filing.public_repositories,
+                with_lanes=True,
             )
         return True
 

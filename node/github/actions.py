@@ -20,16 +20,18 @@ from aggregator.ci.calls import (
     ListJobs,
     ListRuns,
     ListWorkflows,
+    ReadRef,
     ReadRun,
     ReadWorkflow,
     RunPage,
 )
-from aggregator.ci.runs import RED, Job, Run
+from aggregator.ci.runs import RED, Job, Run, Step
 from aggregator.github import Call, NotSent, Rejected
 from aggregator.reason import Reason
 from aggregator.text import rfc3339
 from node.github.client import PER_PAGE, TIMEOUT, get
 from node.github.issues import ListPart, read_list, read_page, read_problem
+from node.github.refs import read_ref
 from node.github.repository import Session
 
 T = TypeVar("T")
@@ -64,6 +66,7 @@ class WireRun(msgspec.Struct):
     conclusion: str | None = None
     run_started_at: datetime | None = None
     head_repository: WireRepository | None = None  # None: the fork was deleted
+    display_title: str | None = None
 
 
 class WireStep(msgspec.Struct):
@@ -81,6 +84,7 @@ class WireJob(msgspec.Struct):
     runner_name: str | None = None
     check_run_url: str = ""
     steps: list[WireStep] | None = None
+    status: str | None = None
 
 
 class WireWorkflow(msgspec.Struct):
@@ -125,6 +129,8 @@ def run_of(wire: WireRun, name: str, repository: Repository) -> Run:
         started=_seconds(wire.run_started_at or wire.created_at),
         ended=_seconds(wire.updated_at),
         site=wire.html_url.rpartition("/actions/runs/")[0],
+        title=wire.display_title or "",
+        status=wire.status or "",
     )
 
 
@@ -142,6 +148,8 @@ def job_of(wire: WireJob) -> Job:
         step_started=_seconds(step.started_at),
         has_run=bool(wire.runner_name or wire.steps),
         check=int(check) if check.isdecimal() else wire.id,
+        steps=tuple(Step(each.name, each.conclusion or "") for each in wire.steps or ()),
+        is_running=wire.status == "in_progress" and bool(wire.runner_name or wire.steps),
     )
 
 
@@ -155,12 +163,17 @@ def _seconds(moment: datetime | None) -> int:
 
 
 async def _read_if_changed(
-    session: Session, repository: Repository, path: str, page: int, convert: Callable[[str], list[T]]
+    session: Session,
+    repository: Repository,
+    path: str,
+    page: int,
+    convert: Callable[[str], list[T]],
+    size: int = PER_PAGE,
 ) -> ListPart[T]:
     """A conditional request. If GitHub says that nothing has changed, this returns its last answer again."""
-    answers, key = session.answers.setdefault(repository.id, {}), f"{path} {page}"
+    answers, key = session.answers.setdefault(repository.id, {}), f"{path} {page} {size}"
     last: ListPart[T] = answers.get(key) or ListPart([], "", 0.0)
-    query = {"per_page": str(PER_PAGE), "page": str(page)} if page else {}
+    query = {"per_page": str(size), "page": str(page)} if page else {}
     part = await read_page(session.client, f"{repository.url}/actions/{path}", query, convert, last.etag)
     if last.etag and part.etag == last.etag:
         part = part._replace(items=last.items, next_url=last.next_url)
@@ -184,7 +197,7 @@ async def list_runs(session: Session, call: ListRuns) -> RunPage:
     repository = await session.readable(call.repository, BRANCH_AGE)
     path = f"workflows/{quote(call.path.rpartition('/')[2])}/runs" if call.path else "runs"
     part = await _read_if_changed(
-        session, repository, path, call.page, lambda text: _decode(text).workflow_runs
+        session, repository, path, call.page, lambda text: _decode(text).workflow_runs, call.size
     )
     runs = tuple(run_of(each, call.repository, repository) for each in part.items)
     return RunPage(runs, bool(part.next_url), int(part.at or session.clock.now()), part.wait)
@@ -219,11 +232,23 @@ async def read_run(session: Session, call: ReadRun) -> Run | None:
 
 async def list_jobs(session: Session, call: ListJobs) -> tuple[Job, ...] | None:
     repository = await session.readable(call.run.repository)
-    url = f"{repository.url}/actions/runs/{call.run.id}/attempts/{call.run.attempt}/jobs"
-    part = await _unless_absent(
-        read_list(session.client, url, {}, lambda text: _decode(text).jobs, MOST_PAGES)
-    )
-    return tuple(map(job_of, part.items)) if part else None
+    path, jobs = f"runs/{call.run.id}/attempts/{call.run.attempt}/jobs", list[Job]()
+
+    def convert(text: str) -> list[Job]:
+        return [job_of(each) for each in _decode(text).jobs]
+
+    if call.run.conclusion:  # they are read once, so the answer is not kept
+        url = f"{repository.url}/actions/{path}"
+        part = await _unless_absent(read_list(session.client, url, {}, convert, MOST_PAGES))
+        return tuple(part.items) if part else None
+    for page in range(1, MOST_PAGES + 1):
+        part = await _unless_absent(_read_if_changed(session, repository, path, page, convert))
+        if part is None:
+            return None
+        jobs += part.items
+        if not part.next_url:
+            break
+    return tuple(jobs)
 
 
 async def list_annotations(session: Session, call: ListAnnotations) -> tuple[str, ...] | None:
@@ -269,7 +294,11 @@ async def analyze_log(session: Session, call: AnalyzeLog) -> Analysis | str:
         try:
             location = await session.client.read(locate)
             return await trio.to_thread.run_sync(
-                _stream, location, call.new_analyzer(since), abandon_on_cancel=True
+                _stream,
+                location,
+                call.new_analyzer(since),
+                abandon_on_cancel=True,
+                limiter=session.downloads,
             )
         except requests.RequestException as error:
             trouble = f"its download failed ({type(error).__name__})"
@@ -312,6 +341,7 @@ HANDLERS: dict[type[Call[Any]], Callable[[Session, Any], Awaitable[Any]]] = {
     ListRuns: list_runs,
     ListWorkflows: list_workflows,
     ReadRun: read_run,
+    ReadRef: read_ref,
     ListJobs: list_jobs,
     ListAnnotations: list_annotations,
     ReadWorkflow: read_workflow,

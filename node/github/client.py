@@ -12,10 +12,13 @@ a POST if a connection breaks or cannot be made. `ReadsOnly` refuses before that
 - It does not sleep on rate limits. The caller learns how long to wait.
 - A redirect is the error `Moved`. PyGithub follows a 301 but drops the query, so a list of all issues with our label
   would become the first thirty open ones. It takes a 307 for an answer.
+
+A `Lane` is a further connection with its own queue, for reads that filing must not wait for.
 """
 
 from collections import Counter
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass, field
 from types import TracebackType
 from typing import Any, TypeVar
@@ -23,6 +26,8 @@ from typing import Any, TypeVar
 import anyio
 import anyio.to_thread
 from github import Auth, Github, GithubRetry
+from github.Repository import Repository
+from requests import RequestException
 from urllib3 import HTTPResponse, Retry
 from urllib3.connectionpool import ConnectionPool
 
@@ -38,6 +43,7 @@ API_VERSION = "2022-11-28"
 TIMEOUT = 15  # seconds to connect, and again for each silence; GitHub cuts requests at about 10
 PER_PAGE = 100  # the most that GitHub gives
 REQUEST_INTERVAL = 0.25  # seconds
+RETRIES = 3  # of a read
 BACKOFF = 1.0  # seconds before a read is repeated for the first time
 READS = frozenset({"GET", "HEAD"})
 AWAY = frozenset({500, 502, 503, 504})
@@ -100,7 +106,7 @@ class GitHubClient:
         self.token = token
         self.statistics = statistics or GitHubStatistics()
         self._retry = ReadsOnly(
-            total=3,
+            total=RETRIES,
             backoff_factor=min(BACKOFF, write_interval),
             allowed_methods=READS,
             status_forcelist=sorted(AWAY),
@@ -118,7 +124,9 @@ class GitHubClient:
             api_version=API_VERSION,
             lazy=False,
         )
-        self._clock = clock
+        self._clock, self._base_url, self._write_interval = clock, base_url, write_interval
+        self._lanes: list[Lane] = []
+        self._turn = anyio.Lock()  # first come, first served
         self._limiter = anyio.CapacityLimiter(1)
         # Rate limits, by resource: the elapsed time at which each ends, and how many there were in a row.
         self._limited_until: dict[str, float] = {}
@@ -152,28 +160,28 @@ class GitHubClient:
         self._retry.raise_on_status = False  # else urllib3 drops the answer to a read's last try
         return Transcript(self._github.requester, self.token)
 
+    def adopt(self, repository: Repository) -> Repository:
+        """The same repository on this connection. PyGithub's objects use the one that has read them."""
+        if repository.requester is self._github.requester:
+            return repository
+        return self._github.create_from_raw_data(Repository, repository.raw_data, repository.raw_headers)
+
     def close(self) -> None:
-        """Close the connection. A call that is under way is not disturbed."""
+        """Close the connection, and those of its lanes. A call that is under way is not disturbed."""
         self._github.close()
+        for lane in self._lanes:
+            lane.close()
 
     async def _call(self, work: Callable[[Github], T], resource: str, *, write: bool) -> T:
-        wait = self._limited_until.get(resource, 0.0) - self._clock.elapsed()
-        if wait > 0:
-            raise NotSent(Reason.RATE_LIMITED, "the rate limit has not been reset yet", wait)
+        self._check_limit(resource)
         self.statistics.calls += 1
         try:
-            answer = await anyio.to_thread.run_sync(
-                work, self._github, abandon_on_cancel=not write, limiter=self._limiter
-            )
+            answer = await self._send(work, resource, write=write)
         except Exception as error:  # PyGithub and what lies below it may raise anything
             failure = failure_of(error, write=write, now=self._clock.now())
             self.statistics.failures[failure.kind] += 1
-            if failure.reason is Reason.RATE_LIMITED:
-                doublings = min(self._limits_in_a_row[resource], DOUBLINGS)
-                self._limits_in_a_row[resource] += 1
-                failure.retry_after = min(failure.retry_after * 2**doublings, LONGEST_WAIT)
-                self._limited_until[resource] = self._clock.elapsed() + failure.retry_after
-                self.statistics.limited_until = max(self._limited_until.values())
+            if failure.reason is Reason.RATE_LIMITED and failure is not error:
+                failure.retry_after = self._begin_limit(resource, failure.retry_after)
             raise failure from None  # the original holds the request with its headers
         finally:
             remaining, limit = self._github.requester.rate_limiting
@@ -181,6 +189,50 @@ class GitHubClient:
                 self.statistics.limits[resource] = remaining, limit
         self._limits_in_a_row.pop(resource, None)
         return answer
+
+    async def _send(self, work: Callable[[Github], T], resource: str, *, write: bool) -> T:
+        async with self._turn:
+            self._check_limit(resource)  # a call before this one may have met it
+            return await anyio.to_thread.run_sync(
+                work, self._github, abandon_on_cancel=not write, limiter=self._limiter
+            )
+
+    def _check_limit(self, resource: str) -> None:
+        wait = self._limited_until.get(resource, 0.0) - self._clock.elapsed()
+        if wait > 0:
+            raise NotSent(Reason.RATE_LIMITED, "the rate limit has not been reset yet", wait)
+
+    def _begin_limit(self, resource: str, asked: float) -> float:
+        """Returns the seconds to wait. A limit that several lanes meet at once counts once."""
+        now = self._clock.elapsed()
+        left = self._limited_until.get(resource, 0.0) - now
+        if left <= 0:
+            asked *= 2 ** min(self._limits_in_a_row[resource], DOUBLINGS)
+            self._limits_in_a_row[resource] += 1
+        wait = min(max(asked, left), LONGEST_WAIT)
+        self._limited_until[resource] = now + wait
+        self.statistics.limited_until = max(self._limited_until.values())
+        return wait
+
+
+class Lane(GitHubClient):
+    """Shares the token, the statistics and the rate limits of `main`, which also closes it.
+
+    A read queues again for each try, so a repository that fails gets no more turns than the others.
+    """
+
+    def __init__(self, main: GitHubClient) -> None:
+        super().__init__(main.token, main._clock, main._base_url, main._write_interval, main.statistics)
+        self._limited_until, self._limits_in_a_row = main._limited_until, main._limits_in_a_row
+        self._retry.total = 0
+        main._lanes.append(self)
+
+    async def _send(self, work: Callable[[Github], T], resource: str, *, write: bool) -> T:
+        for number in range(0 if write else RETRIES):
+            with suppress(RequestException):
+                return await super()._send(work, resource, write=write)
+            await anyio.sleep(2 * number * self._retry.backoff_factor)
+        return await super()._send(work, resource, write=write)
 
 
 def get(g: Github, url: str, query: dict[str, Any] | None = None) -> Any:

@@ -359,7 +359,9 @@ async def download_archive(session: Session, name: str, sha: str, path: Path) ->
 
     location = await session.client.read(ask)
     # The other calls to GitHub need not wait for it. If this is cancelled, the thread ends by itself.
-    await trio.to_thread.run_sync(_download, location, path, abandon_on_cancel=True)
+    await trio.to_thread.run_sync(
+        _download, location, path, abandon_on_cancel=True, limiter=session.downloads
+    )
     await restore_archive(session, name, sha, path)
 
 

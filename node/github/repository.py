@@ -7,12 +7,14 @@ made public since is not written to, unless it is allowed by name. Reads use the
 import re
 from collections.abc import Callable, Collection
 from contextlib import suppress
+from copy import copy
 from dataclasses import dataclass
 from math import inf
 from typing import Any
 from urllib.parse import quote
 
 import msgspec
+import trio
 from github import Github
 from github.Repository import Repository
 
@@ -20,11 +22,12 @@ from aggregator.github import ReadRights, Rejected, Rights
 from aggregator.issues.source import Tree
 from aggregator.reason import Reason
 from node.clock import Clock
-from node.github.client import GitHubClient, get
+from node.github.client import GitHubClient, Lane, get
 from node.github.errors import Moved
 
 FACTS_AGE = 300.0  # seconds
 REFUSAL_AGE = 5.0  # seconds; far below `FACTS_AGE`, so that a repair is noticed soon
+DOWNLOADS = 16  # logs and archives at a time; further ones wait
 NAME = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9-]*)/(?!\.{1,2}$)[A-Za-z0-9_.-]{1,100}")
 BY_NUMBER = re.compile(r"/repositories/(\d+)")
 BY_NAME = re.compile(r"/repos/([^/?#]+/[^/?#]+)")
@@ -85,9 +88,16 @@ class Session:
         self.trees: dict[int, tuple[Tree, float]] = {}
         # by id of the repository and address: the last answers to conditional requests about runs
         self.answers: dict[int, dict[str, Any]] = {}
+        self.downloads = trio.CapacityLimiter(DOWNLOADS)  # trio's default threads serve filing, too
         self._public = public
         self._known: dict[str, Repository] = {}
         self._read_at: dict[str, float] = {}  # elapsed time
+
+    def open_lane(self) -> "Session":
+        """A session that shares all this state, but has its own connection and queue."""
+        lane = copy(self)
+        lane.client = Lane(self.client)
+        return lane
 
     async def readable(self, name: str, age: float = inf) -> Repository:
         """The repository under its present name, with properties that are at most `age` seconds old.
@@ -105,9 +115,10 @@ class Session:
             known = self._known[key] = await self.client.read(lambda g: _load(g, name))
             self._read_at[key] = now
         elif now - self._read_at[key] > age:
+            known = self.client.adopt(known)
             await self.client.read(lambda _: known.update())
-            self._read_at[key] = now
-        return known
+            self._known[key], self._read_at[key] = known, now
+        return self.client.adopt(known)
 
     async def writable(self, name: str, age: float = FACTS_AGE) -> Repository:
         """As `readable`, but raises Rejected if this node does not write there."""

@@ -80,10 +80,8 @@ class Attempts:
         return await self._try(task, second, fixing, files, red) if second else made
 
     async def _read_sample(self, task: FilingTask) -> ErrorRecord | None:
-        issues, total = self._issues, task.bundle.total
-        if task.bundle.ci:
-            return await issues.performer.perform(issues.github.github, ReadSample(total, task.group))
-        return await issues.read_sample(total) if total.count else None
+        performer, total = self._issues.performer, task.bundle.total
+        return await performer.perform(None, ReadSample(total, task.group)) if total.count else None
 
     async def _find(self, evidence: Evidence, fixing: Fixing, files: Files) -> tuple[Fix | None, str]:
         if evidence.record:

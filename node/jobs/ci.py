@@ -134,7 +134,8 @@ class CiService:
         github = self._issues.github.github
         if github is None:
             return
-        is_first, before = watch.cursor is None, dict(watch.tracker.summaries)
+        is_first = watch.cursor is None or bool(watch.cursor.history)
+        before = dict(watch.tracker.summaries)
         try:
             await self._issues.performer.run(github, watch.poll(scope_of(self._context.settings.config)))
             self.troubles.pop(watch.repository, None)
@@ -160,7 +161,7 @@ class CiService:
 
     async def _commit(self, watch: Watch, is_new: bool) -> None:
         """Raises `StoreError`; then the next poll commits the rest."""
-        for group, record in {each.group: each.record for each in watch.found}.items():
+        for group, record in watch.newest_records().items():
             self._issues.performer.keep_sample(group, await run_in_slices(redact_in_steps(record, {})))
         urgent = list(watch.urgent_changes())
         await self._decide(urgent)

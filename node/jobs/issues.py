@@ -24,7 +24,7 @@ import trio
 from aggregator.cluster.presence import pulse_of
 from aggregator.counts.catalog import chunks
 from aggregator.counts.tally import Total
-from aggregator.issues.changes import LastLook, review_changes
+from aggregator.issues.changes import LastLook, ListChangedIssues, review_changes
 from aggregator.issues.filed import Filed
 from aggregator.issues.knowledge import Knowledge, find_issue
 from aggregator.issues.orders import expired_mutes
@@ -51,6 +51,7 @@ if TYPE_CHECKING:
 UPDATED = frozenset({Reason.UPDATED, Reason.REOPENED})
 # repositories filed to at a time: their writes take turns, and none may wait long for its own
 AT_ONCE = 3
+LOOKS = 3  # lists of changed issues in a row, if a run of filing outdates each
 AFTER_TICK = 0.05  # seconds: a tick must not come a moment before its time by rounding
 
 
@@ -121,6 +122,7 @@ class IssueService:
         self._preparations: list[Callable[[], Awaitable[None]]] = []
         self._hurry = trio.Event()
         self._bundling = trio.Lock()
+        self._runs_ended = Counter[str]()  # by repository
         self._filing = trio.CapacityLimiter(AT_ONCE)
 
     @property
@@ -216,13 +218,24 @@ class IssueService:
 
     async def review_changes(self, repository: str, last: LastLook) -> None:
         """Does nothing unless this node files there. Raises `Failure` and `StoreError`."""
-        async with self._bundling:  # else it might record a closing that a run has just ended
+        for _ in range(LOOKS):
             if self.why_not(repository) or await self.github.check_token() or not self.github.github:
                 return
-            settings, now = self._context.settings, self._context.clock.now()
-            filed = Filed(repository, self._known, settings.policy, self.window)
-            steps = review_changes(filed, last, self.filing_settings, self._retries[repository], now)
-            await self.performer.run(self.github.github, steps)
+            github, ended = self.github.github, self._runs_ended[repository]
+            # Without the lock, so that no run waits for the list.
+            listed = await self.performer.perform(github, ListChangedIssues(repository, last.etag))
+            async with self._bundling:
+                if github is not self.github.github or (
+                    listed.issues and ended != self._runs_ended[repository]
+                ):
+                    continue  # else it might record a closing that a run has just ended
+                settings, now = self._context.settings, self._context.clock.now()
+                filed = Filed(repository, self._known, settings.policy, self.window)
+                steps = review_changes(
+                    filed, last, self.filing_settings, self._retries[repository], now, listed
+                )
+                await self.performer.run(github, steps)
+                return
 
     async def end_timed_mutes(self) -> None:
         """Raises `StoreError`."""
@@ -272,7 +285,10 @@ class IssueService:
                 filed = Filed(repository, self._known, tick.policy, self.window)
                 job = FilingRun(repository, tuple(own), partial(canonical, shared), tick.now, filed)
                 steps = run(job, self._retries[repository], self.filing_settings)
-                outcomes = await self.performer.run(github, steps)
+                try:
+                    outcomes = await self.performer.run(github, steps)
+                finally:
+                    self._runs_ended[repository] += 1
         self.github.learn(outcomes)
         return outcomes
 

@@ -40,7 +40,7 @@ from aggregator.pulls.recover import find_lost
 from aggregator.pulls.report import note_merge, note_return
 from aggregator.pulls.requests import bundle_of, read_request
 from aggregator.pulls.reviews import request_reviews
-from aggregator.pulls.rounds import begin_rounds, find_broken, read_round
+from aggregator.pulls.rounds import awaits_run, begin_rounds, find_broken, read_round
 from aggregator.reason import Reason
 from aggregator.state import (
     Decision,
@@ -202,6 +202,7 @@ class PullService:
     async def _propose_all(self, repository: str, listed: Pulls, failed: list[OpenPull]) -> None:
         room = count_room(self._shared, repository, listed, self._issues.filing_settings.login)
         due = await self._choose(repository) if room > 0 else []
+        due = [group for group in due if not awaits_run(self._shared, group, repository, listed)]
         failed = [this for this in failed if not self._must_wait(repository, this.group)]
         if not failed and not due:
             return

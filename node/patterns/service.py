@@ -13,11 +13,11 @@ from msgspec.structs import replace
 
 from aggregator.counts.tally import counted_name
 from aggregator.issues.knowledge import Knowledge
+from aggregator.issues.pattern_plan import Plan, plan_pattern
 from aggregator.patterns import members
 from aggregator.patterns.book import PatternBook
 from aggregator.patterns.index import STATEMENTS, StatementIndex
 from aggregator.patterns.learning import has_room, learn
-from aggregator.patterns.plan import Plan, plan_pattern
 from aggregator.patterns.statement import Statement, read_statement
 from aggregator.patterns.words import read_text
 from aggregator.records.record import decode

@@ -27,6 +27,7 @@ from aggregator.pulls.fix import (
 )
 from aggregator.pulls.loading import Fit, describe_load, find_error, judge_fit
 from aggregator.pulls.locks import clean_lock
+from aggregator.pulls.workflow_file import diff_workflows, is_workflow
 from aggregator.redact import REDACTED, redact_lines, redact_value
 from aggregator.text import UNREADABLE, brief
 from node.sandbox.start import LIMITS, Limits, SandboxError, find_pythons, open_sandbox
@@ -77,8 +78,10 @@ async def check(
             checked = await trio.to_thread.run_sync(compare, checked, archive, environment)
     except NoFix as refusal:
         raise SandboxError(redact(str(refusal), environment)) from None
-    refuse_secrets(checked, environment)
-    if problem := await trio.to_thread.run_sync(why_invalid, checked.changes):
+    workflows = {each.path for each in checked.changes if is_workflow(each.path)}
+    old = await trio.to_thread.run_sync(read_contents, archive, workflows) if workflows else {}
+    await trio.to_thread.run_sync(refuse_secrets, checked, environment, old)
+    if problem := await trio.to_thread.run_sync(why_invalid, checked.changes, old):
         return msgspec.structs.replace(checked, passed_after=False, output=redact(problem, environment))
     return checked
 
@@ -220,13 +223,22 @@ def is_too_large(checked: Checked) -> bool:
     )
 
 
-def refuse_secrets(checked: Checked, environment: Mapping[str, str]) -> None:
-    """Raises `SandboxError` if a changed file contains a secret."""
+def refuse_secrets(
+    checked: Checked, environment: Mapping[str, str], workflows: Mapping[str, bytes] | None = None
+) -> None:
+    """Raises `SandboxError` if a changed file contains a secret.
+
+    `workflows`: old contents. A value that was there may stay, unless the diff in the issue would show it.
+    """
+    old = {path: content.decode(errors="replace") for path, content in (workflows or {}).items()}
     for name, value in find_secrets(environment):
         for change in checked.changes:
             if value in change.path:
                 raise SandboxError(f"the fix writes the value of {name} into a file name")
-            if value.encode() in change.content:
+            times = change.content.count(value.encode())
+            if times > old.get(change.path, "").count(value) or (
+                times and any(line in diff_workflows([change], old) for line in value.splitlines())
+            ):
                 raise SandboxError(
                     f"the fix writes the value of {name} into {redact(change.path, environment)}"
                 )

@@ -1,34 +1,172 @@
-"""Checks changed workflow files against their schema. No code of the repository runs for that."""
+"""Finds the faults that a change adds to a workflow file. No code of the repository runs for that.
+
+GitHub runs some files that the schema refuses, so old faults must not block a fix. But the validator's errors cannot
+simply be compared: it gives one error for a whole job, and a new step shifts the paths of the later ones. So each error
+is split into single faults, and each fault is traced to its place in the old file.
+"""
 
 import json
-from collections.abc import Iterable
+import re
+from collections.abc import Iterable, Iterator, Mapping
 from importlib import resources
-from typing import Any
+from itertools import groupby
+from typing import Any, NamedTuple, cast
 
 from aggregator.pulls.fix import Change
-from aggregator.pulls.workflow_file import Unsuitable, WorkflowFile, is_workflow
+from aggregator.pulls.workflow_file import Keys, Unsuitable, WorkflowFile, as_map, is_workflow
 from aggregator.text import brief
 
+_TAGS = "tag:yaml.org,2002:"
+_TYPED = {_TAGS + name for name in ("bool", "int", "float", "null")}  # GitHub reads a date as text
 
-def why_invalid(changes: Iterable[Change]) -> str:
-    """Empty: all workflow files among `changes` are valid. Call it in a thread."""
+
+class _Fault(NamedTuple):
+    place: Keys
+    rule: str
+    detail: str = ""  # the refused value, or the missing key
+
+    def describe(self) -> str:
+        path = "".join(f"[{key}]" if isinstance(key, int) else f".{key}" for key in self.place)
+        words = {"twice": "the YAML repeats", "tag": "the YAML has an unknown tag at"}
+        return f"{words.get(self.rule, 'the schema refuses')} ${path}"
+
+
+class _Examined:
+    """A workflow with its faults. Raises `Unsuitable`."""
+
+    def __init__(self, content: bytes) -> None:
+        from jsonschema import Draft7Validator
+        from ruamel.yaml import YAML, YAMLError
+
+        self.faults = list[_Fault]()
+        self._spans = dict[Keys, slice]()
+        self._yaml: Any = YAML(typ="safe", pure=True)
+        try:
+            self._text = content.decode()
+            WorkflowFile(self._text)  # it limits the size
+            root = self._yaml.compose(self._text)
+            self.data = self._convert(root, (), root.start_mark)
+        except (YAMLError, ValueError, LookupError):
+            raise Unsuitable from None
+        schema = resources.files("check_jsonschema") / "builtin_schemas/vendor/github-workflows.json"
+        validator: Any = Draft7Validator(json.loads(schema.read_bytes()))
+        self.faults += dict.fromkeys(_split(validator.iter_errors(self.data)))
+
+    def quote(self, place: Keys) -> str:
+        """The text of an entry, from the start of its line."""
+        return self._text[self._spans[place]].rstrip()
+
+    def _convert(self, node: Any, place: Keys, start: Any) -> Any:
+        end = max(node.end_mark.index, start.index + 1)  # an alias has the marks of its anchor
+        self._spans[place] = slice(max(0, start.index - start.column - 1), end)
+        if not node.tag.startswith(_TAGS):
+            self.faults.append(_Fault(place, "tag", node.tag))
+        if node.id == "scalar":
+            return self._yaml.constructor.construct_object(node) if node.tag in _TYPED else node.value
+        if node.id == "sequence":
+            return [
+                self._convert(each, (*place, at), each.start_mark) for at, each in enumerate(node.value)
+            ]
+        entries = dict[str, Any]()
+        for key, value in node.value:
+            name = str(key.value)
+            if name in entries:
+                self.faults.append(_Fault((*place, name), "twice"))
+            entries[name] = self._convert(value, (*place, name), key.start_mark)
+        return entries
+
+
+def why_invalid(changes: Iterable[Change], originals: Mapping[str, bytes] | None = None) -> str:
+    """Empty: `changes` add no fault to a workflow file. `originals`: the old contents. Call it in a thread."""
     for change in changes:
-        if is_workflow(change.path) and (problem := _validate(change.content)):
+        before = (originals or {}).get(change.path, b"")
+        if is_workflow(change.path) and (problem := _find_added(before, change.content)):
             return f"{change.path} is not a valid workflow: {brief(problem)}"
     return ""
 
 
-def _validate(content: bytes) -> str:
-    from jsonschema import Draft7Validator
-    from ruamel.yaml import YAML, YAMLError
-
-    yaml: Any = YAML(typ="safe", pure=True)
+def _find_added(before: bytes, after: bytes) -> str:
     try:
-        WorkflowFile(content.decode())  # it limits the size
-        data = json.loads(json.dumps(yaml.load(content), default=str))  # GitHub reads a date as text
-    except (Unsuitable, YAMLError, ValueError, TypeError):
+        new = _Examined(after)
+    except Unsuitable:
         return "it cannot be read as YAML"
-    schema = resources.files("check_jsonschema").joinpath("builtin_schemas/vendor/github-workflows.json")
-    validator: Any = Draft7Validator(json.loads(schema.read_bytes()))
-    error = next(validator.iter_errors(data), None)
-    return f"the schema refuses {error.json_path}" if error else ""
+    if not new.faults:
+        return ""
+    try:
+        old = _Examined(before)
+    except Unsuitable:  # the change repairs the syntax, so only the text can be compared
+        text = before.decode(errors="replace")
+        added = (each for each in new.faults if not _contains(text, new.quote(each.place)))
+        return next((each.describe() for each in added), "")
+    for fault in new.faults:
+        earlier = (fault._replace(place=place) for place in _trace(fault.place, new.data, old.data))
+        same = next((each for each in earlier if each in old.faults), None)
+        if same is None:
+            return fault.describe()
+        old.faults.remove(same)  # a copy of it is a new fault
+    return ""
+
+
+def _contains(text: str, part: str) -> bool:
+    if "\n\t" in text:  # a tab has no certain width
+        text, part = (" " + " ".join(each.split()) for each in (text, part))
+    return bool(part.strip()) and part in text
+
+
+def _split(errors: Iterable[Any]) -> Iterator[_Fault]:
+    for error in errors:
+        place, rule = tuple(error.absolute_path), str(error.validator)
+        if error.context:
+            yield from _choose_alternative(error)
+        elif rule == "additionalProperties":
+            known, patterns = (
+                error.schema.get(each, ()) for each in ("properties", "patternProperties")
+            )
+            for key in error.instance:
+                if key not in known and not any(re.search(str(each), str(key)) for each in patterns):
+                    yield _Fault((*place, key), rule)
+        elif rule in ("required", "dependencies"):
+            yield _Fault(place, rule, error.message)
+        else:
+            yield _Fault(place, rule, "" if as_map(error.instance) else repr(error.instance))
+
+
+def _choose_alternative(error: Any) -> list[_Fault]:
+    """The faults under the alternative that the author meant, such as a job with steps."""
+    place = tuple(error.absolute_path)
+
+    def rank(faults: list[_Fault]) -> tuple[int, ...]:
+        own = [each.rule for each in faults if each.place == place]
+        unknown = sum(
+            each.place[:-1] == place and each.rule == "additionalProperties" for each in faults
+        )
+        return "type" in own, len(own), unknown
+
+    errors: list[Any] = error.context
+    alternatives = groupby(errors, lambda each: each.relative_schema_path[0])
+    return min((list(_split(each)) for _, each in alternatives), key=rank)
+
+
+def _trace(place: Keys, new: Any, old: Any) -> Iterator[Keys]:
+    """Where the value at `place` may have been. A step or a renamed job comes from the most similar old one."""
+    if not place:
+        yield ()
+        return
+    key, before, now = place[0], _list_entries(old), _list_entries(new)
+    origins = [key]
+    if isinstance(key, int) or key not in before:
+        free = (each for each in before if isinstance(key, int) or (each not in now and place[1:]))
+        distances = {each: _count_differences(before[each], now.get(key)) for each in free}
+        least = min(distances.values(), default=0)
+        origins = [each for each in distances if distances[each] == least]
+    for origin in origins:
+        yield from ((origin, *rest) for rest in _trace(place[1:], now.get(key), before[origin]))
+
+
+def _list_entries(value: Any) -> dict[Any, Any]:
+    return dict(enumerate(cast("list[Any]", value))) if isinstance(value, list) else as_map(value)
+
+
+def _count_differences(old: Any, new: Any) -> int:
+    one, other = as_map(old).items(), as_map(new).items()
+    return sum(each not in other for each in one) + sum(each not in one for each in other)

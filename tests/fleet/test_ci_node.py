@@ -1,12 +1,13 @@
 """A real node watches the workflows of the stand-in. No regular tick runs, so each issue is filed without waiting."""
 
 import re
+from functools import partial
 
 import pytest
 
 from tests.fleet.filing_node import BY_HAND
 from tests.fleet.shop import eventually
-from tests.fleet.workflows import Workflows, comments, failing, labels
+from tests.fleet.workflows import Workflows, comments, failing, job_log, labels
 
 QUICK = {**BY_HAND, "ci.interval": "200ms", "filing.closing_grace": "1h", "filing.flap_limit": 1}
 
@@ -26,33 +27,34 @@ def wait_polls(shop, number=6):
 def test_issue_follows_a_failure_from_broken_to_fixed_to_flaky(start, shop, tmp_path):
     ci, events = Workflows(shop), tmp_path / "events"
     ci.red("test_repaired_long_ago")
-    good, bad = ci.green(times=40), ci.red()
+    red = partial(ci.red, log=job_log("a.c:3:1: error: missing brace"))  # a test would turn flaky sooner
+    good, bad = ci.green(times=40), red()
     node = start({**QUICK, "notify.command": ["tee", "-a", str(events)], "notify.interval": "10ms"})
     assert not shop.requests("GET", "actions")
     assert node.run_cli("enable", "--ci").returncode == 0
 
     (issue,) = wait_issues(node, "open")
-    assert "assert 41 == 42" in issue["body"].partition("\n")[0]
+    assert "missing brace" in issue["body"].partition("\n")[0]
     assert f"/compare/{good['head_sha']}...{bad['head_sha']}" in issue["body"]
     assert bad["jobs"][0]["html_url"] in issue["body"]
     for _ in range(2):  # more often than `flap_limit`, and within `closing_grace`
         ci.green()
         wait_issues(node, "closed")
-        bad = ci.red()
+        bad = red()
         wait_issues(node, "open")
 
     ci.rerun(bad, "success")
     (issue,) = wait_issues(node, "closed")
     assert "flaky" in labels(issue)
     assert "3 of 46 runs" in comments(issue)
-    ci.red(times=2)
+    red(times=2)
     eventually(lambda: "5 of 48 runs" in shop.issue(1)["body"], "the new rate", shown=node.story)
     assert not shop.open_issues()
-    ci.red()
+    red()
     wait_issues(node, "open")
 
     (row,) = node.cli("ci")["workflows"]
-    assert (row["runs"], row["success_rate"], row["flaky_rate"]) == (49, 43 / 49, 1 / 49)
+    assert (row["runs"], row["success_rate"], row["flaky_rate"]) == (49, 43 / 49, 4 / 49)
     assert row["red_since"]
     fallen = "succeeded in 75% of its last 20 runs"
     eventually(

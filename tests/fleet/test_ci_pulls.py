@@ -4,7 +4,7 @@ import pytest
 
 from tests.fleet.filing_node import BY_HAND
 from tests.fleet.shop import eventually
-from tests.fleet.workflows import Workflows, job_log
+from tests.fleet.workflows import Workflows, comments, job_log
 
 
 @pytest.mark.long
@@ -43,3 +43,22 @@ def test_failure_that_returns_after_a_merge_gets_a_new_pull_request_and_a_flaky_
     eventually(
         lambda: [row["number"] for row in node.cli("pulls", "list")] == [second["number"]], "its record"
     )
+
+
+@pytest.mark.long
+def test_removed_step_returns_to_a_workflow_that_the_schema_refuses(start, shop):
+    def find_comment():
+        return next((text for text in map(comments, shop.open_issues()) if "approve" in text), "")
+
+    path = ".github/workflows/ci.yml"
+    head = "on: push\njobs:\n  build:\n    runs-on: ubuntu-latest\n    colour: red\n    steps:\n"
+    install, work = "      - run: cargo install mdbook --locked\n", "      - run: mdbook build\n"
+    ci = Workflows(shop)
+    for text in (head + install + work, head + work, f"# Book\n{head}{work}"):
+        ci.push({path: text})
+    node = start(
+        {**BY_HAND, "ci.enabled": True, "ci.interval": "200ms", "pulls.repositories": shop.name}
+    )
+    ci.run("failure", path=path, log=job_log("sh: 1: mdbook: not found", command="mdbook build"))
+    eventually(find_comment, "a diff to approve", shown=node.story)
+    assert f"+{install}" in find_comment()

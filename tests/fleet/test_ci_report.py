@@ -183,3 +183,13 @@ def test_problems_name_their_remedy(ci, shop):
     with pytest.raises(Problem, match="public_repositories"):
         ci.report(ci.red())
     assert ci.report(ci.red(), filing_public_repositories=shop.name) == ["CREATED"]
+
+
+def test_failed_job_of_a_waiting_release_is_reported_and_the_next_tag_closes_it(ci, shop):
+    jobs = [{"conclusion": "failure", "log": failing("test_total")}, {"name": "publish"}]
+    run = ci.run(None, tag="v1.0", status="waiting", jobs=jobs)
+    assert ci.report(run) == ["CREATED"]
+    assert ci.report(ci.finish(run, "cancelled")) == ["UP_TO_DATE"]
+    assert ci.report(ci.green(branch="v1.1")) == []
+    ci.report(ci.green(tag="v1.2"))
+    assert [each["state"] for each in shop.issues()] == ["closed"]

@@ -1,64 +1,17 @@
 """The traps of the API of GitHub Actions: a watch with the real client polls the stand-in."""
 
-import os
-from functools import partial
-from pathlib import Path
-
 import pytest
-import trio
 from msgspec.structs import replace
 
-from aggregator.ci.analyze import Analyzer
-from aggregator.ci.record import failed_job_of
-from aggregator.ci.runs import Scope
 from aggregator.ci.text import why_closed
-from aggregator.ci.watch import SWEEP_EVERY, Watch
+from aggregator.ci.watch import SWEEP_EVERY
 from aggregator.github import NotSent
-from aggregator.state import SharedState
-from node.cli.ci_run import perform
-from node.clock import SystemClock
-from node.config import load
-from node.config.live import LiveSettings
 from node.github import actions
-from node.github.access import GitHubAccess
 from node.github.actions import LOG_PAUSES
-from node.jobs.perform import drive
+from tests.fleet.ci_filer import Filer, jobs_of, red_workflows
 from tests.fleet.workflows import Workflows, failing, job_log
 
 TIME_OUT = "The job has exceeded the maximum execution time of 10m0s"
-
-
-class Filer:
-    def __init__(self, shop, shared=None, token="", **scope):
-        variables = {
-            "GITHUB_TOKEN": token or shop.hub.token,
-            "AGGREGATOR_GITHUB_API_URL": shop.hub.url,
-            "AGGREGATOR_GITHUB_WRITE_INTERVAL": "1ms",
-        }
-        access = GitHubAccess(LiveSettings(load(Path(os.devnull), variables), variables), SystemClock())
-        trio.run(access.find_token)
-        self.github, self.shared, self.scope = access.github, shared or SharedState(), Scope(**scope)
-        self.watch = Watch(shop.name, self.shared, lambda since: Analyzer(since=since))
-        self.first = self.poll()
-
-    def poll(self):
-        """The failed jobs that it finds."""
-        try:
-            trio.run(drive, self.watch.poll(self.scope), partial(perform, self.github, {}))
-        finally:
-            self.github.client.close()
-        self.changes = list(self.watch.changes())
-        for change in self.changes:
-            self.shared.put_decision(self.shared.decide(*change, "filer"))
-        found, self.watch.found = self.watch.found, []
-        return found
-
-    def phases(self):
-        return [each.phase for each in self.watch.tracker.errors.values()]
-
-
-def jobs_of(found):
-    return [failed_job_of(each.record) for each in found]
 
 
 @pytest.fixture
@@ -113,10 +66,6 @@ def test_only_watched_red_runs_become_errors(ci, shop):
 
 
 DEPENDABOT = {"event": "dynamic", "path": "dynamic/dependabot/dependabot-updates"}
-
-
-def red_workflows(filer):
-    return [each.path for each in filer.watch.tracker.summaries.values() if each.red_since]
 
 
 def test_dependabot_and_runs_that_issues_start_are_ignored(ci, shop):

@@ -26,8 +26,13 @@ it a collaborator at the same time.
     POST   /runs          {workflow, path, event, branch, sha, title, conclusion, status, created_at,
                           seconds, times, fork, jobs: [{name, conclusion, steps, log, seconds, runner, annotations}]}
                           plant workflow runs. `fork: null` is a deleted fork, `log: null` a missing log
+                          steps: [{name, conclusion}]. A job with `after` begins so many seconds after its run
+                          {tag} instead of `branch` also creates the tag. {status: "waiting"} awaits an approval
+                          The title is the commit's subject for a push, else the workflow's name. {title} replaces
+                          it, and {run_name} replaces the run's `name`, too
     PATCH  /runs/{id}     {conclusion, logs: {job: text}, logs_gone}   finish its present attempt; let the logs expire
                           {conclusions: {job: conclusion}}             of jobs that end otherwise than the run
+                          {jobs: [{name, conclusion, steps, log}], status}   single jobs end or appear; the run goes on
     POST   /checks        {sha, name, status, conclusion, output}      POST /statuses {sha, state, context, description}
     GET    /dispatches                                                 what repository_dispatch brought
     POST   /tokens        {login, kind, permissions: {area: level}, permission, repositories, token}

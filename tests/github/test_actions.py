@@ -186,3 +186,14 @@ def test_hok_01_deliveries_are_signed_and_never_sent_again_unasked(hub: Hub):
 
 def test_hooks_to_other_machines_are_refused(hub: Hub):
     assert hub.post("hooks", {"config": {"url": "http://example.org/hook"}}).status_code == 422
+
+
+def test_run_on_a_tag_waits_while_its_jobs_end_one_by_one(hub: Hub):
+    run = plant(hub, tag="v7.0", run_name="Publish 7.0", status="waiting")
+    assert (run["head_branch"], run["name"], run["display_title"]) == ("v7.0", *["Publish 7.0"] * 2)
+    assert hub.get("git/ref/tags/v7.0").status_code == 200
+    steps = [{"name": "Test"}, {"name": "Upload", "conclusion": "skipped"}]
+    jobs = [{"name": "build", "conclusion": "failure", "steps": steps}, {"name": "deploy"}]
+    run = hub.steer(f"/runs/{run['id']}", {"jobs": jobs}, "PATCH")
+    assert [each["status"] for each in (run, *run["jobs"])] == ["waiting", "completed", "waiting"]
+    assert [each["conclusion"] for each in run["jobs"][0]["steps"]] == ["failure", "skipped"]

@@ -4,6 +4,7 @@ import errno
 import os
 import socket
 import sqlite3
+import time
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import closing
 from dataclasses import replace
@@ -248,9 +249,13 @@ async def test_the_machine_with_the_wrong_clock_is_named(tmp_path: Path) -> None
         if not wrong:
             assert [each.state for each in found] == ["unknown"]
     async with github_world() as world:
-        facts = NodeFacts(clocks={"bob": 400.0})
+        facts, began = NodeFacts(clocks={"bob": 400.0}), time.time()
         (found,) = about(await examine(make_case(tmp_path, github=world.github(), node=facts)), "clock")
-    assert (found.about, found.found) == ("bob", "400 s behind GitHub's clock")
+    seconds, _, words = found.found.partition(" ")
+    assert (found.about, words) == ("bob", "s behind GitHub's clock")
+    assert (
+        abs(int(seconds) - 400) <= 1 + (time.time() - began) / 2
+    )  # a date has whole seconds, and travels
 
 
 def start_fleet(directory: Path) -> None:

@@ -5,6 +5,7 @@ import pytest
 from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.page import Page, PageKey, write_body
+from aggregator.issues.changes import ListChangedIssues
 from aggregator.issues.due import Knowledge, judge
 from aggregator.issues.filed import is_closed
 from aggregator.issues.source import find_path
@@ -256,3 +257,22 @@ async def test_occurrence_after_a_pause_or_in_a_further_release_makes_the_filer_
         await filer.changes.poll_suspected()
         looks += [second] * (len(await filer.world.asked("GET", "/issues")) - before)
     assert looks == [0, 12, 18, 40]
+
+
+async def test_filing_does_not_wait_for_the_changed_issues_and_outdates_their_list(filer, monkeypatch):
+    github, lists = filer.issues.github.github, []
+
+    async def perform(call, original=github.perform):
+        answer = await original(call)
+        if isinstance(call, ListChangedIssues):
+            lists.append(answer)
+            if len(lists) == 1:
+                await filer.world.person("reopen", number=1, login="trent")
+                assert Reason.CREATED in await filer.file(2)
+        return answer
+
+    await filer.world.person("close", number=1, login="trent")
+    monkeypatch.setattr(github, "perform", perform)
+    await filer.changes.poll()
+    assert len(lists) == 2
+    assert not is_closed(filer.state.shared, name(1), SHOP)

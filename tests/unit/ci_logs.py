@@ -4,11 +4,17 @@ import re
 from pathlib import Path
 
 from aggregator.ci.analyze import Analyzer
+from aggregator.ci.failures import describe_job
 from aggregator.ci.record import FailedJob, JobFailure, make_records
+from aggregator.ci.runs import Job, Run
 from aggregator.records.sample import redact_in_steps
 from aggregator.steps import finish
 
 WORKFLOW = ".github/workflows/ci.yml"
+RUN = Run(
+    repository="acme/shop", id=1, number=1, path=WORKFLOW, name="CI", branch="main",
+    commit="f" * 40, conclusion="failure", started=0, ended=60,
+)  # fmt: skip
 TEXT = (Path(__file__).parent / "data" / "ci" / "noisy-jobs.txt").read_text(encoding="utf-8")
 JOBS = dict(job.split(": ", 1) for job in TEXT.split("§ ")[1:])
 
@@ -51,3 +57,9 @@ def failed_job(command, output, job="test", **more):
     )
     (record,) = make_records([JobFailure(1, facts, facts.key_lines[0], found.excerpt)], {})
     return finish(redact_in_steps(record, {}))
+
+
+def record_of(command, output, run=RUN):
+    """The record of a job with one step, as the filer makes it."""
+    failure = describe_job(run, Job(1, "test", "failure"), analyze(step(command, output)))
+    return finish(redact_in_steps(make_records([failure], {})[0], {}))

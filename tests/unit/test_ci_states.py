@@ -13,7 +13,7 @@ from aggregator.ci.facts import read_facts
 from aggregator.ci.failures import Attempt, describe_job, find_failures
 from aggregator.ci.record import make_records
 from aggregator.ci.runs import Job, Run, Scope
-from aggregator.ci.watch import UNFINISHED, slowdown
+from aggregator.ci.watch import COUNTED_IN_CURSOR, UNFINISHED, slowdown
 from aggregator.cluster.replica import DECISION_BYTES
 from aggregator.records.sample import redact_in_steps
 from aggregator.signature import sign
@@ -114,7 +114,7 @@ def test_largest_values_fit_into_a_decision():
     summary = reduce(
         health.add_run, (replace(each.run, path="p" * 400, started=START) for each in attempts), None
     )
-    cursor = Cursor(2**40, START, ((2**40, 50),) * UNFINISHED)
+    cursor = Cursor(2**40, START, ((2**40, 50),) * UNFINISHED, (2**40,) * COUNTED_IN_CURSOR)
     for value in (replace(after(*attempts), repository="r" * 140), summary, cursor):
         assert (
             len(msgspec.msgpack.encode(Decision("ci-workflow", "s" * 160, value, 2**40, "p" * 60)))

@@ -36,6 +36,7 @@ MODULES = modules_of(
     "aggregator.text",
     "aggregator.records",
     "aggregator.output",
+    "aggregator.ci.outside",
     "aggregator.client.ending",
     "aggregator.client.python_names",
 )

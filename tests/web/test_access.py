@@ -49,6 +49,8 @@ def printed(node):
 @contextmanager
 def visitor(address, **options):
     origin = address.partition("/?")[0]
+    # The server may close a kept connection just as it is used. Unlike a browser, this client does not retry.
+    options["limits"] = httpx.Limits(max_keepalive_connections=0)
     with httpx.Client(base_url=origin, timeout=PATIENCE, trust_env=False, **options) as client:
         client.get(address)
         yield client

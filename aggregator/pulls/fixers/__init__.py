@@ -11,9 +11,12 @@ from aggregator.pulls.fixers.environment_example import add_to_environment_examp
 from aggregator.pulls.fixers.executable import make_executable
 from aggregator.pulls.fixers.node_package import add_node_package, find_node_lists
 from aggregator.pulls.fixers.python_package import add_python_package, find_python_lists
+from aggregator.pulls.fixers.removed_step import restore_step
+from aggregator.pulls.fixers.runner_needs import find_missing
 from aggregator.pulls.fixers.version_limit import limit_version
 from aggregator.pulls.fixers.workflow import repair_workflow
 from aggregator.pulls.fixers.yaml_tabs import replace_yaml_tabs
+from aggregator.pulls.workflow_file import is_workflow
 from aggregator.records.record import ErrorRecord
 
 FIXERS: Mapping[str, Fixer] = {
@@ -38,9 +41,13 @@ def find_fix(record: ErrorRecord, checkout: Checkout) -> Fix | None:
 def search_fix(record: ErrorRecord, checkout: Checkout) -> Fix | None:
     """As `find_fix`, but raises `NoFix` if a fixer can say why there is none."""
     facts = read_facts(record)
-    # In a CI job the formatter comes first, because it is the most frequent cause. The workflow file comes last.
-    if facts and (fix := repair_style(record, checkout)):
+    # In a CI job the formatter comes first, because it is the most frequent cause. A removed step explains a
+    # missing package better than a guess does. Other changes of the workflow file come last.
+    if facts and (fix := repair_style(record, checkout) or restore_step(facts, checkout)):
         return fix
+    checkout = checkout._replace(
+        history=tuple(old for old in checkout.history if not is_workflow(old.path))
+    )
     refusals = list[NoFix]()
     for error, fixer in product(_find_errors(record), FIXERS.values()):
         try:
@@ -59,6 +66,18 @@ def search_fix(record: ErrorRecord, checkout: Checkout) -> Fix | None:
 
 def choose_history(record: ErrorRecord, checkout: Checkout) -> list[str]:
     """The files whose earlier texts `search_fix` can use for this error."""
+    facts, lists = read_facts(record), _choose_lists(record, checkout)
+    if (
+        facts
+        and find_missing(facts)
+        and is_workflow(facts.workflow)
+        and facts.workflow in checkout.files
+    ):
+        return [*lists, facts.workflow]
+    return lists
+
+
+def _choose_lists(record: ErrorRecord, checkout: Checkout) -> list[str]:
     for error, find_lists in product(_find_errors(record), (find_python_lists, find_node_lists)):
         try:
             if paths := find_lists(error, checkout.files):

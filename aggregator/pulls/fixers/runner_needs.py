@@ -1,4 +1,4 @@
-"""Which package or permission a failed CI job lacks. Names come from our tables, never from the log."""
+"""Which package or permission a failed CI job lacks. A new step gets its names from our tables, never from the log."""
 
 import re
 from collections.abc import Mapping
@@ -38,6 +38,59 @@ _MODULE = re.compile(r"No module named '?(\w+)'?$")
 _OWN_ENVIRONMENT = re.compile(
     r"\b(?:uv|poetry|pipenv|pdm|hatch|pixi) run|\b(?:tox|nox|venv|activate|conda|pip3? install)\b"
 )
+# These only search the history of a workflow, so they may cover more than our tables.
+_MISSING = re.compile(
+    r"No module named '?(\w+)|Cannot find (?:module|package) '(@?\w[\w./-]{0,99})'"
+    r"|'([\w.+-]{1,99})' is not recognized as |command not found: ([\w.+-]+)|no such (?:sub)?command: `([\w-]+)"
+    r"|env: \W?([\w.+-]{1,99})\W?: No such file|Unable to locate executable file: ([\w+-]+)"
+    r"|spawn ([\w+-]{1,99}) ENOENT|\"([\w+-]{1,99})\"(?:: executable file)? not found"
+    r"|No such file or directory: '([\w+-]{1,99})'|Failed to spawn: `([\w+-]+)|Command not found: ([\w+-]+)"
+    r"|'([\w/+-]{1,99}\.h)' file not found|\b(\w{1,40}) executable not found"
+)
+_COMES_WITH = _table("""
+    bundle:ruby bunx:bun cargo:rust composer:php conda:miniconda gem:ruby gofmt:go javac:java mix:beam mvn:maven
+    ng:angular npm:node npx:node pg_config:libpq-dev pip:python pip3:python protoc:protobuf python3:python rustc:rust
+    rustup:rust tsc:typescript uvx:uv
+""")
+
+
+def find_missing(facts: JobFacts) -> str:
+    """The command, header, library or module that the job lacks; empty if it failed for another reason."""
+    lines = facts.key_lines if facts.kind == "failure" else ()
+    found = next(
+        filter(None, (_MISSING.search(line) or _COMMAND.search(line) for line in lines[:2])), None
+    )
+    return found[found.lastindex or 0] if found else ""
+
+
+def list_foreign_managers(facts: JobFacts) -> set[str]:
+    """Their packages do not help, even under the right name: `pip install graphviz` brings no `dot`."""
+    python, node = {"pip", "pip3", "uv", "poetry", "pdm", "pipenv"}, {"npm", "yarn", "pnpm", "bun"}
+    others = {"apt", "apt-get", "brew", "choco", "cargo", "go", "gem", "bundle", "pipx"}
+    said, missing = " ".join(facts.key_lines[:2]), find_missing(facts)
+    if "No module named" in said:
+        return node | others
+    if "Cannot find " in said:
+        return python | others
+    return set() if _APT.get(missing, missing).startswith(missing) else python | node
+
+
+def list_providers(missing: str) -> set[str]:
+    """The names under which a step may install something, in lower case."""
+    parts = missing.removeprefix("@").split("/")
+    is_path = missing.startswith((".", "/")) or "bin/" in missing
+    name = parts[-1 if is_path else 0].partition(".")[0]
+    names = {
+        name,
+        f"cargo-{name}",
+        *(table.get(missing) or table.get(name, name) for table in (_APT, _PIP, _COMES_WITH)),
+    }
+    if missing.endswith(".h") or ".so" in missing:
+        library = f"lib{name.removeprefix('lib')}"
+        names |= {library, f"{library}-dev", f"{name}-devel"}
+    if name in DISTRIBUTIONS:
+        names.add(DISTRIBUTIONS[name].name)
+    return {each.lower().replace("_", "-") for each in names} if name else set()
 
 
 def choose_installation(

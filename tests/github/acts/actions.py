@@ -45,12 +45,25 @@ def add_jobs(world: World, run: Run, planned: Sequence[dict[str, Any]], now: flo
                 conclusion,
                 steps,
                 log,
-                now,
+                now + plan.get("after", 0.0),
                 plan.get("seconds", 0.0),
                 plan.get("runner", True),
                 tuple(plan.get("annotations", ())),
             )
         )
+
+
+def change_jobs(world: World, run: Run, planned: Sequence[dict[str, Any]], now: float) -> None:
+    """Jobs of the present attempt end, or appear. The run itself does not show that."""
+    for plan in planned:
+        job = next((each for each in run.jobs_of(run.attempt) if each.name == plan["name"]), None)
+        if job is None:
+            add_jobs(world, run, [plan], now)
+            continue
+        for name in plan.keys() & {"conclusion", "status", "steps", "log", "seconds", "annotations"}:
+            setattr(job, name, plan[name])
+        if job.conclusion:
+            job.status = "completed"
 
 
 def announce(world: World, repository: Repository, run: Run, action: str) -> None:

@@ -5,9 +5,10 @@ from __future__ import annotations
 from datetime import datetime
 from typing import Any
 
-from tests.github.acts import actions
+from tests.github.acts import actions, refs
 from tests.github.control.ask import Ask
 from tests.github.git import commits
+from tests.github.git.refs import plan_create
 from tests.github.model.actions import CheckRun, Run, Status
 from tests.github.model.repositories import Repository
 from tests.github.view import actions as view
@@ -35,22 +36,30 @@ def created(ask: Ask) -> float:
 async def plant(ask: Ask) -> Any:
     """The docstring of `tests.github` lists the fields. The answer is the last run."""
     sha = await sha_of(ask, ask.repository)
-    return shown(ask, [plant_one(ask, sha) for _ in range(ask.body.get("times", 1))][-1])
+    repository, subject = ask.repository, ""
+    if tag := ask.body.get("tag"):
+        async with repository.ref_lock:
+            if not await repository.git.ref(f"refs/tags/{tag}"):
+                change = await plan_create(repository.git, f"refs/tags/{tag}", sha)
+                await refs.apply(ask.world, repository, ask.person, ask.now, [change])
+    if ask.body.get("event", "push") == "push":
+        subject = await repository.git.line("log", "-1", "--format=%s", sha)
+    return shown(ask, [plant_one(ask, sha, subject) for _ in range(ask.body.get("times", 1))][-1])
 
 
-def plant_one(ask: Ask, sha: str) -> Run:
+def plant_one(ask: Ask, sha: str, subject: str = "") -> Run:
     repository, at = ask.repository, created(ask)
     name = str(ask.body.get("workflow") or "CI")
     path = str(ask.body.get("path") or ".github/workflows/ci.yml")
     workflow = actions.workflow(ask.world, repository, name, path, at)
     branch, title = (
-        str(ask.body.get("branch") or repository.default_branch),
-        str(ask.body.get("title") or name),
+        str(ask.body.get("tag") or ask.body.get("branch") or repository.default_branch),
+        str(ask.body.get("run_name") or ask.body.get("title") or subject or name),
     )
     event, number = str(ask.body.get("event") or "push"), len(repository.runs) + 1
     run = Run(ask.world.new_id(), number, workflow, event, branch, sha, title, ask.person, at, at)
     run.fork, run.updated_at = ask.body.get("fork", ""), at + ask.body.get("seconds", 0)
-    run.conclusion = ask.body.get("conclusion", "failure")
+    run.name, run.conclusion = ask.body.get("run_name", ""), ask.body.get("conclusion", "failure")
     run.status = str(ask.body.get("status") or ("completed" if run.conclusion else "in_progress"))
     if run.status != "completed":
         run.conclusion = None
@@ -73,6 +82,9 @@ async def edit(ask: Ask) -> Any:
     if run is None:
         raise Problem(404, f"There is no run {ask.params['run_id']}")
     run.logs_gone = bool(ask.body.get("logs_gone", run.logs_gone))
+    actions.change_jobs(ask.world, run, ask.body.get("jobs", ()), ask.now)
+    if ask.body.get("status"):
+        run.status, run.updated_at = ask.body["status"], ask.now
     if ask.body.get("conclusion"):
         logs = {str(name): str(text) for name, text in dict(ask.body.get("logs") or {}).items()}
         actions.finish(ask.world, ask.repository, run, ask.now, str(ask.body["conclusion"]), logs)

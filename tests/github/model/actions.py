@@ -51,6 +51,7 @@ class Run:
     fork: str | None = ""  # full name of the fork; None: it was deleted
     rerun_at: float | None = None
     earlier: list[Run] = field(default_factory=list["Run"])  # its attempts, as they ended
+    name: str = ""  # from `run-name`
 
     @property
     def node_id(self) -> str:

@@ -42,7 +42,7 @@ def run(links: Links, repository: Repository, value: Run) -> dict[str, Any]:
     person = {"name": value.actor.login, "email": value.actor.email}
     return {
         "id": value.id,
-        "name": value.workflow.name,
+        "name": value.name or value.workflow.name,
         "node_id": value.node_id,
         "head_branch": value.branch,
         "head_sha": value.sha,
@@ -84,6 +84,9 @@ def run(links: Links, repository: Repository, value: Run) -> dict[str, Any]:
 def job(links: Links, repository: Repository, parent: Run, value: Job) -> dict[str, Any]:
     base = links.repository(repository.full_name)
     finished = stamp(value.started_at + value.seconds) if value.status == "completed" else None
+    steps = value.steps
+    if value.attempt > 1 and value.conclusion == "success":
+        steps = repaired(steps)
     return {
         "id": value.id,
         "run_id": parent.id,
@@ -101,7 +104,7 @@ def job(links: Links, repository: Repository, parent: Run, value: Job) -> dict[s
         "started_at": stamp(value.started_at),
         "completed_at": finished,
         "name": value.name,
-        "steps": [step(place, each, value) for place, each in enumerate(value.steps, 1)],
+        "steps": [step(place, each, value) for place, each in enumerate(steps, 1)],
         "check_run_url": f"{base}/check-runs/{value.id}",
         "labels": ["ubuntu-latest"],
         "runner_id": int(value.has_runner),
@@ -109,6 +112,13 @@ def job(links: Links, repository: Repository, parent: Run, value: Job) -> dict[s
         "runner_group_id": 1,
         "runner_group_name": "stand-in",
     }
+
+
+def repaired(steps: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    """In a green re-run, the step that had failed passes, and so do those after it."""
+    failed = (n for n, each in enumerate(steps) if each.get("conclusion") in ("failure", "cancelled"))
+    first = next(failed, len(steps))
+    return steps[:first] + [each | {"conclusion": "success"} for each in steps[first:]]
 
 
 def step(place: int, value: dict[str, Any], parent: Job) -> dict[str, Any]:

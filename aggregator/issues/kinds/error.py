@@ -1,0 +1,187 @@
+"""An error of a program. The other kinds inherit these answers, and replace those in which they differ."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from aggregator.counts.tally import ServiceFilter, Total
+from aggregator.github import Issue, ReadSample, Steps, ask
+from aggregator.issues import render
+from aggregator.issues.bundles import Bundle
+from aggregator.issues.endings import Ending, Evidence, Progress, judge_return, last_seen
+from aggregator.issues.kinds.interface import IssueKind, IssuePlan, Subject
+from aggregator.issues.knowledge import (
+    Knowledge,
+    Policy,
+    brief_of,
+    count_by_window,
+    first_release,
+    signatures_of,
+)
+from aggregator.issues.periods import total_after
+from aggregator.issues.recurrence import (
+    is_outdated,
+    plan_reopening,
+    plan_update,
+    plan_waiting,
+    why_closed,
+)
+from aggregator.issues.related import related_to
+from aggregator.issues.releases import Span, find_spans
+from aggregator.issues.rules import without_excluded
+from aggregator.issues.source import link_source
+from aggregator.issues.task import FilingSettings
+from aggregator.issues.thresholds import Threshold, find_thresholds, is_ruled
+from aggregator.reason import Reason
+from aggregator.records.record import ErrorRecord
+from aggregator.state import SharedState, generation_of, issue_subject, joined, read_pull
+from aggregator.state.closing import Closing
+from aggregator.state.patterns import is_pattern
+from aggregator.steps import Slowly
+
+if TYPE_CHECKING:
+    from aggregator.issues.listing import Work
+
+
+class ErrorIssue(IssueKind):
+    has_own_counts = True
+    has_phases = False
+    return_hint = ""
+
+    # Is it due?
+
+    def judge_due(self, subject: Subject, policy: Policy, was_due: bool) -> Slowly[Reason]:
+        group, repository, known, counts = subject
+        signatures = signatures_of(group, known)
+        is_refiled = generation_of(known.shared, group, repository) > 0
+        dropped_at = _dropped_at(known.shared, group, is_refiled)
+        # A rule also holds for an error that was due before, or that an older node has made due.
+        is_pending = was_due and not is_ruled(signatures, known, counts)
+        if is_pending and not dropped_at:
+            return Reason.DUE
+        thresholds = yield from self._find_thresholds(subject, policy, ever=False)
+        if was_due and not (is_pending and thresholds):
+            thresholds = yield from self._find_thresholds(subject, policy, ever=True)
+        if all(each.missing for each in thresholds) and not is_refiled and not is_pending:
+            is_excluded = not thresholds and (yield from _is_excluded(signatures, known, counts))
+            return Reason.EXCLUDED if is_excluded else Reason.BELOW_THRESHOLD
+        if dropped_at and not (yield from _is_reached_after(dropped_at, thresholds, signatures, known)):
+            return Reason.DROPPED
+        return Reason.DUE
+
+    def _find_thresholds(self, subject: Subject, policy: Policy, ever: bool) -> Slowly[list[Threshold]]:
+        group, _, known, counts = subject
+        return find_thresholds(signatures_of(group, known), known, policy, counts, ever=ever)
+
+    # What does it say?
+
+    def total_without_counts(self) -> Total | None:
+        return None
+
+    def collect(self, bundle: Bundle, known: Knowledge, counts: ServiceFilter) -> Slowly[Bundle]:
+        related = yield from related_to(bundle.group, bundle.repository, known, counts)
+        return replace(bundle, related=related, first_release=first_release(bundle.group, known, counts))
+
+    def read_sample(self, group: str, total: Total) -> Steps[ErrorRecord | None]:
+        return ask(ReadSample(total, group))
+
+    def look_up(self, bundle: Bundle, linked: ErrorRecord | None) -> Steps[Bundle]:
+        if linked is None:
+            return bundle
+        return replace(bundle, source=(yield from link_source(bundle.repository, linked)))
+
+    def write_body(
+        self, bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings, now: float
+    ) -> str:
+        return render.body(bundle, record, settings, now)
+
+    def choose_labels(self, bundle: Bundle, settings: FilingSettings) -> tuple[str, ...]:
+        return render.fixed_labels(bundle, settings)
+
+    # Should it be open?
+
+    @property
+    def is_over(self) -> bool:
+        return False
+
+    @property
+    def closes_despite_mute(self) -> bool:
+        return False
+
+    def find_evidence(self, subject: Subject, after: float) -> Slowly[Evidence]:
+        last = last_seen(signatures_of(subject.group, subject.known), subject.known)
+        return Evidence(last) if last <= after else (yield from self._read_evidence(subject))
+
+    def _read_evidence(self, subject: Subject) -> Slowly[Evidence]:
+        group, repository, known, counts = subject
+        spans: list[Span] = []
+        for signature in signatures_of(group, known):
+            yield
+            spans += find_spans([signature], known.ledger, known.history, counts)
+        names = (issue_subject(each, repository) for each in joined(known.shared, group))
+        pulls = filter(None, (read_pull(known.shared.value("pull", each)) for each in names))
+        unfixed = frozenset(release for pull in pulls for release in pull.releases)
+        return Evidence(max((span.counts.last for span in spans), default=0.0), spans, unfixed)
+
+    def judge_ending(
+        self, subject: Subject, ending: Ending, grace: float, window: int
+    ) -> Slowly[Progress]:
+        return judge_return(ending, (yield from self.find_evidence(subject, ending.at)), grace, window)
+
+    def plan_from_list(self, work: Work, listed: Issue, closing: Closing | None) -> IssuePlan | None:
+        if listed.open:
+            is_current = not is_outdated(work, listed) and work.owns(listed)
+            return plan_waiting(work, listed) if is_current else None
+        latest = work.listed.filed.closing(work.task.group)
+        if work.task.bundle.total.last <= listed.closed_at and not (latest and latest.order):
+            return IssuePlan(Reason.CLOSED_QUIET)
+        reason = why_closed(work, listed, closing) if closing else None
+        return IssuePlan(reason) if reason else None
+
+    def plan(self, work: Work, issue: Issue, closing: Closing | None) -> Steps[IssuePlan]:
+        yield from ()  # it needs no request
+        if closing is None:
+            return plan_update(work, issue)
+        if reason := why_closed(work, issue, closing):
+            return IssuePlan(reason)
+        return plan_reopening(work, issue, closing)
+
+
+def _dropped_at(shared: SharedState, group: str, is_refiled: bool) -> int:
+    """When an operator forgot it; 0: never. A pattern is forgotten if all its members are."""
+    own = shared.value("forget", group) or 0
+    if own or is_refiled or not is_pattern(group):
+        return own
+    return min(
+        (shared.value("forget", each) or 0 for each in joined(shared, group) - {group}), default=0
+    )
+
+
+def _is_excluded(signatures: tuple[str, ...], known: Knowledge, services: ServiceFilter) -> Slowly[bool]:
+    """Whether the rules are the reason why nothing counts, rather than the age of the occurrences."""
+    if not is_ruled(signatures, known, services):
+        return False
+    if known.ledger.brief(signatures, services):
+        return True
+    return not (
+        yield from brief_of(signatures, known, without_excluded(known.shared, services), ever=True)
+    )
+
+
+def _is_reached_after(
+    moment: int, thresholds: Iterable[Threshold], signatures: tuple[str, ...], known: Knowledge
+) -> Slowly[bool]:
+    ledger, history, _ = known
+    for needed, total, counts, _ in thresholds:
+        if total.ended:
+            after = yield from total_after(moment, signatures, ledger, history, counts)
+            count = after.count if after else 0
+        else:
+            windows = count_by_window(signatures, ledger, counts)
+            count = sum(count for window, count in windows.items() if window > moment)
+        if count >= needed:
+            return True
+    return False

@@ -1,0 +1,118 @@
+"""The three questions that each kind of issue answers, and the values that go with them."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple, Protocol
+
+from aggregator.counts.tally import ServiceFilter, Total
+from aggregator.github import Issue, Steps
+from aggregator.issues.bundles import Bundle
+from aggregator.issues.endings import Ending, Evidence, Progress
+from aggregator.issues.knowledge import Knowledge, Policy
+from aggregator.issues.task import FilingSettings
+from aggregator.reason import Reason
+from aggregator.records.record import ErrorRecord
+from aggregator.state.closing import Closing
+from aggregator.steps import Slowly
+
+if TYPE_CHECKING:
+    from aggregator.issues.listing import Work
+
+
+class Subject(NamedTuple):
+    """A canonical group in one repository."""
+
+    group: str
+    repository: str  # empty: its services have no route
+    known: Knowledge
+    counts: ServiceFilter  # selects its occurrences there
+
+
+class Remark(NamedTuple):
+    """A comment that is made once for its event."""
+
+    event: str
+    text: str
+
+
+class IssuePlan(NamedTuple):
+    """What should happen to an issue, and why. None leaves that part as it is."""
+
+    reason: Reason
+    open: bool | None = None
+    body: str | None = None
+    title: str | None = None
+    remark: Remark | None = None
+    add_labels: tuple[str, ...] = ()
+    remove_labels: tuple[str, ...] = ()
+    again: float = 0.0  # these three as in `Outcome`
+    announce_as: Reason | None = None
+    announce_title: str = ""
+
+    @property
+    def is_edit(self) -> bool:
+        return (self.open, self.body, self.title) != (None, None, None)
+
+
+class IssueKind(Protocol):
+    """A kind only answers. It writes neither to GitHub nor to the shared state."""
+
+    has_own_counts: bool  # else it adds up those of other errors
+    has_phases: bool  # it ends by itself, and its issue follows that
+    return_hint: str  # for a person who resolves it
+
+    # Is it due?
+
+    def judge_due(self, subject: Subject, policy: Policy, was_due: bool) -> Slowly[Reason]:
+        """`DUE`, or why not. It has no issue, and is not muted, resolved or covered."""
+        ...
+
+    # What does it say?
+
+    def total_without_counts(self) -> Total | None:
+        """What is left to say when all counts have expired."""
+        ...
+
+    def collect(self, bundle: Bundle, known: Knowledge, counts: ServiceFilter) -> Slowly[Bundle]:
+        """Add its own facts to those that all kinds have."""
+        ...
+
+    def read_sample(self, group: str, total: Total) -> Steps[ErrorRecord | None]: ...
+
+    def look_up(self, bundle: Bundle, linked: ErrorRecord | None) -> Steps[Bundle]:
+        """Add the facts that need a request. `linked`: a sample whose source may get a link."""
+        ...
+
+    def write_body(
+        self, bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings, now: float
+    ) -> str: ...
+
+    def choose_labels(self, bundle: Bundle, settings: FilingSettings) -> tuple[str, ...]: ...
+
+    # Should it be open?
+
+    @property
+    def is_over(self) -> bool:
+        """Whether it has ended by itself."""
+        ...
+
+    @property
+    def closes_despite_mute(self) -> bool: ...
+
+    def find_evidence(self, subject: Subject, after: float) -> Slowly[Evidence]:
+        """Its occurrences, in detail if one is later than `after`, in Unix seconds."""
+        ...
+
+    def judge_ending(
+        self, subject: Subject, ending: Ending, grace: float, window: int
+    ) -> Slowly[Progress]:
+        """The answer of any node, without GitHub: whether it is back since its issue was closed."""
+        ...
+
+    def plan_from_list(self, work: Work, listed: Issue, closing: Closing | None) -> IssuePlan | None:
+        """A plan without changes, if the list of issues shows enough. `closing`: the listed one, if it is recorded."""
+        ...
+
+    def plan(self, work: Work, issue: Issue, closing: Closing | None) -> Steps[IssuePlan]:
+        """The answer of the filer. `issue` was just read, and was not declined. Without a `closing`, it is open."""
+        ...

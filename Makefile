@@ -39,7 +39,7 @@ web-demo: $(STAMP) ## show the web page with a small fleet and four weeks of err
 screenshot: $(STAMP) ## renew the README's picture of the web page (needs Chromium, and the font Inter)
 	@$(BIN)/python -m tests.web --screenshot docs/web.png
 
-test: style ## check style and types, and run the quick tests (4 to 5 minutes on two cores)
+test: style ## check style and types, and run the quick tests (about 13 minutes on two cores)
 	@$(MAKE) --no-print-directory --jobs 2 --keep-going types pytest TESTS='$(TESTS)' TEST_WORKERS=$(TEST_WORKERS)
 
 # Some tests run make themselves, and must not inherit the options above.
@@ -49,7 +49,7 @@ pytest: $(STAMP)
 
 unit test-all: WORKERS = 2
 test-all: TESTS = not slow
-test-all: test ## the same with the demo and the long scenarios, as CI runs it (up to 20 minutes)
+test-all: test ## the same with the demo and the long scenarios, as CI runs it (about 40 minutes)
 
 faults: $(STAMP) ## kill, freeze and disconnect real nodes (under an hour): make faults FAULTS=kill,partition LOG=rounds.jsonl
 	@sh tools/check_namespaces.sh

@@ -256,6 +256,7 @@ class Issue(msgspec.Struct, frozen=True):
 class Comment(NamedTuple):
     body: str
     author: str
+    id: int = 0  # later comments have higher ones
 
 
 class Rights(NamedTuple):

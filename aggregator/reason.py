@@ -70,6 +70,7 @@ class Reason(Enum):
     NEW_CHAT = "has reached a further chat, through its severity or service"
     OUTAGE_RETURNED = "began again"
     PULL_READY = "a pull request is ready for review"
+    PULL_WAITS = "a fix waits for an approval; read its diff, and comment /approve"
     PULL_FAILED = "a pull request is failing its checks; fix it or close it"
     # never again
     NOT_PLANNED = "closed as not planned; for a new issue: aggregator refile"

@@ -102,7 +102,11 @@ class Freedom(NamedTuple):
 
 
 def read_freedom(answer: Any, shape: Shape) -> Freedom | None:
-    """The freedom that the node confirms to a record with `"want": true, "shape": VERSION`, or None."""
+    """The freedom that the node confirms to a record with `"want": true, "shape": VERSION`, or None.
+
+    The item in `known` has `"shape": {"free": [1], "reserved": []}` for `[Errno 5] cannot save order 123`. It has
+    no `shape` if the node has other rules, or no value is free.
+    """
     try:
         freedom = Freedom(tuple(answer["shape"]["free"]), frozenset(answer["shape"]["reserved"]))
         return freedom if "" in freedom.mask(shape.values) else None

@@ -1,6 +1,7 @@
 """`python -m tests.library > docs/library.md`: generates the reference of the library from its docstrings."""
 
 import inspect
+import textwrap
 
 import aggregator
 
@@ -42,10 +43,10 @@ logged errors as log lines.
   If the framework has loaded the user already, a short hash of the user's id is sent, too. Anybody who sees the hash
   can test whether it matches a given id.
 - **Requests that succeed cost almost nothing.** A log line or an error costs the program microseconds, and a background
-  thread sends the error. If no node runs, errors wait on disk, in a directory called the spool.
-  If that disk is nearly full, further errors may be dropped.
+  thread sends the error. If no node runs, errors wait on disk, in a directory called the spool: 16 MiB while
+  the program runs, and 48 MiB when it ends.
 
-The functions below never raise an exception, and only `flush` waits.
+The functions below never raise an exception, and only `flush` waits. Python's `help()` shows more about each.
 
 Programs in other languages use [`aggregator exec`](jobs.md#commands-and-scripts) or a [Sentry SDK](sentry.md).
 
@@ -72,6 +73,8 @@ them on to `logging`.
 
 
 FIRST = ("install", "watch", "capture", "report")  # the functions that most programs need, in that order
+# How many paragraphs of a docstring the page shows, if more than one. None: all.
+PARAGRAPHS = {"install": None, "watch": None, "capture": 2, "flush": None}
 
 
 def page() -> str:
@@ -83,22 +86,13 @@ def page() -> str:
 
 
 def _entry(name: str) -> str:
-    made = getattr(aggregator, name)
-    arguments = str(inspect.signature(made)).replace("'", "")
-    shown = (
-        f"{name}{arguments}" if len(name + arguments) <= 110 else _wrapped(name, inspect.signature(made))
-    )
-    return f"\n## {name}\n\n```text\n{shown}\n\n{inspect.getdoc(made)}\n```\n"
-
-
-def _wrapped(name: str, signature: inspect.Signature) -> str:
-    lines, starred = [f"{name}("], False
-    for each in signature.parameters.values():
-        if each.kind is inspect.Parameter.KEYWORD_ONLY and not starred:
-            lines.append("    *,")
-            starred = True
-        lines.append(f"    {each},".replace("'", ""))
-    return "\n".join([*lines, f") -> {signature.return_annotation}".replace("'", "")])
+    function = getattr(aggregator, name)
+    parameters = inspect.signature(function).parameters.values()
+    untyped = inspect.Signature([each.replace(annotation=each.empty) for each in parameters])
+    call = textwrap.fill(f"{name}{untyped}", 110, subsequent_indent="    ")
+    paragraphs = inspect.cleandoc(function.__doc__).split("\n\n")
+    shown = "\n\n".join([call, *paragraphs[: PARAGRAPHS.get(name, 1)]])
+    return f"\n## {name}\n\n```text\n{shown}\n```\n"
 
 
 if __name__ == "__main__":

@@ -9,7 +9,7 @@ from typing import Any
 
 from ruamel.yaml import YAML
 
-from node.api.metrics import ENDED, METRICS, PREFIX
+from node.api.metrics import ENDED, METRICS, PREFIX, Families
 
 ROOT = Path(__file__).parents[1]
 PAGE = (ROOT / "docs" / "metrics.md").read_text()
@@ -38,13 +38,15 @@ def queries() -> Iterator[tuple[str, str]]:
     yield from ((each["expr"], each["titleFormat"]) for each in DASHBOARD["annotations"]["list"])
 
 
-def test_every_metric_is_documented_with_its_labels_and_text():
-    rows = re.findall(r"^\| `(\w+)` \| (.*?) \| (.*?) \|$", PAGE, re.MULTILINE)
-    made = [
-        (PREFIX + name + SUFFIX[kind.kind], ", ".join(f"`{label}`" for label in kind.labels), kind.text)
-        for name, kind in METRICS.items()
-    ]
-    assert rows == made
+def test_every_metric_is_printed_with_its_text_before_it_has_a_value():
+    printed = re.findall(rf"^# HELP ({PREFIX}\w+) (.+)$", Families().text().decode(), re.MULTILINE)
+    assert printed == [(PREFIX + name + SUFFIX[kind.kind], kind.text) for name, kind in METRICS.items()]
+
+
+def test_the_page_explains_the_labels_of_existing_metrics():
+    names = re.findall(r"^\| `(\w+)` \|", PAGE, re.MULTILINE)
+    assert names
+    assert [name for name in names if not LABELS.get(PREFIX + name)] == []
 
 
 def test_every_value_of_a_label_is_documented():

@@ -1,4 +1,8 @@
-"""The pages that this node offers to its neighbours, and sums over their versions."""
+"""The pages that this node offers to its neighbours, and sums over their versions.
+
+A mark is SHA-256 of the canonical `Version`, as a big-endian number. A sum adds the marks of all signed pages of
+some windows, modulo 2^256, and travels as 32 big-endian bytes.
+"""
 
 import hashlib
 from collections.abc import Callable, Iterator

@@ -25,6 +25,7 @@ FEATURES = {
     "resolve": "orders to resolve an error",
     "erase": "orders to erase samples",
     "verdicts": "outages of CI, and the newer rules for flaky and broken tests",
+    "rounds": "further rounds on a draft, approvals of a diff, and reverts",
 }
 
 

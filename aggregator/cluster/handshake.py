@@ -25,7 +25,11 @@ NUMBER = 1
 
 
 class Hello(msgspec.Struct, frozen=True):
-    """Both nodes send it."""
+    """Both nodes send it.
+
+    Each sends its own as a question, and gets the other's as the answer, or `Refused`. To join, a node sends a
+    chain without voucher and last sig. If it asks again with the same invitation, it gets the same membership.
+    """
 
     chain: bytes  # MessagePack of the sender's Member
     version: str

@@ -7,6 +7,9 @@
 
 `counts/day.py` says how two rows merge. A day may differ for good, because nodes also remove rows. So a node remembers
 the sums that it has fetched.
+
+Answers are MessagePack in zlib. A day's sum adds the low 32 bits of its marks. Marks are listed in ascending
+order.
 """
 
 import heapq

@@ -11,6 +11,9 @@ voucher of the new node.
 
 A membership counts if its voucher is the fleet key, or a member that was not banned at that time. One more membership
 never ends another one; only a ban does. So all nodes agree, whatever the order in which they hear of members.
+
+A sig covers its context below, followed by the canonical array with empty bytes in place of its own last sig.
+That of an admission covers [peer id, invitation with its sig].
 """
 
 from collections import Counter
@@ -139,7 +142,11 @@ def decode_member(value: object) -> Member | None:
 
 
 def member_decision(member: Member) -> Decision:
-    """The decision that makes a member known to all nodes. If a voucher made two, the earlier one wins."""
+    """The decision that makes a member known to all nodes. If a voucher made two, the earlier one wins.
+
+    Its subject is `<peer id> <invitation's key in hex> <voucher>`, without the last space for the fleet key. Its
+    value is the encoded `Member`, and its version is `VERSIONS` minus the Unix millisecond of `joined`.
+    """
     subject = f"{member.peer} {member.invitation.key.hex()} {member.voucher}".rstrip()
     version = VERSIONS - int(member.joined * 1000)
     return Decision(MEMBER_KIND, subject, encode(member), version, member.voucher)
@@ -391,6 +398,8 @@ def sign_ban(decision: Decision, fleet: bytes, sign: Sign) -> Decision:
 
     The value of `decision` is the start of the ban (Unix seconds), or None. The version is signed, too, so that nobody
     can repeat an old ban.
+
+    The new value is [start, key, sig]. The sig covers `BAN` and the canonical [subject, start, version, origin].
     """
     signature = sign(_ban(decision, decision.value))
     return replace(decision, value=[decision.value, fleet, signature])

@@ -124,6 +124,8 @@ class FetchPages(msgspec.Struct, frozen=True, tag="fetch"):
 
 
 class FetchState(msgspec.Struct, frozen=True, tag="fetch-state"):
+    """Asks for the entries of the buckets that differ. Without sums, it asks for all."""
+
     sums: list[bytes]
     start: int = 0  # where to begin. Give another number each time, so that later answers bring the rest
 
@@ -132,6 +134,8 @@ Question = Compare | ListVersions | FetchPages | FetchState
 
 
 class Compared(msgspec.Struct, frozen=True, tag="compared"):
+    """The windows begin at the later of the two horizons. A peer that keeps no shared state answers `state` false."""
+
     windows: list[tuple[int, bytes]] = []  # with their sums, the newest first; empty if no page differs
     state: bool = False  # whether the shared states differ
 

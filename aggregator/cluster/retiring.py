@@ -1,4 +1,8 @@
-"""When a machine retires on this node. `aggregator/state/archive.py` says what that means."""
+"""When a machine retires on this node. `aggregator/state/archive.py` says what that means.
+
+A machine's mark is the start of SHA-256 of the canonical list of its proof, sorted by kind and subject, big
+endian.
+"""
 
 import hashlib
 from collections.abc import Iterable, Sequence

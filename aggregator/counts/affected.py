@@ -3,6 +3,9 @@
 The bitmap of an error has one bit for each user, chosen by a hash. Several users may share a bit, so the number is an
 estimate (linear counting), and the bitmap names nobody. Bitmaps of machines and windows are merged by OR. So a user who
 meets an error on two machines counts once.
+
+A user's bit is their BLAKE2b hash of 4 bytes, as a big-endian number modulo 512. Bit 0 is the lowest of the last
+byte.
 """
 
 import math

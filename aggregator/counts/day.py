@@ -1,4 +1,11 @@
-"""One row of the history: the occurrences of an error, service and user on one day."""
+"""One row of the history: the occurrences of an error, service and user on one day.
+
+A hash here is BLAKE2b of 8 bytes, as a big-endian number shifted right by one bit. A machine's id is the hash of
+its peer id. A row's mark is the hash of signature, service, user, day and count, as text joined by zero bytes.
+
+Nothing counts twice: a node takes a row only if `until` is not after its own horizon, and only windows from
+`until` on add to a row.
+"""
 
 from collections.abc import Iterable, Mapping
 from hashlib import blake2b

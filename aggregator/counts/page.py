@@ -41,7 +41,12 @@ class PageKey(NamedTuple):
 
 
 class Page(msgspec.Struct, frozen=True, array_like=True):
-    """One version of one page. `signature` is empty only on the node that wrote it, until the page is sent."""
+    """One version of one page. `signature` is empty only on the node that wrote it, until the page is sent.
+
+    `body` encodes a list of `Tally`, with each (signature, service, user) once. Keep it below 12 KiB, or gossip
+    cannot carry it. The sig covers `CONTEXT`, the canonical [fleet id, length of a window, key, sequence], and
+    the body. The rank is (sequence, SHA-256 of body and sig).
+    """
 
     key: PageKey
     sequence: int

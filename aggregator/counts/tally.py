@@ -66,7 +66,12 @@ class Seen(msgspec.Struct, frozen=True):
 
 
 class Tally(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """An array on the wire: a later version may append fields, which older ones ignore."""
+    """An array on the wire: a later version may append fields, which older ones ignore.
+
+    `count` is the whole count of its window, not an increment. If tallies give a signature several groups, the
+    one with the signature's own name wins, or else the smallest. `OTHER` stands for further services, releases or
+    environments. A long name becomes its first 39 bytes, `~`, and its BLAKE2b hash of 4 bytes in hex.
+    """
 
     signature: Annotated[str, msgspec.Meta(min_length=1, max_length=64)]
     count: Count

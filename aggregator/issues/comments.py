@@ -55,6 +55,8 @@ class NewComment(NamedTuple):
     author: str
     body: str  # its beginning
     on_pull: bool = False
+    at: float = 0.0  # Unix seconds on GitHub's clock
+    is_app: bool = False
 
 
 class NewComments(NamedTuple):
@@ -90,6 +92,7 @@ class Order(NamedTuple):
     groups: list[str]  # that the issue is about; empty: it is not ours
     shared: SharedState
     now: float  # Unix seconds
+    comment: NewComment = NewComment(0, 0, "", "")  # on a pull request, `issue` is that pull request
 
     def save(self, action: str, changes: list[Change], detail: str = "") -> Steps[None]:
         subject = f"{self.issue.repository}#{self.issue.number} by {self.author}"
@@ -154,6 +157,7 @@ class Command(NamedTuple):
     allows: Callable[[Rights], bool] = lambda rights: rights.triage
     # by number: whether it counts in an issue that is not ours, where it may be meant for another bot
     reaches: Callable[[int], bool] = lambda _: False
+    reaches_pull: Callable[[int], bool] = lambda _: False  # the same for a pull request
 
 
 COMMANDS = {
@@ -177,20 +181,28 @@ def obey_comments(
     obeyed, rights = 0, dict[str, Rights]()
     for comment in comments:
         found, author = _COMMAND.match(comment.body), comment.author
-        command = commands.get(found[1].lower()) if found and not is_app(author) else None
+        command = (
+            commands.get(found[1].lower()) if found and not (comment.is_app or is_app(author)) else None
+        )
         groups = find_groups(shared, repository, comment.number) if command else []
-        if found and command and not comment.on_pull and (groups or command.reaches(comment.number)):
+        if found and command and _is_addressed(command, comment, groups):
             if author not in rights:
                 rights[author] = yield from ask(ReadRights(repository, author, fresh=True))
             if command.allows(rights[author]):
                 issue = yield from try_ask(ReadIssue(repository, comment.number))
                 if issue and issue.repository == repository:
-                    order = Order(found[2].strip(), author, issue, groups, shared, now)
+                    order = Order(found[2].strip(), author, issue, groups, shared, now, comment)
                     yield from obey_once(command, order, comment.id, settings)
                     obeyed += 1
         position.after = comment.id
     position.etag = etag
     return obeyed
+
+
+def _is_addressed(command: Command, comment: NewComment, groups: list[str]) -> bool:
+    if comment.on_pull:
+        return command.reaches_pull(comment.number)
+    return bool(groups) or command.reaches(comment.number)
 
 
 def obey_once(command: Command, order: Order, comment_id: int, settings: FilingSettings) -> Steps[None]:

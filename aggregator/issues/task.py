@@ -64,6 +64,7 @@ class FilingSettings(msgspec.Struct, frozen=True, kw_only=True):
     flap_limit: int = 3  # an issue is reopened this often, then a person decides
     caps: Caps = Caps()
     labels: tuple[str, ...] = ("bug", "severity:{severity}")  # besides our own
+    pull_labels: tuple[str, ...] = (OWN_LABEL,)
     title: str = "{type}: {message} in {function}"
     stack_trace: bool = True
     repositories: frozenset[str] = frozenset()  # that this fleet may write to, lower case

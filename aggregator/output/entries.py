@@ -1,6 +1,9 @@
 """Gathers the errors of one source: each log line with its following lines and its stack trace.
 
 Most lines of a log are harmless. So this starts from the errors and stack traces, and reads only their neighbours.
+
+Up to five log lines of other threads may stand between two lines of an entry. Before the stack trace, they must
+show the same second.
 """
 
 import re

@@ -1,7 +1,8 @@
 """Each run of a coding agent costs money. The filer records it for the fleet before it starts.
 
 So neither a failure, nor a restart, nor another filer repeats it within a day. A run counts with all that it may cost,
-because only the sandbox knows the real amount, and it may die before it tells.
+because only the sandbox knows the real amount, and it may die before it tells. Only a clean end with a known price
+corrects the amount.
 """
 
 import msgspec
@@ -11,7 +12,8 @@ from aggregator.issues.listing import DAY
 from aggregator.state import SharedState, issue_subject, read_pull
 from aggregator.state.fixes import AgentRun
 
-RAN = "the coding agent has run, and its result waits for GitHub; after a restart, it waits for a day"
+RAN = "the coding agent has run, and its result waits for GitHub; another machine would wait for a day"
+MOST_CENTS = 10**8  # of one run; the sandbox may report any number
 KEPT = 20  # runs of one error, because other nodes refuse a large decision
 
 
@@ -23,6 +25,20 @@ def record_run(
     if len(runs) > KEPT:
         runs[:2] = [AgentRun(runs[1].at, runs[0].cents + runs[1].cents)]
     return ask(SaveDecision("agent", subject, [list(run) for run in runs]))
+
+
+def correct_run(
+    shared: SharedState, group: str, repository: str, at: float, cents: int | None
+) -> Steps[None]:
+    """Record the real cost of the run that began `at`. None: the agent has not started, so there was no run."""
+    subject = issue_subject(group, repository)
+    runs = _recent(shared.value("agent", subject), at)
+    if places := [place for place, run in enumerate(runs) if run.at == int(at)]:
+        if cents is None:
+            del runs[places[-1]]
+        elif cents >= 0:
+            runs[places[-1]] = AgentRun(int(at), min(cents, MOST_CENTS))
+        yield from ask(SaveDecision("agent", subject, [list(run) for run in runs]))
 
 
 def has_run_today(shared: SharedState, group: str, repository: str, now: float) -> bool:
@@ -38,7 +54,10 @@ def why_too_costly(shared: SharedState, attempt: float, day: float, now: float) 
     """Why the fleet cannot afford an attempt now; empty: it can. The limits are in dollars."""
     spent = sum(run.cents for each in shared.decisions("agent") for run in _recent(each.value, now))
     if attempt and spent + round(attempt * 100) > round(day * 100):
-        return f"another attempt could exceed ${day:.2f} in 24 hours; wait, or raise pulls.cost_per_day"
+        return (
+            f"another attempt could exceed ${day:.2f} in 24 hours, with ${spent / 100:.2f} booked; "
+            "wait, or raise pulls.cost_per_day"
+        )
     return ""
 
 

@@ -11,6 +11,9 @@ from aggregator.pulls.fix import Change
 
 BRANCHES = "error-aggregator/fix/"
 HIDDEN = "hidden:"  # begins a result of `ReadChecks` that names a missing permission
+GOOD = frozenset({"success", "neutral", "skipped"})  # results of checks
+# these need a person or more time, and say nothing about the change
+UNDECIDED = frozenset({"pending", "action_required", "cancelled", "stale"})
 PULLS_OFF = "pull requests are switched off in the repository; enable them in its settings"
 
 
@@ -44,6 +47,9 @@ class Pull(msgspec.Struct, frozen=True, kw_only=True):
     # login of its author; empty for an app, and for a member that `check_member` accepts
     outsider: str = ""
     member: str = ""  # login of its author, if that is a member or a collaborator
+    base: str = ""  # the branch that it goes into
+    merge_commit: str = ""  # sha; empty until it is merged
+    conflict: bool | None = None  # None: GitHub does not know yet; a list never knows
 
     def is_by_stranger(self, own_login: str) -> bool:
         """Anybody can open a pull request from our branch. GitHub may not show that our account is a member."""
@@ -58,6 +64,50 @@ class Pulls(NamedTuple):
 class OwnCommit(NamedTuple):
     sha: str
     message: str
+
+
+class CommitCheck(NamedTuple):
+    """A workflow, a check run of another app, or a commit status."""
+
+    name: str
+    result: str  # in GitHub's words, such as `success`; `pending` if it has not ended
+    run: int = 0  # the id of a workflow's run
+    attempt: int = 0  # of that run
+    summary: str = ""  # what another app says about the result
+    skipped_jobs: tuple[str, ...] = ()  # of a green run
+    failed_jobs: tuple[str, ...] = ()  # of a red run
+
+    @property
+    def is_red(self) -> bool:
+        return self.result not in GOOD | UNDECIDED
+
+
+class CommitChecks(NamedTuple):
+    checks: tuple[CommitCheck, ...]
+    hidden: tuple[str, ...] = ()  # permissions that the token lacks, so there may be further checks
+
+
+class InlineComment(NamedTuple):
+    path: str
+    line: int  # 0: it is about the whole file
+    body: str
+    node_id: str = ""  # for GraphQL
+
+
+class Review(NamedTuple):
+    id: int  # given when the review is begun, so a later one may have a lower id
+    author: str
+    state: str  # APPROVED, CHANGES_REQUESTED, COMMENTED, DISMISSED
+    body: str = ""
+    commit: str = ""
+    at: float = 0.0  # Unix seconds when it was submitted
+    is_app: bool = False
+    comments: tuple[InlineComment, ...] = ()  # only those of its author
+    node_id: str = ""
+
+    @property
+    def requests_changes(self) -> bool:
+        return self.state == "CHANGES_REQUESTED"
 
 
 class Labelled(NamedTuple):
@@ -92,6 +142,32 @@ class ReadPull(Call[Pull], frozen=True):
     number: int
 
 
+class ReadConflict(Call[bool | None], frozen=True):
+    """Whether a pull request has a conflict. It gives GitHub a few seconds to find out.
+
+    None: GitHub does not know yet, or `head` is no longer the newest commit.
+    """
+
+    repository: str
+    number: int
+    head: str
+
+
+class ListReviews(Call[tuple[Review, ...]], frozen=True):
+    """The submitted reviews, the oldest first. It costs nothing if they are unchanged."""
+
+    repository: str
+    number: int
+    with_comments: bool = True  # they are read only if a review requests changes
+
+
+class ListChecks(Call[CommitChecks], frozen=True):
+    """The run that counts of each check of a commit. It costs nothing if they are unchanged."""
+
+    repository: str
+    sha: str
+
+
 class ListOwnCommits(Call[tuple[OwnCommit, ...]], frozen=True):
     """The commits of a pull request that a node has made and no person has rewritten, the oldest first."""
 
@@ -107,7 +183,7 @@ class ListFiles(Call[tuple[str, ...]], frozen=True):
 
 
 class ReadChecks(Call[tuple[str, ...]], frozen=True):
-    """The newest result of each check of a commit in GitHub's words, such as `success`; `pending` if one has not ended.
+    """Only the results of `ListChecks`.
 
     A check that waits for the approval of a person is `action_required`. `hidden:Actions` stands for those that the
     token cannot read without that permission.

@@ -4,12 +4,27 @@ from collections.abc import Collection, Iterable, Iterator
 from itertools import islice
 from typing import NamedTuple
 
-from aggregator.issues.knowledge import Knowledge, known_brief, services_of
+from msgspec.structs import replace
+
+from aggregator.issues.content import bundle
+from aggregator.issues.knowledge import Knowledge, Policy, known_brief, services_of
+from aggregator.issues.task import FilingTask
 from aggregator.pulls import copilot, restraint
 from aggregator.pulls.calls import Pulls
-from aggregator.pulls.requests import requested_groups
-from aggregator.pulls.rounds import is_fixable
-from aggregator.state import PullRecord, SharedState, canonical, issue_subject, joined
+from aggregator.pulls.requests import bundle_of, issue_of, read_request, requested_groups
+from aggregator.pulls.reverted import is_revert
+from aggregator.pulls.rounds import is_fixable, read_round
+from aggregator.state import (
+    FactKey,
+    PullRecord,
+    SharedState,
+    canonical,
+    generation_of,
+    issue_subject,
+    joined,
+    read_pull,
+)
+from aggregator.state.fixes import FixRequest
 from aggregator.steps import Slowly
 
 AT_ONCE = 50  # errors for which a run looks for a fix
@@ -44,7 +59,7 @@ def due_groups(shared: SharedState, repository: str, seen: Collection[str], now:
         record = records.get(group, PullRecord("none"))
         approved = record.why == shared.value("approve", issue_subject(group, repository))
         is_free = record.after not in numbers if record.after else approved
-        if record.fixer in paused or not is_fixable(shared, group, repository):
+        if record.fixer in paused or is_revert(group) or not is_fixable(shared, group, repository):
             continue
         if record.state == "none" or (record.state == "waiting" and is_free):
             yield group
@@ -93,3 +108,25 @@ def why_paused(fixer: str, shared: SharedState, repository: str, now: float) -> 
         or restraint.why_wait(fixer, shared, repository)
         or restraint.why_rest(fixer, shared, now)
     )
+
+
+def make_task(
+    group: str, repository: str, known: Knowledge, policy: Policy, now: float, nonce: str
+) -> Slowly[FilingTask | None]:
+    """The task for which the claim is won. None: the error has no issue, or is unknown."""
+    shared = known.shared
+    fact = shared.fact(FactKey(repository, group, generation_of(shared, group, repository)))
+    made = yield from bundle(group, repository, fact.since if fact else now, known, policy)
+    number, request = issue_of(shared, group, repository), read_request(shared, group, repository)
+    record = read_pull(shared.value("pull", issue_subject(group, repository)))
+    if (
+        request is None and record and record.number
+    ):  # a pull request may outlast the counts of its error
+        request = FixRequest(number, record.title, record.at, count=0)
+    made = made or (request and bundle_of(group, repository, request))
+    if made is None or not number:
+        return None
+    earlier = read_round(shared, group, repository).number
+    made = replace(made, generation=made.generation + earlier)
+    count = request.count if request else 0
+    return FilingTask(made, now, nonce, number=number, kind="pull", round=earlier, request=count)

@@ -9,6 +9,7 @@ from shlex import join, quote
 from typing import NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
 from aggregator.records.record import ErrorRecord, Frame
 from aggregator.signature.frames import INTERPRETER, place_of
@@ -32,6 +33,7 @@ class NoFix(Exception):
 NOT_TEXT = (
     "\0"  # stands for a list of dependencies that is not UTF-8, which must not pass for an empty one
 )
+TAG_HEADER = "AGGREGATOR.tag"  # a global pax header of the archive: the newest tag that names a version
 COMMITS = 20  # of the history of one file that are read
 
 
@@ -48,6 +50,9 @@ class Checkout(NamedTuple):
     executable: frozenset[str] = frozenset()  # paths
     optional_jobs: tuple[str, ...] = ()  # of its workflows, as the operator lists them
     history: tuple[OldFile, ...] = ()  # of lists of dependencies and a workflow, the newest first
+    changed_at: Mapping[
+        str, float
+    ] = {}  # Unix seconds of the last commit, for a file that lacks a package
 
     def change(self, path: str, text: str) -> "Change":
         """New text for a file, which keeps its mode."""
@@ -60,6 +65,7 @@ class Change(msgspec.Struct, frozen=True):
     path: str
     content: bytes
     executable: bool = False
+    removed: bool = False  # the file is deleted, and `content` is empty
 
 
 class Load(msgspec.Struct, frozen=True):
@@ -84,12 +90,20 @@ class Resolver(NamedTuple):
     )
 
 
+class Reported(msgspec.Struct, frozen=True):
+    """The signs by which a check shows the error that is to be fixed."""
+
+    lines: tuple[str, ...] = ()  # of its text
+    tests: tuple[str, ...] = ()  # as the log of CI names them
+
+
 class Fix(msgspec.Struct, frozen=True, kw_only=True):
     """A proposal that is not checked yet.
 
     The sandbox writes `changes` into a copy of the repository, runs `edit`, and notes which files differ now. Then
     `check` must fail in a new copy without these files, and pass in one with them. Each copy has its own `$TMPDIR`.
-    A fix of a workflow file has no `check`.
+    A fix of a workflow file has no `check`. For an engine, `check` first runs on the unchanged files, and
+    the runs are compared test by test.
     """
 
     fixer: str  # its name, such as `python-package`
@@ -110,6 +124,18 @@ class Fix(msgspec.Struct, frozen=True, kw_only=True):
     pythons: tuple[
         str, ...
     ] = ()  # versions that suit the project; commands find one of them in `$PYTHON`
+    other_checks: tuple[Command, ...] = ()  # the first one that can run replaces a `check` that cannot
+    reported: Reported = Reported()
+
+
+class Comparison(msgspec.Struct, frozen=True):
+    """The names of the tests, by what the change does to them."""
+
+    repaired: tuple[str, ...] = ()  # new or reported ones that went from red to green
+    broken: tuple[str, ...] = ()  # fail now, and passed before or are new
+    still_red: tuple[str, ...] = ()  # failed before, too
+    lost: tuple[str, ...] = ()  # passed before, and are skipped or gone
+    rewritten: tuple[str, ...] = ()  # passed before, and now pass only because the change edits them
 
 
 class Checked(msgspec.Struct, frozen=True):
@@ -129,6 +155,13 @@ class Checked(msgspec.Struct, frozen=True):
     originals: dict[
         str, str
     ] = {}  # git's hash of each changed file before the change; empty for a new one
+    cannot_run: str = ""  # why the check cannot run on the unchanged files; then `edit` has not started
+    comparison: Comparison | None = None  # None: only the exit status is known
+    left_out: tuple[str, ...] = ()  # paths of scratch files
+    gave_up: str = ""  # the last line of an engine that ended with an error, redacted
+    cents: int | None = None  # the number that `edit` wrote to `$TMPDIR/cents`
+    check: tuple[Command, ...] = ()  # that ran for an engine: `Fix.check`, or one of `Fix.other_checks`
+    tests_run: int = 0  # on the unchanged files, without skipped ones
 
 
 def hash_blob(content: bytes) -> str:
@@ -177,7 +210,12 @@ def find_raising_file(record: ErrorRecord, files: Mapping[str, str]) -> str | No
 
 def find_raising_frame(record: ErrorRecord) -> Frame | None:
     frames = record.exceptions[0].frames if record.exceptions else []
-    return next((each for each in reversed(frames) if place_of(each).rank != INTERPRETER), None)
+    for frame in reversed(frames):
+        # A command in a `bin` folder may be the project's own script, and not a stub of pip.
+        ranked = replace(frame, function="main") if frame.function == "<module>" else frame
+        if place_of(ranked).rank != INTERPRETER:
+            return frame
+    return None
 
 
 def find_file(file: str, files: Mapping[str, str]) -> str | None:

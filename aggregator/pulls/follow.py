@@ -1,6 +1,6 @@
 """Follow a pull request to its end: mark it as ready for review, try again, or note that it was merged or closed."""
 
-from collections.abc import Collection, Iterable
+from collections.abc import Iterable
 from typing import Any, NamedTuple
 
 from msgspec.structs import replace
@@ -10,7 +10,18 @@ from aggregator.github import EditIssue, ReadIssue, Rejected, Steps, ask
 from aggregator.issues.knowledge import Knowledge, all_totals, signatures_of
 from aggregator.issues.listing import DAY, comment_once
 from aggregator.issues.task import FilingSettings
-from aggregator.pulls.calls import HIDDEN, AddLabels, MarkReady, Pull, ReadChecks, RemoveLabel
+from aggregator.pulls.calls import (
+    AddLabels,
+    CommitCheck,
+    ListChecks,
+    ListReviews,
+    MarkReady,
+    Pull,
+    ReadConflict,
+    RemoveLabel,
+)
+from aggregator.pulls.fixers.engine import ENGINE
+from aggregator.pulls.judge import why_doubt
 from aggregator.pulls.propose import (
     MANUAL,
     Proposal,
@@ -20,37 +31,35 @@ from aggregator.pulls.propose import (
     save,
     why_wrong,
 )
+from aggregator.pulls.readiness import find_change_requests
+from aggregator.pulls.readiness import judge_checks as judge_checks
 from aggregator.pulls.restraint import why_ask
+from aggregator.pulls.reverted import NO_ROUND, REVERT
+from aggregator.pulls.standing import (
+    UNKNOWN,
+    first_standing,
+    limit_names,
+    name_skipped,
+    save_standing,
+    with_checks,
+    with_pull,
+)
+from aggregator.redact import redact_public
 from aggregator.state import PullRecord
+from aggregator.state.standing import Standing
 from aggregator.steps import Slowly
-from aggregator.text import join_with_and
+from aggregator.text import code_span, join_with_and
 
 ATTEMPTS = 3
 RELEASES = 10  # that a record names, because other nodes refuse a large decision
 STALE = 14 * DAY
-GOOD = frozenset({"success", "neutral", "skipped"})
-# these need a person or more time, and say nothing about the change
-UNDECIDED = frozenset({"pending", "action_required", "cancelled", "stale"})
-
-
-def judge_checks(results: Collection[str]) -> str:
-    """`green`, `red`, or nothing if that is not decided. No check at all is not green."""
-    if set(results) - GOOD - UNDECIDED:
-        return "red"
-    return "green" if "success" in results and GOOD.issuperset(results) else ""
-
-
-def read_verdict(repository: str, sha: str) -> Steps[tuple[str, str]]:
-    """The verdict on the checks that the token can read, and a sentence about the others, if there may be any."""
-    results = yield from ask(ReadChecks(repository, sha))
-    missing = [f"`{each.removeprefix(HIDDEN)}: read`" for each in results if each.startswith(HIDDEN)]
-    unseen = f"the token lacks {join_with_and(missing)}, so it may not see all checks" if missing else ""
-    return judge_checks([each for each in results if not each.startswith(HIDDEN)]), unseen
+SKIPPED_NAMES = 50  # in a comment
 
 
 class Followed(NamedTuple):
     record: PullRecord
     failed: bool = False  # its checks are red, and another attempt may help
+    announce: bool = False  # it is ready, for the first time since our last commit
 
 
 class OpenPull(NamedTuple):
@@ -84,59 +93,142 @@ def resume(old: PullRecord, pull: Pull) -> PullRecord | None:
     return None
 
 
-def follow(this: OpenPull, pull: Pull, settings: FilingSettings, now: float) -> Steps[Followed]:
-    """Do what is due. `pull`: as GitHub shows it now. `now`: Unix seconds on GitHub's clock."""
-    record, repository = this.record, this.repository
-    if record.state == "draft" and pull.head != record.head:
-        record = yield from recover_pushes(repository, record)
+def follow(
+    this: OpenPull, pull: Pull, settings: FilingSettings, now: float, stored: Standing = UNKNOWN
+) -> Steps[Followed]:
+    """Do what is due. `pull`: as GitHub shows it now. `now`: Unix seconds on GitHub's clock.
+
+    `stored`: from `read_standing`. While nothing changes, this makes only conditional requests.
+    """
+    record = this.record
+    if record.state != "assigned" and pull.head != record.head:
+        record = yield from recover_pushes(this.repository, record)
         if record != this.record:
-            this = this._replace(record=(yield from save(this.group, repository, record)))
-    untouched = pull.head == record.head
+            record = yield from save(this.group, this.repository, replace(record, state="draft"))
+    old = stored if stored.number == record.number else first_standing(this.record)
+    this = this._replace(record=record)
     if pull.merged:
-        state = "merged" if untouched or record.state == "assigned" else "merged-changed"
+        state = "merged" if pull.head == record.head or record.state == "assigned" else "merged-changed"
         releases = tuple(sorted(this.releases)[:RELEASES])
         return Followed((yield from update(this, state=state, releases=releases)))
     if not pull.open:
-        # We close only drafts without commits of people. The answer to that may have been lost.
-        ignored = pull.draft and untouched and pull.closed_at - record.at >= STALE
+        # The answer to our own closing may have been lost.
+        ignored = is_stale(record, pull, old, pull.closed_at)
         return Followed((yield from update(this, state="ignored" if ignored else "rejected")))
-    if record.state == "assigned" and now - record.at >= STALE:  # so Copilot may get the next issue
-        return Followed((yield from update(this, state="ignored")))
-    if record.state == "ready" or pull.unfinished:
-        return Followed(record)
-    verdict, unseen = yield from read_verdict(repository, pull.head)
-    checks = (verdict or record.checks) if record.state == "assigned" else record.checks
-    if (unseen, checks) != (record.why, record.checks):
-        this = this._replace(record=(yield from update(this, why=unseen, checks=checks)))
-    if record.state == "assigned":  # it is Copilot's
-        return Followed(this.record)
-    return (yield from follow_checks(this, pull, verdict, settings, now))
+    if record.state == "assigned":
+        return Followed((yield from follow_copilot(this, pull, now)))
+    return (yield from follow_open(this, pull, settings, now, old))
 
 
-def follow_checks(
-    this: OpenPull, pull: Pull, verdict: str, settings: FilingSettings, now: float
+def follow_copilot(this: OpenPull, pull: Pull, now: float) -> Steps[PullRecord]:
+    if now - this.record.at >= STALE:  # so Copilot may get the next issue
+        return (yield from update(this, state="ignored"))
+    if pull.unfinished:
+        return this.record
+    checks, hidden = yield from ask(ListChecks(this.repository, pull.head))
+    verdict = judge_checks([each.result for each in checks]) or this.record.checks
+    return (yield from amend(this, why=describe_hidden(hidden), checks=verdict)).record
+
+
+def follow_open(
+    this: OpenPull, pull: Pull, settings: FilingSettings, now: float, old: Standing
 ) -> Steps[Followed]:
-    record, repository = this.record, this.repository
-    untouched = pull.head == record.head
-    if verdict == "green":
-        if record.why:
-            text = f"The visible checks are green, but {record.why}. Look at them before you merge."
-            yield from comment(this, settings, "unseen", text)
-        if pull.draft:
-            yield from ask(MarkReady(repository, pull.number, pull.node_id))
-        if record.state == "failed":
-            yield from ask(RemoveLabel(repository, pull.number, MANUAL))
-        return Followed((yield from update(this, state="ready", checks=record.checks or "green")))
-    if pull.draft and untouched and not record.reopened and now - record.at >= STALE:
-        text = "Nobody has pushed to this draft for 14 days, so it was closed. Reopen it if you need it."
-        yield from comment(this, settings, "stale", text)
-        yield from ask(EditIssue(repository, pull.number, open=False))
-        return Followed((yield from update(this, state="ignored")))
-    if verdict != "red" or not untouched or record.state == "failed":
-        return Followed(record)
-    if record.attempt >= ATTEMPTS:
+    repository, untouched = this.repository, pull.head == this.record.head
+    conflict = yield from ask(ReadConflict(repository, pull.number, pull.head))
+    checks, hidden = yield from ask(ListChecks(repository, pull.head))
+    reviews = yield from ask(ListReviews(repository, pull.number, with_comments=False))
+    requests = yield from find_change_requests(repository, reviews)
+    new = replace(
+        with_checks(with_pull(old, pull, conflict, now), checks),
+        attempt=this.record.attempt,
+        reviewers=limit_names(each.author for each in requests),
+    )
+    if new.conflict and not old.conflict:
+        yield from report_conflict(this, settings)
+    has_recovered = this.record.state == "failed" or (this.record.checks == "red" and not old.has_passed)
+    if new.has_passed and has_recovered:
+        yield from ask(RemoveLabel(repository, pull.number, MANUAL))
+    state, verdict = choose_state(this.record, old, new), choose_verdict(this.record, new)
+    this = yield from amend(this, state=state, checks=verdict, why=describe_hidden(hidden))
+    if new != old:
+        yield from save_standing(this.group, repository, new)
+    if new.has_passed and not new.is_blocked:
+        if state == "ready" or conflict is None:
+            return Followed(this.record)
+        if new.announced is None:
+            yield from name_gaps(this, settings, checks)
+        return (yield from mark_ready(this, pull, new))
+    if is_stale(this.record, pull, new, now) and not this.record.reopened:
+        return Followed((yield from close_stale(this, settings)))
+    if new.checks != "red" or state == "failed" or not untouched or new.conflict or new.turned_back:
+        return Followed(this.record)
+    if this.record.attempt >= ATTEMPTS and this.record.fixer != ENGINE:  # the agent has its own limit
         return Followed((yield from give_up(this, settings)))
-    return Followed(record, failed=True)
+    return Followed(this.record, failed=True)
+
+
+def choose_state(record: PullRecord, old: Standing, new: Standing) -> str:
+    """Only `mark_ready` makes a pull request ready. It stays so while the checks of the same commit run again."""
+    if record.state == "ready" and (new.is_blocked or new.head != old.head or not new.was_ready):
+        return "draft"
+    return "draft" if record.state == "failed" and new.has_passed else record.state
+
+
+def choose_verdict(record: PullRecord, new: Standing) -> str:
+    """The result that counts for the breaker. Only `give_up` makes it red, and only our own commit undoes that."""
+    is_green = new.checks == "green" and (new.head == record.head or not record.checks)
+    return "green" if is_green else record.checks
+
+
+def describe_hidden(permissions: Iterable[str]) -> str:
+    missing = [f"`{each}: read`" for each in permissions]
+    return f"the token lacks {join_with_and(missing)}, so it may not see all checks" if missing else ""
+
+
+def report_conflict(this: OpenPull, settings: FilingSettings) -> Steps[None]:
+    offer = "Comment `/fix`, and a new draft from the current code replaces this one. Or resolve it on this branch."
+    text = f"This pull request has a conflict with its base branch. {advise(this.record, offer)}"
+    return comment(this, settings, "conflict", text)
+
+
+def advise(record: PullRecord, offer: str) -> str:
+    return NO_ROUND if record.fixer == REVERT else offer
+
+
+def name_gaps(this: OpenPull, settings: FilingSettings, checks: Iterable[CommitCheck]) -> Steps[None]:
+    """Tell the reviewers which checks have proven nothing."""
+    if this.record.why:
+        text = f"No visible check has failed, but {this.record.why}. Look at them before you merge."
+        yield from comment(this, settings, "unseen", text)
+    if skipped := limit_names(name_skipped(checks), SKIPPED_NAMES):
+        names = join_with_and([code_span(redact_public(name)) for name in skipped])
+        text = (
+            f"No check has failed, so this pull request is ready for review. GitHub skipped {names}. "
+            "A check that skips drafts may start now, so look at the checks before you merge."
+        )
+        yield from comment(this, settings, "skipped", text)
+
+
+def mark_ready(this: OpenPull, pull: Pull, standing: Standing) -> Steps[Followed]:
+    if pull.draft:
+        yield from ask(MarkReady(this.repository, pull.number, pull.node_id))
+    marked = replace(standing, was_ready=True, announced=this.record.attempt)
+    yield from save_standing(this.group, this.repository, marked)
+    record = yield from update(this, state="ready")
+    return Followed(record, announce=standing.announced != marked.announced)
+
+
+def is_stale(record: PullRecord, pull: Pull, standing: Standing, now: float) -> bool:
+    """We close only drafts that no person has worked on."""
+    is_used = not pull.draft or standing.was_ready or standing.reviewers or pull.head != record.head
+    return not is_used and now - max(record.at, standing.pushed_at) >= STALE
+
+
+def close_stale(this: OpenPull, settings: FilingSettings) -> Steps[PullRecord]:
+    text = "Nobody has pushed to this draft for 14 days, so it was closed. Reopen it if you need it."
+    yield from comment(this, settings, "stale", text)
+    yield from ask(EditIssue(this.repository, this.record.number, open=False))
+    return (yield from update(this, state="ignored"))
 
 
 def try_again(
@@ -147,7 +239,7 @@ def try_again(
     if proposal is None or proposal.diff or why_wrong(proposal.checked):
         return (yield from give_up(this, settings))
     changes = proposal.checked.changes
-    if why_ask(changes, protected) and any(change.path not in record.files for change in changes):
+    if why_ask(changes, protected) or why_doubt(proposal.checked):  # an approval holds for one diff
         return (yield from give_up(this, settings))
     try:
         sha = yield from ask(commit_of(proposal, record.head))
@@ -165,9 +257,10 @@ def try_again(
 
 def give_up(this: OpenPull, settings: FilingSettings) -> Steps[PullRecord]:
     """No further attempt makes sense: tell a person, once."""
+    advice = advise(this.record, "Comment `/fix` with a hint, push to its branch, or close it.")
     text = (
-        "The checks on this pull request are failing, and another attempt would not help. Please "
-        "push to its branch, or close it. If the checks pass, the draft is marked ready for review."
+        "The checks on this pull request are failing, and no further attempt starts by itself. "
+        f"{advice} If the checks pass, it becomes ready for review."
     )
     yield from comment(this, settings, "failed", text)
     yield from ask(AddLabels(this.repository, this.record.number, (MANUAL,)))
@@ -185,3 +278,10 @@ def comment(this: OpenPull, settings: FilingSettings, event: str, text: str) -> 
 def update(this: OpenPull, **changes: Any) -> Steps[PullRecord]:
     """Record what has changed."""
     return save(this.group, this.repository, replace(this.record, **changes))
+
+
+def amend(this: OpenPull, **changes: Any) -> Steps[OpenPull]:
+    """As `update`, but it writes nothing if the record has these values."""
+    if replace(this.record, **changes) == this.record:
+        return this
+    return this._replace(record=(yield from update(this, **changes)))

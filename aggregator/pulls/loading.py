@@ -3,7 +3,7 @@
 import re
 from collections.abc import Mapping
 from enum import IntEnum
-from shlex import quote
+from shlex import join, quote
 
 from aggregator.pulls.fix import Checked, Load, folders_above, script
 from aggregator.redact import redact_strictly
@@ -21,6 +21,54 @@ _IMPORT = (
     "Error.stackTraceLimit = 50; import(require('url').pathToFileURL(process.env.FILE))"
     ".then(() => process.exit(0), error => { console.error(error.stack || error); process.exit(1) })"
 )
+_SETTINGS = re.compile(r"DJANGO_SETTINGS_MODULE[\s'\"\],=:]{1,40}([A-Za-z_][\w.]{0,200})")
+_NAMES_SETTINGS = ("manage.py", "wsgi.py", "asgi.py", "Dockerfile", "pyproject.toml", ".ini", ".cfg")
+# A model loads only after `django.setup()`, and only under the name of its app. A manage.py may compute the settings
+# and extend the path, so it runs without its command. A file that does not need Django must load even if that fails.
+# A variable that the settings miss gets its value from a file such as `.env.example`.
+_WITH_DJANGO = """\
+import glob, os, re, runpy, sys, traceback
+manage, settings, file, statement, code = sys.argv[1:]
+def load_settings():
+    from django.conf import settings
+    try:
+        settings.INSTALLED_APPS
+    except Exception as error:
+        paths = [path for each in (".", os.path.dirname(manage)) for path in glob.glob(each + "/.env?*")]
+        text = "\\n".join(open(path, errors="replace").read() for path in filter(os.path.isfile, paths))
+        examples = dict(re.findall(r"(?m)^(?:export )?(\\w+) *= *(\\S*)", text))
+        names = set(re.findall(r"\\w+", str(error))) & set(examples) - set(os.environ)
+        if not names:
+            raise
+        os.environ.update({name: examples[name].strip("'\\"") or "example" for name in names})
+        load_settings()
+trouble = None
+try:
+    import django, django.apps, django.core.management
+    if os.path.isfile(manage):
+        django.core.management.execute_from_command_line = lambda *_, **__: None
+        sys.argv, sys.path[:0] = [manage, "check"], [os.path.dirname(manage)]
+        try:
+            runpy.run_path(manage, run_name="__main__")
+        except SystemExit:
+            pass
+    os.environ.setdefault("DJANGO_SETTINGS_MODULE", settings)
+    load_settings()
+    django.setup()
+    for app in django.apps.apps.get_app_configs():
+        inner = os.path.relpath(file, app.path)
+        if inner.endswith(".py") and not inner.startswith(".."):
+            code = "__import__(%r)" % (app.name + "/" + inner[:-3]).replace("/__init__", "").replace("/", ".")
+except Exception as error:
+    trouble = error
+try:
+    exec(statement + "; " + code, {})
+except Exception as error:
+    *_, (frame, _) = traceback.walk_tb(error.__traceback__)
+    if trouble and frame.f_globals.get("__name__", "").startswith("django."):
+        raise trouble from None
+    raise
+"""
 
 
 class Fit(IntEnum):
@@ -45,12 +93,40 @@ def load_python(path: str, folder: str, module: str, statement: str, files: Mapp
         if is_module
         else f"import runpy; runpy.run_path({path.removeprefix(folder)!r})"
     )
+    manage, settings = _find_django(path, folder, files)
+    stem = settings.replace(".", "/")
+    homes = [
+        each
+        for each in above
+        if stem and files.keys() & {f"{each}{stem}.py", f"{each}{stem}/__init__.py"}
+    ]
     places = ":".join(
-        f'"$PWD"/{quote(each or ".")}' for each in (root, folder if packages else above[0])
+        f'"$PWD"/{quote(each or ".")}' for each in (root, folder if packages else above[0], *homes[:1])
     )
-    run = f'"$TMPDIR/venv/bin/python" -c {quote(f"{statement}; {code}")}'
-    command = script("", f"export PYTHONPATH={places}", f"cd {quote(f'./{folder}')}", run)
+    program = quote(f"{statement}; {code}")
+    if manage or settings:
+        arguments = (
+            f'"$top"/{quote(manage)} {quote(settings)} "$top"/{quote(path)} {join([statement, code])}'
+        )
+        program = f"{quote(_WITH_DJANGO)} {arguments}"
+    run = f'"$TMPDIR/venv/bin/python" -c {program}'
+    command = script("", f"export PYTHONPATH={places}", 'top="$PWD"', f"cd {quote(f'./{folder}')}", run)
     return Load(path, module, command)
+
+
+def _find_django(path: str, folder: str, files: Mapping[str, str]) -> tuple[str, str]:
+    """The manage.py and the module of settings that are nearest to `path`. Each is empty if there is none."""
+    near = sorted(
+        (each for each in files if each.startswith(folder) and each.endswith(_NAMES_SETTINGS)),
+        key=lambda each: (-len({*folders_above(each)} & {*folders_above(path)}), each.count("/"), each),
+    )
+    starters = (
+        each
+        for each in near
+        if each.endswith("manage.py") and "execute_from_command_line" in files[each]
+    )
+    settings = (found[1] for each in near if (found := _SETTINGS.search(files[each])))
+    return next(starters, ""), next(settings, "")
 
 
 def load_node(path: str, folder: str, package: str) -> Load:

@@ -24,11 +24,12 @@ from aggregator.github import (
 )
 from aggregator.issues.create import claim_for, is_filed, put_into_claim, win
 from aggregator.issues.listing import comment_once, read_open
-from aggregator.issues.task import OWN_LABEL, FilingSettings, FilingTask, RetryState
+from aggregator.issues.task import FilingSettings, FilingTask, RetryState
+from aggregator.pulls.approval import ask_approval, hash_change
+from aggregator.pulls.broken_check import advise_check
 from aggregator.pulls.calls import (
     AddLabels,
     CreatePull,
-    Head,
     ListFiles,
     ListOwnCommits,
     Pull,
@@ -37,11 +38,15 @@ from aggregator.pulls.calls import (
     ReadPull,
     branch_of,
 )
-from aggregator.pulls.fix import Checked, Command, Fix, show
+from aggregator.pulls.fix import Checked
 from aggregator.pulls.fixers.engine import ENGINE
+from aggregator.pulls.judge import CANNOT_RUN, why_doubt, why_wrong
+from aggregator.pulls.proposal import FILES, PATH_CHARS, TITLE_CHARS, Proposal, body, keep_checks, title
 from aggregator.pulls.requests import name_for_people
-from aggregator.pulls.restraint import find_conflict, records, why_ask
+from aggregator.pulls.restraint import OPEN, find_conflict, records, why_ask
+from aggregator.pulls.reverted import REVERT, why_reverted
 from aggregator.pulls.rounds import find_pulls_of_job
+from aggregator.pulls.shown_diff import WORKFLOW_ROOM
 from aggregator.reason import Reason
 from aggregator.redact import redact_public, redact_strictly
 from aggregator.signature.s1 import digest
@@ -50,12 +55,7 @@ from aggregator.text import (
     brief,
     code_span,
     fenced,
-    join_with_and,
-    one_line,
-    own_block,
-    own_span,
     plain,
-    plural,
     prose,
     truncate,
     word,
@@ -68,26 +68,8 @@ CHECKING = "a fix is being checked in the sandbox"
 WHY_BYTES = 500  # of a reason in a record
 NO_SAMPLE = "no reachable machine has the details of the error"
 FIXER = re.compile(r"\nFixer: ([\w-]{1,40})$")  # the last line of our commit messages
-SKIP_CHECKS = re.compile(r"\[((?:skip|no)[ -](?:ci|actions)|(?:ci|actions)[ -]skip)\]", re.IGNORECASE)
 RACES = 3  # pull requests of strangers that are closed for one fix
-TITLE_CHARS = 100
-OUTPUT_BYTES, OUTPUT_LINES, EXPLANATION_BYTES = 8_000, 25, 1_000
-FILES, PATH_CHARS = 10, 200  # that a record names, because other nodes refuse a large decision
-DIFF_BYTES = 30_000
-LAST_CHARS = 300  # of the output of a failed check that are kept
-
-
-class Proposal(msgspec.Struct, frozen=True):
-    """A fix that passed its check."""
-
-    task: FilingTask  # of kind `pull`, with the number of the issue
-    fix: Fix
-    checked: Checked
-    head: Head  # that the fix changes
-    extra: tuple[Command, ...] = ()  # commands of the operator that passed, too
-    diff: str = (
-        ""  # of the changed workflow files; GitHub runs them with secrets as soon as they are pushed
-    )
+DIAGNOSIS_BYTES = 4_000
 
 
 def settle(
@@ -112,32 +94,38 @@ def settle(
             if failure.stops:
                 raise
             held = refusal(proposal, brief(word(str(failure))))
-    return (yield from explain(proposal.task, held, settings, proposal.diff))
+    task = proposal.task
+    if held.state == "waiting" and not held.after:
+        yield from ask_approval(proposal, held.why, shared, settings)
+        return (yield from save(task.group, task.repository, held))
+    return (yield from explain(task, held, settings, quote_diagnosis(proposal.checked)))
+
+
+def quote_diagnosis(checked: Checked) -> str:
+    """Paragraphs that follow the reason of a refusal; empty if the agent has said nothing."""
+    words = truncate(redact_strictly(checked.explanation).strip(), DIAGNOSIS_BYTES)
+    return words and f"\n\nThe coding agent wrote this, and nobody has checked it:\n\n{fenced(words)}"
 
 
 def explain(
-    task: FilingTask, held: PullRecord, settings: FilingSettings, diff: str = ""
+    task: FilingTask, held: PullRecord, settings: FilingSettings, diagnosis: str = ""
 ) -> Steps[PullRecord]:
-    """Record that a fix waits or is refused, and say why in the issue, once."""
-    issue = yield from read_open(task.repository, task.number)
-    if issue is not None:
+    """Record that a fix is queued or refused, and say why in the issue, once. A revert has its own comments."""
+    if held.fixer != REVERT and (issue := (yield from read_open(task.repository, task.number))):
         text = f"A fix for this error {held.why}."
         if held.state == "none":
             text = f"There is no pull request yet: {prose(redact_public(held.why))}."
-        if held.state == "waiting" and not held.after:
-            text += " People with write access can also comment `/approve`."
         if held.state == "refused":
             name = name_for_people(task.group, task.repository)
             again = f"To try again, comment `/fix`, or run `aggregator pulls reset {name}`."
-            text = f"This error gets no pull request, because {held.why}.\n\n{again}"
+            text = f"This error gets no pull request, because {held.why}.{diagnosis}\n\n{again}"
             yield from ask(AddLabels(task.repository, task.number, (MANUAL,)))
         # A fix may wait for many pull requests in turn. One comment about that is enough.
         event = f"pull-{'queued' if held.after else held.state}-{task.number}"
         if task.request:  # each request gets its answer
             event += f"-{task.request}"
-        if diff and held.state == "waiting" and not held.after:
-            event += f"-{digest([diff], 8)}"
-            text += f" The approval holds only for this diff:\n\n{_show_diff(diff, held.fixer)}"
+        if diagnosis and held.state == "refused":  # each paid attempt has its own
+            event += f"-{digest([diagnosis], 8)}"
         yield from comment_once(settings, issue, event, text, set())
     return (yield from save(task.group, task.repository, held))
 
@@ -174,6 +162,10 @@ def postpone(
         if MANUAL not in issue.labels:
             yield from ask(AddLabels(task.repository, task.number, (MANUAL,)))
         event = f"pull-none-{task.number}" + (f"-{task.request}" if task.request else "")
+        if none.why.startswith(CANNOT_RUN):
+            event += "-check"
+            if none.fixer == ENGINE:
+                text += f"\n\nNothing was spent. To go on, {advise_check(task.repository)}."
         yield from comment_once(settings, issue, event, text, set())
     yield from save(task.group, task.repository, none)
 
@@ -181,27 +173,47 @@ def postpone(
 def hold_back(proposal: Proposal, shared: SharedState, protected: Iterable[str]) -> PullRecord | None:
     """The record of a fix that is not proposed now; None if it is."""
     checked, bundle = proposal.checked, proposal.task.bundle
-    record = refusal(proposal, why_wrong(checked))
+    record = refusal(proposal, why_refused(proposal))
     if record.why:
         return record
-    if len(proposal.diff.encode()) > DIFF_BYTES:
+    if len(fenced(proposal.diff).encode()) > WORKFLOW_ROOM:
         return replace(
             record, why="the change of the workflow files is too long to show for an approval"
         )
-    others = records(shared, bundle.repository).values()
-    if number := find_conflict(checked.changes, others):
+    every = records(shared, bundle.repository)
+    own = every.get(bundle.group, PullRecord("none"))
+    if number := find_conflict(checked.changes, (each for each in every.values() if each is not own)):
         why = f"waits for #{number}, which changes the same file"
         return replace(record, state="waiting", why=why, after=number)
     of_job = find_pulls_of_job(shared, bundle.group, bundle.repository)
-    reason = why_ask(checked.changes, protected) or why_unwanted(proposal, others, of_job)
-    if proposal.diff:
-        reason += f" (diff {digest([proposal.diff], 8)})"
+    reason = why_ask(checked.changes, protected)
+    if not reason and own.state not in OPEN:
+        reason = why_unwanted(proposal, every.values(), of_job) or why_reverted(proposal, shared)
+    if not (reason := ", and ".join(filter(None, (reason, why_doubt(checked))))):
+        return None
     name = name_for_people(bundle.group, bundle.repository)
-    why = f"waits for `aggregator pulls approve {name}`, because {reason}"
-    # The fix may be made again after the approval, and an engine may then change other files.
-    if reason and why != shared.value("approve", issue_subject(bundle.group, bundle.repository)):
-        return replace(record, state="waiting", why=why)
-    return None
+    start = f"waits for `aggregator pulls approve {name}`, because {reason}"
+    why = f"{start} (diff {hash_change(proposal)})"
+    approved = shared.value("approve", issue_subject(bundle.group, bundle.repository))
+    # Version 0.2.0 hashes only workflows. Its approval does for a fixer, which makes the same change again.
+    earlier = f"{start} (diff {digest([proposal.diff], 8)})" if proposal.diff else start
+    if approved == why or (approved == own.why == earlier and proposal.fix.fixer != ENGINE):
+        return None
+    return replace(record, state="waiting", why=why)
+
+
+def why_refused(proposal: Proposal) -> str:
+    """`why_wrong`, with the way in which an agent has ended."""
+    checked = proposal.checked
+    why = why_wrong(checked)
+    if not why or checked.cannot_run or proposal.fix.fixer != ENGINE:
+        return why
+    if checked.gave_up:
+        end = f"the coding agent gave up: {code_span(brief(redact_strictly(checked.gave_up)))}"
+        return f"{end}, and {why}" if checked.changes else end
+    if checked.explanation and not checked.changes:
+        return "the coding agent declined, and changed nothing"
+    return why
 
 
 def why_unwanted(
@@ -224,28 +236,13 @@ def refusal(proposal: Proposal, why: str) -> PullRecord:
     return PullRecord("refused", fixer=proposal.fix.fixer, at=int(proposal.task.now), why=why)
 
 
-def why_wrong(checked: Checked) -> str:
-    """Why a fix may not be proposed at all; empty: it may."""
-    if not checked.failed_before:
-        return "the check passes even without the fix"
-    output = plain(redact_strictly(checked.output)[-LAST_CHARS:])
-    if not checked.passed_after or not checked.changes:
-        problem = "the check fails even with the fix" if checked.changes else "the fixer changed nothing"
-        return f"{problem}: `{output}`" if output else problem
-    for change in checked.changes:
-        try:
-            change.content.decode()
-        except UnicodeDecodeError:
-            return f"the fix changes {brief(word(change.path))}, which is not UTF-8 text"
-    return ""
-
-
 def take_claim(task: FilingTask, settings: FilingSettings, retry: RetryState) -> Steps[Claim | None]:
     """The claim that this process has won, or one that names a pull request. None: another process has it."""
     head = yield from ask(ReadClaim(task.repository, task.group, "pull"))
     if is_filed(head, task):
         return head
-    if head is not None and head.nonce != retry.unsent:
+    # A filed claim belongs to an earlier pull request, so nobody works under it.
+    if head is not None and head.state != "filed" and head.nonce != retry.unsent:
         elapsed = yield from ask(Elapsed())
         retry.observe(head.sha, elapsed)
         if elapsed - retry.since < settings.takeover_age:
@@ -271,7 +268,8 @@ def propose(proposal: Proposal, settings: FilingSettings, retry: RetryState) -> 
     saved = yield from record(proposal, pull, sha)
     try:
         yield from put_into_claim(task, settings, pull.number, won)
-        yield from ask(AddLabels(task.repository, pull.number, (OWN_LABEL,)))
+        if settings.pull_labels:
+            yield from ask(AddLabels(task.repository, pull.number, settings.pull_labels))
     except Failure:  # the list of pull requests shows what the claim does not
         return saved
     return saved
@@ -299,7 +297,7 @@ def commit_of(proposal: Proposal, previous: str = "") -> PushCommit:
         base=proposal.head.sha,
         previous=previous,
         changes=proposal.checked.changes,
-        message=f"{title(proposal)}\n\n{_keep_checks(reason)}\n\nFixer: {proposal.fix.fixer}\n",
+        message=f"{title(proposal)}\n\n{keep_checks(reason)}\n\nFixer: {proposal.fix.fixer}\n",
         # all nodes know this moment, so all of them would make the same commit
         at=int(task.bundle.since),
         originals=tuple(proposal.checked.originals.items()),
@@ -342,59 +340,3 @@ def save(group: str, repository: str, record: PullRecord) -> Steps[PullRecord]:
     value = msgspec.to_builtins(record)
     yield from ask(SaveDecision("pull", issue_subject(group, repository), value))
     return record
-
-
-# The texts. Titles, reasons and outputs may come from an error or from a language model.
-
-
-def title(proposal: Proposal) -> str:
-    return truncate(_keep_checks(one_line(redact_public(proposal.fix.title))), TITLE_CHARS)
-
-
-def _keep_checks(text: str) -> str:
-    """GitHub runs no checks for a commit whose message says `[skip ci]`."""
-    return SKIP_CHECKS.sub(r"(\1)", text)
-
-
-def body(proposal: Proposal) -> str:
-    """The description of a pull request: the change, its reason, its checks, and how to reject it."""
-    fix, checked = proposal.fix, proposal.checked
-    span = code_span if fix.fixer == ENGINE else own_span  # error text can steer an engine
-    files = [span(change.path) for change in checked.changes]
-    where = join_with_and(files) if len(files) <= FILES else plural(len(files), "file")
-    explanation = truncate(redact_strictly(checked.explanation), EXPLANATION_BYTES)
-    extra = [command for command in proposal.extra if command not in fix.check]
-    parts = [
-        f"{'Fixes' if fix.closes else 'Related to'} #{proposal.task.number}",
-        f"{prose(redact_public(fix.reason), span)} This changes {where}, and nothing else.",
-        *(prose(redact_public(note)) for note in checked.notes),
-        explanation and f"The tool that wrote this change explains it:\n\n> {prose(explanation)}",
-        *(_describe_check(fix, checked) if fix.check else ()),
-        proposal.diff
-        and "The schema of workflows finds no fault in the change. **Only its own run proves this fix.** "
-        "If this pull request does not start that workflow, start it on this branch before you merge.",
-        *(f"{own_span(redact_public(show(command)))} also passes with the change." for command in extra),
-        "---\nerror-aggregator proposes this change. It stays a draft until all checks are green, and only a person "
-        "merges it. To reject the fix for good, close this pull request. To edit the fix, push to this branch.",
-    ]
-    return "\n\n".join(filter(None, parts))
-
-
-def _show_diff(diff: str, fixer: str) -> str:
-    """`actions/checkout@v4` stays exact. But a workflow may also contain the mention that starts it."""
-    return fenced(diff) if fixer == ENGINE or re.search(r"(?<!\w)@\w", diff) else own_block(diff)
-
-
-def _describe_check(fix: Fix, checked: Checked) -> list[str]:
-    without = "With this branch's tests and the old code" if fix.tests else "Without the change"
-    return [
-        "This check ran in a fresh copy of the repository:",
-        own_block(truncate(redact_public("\n".join(map(show, fix.check))), OUTPUT_BYTES)),
-        _with_output(f"{without}, it **fails**", checked.output_before),
-        _with_output("With the change, it **passes**", checked.output),
-    ]
-
-
-def _with_output(sentence: str, output: str) -> str:
-    end = "\n".join(redact_strictly(output).strip().splitlines()[-OUTPUT_LINES:])
-    return f"{sentence}:\n\n{fenced(truncate(end, OUTPUT_BYTES))}" if end else f"{sentence}."

@@ -10,6 +10,7 @@ from aggregator.pulls.copilot import COPILOT
 from aggregator.pulls.follow import resume
 from aggregator.pulls.requests import read_request
 from aggregator.pulls.restraint import records
+from aggregator.pulls.reverted import is_revert
 from aggregator.pulls.rounds import read_round
 from aggregator.state import PullRecord, SharedState, issue_subject, read_pull
 
@@ -25,7 +26,7 @@ def find_lost(
             continue
         old = read_pull(shared.value("pull", issue_subject(group, repository)))
         has_issue = filed_number(group, repository, shared) or read_request(shared, group, repository)
-        if has_issue and (found := resume(old or PullRecord("none"), pull)):
+        if (has_issue or is_revert(group)) and (found := resume(old or PullRecord("none"), pull)):
             yield group, found
     by_number = {pull.number: pull for pull in listed.pulls}
     for group, record in records(shared, repository).items():

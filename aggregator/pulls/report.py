@@ -14,6 +14,7 @@ from aggregator.pulls import restraint
 from aggregator.pulls.classify import Model, classify
 from aggregator.pulls.figures import CauseRow, FixerRow, FixReport
 from aggregator.pulls.requests import TITLE_BYTES, read_request
+from aggregator.pulls.reverted import is_revert
 from aggregator.pulls.rules import Category
 from aggregator.state import PullRecord, SharedState, canonical
 from aggregator.state.fixes import MergedFix
@@ -54,19 +55,25 @@ def note_return(shared: SharedState, group: str, repository: str) -> list[SaveDe
 
 
 def merged_fixes(shared: SharedState) -> dict[str, MergedFix]:
-    """By `number repository`. Version 0.1.0 recorded no times."""
+    """By `number repository`. Version 0.1.0 recorded no times. A revert is no fix."""
     found = {
         subject: MergedFix(group, record.fixer, "", record.checks == "green", 0, 0)
         for subject, (group, record) in _proposed(shared).items()
         if record.state in MERGED
     }
-    noted = (each for each in shared.decisions("merged") if each.value)
+    noted = (
+        each for each in shared.decisions("merged") if each.value and not is_revert(each.value["group"])
+    )
     return found | {each.subject: msgspec.convert(each.value, MergedFix) for each in noted}
 
 
 def _proposed(shared: SharedState) -> dict[str, tuple[str, PullRecord]]:
     records = ((subject.split(" "), record) for subject, record in restraint.records(shared).items())
-    return {f"{each.number} {place}": (group, each) for (group, place), each in records if each.number}
+    return {
+        f"{each.number} {place}": (group, each)
+        for (group, place), each in records
+        if each.number and not is_revert(group)
+    }
 
 
 def make_report(known: Knowledge, model: Model) -> Slowly[FixReport]:

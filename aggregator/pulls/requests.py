@@ -15,15 +15,21 @@ from aggregator.github import Issue, ReadRights, Rights, SaveOrder, Steps, ask, 
 from aggregator.issues.comments import Command, Order, find_groups
 from aggregator.issues.consent import FIX_LABEL, is_fix_label
 from aggregator.issues.content import Bundle
+from aggregator.issues.knowledge import filed_number
 from aggregator.issues.orders import Change, read_issue_name
 from aggregator.issues.render import MUTE_CHARS
 from aggregator.issues.task import FilingSettings
-from aggregator.pulls.calls import IssueEvent, ListLabelled, ReadTimeline
+from aggregator.pulls.approval import approve_by_comment
+from aggregator.pulls.calls import IssueEvent, ListLabelled, ReadPull, ReadTimeline
+from aggregator.pulls.conversation import find_record, group_of_pull, is_recorded, note_request
+from aggregator.pulls.reverted import NO_ROUND, REVERT_PREFIX, is_revert
 from aggregator.pulls.rounds import is_fixable
+from aggregator.pulls.words import own_words
 from aggregator.records.record import ErrorRecord, parse_traceback
 from aggregator.redact import redact_public
 from aggregator.schedules.entries import is_job
-from aggregator.state import PullRecord, SharedState, canonical, issue_subject, joined, read_pull
+from aggregator.state import SharedState, canonical, issue_subject
+from aggregator.state.conversation import RoundRequest
 from aggregator.state.fixes import FixRequest
 from aggregator.state.outages import is_outage
 from aggregator.text import truncate
@@ -32,6 +38,7 @@ LABEL = FIX_LABEL
 CREATION = 10.0  # seconds after its creation in which an issue gets the labels of that request
 PREFIX = "issue-"
 TITLE_BYTES = 200
+COPILOT_WORKS = "Copilot is already working on this issue."
 _FENCE = re.compile(r"^ {0,8}(?:```|~~~).*\n?", re.MULTILINE)
 
 
@@ -46,19 +53,24 @@ def requested_groups(shared: SharedState, repository: str) -> set[str]:
 
 def name_for_people(group: str, repository: str) -> str:
     """The name that commands take."""
-    return (
-        f"{repository}#{group.removeprefix(PREFIX)}" if group.startswith(PREFIX) else group[:MUTE_CHARS]
-    )
+    if group.startswith((PREFIX, REVERT_PREFIX)):
+        return f"{repository}#{group.partition('-')[2]}"
+    return group[:MUTE_CHARS]
 
 
 def find_requests(shared: SharedState, name: str) -> list[str]:
-    """The subjects of the issues of people that `issue-12`, `12` or `acme/shop#12` may mean."""
-    repository, number = read_issue_name(name.removeprefix(PREFIX)) or ("", 0)
-    subjects = (each.subject.partition(" ") for each in shared.decisions("request") if each.value)
+    """The subjects of the issues of people and the reverts that `issue-12`, `12` or `acme/shop#12` may mean."""
+    repository, number = read_issue_name(name.removeprefix(PREFIX).removeprefix(REVERT_PREFIX)) or (
+        "",
+        0,
+    )
+    decisions = (*shared.decisions("request"), *shared.decisions("pull"))
+    subjects = {each.subject.partition(" ") for each in decisions if each.value}
     return sorted(
         issue_subject(group, place)
         for group, _, place in subjects
-        if group == f"{PREFIX}{number}" and repository.lower() in ("", place)
+        if group in (f"{PREFIX}{number}", f"{REVERT_PREFIX}{number}")
+        and repository.lower() in ("", place)
     )
 
 
@@ -87,11 +99,12 @@ def group_of(shared: SharedState, repository: str, number: int) -> str:
     return canonical(shared, groups[0]) if groups else f"{PREFIX}{number}"
 
 
-def _record_of(shared: SharedState, group: str, repository: str) -> PullRecord:
-    """Errors that were merged share one pull request."""
-    groups = (group, *sorted(joined(shared, group)))
-    records = [read_pull(shared.value("pull", issue_subject(each, repository))) for each in groups]
-    return next((each for each in records if each and each.number), records[0] or PullRecord("none"))
+def issue_of(shared: SharedState, group: str, repository: str) -> int:
+    """0: the group has no issue."""
+    if group.startswith(PREFIX):
+        return int(group.removeprefix(PREFIX))
+    request = read_request(shared, group, repository)
+    return filed_number(group, repository, shared) or (request.number if request else 0)
 
 
 def request_fix(shared: SharedState, issue: Issue, now: float, event: int = 0) -> list[Change]:
@@ -103,7 +116,7 @@ def request_fix(shared: SharedState, issue: Issue, now: float, event: int = 0) -
     request = FixRequest(issue.number, title, old.at, event or old.event, old.count + 1)
     subject = issue_subject(group, repository)
     changes: list[Change] = [("request", subject, msgspec.to_builtins(request))]
-    if _record_of(shared, group, repository).state in ("none", "refused"):
+    if find_record(shared, group, repository)[1].state in ("none", "refused"):
         changes.append(("pull", subject, None))
     return changes
 
@@ -112,35 +125,58 @@ def request_fix(shared: SharedState, issue: Issue, now: float, event: int = 0) -
 
 
 def fix(order: Order) -> Steps[str]:
-    shared, issue = order.shared, order.issue
-    group = group_of(shared, issue.repository, issue.number)
-    record = _record_of(shared, group, issue.repository)
-    if record.number:
-        return f"This issue already has its pull request: #{record.number}."
-    if not issue.open:
-        return "This issue is closed. Reopen it, and comment `/fix` again."
+    """It only records the request. The service for pull requests takes it up between two attempts."""
+    shared, repository, comment = order.shared, order.issue.repository, order.comment
+    group = _group_of_order(order)
+    _, record = find_record(shared, group, repository)
+    if is_revert(group):
+        return NO_ROUND
     if record.state == "assigned":
-        return "Copilot is already working on this issue."
-    if record.state == "waiting":
+        return COPILOT_WORKS
+    if record.state == "waiting" and not own_words(comment.body):
         return f"A fix already {record.why}."
+    pull = (yield from try_ask(ReadPull(repository, record.number))) if record.number else None
+    number = (
+        record.number if pull and (pull.open or (pull.merged and comment.at < pull.closed_at)) else 0
+    )
+    if not number and not comment.on_pull and (why := why_unfixable(shared, group, order.issue)):
+        return why
+    request = RoundRequest(group, comment.id, order.issue.number, order.author, int(comment.at), number)
+    if not is_recorded(shared, repository, request):
+        groups = order.groups or find_groups(shared, repository, issue_of(shared, group, repository))
+        yield from order._replace(groups=groups).save("fix", [note_request(repository, request)])
+    if number:
+        return f"Looking at #{number} again. A comment with the result follows."
+    return "Looking for a fix. A draft pull request follows, or a comment that says why there is none."
+
+
+def why_unfixable(shared: SharedState, group: str, issue: Issue) -> str:
+    """The answer to a request for a new pull request, if there can be none."""
+    _, record = find_record(shared, group, issue.repository)
+    if not issue.open and (not record.number or issue.state_reason in ("not_planned", "duplicate")):
+        return f"Issue #{issue.number} is closed. Reopen it, and comment `/fix` again."
     if is_job(shared, group):
         return "A missed run gets no fix, because no code has failed. Check what starts the job."
     if (error := find_error(shared, [group])) and not error.workflow:
         return "An outage gets no fix, because its cause is outside the repository."
     if not is_fixable(shared, group, issue.repository):
         return "A CI failure gets a fix only while it breaks the default branch, and not if it is flaky."
-    yield from order.save("fix", request_fix(shared, issue, order.now))
-    return "Looking for a fix. A draft pull request follows, or a comment that says why there is none."
+    return ""
 
 
 def approve(order: Order) -> Steps[str]:
-    shared, repository = order.shared, order.issue.repository
-    group = group_of(shared, repository, order.issue.number)
-    record = _record_of(shared, group, repository)
-    if record.state != "waiting" or record.after:
-        return "Nothing was approved, because no fix for this issue waits for an approval."
-    yield from order.save("approve", [("approve", issue_subject(group, repository), record.why)])
-    return "Approved. The draft pull request follows."
+    shared, issue = order.shared, order.issue
+    changes, answer = approve_by_comment(
+        shared, issue.repository, issue.number, order.comment.id, _group_of_order(order)
+    )
+    if changes:
+        yield from order.save("approve", changes)
+    return answer
+
+
+def _group_of_order(order: Order) -> str:
+    find = group_of_pull if order.comment.on_pull else group_of
+    return find(order.shared, order.issue.repository, order.issue.number)
 
 
 def explain_off(order: Order) -> Steps[str]:
@@ -159,15 +195,20 @@ def pull_commands(shared: SharedState, repository: str, is_allowed: bool) -> dic
     def is_any(_number: int) -> bool:
         return True
 
-    def may_write(rights: Rights) -> bool:
-        return rights.write
+    def is_ours(number: int) -> bool:
+        return bool(group_of_pull(shared, repository, number))
 
     if not is_allowed:
-        return {name: Command(explain_off, may_write) for name in ("fix", "approve")}
+        off = Command(explain_off, may_write, reaches_pull=is_ours)
+        return dict.fromkeys(("fix", "approve", "revert"), off)
     return {
-        "fix": Command(fix, may_write, is_any),
-        "approve": Command(approve, may_write, is_requested),
+        "fix": Command(fix, may_write, is_any, is_ours),
+        "approve": Command(approve, may_write, is_requested, is_ours),
     }
+
+
+def may_write(rights: Rights) -> bool:
+    return rights.write
 
 
 # The label

@@ -1,75 +1,52 @@
-"""Guess from a project's files how to install it and run its tests."""
+"""The check and the Python for a project whose operator has set none."""
 
-import json
-import re
-import tomllib
-from collections.abc import Callable, Mapping
-from shlex import join
-from typing import Any, cast
+from collections.abc import Mapping
+from typing import NamedTuple
 
-from aggregator.text import UNREADABLE
+from aggregator.ci.facts import read_facts
+from aggregator.pulls.checks.guess import find_folder, guess_checks
+from aggregator.pulls.checks.workflows import Candidate, Wanted, rank_runs
+from aggregator.pulls.fix import find_files
+from aggregator.pulls.fixers.python_manifest import Unreadable
+from aggregator.pulls.fixers.python_project import find_project_pythons
+from aggregator.records.record import ErrorRecord
 
-VENV = "python3 -m venv $TMPDIR/tests && . $TMPDIR/tests/bin/activate"
-FOR_TESTS = ("test", "tests", "testing", "dev")  # names of extras and groups
-OTHERS = {"go.mod": "go test ./...", "Cargo.toml": "cargo test", "pom.xml": "mvn --batch-mode test"}
-NODE_INSTALLS = {
-    "pnpm-lock.yaml": "npx --yes pnpm install --frozen-lockfile",
-    "yarn.lock": "npx --yes yarn install --frozen-lockfile",
-    "package-lock.json": "npm ci",
-    "package.json": "npm install --no-package-lock",
-}
-_LIST = re.compile(r"^(?:(?:dev|test)[-_])?requirements(?:[-_/](?:base|dev|tests?))?\.txt$")
+CHECKS = 3  # each one may take minutes to fail
+SCRIPT_CHARS = 8_000
+
+
+class Suggestion(NamedTuple):
+    scripts: tuple[str, ...]  # for the shell, the best first; none if the files do not tell
+    pythons: tuple[str, ...]  # the best first; none if the project names none
+
+
+def suggest(files: Mapping[str, str], record: ErrorRecord | None = None, python: str = "") -> Suggestion:
+    """The lines of the workflow, then guesses. `python`: a version that the machine has. Call it in a thread."""
+    frames = record.exceptions[0].frames if record and record.exceptions else []
+    path = next(filter(None, find_files((each.file for each in reversed(frames)), files)), "")
+    wanted = Wanted(path, read_facts(record) if record else None, python)
+    runs = rank_runs(files, wanted)
+    scripts = [*(each.run.write_script() for each in runs[:1]), *guess_checks(files, path)]
+    usable = [each for each in dict.fromkeys(scripts) if len(each) <= SCRIPT_CHARS and "\0" not in each]
+    return Suggestion(tuple(usable[:CHECKS]), _choose_pythons(files, runs, wanted))
 
 
 def suggest_check(files: Mapping[str, str]) -> str:
-    """A line for the shell; empty if the files do not tell."""
-    has_python = any(path.endswith(".py") for path in files)
-    if has_python and (files.keys() & {"pyproject.toml", "setup.py"} or any(map(_LIST.match, files))):
-        return _check_python(files)
-    script = _read(json.loads, files.get("package.json", ""), "scripts").get("test")
-    if script and "no test specified" not in str(script):
-        install = next(line for name, line in NODE_INSTALLS.items() if name in files)
-        return f"{install} && CI=true npm test"
-    if line := next((line for name, line in OTHERS.items() if name in files), ""):
-        return line
-    if "\ntest:" in "\n" + files.get("Makefile", ""):
-        return "make test"
-    return _check_python(files) if has_python else ""
+    """A script for the shell; empty if the files do not tell."""
+    return next(iter(suggest(files).scripts), "")
 
 
-def _check_python(files: Mapping[str, str]) -> str:
-    project = files.get("pyproject.toml", "")
-    is_django = "manage.py" in files and not any("pytest-django" in text for text in files.values())
-    run = "python manage.py test" if is_django else "python -m pytest -q"
-    extras = _read(tomllib.loads, project, "project", "optional-dependencies")
-    extra = next((name for name in FOR_TESTS if name in extras), "")
-    if "uv.lock" in files:
-        options = f"--frozen --extra {extra}" if extra else "--frozen"
-        return f"{VENV} && pip install -q uv && uv run {options} --with pytest {run}"
-    if "poetry.lock" in files:
-        return f"{VENV} && pip install -q poetry pytest && poetry install -q && {run}"
-    wanted = [word for path in sorted(files) if _LIST.match(path) for word in ("-r", path)]
-    if "setup.py" in files or _read(tomllib.loads, project, "build-system"):
-        wanted += ["-e", f".[{extra}]" if extra else "."]
-    else:
-        wanted += _texts(_read(tomllib.loads, project, "project").get("dependencies"))
-        wanted += _texts(extras.get(extra))
-    groups = _read(tomllib.loads, project, "dependency-groups")
-    wanted += [each for name in FOR_TESTS for each in _texts(groups.get(name))]
-    return f"{VENV} && pip install -q {join(['pytest', *wanted])} && {run}"
-
-
-def _read(parse: Callable[[str], Any], text: str, *keys: str) -> dict[str, Any]:
-    """The table under these keys; empty if the file has none."""
+def _choose_pythons(files: Mapping[str, str], runs: list[Candidate], wanted: Wanted) -> tuple[str, ...]:
+    """Those that the project allows, and first those that its job tests."""
+    if not any(name.endswith(".py") for name in files):
+        return ()
     try:
-        value = parse(text.lstrip("\ufeff"))
-        for key in keys:
-            value = value[key]
-        return dict(value)
-    except (*UNREADABLE, ValueError, LookupError, TypeError):
-        return {}
-
-
-def _texts(value: object) -> list[str]:
-    items = cast("list[object]", value) if isinstance(value, list) else []
-    return [each for each in items if isinstance(each, str)]
+        allowed, _ = find_project_pythons(find_folder(files, wanted.path), files)
+    except Unreadable:
+        allowed = ()
+    failed = runs[0].run.pythons if runs and runs[0].has_failed else []
+    tested = [version for each in runs if each.job == runs[0].job for version in each.run.pythons]
+    tested = [version for version in tested if version in allowed or not allowed]
+    return tuple(
+        dict.fromkeys([*failed, *tested, *sorted(allowed, key=lambda each: each != wanted.python)])
+    )

@@ -43,6 +43,10 @@ def as_map(value: Any) -> dict[str, Any]:
     return cast("dict[str, Any]", value) if isinstance(value, dict) else {}
 
 
+def as_list(value: Any) -> list[Any]:
+    return cast("list[Any]", value) if isinstance(value, list) else []
+
+
 class WorkflowFile:
     """All scalars in `data` are texts. The constructor and the methods raise `Unsuitable`."""
 
@@ -64,8 +68,7 @@ class WorkflowFile:
         return found[0]
 
     def list_steps(self, job: str) -> list[dict[str, Any]]:
-        steps = self.jobs[job].get("steps")
-        return [as_map(each) for each in cast("list[Any]", steps)] if isinstance(steps, list) else []
+        return [as_map(each) for each in as_list(self.jobs[job].get("steps"))]
 
     def find_step(self, job: str, shown: str, command: str) -> int:
         """The index of the only step with this name, or else with this command."""

@@ -37,7 +37,15 @@ class Fact(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Decision(msgspec.Struct, frozen=True, array_like=True):
-    """An order of an operator. `kinds.py` lists the kinds."""
+    """An order of an operator. `kinds.py` lists the kinds.
+
+    The higher (version, origin, canonical value) wins. A new one has the known version + 1. A version above the
+    Unix millisecond of an hour from now is refused for now, so that every decision can be changed. Repositories
+    in a subject are in lower case.
+
+    Any node ends a mute whose condition is met, or whose `ends` (Unix seconds) has come. It withdraws the mute
+    with the same version and origin, which wins because the encoding of nil is greater than that of a map.
+    """
 
     kind: Annotated[str, msgspec.Meta(max_length=32)]
     subject: Annotated[str, msgspec.Meta(min_length=1, max_length=256)]

@@ -17,6 +17,27 @@ class FixRequest(msgspec.Struct, frozen=True):
     count: int = 1
 
 
+class ShownDiff(msgspec.Struct, frozen=True):
+    """The last request for an approval."""
+
+    why: str  # an approval repeats this text, which has the hash of the change
+    issue: int
+    comment: int = 0  # GitHub's id of the comment with the diff; 0: the issue was locked or gone
+    count: int = 1  # of these requests
+    pull: int = 0  # the open pull request, if the change is a further round
+    head: str = ""  # our last commit there
+    request: int = 0  # how often people had asked for the fix
+
+
+class BrokenCheck(msgspec.Struct, frozen=True):
+    """The agent's check cannot run on the unchanged files of a repository."""
+
+    why: str
+    settings: str  # hash of those that matter
+    setup: str  # hash of the check, the commit and the machine
+    at: Moment
+
+
 class AgentRun(NamedTuple):
     at: Moment
     cents: int  # that it may cost

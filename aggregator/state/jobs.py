@@ -1,6 +1,9 @@
 """What the fleet shares about a scheduled job. Any full node writes it. Times are Unix seconds.
 
 Each field only rises, so `join_jobs` gives the same result in any order.
+
+The version of the decision is at least the Unix millisecond of the latest end or removal, so that wins
+everywhere. If the winner lacks something that a node knew, that node writes the join of both.
 """
 
 from typing import Literal, NamedTuple

@@ -12,17 +12,20 @@ from typing import Annotated, Any, Literal, NamedTuple, TypedDict
 
 import msgspec
 
+from aggregator.state.aftermath import Aftermath
 from aggregator.state.ci import CiError, Cursor, PullRound, Summary
 from aggregator.state.closing import Closing, Predecessor
+from aggregator.state.conversation import Conversation, RoundRequest
 from aggregator.state.entries import Decision
 from aggregator.state.erasures import Cutoff
-from aggregator.state.fixes import AgentRun, FixRequest, MergedFix
+from aggregator.state.fixes import AgentRun, BrokenCheck, FixRequest, MergedFix, ShownDiff
 from aggregator.state.jobs import ScheduledJob
 from aggregator.state.news import Announcement
 from aggregator.state.outages import CauseName, Cover
 from aggregator.state.patterns import Pattern
 from aggregator.state.pull import PullRecord
 from aggregator.state.rules import Rule
+from aggregator.state.standing import Standing
 from aggregator.state.triage import Assigned, Deed, IssueLog, Resolution
 
 MACHINE_CHARS = 64  # of a host name: what Linux allows
@@ -133,12 +136,24 @@ KINDS = {
     "pull": Kind(2, has_type(PullRecord)),
     # group, repository: the `why` of the waiting fix that an operator has approved
     "approve": Kind(2, has_type(str)),
+    # group, repository: the last diff that waited for an approval
+    "shown": Kind(2, has_type(ShownDiff)),
+    # repository: why the check of the coding agent cannot run there
+    "broken-check": Kind(1, has_type(BrokenCheck)),
+    # `comment-ID` or `review-ID`, repository: a person has asked for a fix, or for a change of it
+    "round-request": Kind(2, has_type(RoundRequest)),
     # group, repository: a person has asked for its fix
     "request": Kind(2, has_type(FixRequest)),
     # group, repository: the recent runs of the coding agent
     "agent": Kind(2, has_type(list[AgentRun])),
     # number of a pull request, repository: its fix, for reports
     "merged": Kind(2, has_type(MergedFix)),
+    # group, repository: the rounds on its pull request
+    "conversation": Kind(2, has_type(Conversation)),
+    # number of a pull request, repository: the outcome of its merge, and its revert
+    "aftermath": Kind(2, has_type(Aftermath)),
+    # group, repository: the checks, reviews and conflicts of its open pull request
+    "standing": Kind(2, has_type(Standing)),
     # repository: the newest pull requests that Copilot was asked to review
     "reviewed": Kind(1, has_type(list[int])),
     # fixer: Unix seconds; earlier pull requests of this fixer do not count against it

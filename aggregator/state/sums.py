@@ -1,4 +1,9 @@
-"""Digests of the shared state."""
+"""Digests of the shared state.
+
+An entry has the name ["fact", fact key] or ["decision", kind, subject]. Its bucket is the first byte of SHA-256
+of the canonical name, modulo 64. It adds the first 16 bytes of SHA-256 of the canonical [name, entry] to that
+bucket, as a big-endian number modulo 2^128. The total is the first 16 bytes of SHA-256 of all sums in order.
+"""
 
 import hashlib
 from typing import Any

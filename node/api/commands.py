@@ -21,7 +21,9 @@ from aggregator.cluster.membership import BAN_KIND
 from aggregator.counts.tally import counted_name
 from aggregator.issues.due import Verdict
 from aggregator.issues.orders import Change, describe_end, merge_groups, mute_groups, mute_until
+from aggregator.pulls.approval import approve_error
 from aggregator.pulls.fixers import FIXERS
+from aggregator.pulls.fixers.own import find_own_fixer
 from aggregator.pulls.fixers.workflow import WORKFLOW_FIXERS
 from aggregator.pulls.requests import find_requests
 from aggregator.pulls.restraint import records
@@ -91,11 +93,10 @@ class Commands:
 
     async def decide(self, request: DecisionRequest, user: str = "") -> Ruled:
         """Raises `UnknownNameError`, `BadRequestError` and `StoreError`."""
-        if request.action == "reset" and request.subject in (*FIXERS, *WORKFLOW_FIXERS, "engine"):
+        if request.action == "reset" and (fixer := self._find_fixer(request.subject)):
             since = int(self._services.context.clock.now())
-            change = ("breaker", request.subject, since)
-            await self._services.state.decide_for_operator("reset", request.subject, [change])
-            return Ruled("reset", request.subject, since, [f"breaker {request.subject}"])
+            await self._services.state.decide_for_operator("reset", fixer, [("breaker", fixer, since)])
+            return Ruled("reset", fixer, since, [f"breaker {fixer}"])
         if request.action in ("approve", "reset") and (
             found := find_requests(self._state, request.subject)
         ):
@@ -123,6 +124,11 @@ class Commands:
         )
         return Ruled(
             request.action, group, changes[0][2], [f"{kind} {subject}" for kind, subject, _ in changes]
+        )
+
+    def _find_fixer(self, name: str) -> str | None:
+        return (
+            name if name in (*FIXERS, *WORKFLOW_FIXERS, "engine") else find_own_fixer(self._state, name)
         )
 
     async def _decide_on_request(self, action: str, subjects: list[str], user: str) -> Ruled:
@@ -198,15 +204,12 @@ class Commands:
         changes: list[Change] = []
         for subject, record in records(self._state).items():
             name, _, place = subject.partition(" ")
-            if (
-                name == group
-                and repository in ("", place)
-                and record.state in ("none", "refused", "waiting")
-            ):
-                if action == "reset":
-                    changes.append(("pull", subject, None))
-                elif record.state == "waiting" and not record.after:
-                    changes.append(("approve", subject, record.why))
+            if name != group or repository not in ("", place):
+                continue
+            if action == "approve":
+                changes += approve_error(self._state, place, group)
+            elif record.state in ("none", "refused", "waiting"):
+                changes.append(("pull", subject, None))
         if not changes:
             raise BadRequestError(
                 f"{group} has no fix to {action}: `aggregator pulls list` shows the state of each fix"

@@ -27,6 +27,7 @@ WORDS = {
     "forget": "forgotten",
     "refile": "new issue requested",
     "fix": "fix requested",
+    "revert": "revert requested",
     "approve": "fix approved",
     "reset": "search for a fix restarted",
     "erase": "samples erased",

@@ -15,10 +15,13 @@ from aggregator.issues.due import Verdict
 from aggregator.issues.knowledge import known_outline, known_total, services_of
 from aggregator.issues.schedule import Waiting, canonical_names, in_turns, waiting
 from aggregator.issues.task import FilingSettings
+from aggregator.pulls.approval import why_waiting
 from aggregator.pulls.figures import FixReport
 from aggregator.pulls.report import make_report, proven_causes
 from aggregator.pulls.requests import read_request
 from aggregator.pulls.restraint import records
+from aggregator.pulls.reverted import read_outcome
+from aggregator.pulls.standing import read_standing, standing_of
 from aggregator.state import Fact, FactKey
 from aggregator.state.lookups import first_name
 from aggregator.state.outages import with_covered
@@ -201,20 +204,29 @@ class IssueQueries(Reader):
             total = await run_in_slices(known_total(self._errors.canonical(group), self._known))
             is_approved = record.why == self._state.value("approve", subject)
             request = read_request(self._state, group, repository)
+            standing = standing_of(record, read_standing(self._state, group, repository))
+            waiting = why_waiting(self._state, group, repository)  # a further round may wait, too
             row = PullRow(
                 repository=repository,
                 group=group,
-                title=total.title if total else request.title if request else "",
+                title=total.title if total else request.title if request else record.title,
                 state=record.state,
                 number=record.number,
                 url=self._errors.issue_url(repository, record.number) if record.number else "",
                 fixer=record.fixer,
                 at=rfc3339(record.at),
                 attempt=record.attempt,
-                checks=record.checks,
+                checks=standing.checks,
+                failed_checks=standing.failed,
+                skipped_checks=standing.skipped,
+                conflict=standing.conflict,
+                changes_requested_by=standing.reviewers,
+                turned_back=standing.turned_back,
+                outcome=read_outcome(self._state, repository, record.number),
                 files=record.files,
-                why="the fix is approved and queued" if is_approved else record.why,
-                needs_approval=record.state == "waiting" and not record.after and not is_approved,
+                why=waiting or ("the fix is approved and queued" if is_approved else record.why),
+                needs_approval=bool(waiting)
+                or (record.state == "waiting" and not record.after and not is_approved),
             )
             rows.append(row)
         return sorted(rows, key=lambda row: row.at)

@@ -1,6 +1,6 @@
 """Every metric: its name, its meaning and its text form for Prometheus.
 
-`docs/metrics.md` has the same list, and a test compares them. Labels have a bounded number of values. Senders choose
+Each text is the metric's documentation: `/metrics` prints it. Labels have a bounded number of values. Senders choose
 only the names of services, and further ones are counted together.
 """
 

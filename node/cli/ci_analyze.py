@@ -2,15 +2,19 @@
 
 import sys
 import textwrap
+from collections.abc import Sequence
 from contextlib import nullcontext
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 from msgspec.structs import replace
 
 from aggregator.ci.advice import split_advice
 from aggregator.ci.analyze import CHUNK, Analysis, Analyzer
 from aggregator.ci.patterns import Matcher
+from aggregator.pulls.fix import show
+from aggregator.pulls.fixers.own import choose_fixer, name_fixer
 from aggregator.redact import redact_lines, redact_text
 from aggregator.text import escape_controls
 from node.cli.ci_address import read_address
@@ -30,7 +34,7 @@ def analyze(
     if file and not file.startswith(("https://", "http://")):
         found = redact(read_log(file, Analyzer(own)))
         warn_of_disabled(own)
-        return Answer(found.summary(), describe(found))
+        return Answer(summarize(found, own), describe(found, own=own))
     address = read_address(run_id or file, repository)
     from node.cli.ci_run import analyze_run  # takes a moment
 
@@ -40,8 +44,10 @@ def analyze(
         raise Problem(f"run {address.id} has no failed job")
     jobs = [(redact_text(name), redact(each)) for name, each in failed]
     jobs.sort(key=lambda job: -job[1].confidence)
-    value = jobs[0][1].summary() | {"jobs": [{"job": name, **each.summary()} for name, each in jobs]}
-    return Answer(value, "\n\n".join(describe(each, name) for name, each in jobs))
+    value = summarize(jobs[0][1], own) | {
+        "jobs": [{"job": name, **summarize(each, own)} for name, each in jobs]
+    }
+    return Answer(value, "\n\n".join(describe(each, name, own) for name, each in jobs))
 
 
 def warn_of_disabled(matchers: list[Matcher]) -> None:
@@ -79,7 +85,23 @@ def redact(found: Analysis) -> Analysis:
     )
 
 
-def describe(found: Analysis, job: str = "") -> str:
+def find_fixer(found: Analysis, own: Sequence[Matcher]) -> Matcher | None:
+    lines = [*(line.text for line in found.key_lines), *found.excerpt.split("\n")]
+    return choose_fixer(found.category, lines, own)
+
+
+def summarize(found: Analysis, own: Sequence[Matcher]) -> dict[str, Any]:
+    if (table := find_fixer(found, own)) is None:
+        return found.summary()
+    fixer = {
+        "name": name_fixer(table.name),
+        "command": table.pattern.command,
+        "check": table.pattern.check,
+    }
+    return found.summary() | {"fixer": fixer}
+
+
+def describe(found: Analysis, job: str = "", own: Sequence[Matcher] = ()) -> str:
     more = len(found.tests) - TESTS
     advice, command = split_advice(found.advice)
     rows = {
@@ -89,6 +111,10 @@ def describe(found: Analysis, job: str = "") -> str:
         "Tests": [*found.tests[:TESTS], f"and {more} more" if more > 0 else ""],
         "Advice": [*textwrap.wrap(advice, 70), *textwrap.indent(command, "  ").split("\n")],
     }
+    if table := find_fixer(found, own):
+        rows["Fixer"] = [name_fixer(table.name)]
+        rows["Command"] = show(table.pattern.command).split("\n")
+        rows["Check"] = show(table.pattern.check).split("\n")
     lines = [
         f"{'' if at else name:<10}{text}" for name in rows for at, text in enumerate(rows[name]) if text
     ]

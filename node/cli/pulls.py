@@ -15,6 +15,7 @@ import msgspec
 from aggregator.pulls.advice import ADVICE
 from aggregator.pulls.classify import Model, classify, text_of
 from aggregator.pulls.propose import CHECKING
+from aggregator.pulls.requests import name_for_people
 from aggregator.pulls.rules import Category
 from aggregator.records.record import BadRecord, decode
 from aggregator.redact import redact_text
@@ -24,6 +25,7 @@ from node.cli.preview import read_lines
 from node.cli.tables import GAP, NAME, NARROW, ago, fields, table
 from node.config import ConfigError
 
+STATE_CHARS = 28  # in one line
 OUTCOMES = {  # the columns, by state
     "merged": "MERGED",
     "merged-changed": "MERGED WITH CHANGES",
@@ -88,11 +90,7 @@ def listed(found: list[PullRow]) -> str:
     """The pull requests, the errors without one, and the outcomes of each fixer."""
     if not found:
         return "No pull requests. Only repositories in the setting pulls.repositories get them."
-    made = [
-        (f"{row.repository}#{row.number}", state_text(row), ago(row.at), row.title)
-        for row in found
-        if row.number
-    ]
+    made = list(wrap_states([row for row in found if row.number]))
     without = [line for row in found if not row.number for line in wrap_reason(row)]
     states = defaultdict[str, Counter[str]](Counter)
     for row in found:
@@ -108,7 +106,17 @@ def listed(found: list[PullRow]) -> str:
 
 
 def state_text(row: PullRow) -> str:
-    return "draft, checks pending" if row.state == "draft" and not row.checks else row.state
+    return ", ".join([row.state, *row.remarks])
+
+
+def wrap_states(rows: list[PullRow]) -> Iterator[tuple[str, ...]]:
+    """On a terminal, a long state takes further lines, so that the error keeps its room."""
+    names, ages = [f"{row.repository}#{row.number}" for row in rows], [ago(row.at) for row in rows]
+    used = max(map(len, ["PULL REQUEST", *names])) + max(map(len, ["CREATED", *ages])) + 3 * len(GAP)
+    room = min(max(shutil.get_terminal_size().columns - used - NARROW, len("requested,")), STATE_CHARS)
+    for row, name, age in zip(rows, names, ages, strict=True):
+        state = textwrap.wrap(state_text(row), room) if sys.stdout.isatty() else [state_text(row)]
+        yield from zip_longest([name], state, [age], [row.title], fillvalue=" ")
 
 
 def wrap_reason(row: PullRow) -> Iterator[tuple[str, str]]:
@@ -118,7 +126,9 @@ def wrap_reason(row: PullRow) -> Iterator[tuple[str, str]]:
     if why == CHECKING:
         why += f" ({row.fixer}, started {ago(row.at)})"
     lines = textwrap.wrap(why, room, break_on_hyphens=False) if sys.stdout.isatty() else [why]
-    return zip_longest([row.group[:NAME]], filter(None, [row.title, *lines]), fillvalue=" ")
+    name = name_for_people(row.group, row.repository)
+    title = f"{name} {row.title}".strip() if "#" in name else row.title
+    return zip_longest([row.group[:NAME]], filter(None, [title, *lines]), fillvalue=" ")
 
 
 def show(cli: Cli, name: str) -> Answer:
@@ -144,6 +154,14 @@ def shown(row: PullRow) -> str:
         ("Created", ago(row.at)),
         ("Attempts", row.attempt),
         ("Checks", row.number and (row.checks or "undecided")),
+        ("Failed", ", ".join(row.failed_checks)),
+        ("Skipped", ", ".join(row.skipped_checks)),
+        ("Conflict", row.conflict and "comment /fix to replace the draft, or resolve it"),
+        (
+            "Review",
+            row.changes_requested_by and f"changes requested by {', '.join(row.changes_requested_by)}",
+        ),
+        ("Held", row.turned_back and "a person made it a draft again, so a person marks it as ready"),
         ("Files", ", ".join(row.files)),
     ]
     return fields((name, value) for name, value in pairs if value)

@@ -2,13 +2,11 @@
 
 import codecs
 import logging
-import re
 import shutil
 import sys
 import tempfile
 import textwrap
-from collections.abc import Iterable, Iterator
-from difflib import unified_diff
+from collections.abc import Iterator, Sequence
 from functools import partial
 from pathlib import Path
 from shlex import quote
@@ -20,11 +18,12 @@ import trio
 from aggregator.ci.facts import read_facts
 from aggregator.github import Failure
 from aggregator.pulls.calls import Head, ReadHead
-from aggregator.pulls.fix import Change, Checkout, Fix
-from aggregator.pulls.fixers import search_fix
-from aggregator.pulls.fixers.engine import Evidence
-from aggregator.pulls.propose import NO_SAMPLE, why_wrong
-from aggregator.pulls.suggest import suggest_check
+from aggregator.pulls.diff import write_diff
+from aggregator.pulls.fix import Checked, Comparison, Fix, show
+from aggregator.pulls.fixers.engine import ENGINE, Evidence
+from aggregator.pulls.judge import why_doubt, why_wrong
+from aggregator.pulls.propose import NO_SAMPLE
+from aggregator.pulls.restraint import why_ask
 from aggregator.records.record import BadRecord, ErrorRecord, decode, parse_traceback
 from aggregator.redact import redact_text
 from aggregator.text import escape_controls, restore
@@ -36,11 +35,11 @@ from node.clock import SystemClock
 from node.config import SetupError
 from node.config.live import LiveSettings, policy_of
 from node.jobs.fixing import Files, Fixing, Workshop
+from node.jobs.own_fixers import with_own_fixers
 from node.sandbox.check import read_contents
-from node.sandbox.folder import pack_folder, read_history
+from node.sandbox.folder import pack_folder, read_date, read_history
 
-WORKSHOP = Workshop(sandbox.read_checkout, search_fix, sandbox.check, sandbox.SandboxError)
-LINE = re.compile(r"[^\n]*\n|[^\n]+")
+NAMES = 10  # of tests or files in one sentence
 
 
 class Found(msgspec.Struct, frozen=True):
@@ -51,6 +50,12 @@ class Found(msgspec.Struct, frozen=True):
 class Tried(msgspec.Struct, frozen=True):
     fix: Found | None
     reason: str  # for the fix, or why there is none
+    approval: str = ""  # why a person would have to approve it
+    check: str = ""  # of an engine
+    cannot_run: str = ""
+    comparison: Comparison | None = None
+    left_out: tuple[str, ...] = ()
+    diagnosis: str = ""
 
 
 def try_fix(cli: Cli, name: str = "", checkout: str = "", no_check: bool = False) -> Answer:
@@ -71,17 +76,19 @@ def try_fix(cli: Cli, name: str = "", checkout: str = "", no_check: bool = False
         record = read_record()
         repository = policy_of(cli.loaded.config).repository_of(record.service)
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.CRITICAL))
+    find = with_own_fixers(lambda: cli.loaded)
+    workshop = Workshop(sandbox.read_checkout, find, sandbox.check, sandbox.SandboxError)
 
     async def run(archive: Path) -> Tried:
         fixing = Fixing(
-            WORKSHOP, cli.loaded.config.pulls, cli.environment, repository, archive, cli.places.directory
+            workshop, cli.loaded.config.pulls, cli.environment, repository, archive, cli.places.directory
         )
         try:
             files = await (
                 open_folder(fixing, Path(checkout), record) if checkout else download(fixing, cli)
             )
             if not cli.as_json:
-                print_suggestion(fixing, files)
+                print_suggestion(fixing, files, record)
             return await attempt(fixing, record, files, no_check)
         except (sandbox.SandboxError, SetupError) as error:
             return Tried(None, str(error))
@@ -121,7 +128,9 @@ async def open_folder(fixing: Fixing, folder: Path, record: ErrorRecord) -> File
     job = read_facts(record)  # the user chose the folder, so it counts as the branch of the job
     head = Head(job.branch if job else "", "")
     return await fixing.read_files(
-        head, lambda path: trio.to_thread.run_sync(read_history, folder, path)
+        head,
+        lambda path: trio.to_thread.run_sync(read_history, folder, path),
+        lambda path: trio.to_thread.run_sync(read_date, folder, path),
     )
 
 
@@ -139,16 +148,19 @@ async def download(fixing: Fixing, cli: Cli) -> Files:
         )
     head = await github.perform(ReadHead(fixing.repository))
     await github.download_archive(fixing.repository, head.sha, fixing.archive)
-    return await fixing.read_files(head, partial(github.read_history, fixing.repository, head.sha))
+    return await fixing.read_files(
+        head,
+        partial(github.read_history, fixing.repository, head.sha),
+        partial(github.read_date, fixing.repository, head.sha),
+    )
 
 
-def print_suggestion(fixing: Fixing, files: Files) -> None:
-    if not fixing.extra and (line := suggest_check(files.checkout.files)):
-        command = (
-            f"aggregator config set pulls.checks.{fixing.repository or 'OWNER/REPOSITORY'} {quote(line)}"
-        )
+def print_suggestion(fixing: Fixing, files: Files, record: ErrorRecord) -> None:
+    if not fixing.extra and (scripts := files.suggest(record).scripts):
+        line = quote(scripts[0].replace("\n", "; "))
+        command = f"aggregator config set pulls.checks.{fixing.repository or 'OWNER/REPOSITORY'} {line}"
         print(
-            f"To run the project's tests with every fix:\n  {escape_controls(command)}\n",
+            f"A coding agent gets this check. To run it with all other fixes, too:\n  {escape_controls(command)}\n",
             file=sys.stderr,
         )
 
@@ -162,19 +174,56 @@ async def attempt(fixing: Fixing, record: ErrorRecord, files: Files, no_check: b
             None, "only the sandbox can find out whether a release removed the name: omit --no-check"
         )
     if no_check:
-        changes, notes = fix.changes, describe_unchecked(fix)
-    else:
-        if sys.stderr.isatty():
-            print(f"Checking the fix of {fix.fixer} in the sandbox ...", file=sys.stderr)
-        checked = await fixing.check(fix)
-        if second := fixing.plan_second_fix(Evidence(record), files, fix, checked):
-            fix, checked = second, await fixing.check(second)
-        if why := why_wrong(checked):
-            return Tried(None, restore(why))
-        passed = "The check fails without the change, and passes with it." if fix.check else ""
-        changes, notes = checked.changes, (checked.explanation, passed, *checked.notes)
-    diff = "".join(write_diff(changes, files.checkout, fixing.archive))
-    return Tried(Found(fix.fixer, diff), " ".join(filter(None, (fix.reason, *notes))))
+        return present(
+            fixing, files, fix, Checked(False, False, fix.changes, "", notes=describe_unchecked(fix))
+        )
+    if sys.stderr.isatty():
+        print(f"Checking the fix of {fix.fixer} in the sandbox ...", file=sys.stderr)
+    checked = await fixing.check(fix)
+    if second := fixing.plan_second_fix(Evidence(record), files, fix, checked):
+        fix, checked = second, await fixing.check(second)
+    why = why_wrong(checked)
+    return msgspec.structs.replace(
+        Tried(None, restore(why)) if why else present(fixing, files, fix, checked),
+        check=show((checked.check or fix.check)[0]) if fix.fixer == ENGINE else "",
+        cannot_run=checked.cannot_run,
+        comparison=checked.comparison,
+        left_out=checked.left_out,
+        diagnosis=checked.explanation.strip(),
+    )
+
+
+def present(fixing: Fixing, files: Files, fix: Fix, checked: Checked) -> Tried:
+    old = read_contents(fixing.archive, {change.path for change in checked.changes})
+    diff = write_diff(checked.changes, old, files.checkout.executable)
+    doubts = why_ask(checked.changes, fixing.config.protected), why_doubt(checked)
+    approval = restore(", and ".join(filter(None, doubts)))
+    sentences = (
+        fix.reason,
+        checked.explanation,
+        *describe_result(fix, checked),
+        *checked.notes,
+        approval and f"It needs approval, because {approval}.",
+    )
+    return Tried(Found(fix.fixer, diff), " ".join(filter(None, sentences)), approval)
+
+
+def describe_result(fix: Fix, checked: Checked) -> Iterator[str]:
+    if checked.gave_up:
+        yield f"The engine stopped early: {checked.gave_up.rstrip('.')}."
+    if comparison := checked.comparison:
+        yield list_names("From red to green", comparison.repaired)
+        yield list_names("Red before the change, too", comparison.still_red)
+        yield list_names("Now skipped or gone", comparison.lost)
+    elif fix.check and checked.passed_after:
+        yield "The check fails without the change, and passes with it."
+    yield list_names("Removed files", [each.path for each in checked.changes if each.removed])
+    yield list_names("Scratch files that stay out", checked.left_out)
+
+
+def list_names(title: str, names: Sequence[str]) -> str:
+    more = f" and {len(names) - NAMES:,} more" if len(names) > NAMES else ""
+    return f"{title}: {', '.join(names[:NAMES])}{more}." if names else ""
 
 
 def describe_unchecked(fix: Fix) -> tuple[str, ...]:
@@ -184,31 +233,11 @@ def describe_unchecked(fix: Fix) -> tuple[str, ...]:
     return fix.origin, unchecked, other if fix.resolver else "", lacking if fix.edit else ""
 
 
-def write_diff(changes: Iterable[Change], checkout: Checkout, archive: Path) -> Iterator[str]:
-    """The lines of a patch for `git apply`."""
-    changes = sorted(changes, key=lambda change: change.path)
-    old = read_contents(archive, {change.path for change in changes})
-    for change in changes:
-        path = change.path
-        before, after = (
-            "100755" if each else "100644" for each in (path in checkout.executable, change.executable)
-        )
-        yield f"diff --git a/{path} b/{path}\n"
-        if path not in old:
-            yield f"new file mode {after}\n"
-        elif before != after:
-            yield f"old mode {before}\nnew mode {after}\n"
-        a, b = (
-            LINE.findall(each.decode(errors="replace")) for each in (old.get(path, b""), change.content)
-        )
-        for line in unified_diff(a, b, f"a/{path}" if path in old else "/dev/null", f"b/{path}"):
-            yield line if line.endswith("\n") else f"{line}\n\\ No newline at end of file\n"
-
-
 def tried_text(tried: Tried) -> str:
     text = f"{tried.fix.fixer}: {tried.reason}" if tried.fix else f"No fix, because {tried.reason}."
     diff = tried.fix.diff if tried.fix else ""
-    text = escape_controls(" ".join(text.split()))
+    text, diagnosis = " ".join(text.split()), " ".join(tried.diagnosis.split())
+    text = escape_controls(text if diagnosis in text else f"{text} The engine's diagnosis: {diagnosis}")
     if sys.stdout.isatty():
         width = min(shutil.get_terminal_size().columns, 100)
         text = textwrap.fill(text, width, break_on_hyphens=False, break_long_words=False)

@@ -1,6 +1,10 @@
 """Requests to one certain member, such as the filer. Nothing is stored, and nothing is delivered twice.
 
 In a large fleet, that member is often no neighbour. Then up to two other members pass the request on.
+
+The topics are `view` (`api/filers.py`), `run` (file now), `token` (check your token), and those of
+`notify/courier.py`. Ask only nodes with the feature `direct`, and for `token` only those whose view has
+`checks_token`.
 """
 
 from collections.abc import Awaitable, Callable

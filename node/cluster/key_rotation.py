@@ -2,6 +2,9 @@
 
 A node with the new key cannot connect to one that uses the old key. So `aggregator rotate-key` makes a key that starts
 one hour later, and every node says in its presence which key it knows. Links that are up stay up.
+
+A question is `NetworkKeys` of `aggregator/cluster/invitation.py`, and its answer is empty. The sig of a key
+covers `NETWORK_KEY` and the canonical key with an empty sig.
 """
 
 import secrets

@@ -43,7 +43,10 @@ log = structlog.get_logger("samples")
 
 
 class FindSample(msgspec.Struct, frozen=True, tag="find"):
-    """Asks for the record of one of these samples, by id or by the name of a source."""
+    """Asks for the record of one of these samples, by id or by the name of a source.
+
+    The name `signature/user/service` stands for the newest sample of that source.
+    """
 
     ids: list[str]
     hops: int = 0  # how often the question may be passed on

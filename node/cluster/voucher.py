@@ -3,6 +3,8 @@
 The chain of a new member is one longer than that of its voucher, and has at most `DEPTH` links. If each generation of
 machines admitted the next one, a fleet would soon admit nobody. So a new machine asks the member with the shortest
 chain first. And a machine with the fleet key, which names itself in its invitations, always has the shortest one.
+
+The question is empty. The answer is an integer: the number of memberships from that member to the fleet key.
 """
 
 from collections.abc import Sequence

@@ -1,15 +1,13 @@
 """Writes the file of settings: a new one with every setting as a comment, or changes of single settings.
 
 A change leaves comments, order and blank lines as they are. `python -m node.config.edit` writes the sample
-`configs/error-aggregator.toml`, and `python -m node.config.edit tables` the end of `docs/configuration.md`. A test
-compares them.
+`configs/error-aggregator.toml`, and a test compares the two.
 """
 
 import contextlib
 import fcntl
 import os
 import stat
-import sys
 import tempfile
 import textwrap
 import tomllib
@@ -175,26 +173,6 @@ def sample() -> str:
     return "".join(parts)
 
 
-def tables() -> str:
-    """All settings in Markdown."""
-    lines: list[str] = []
-    for section, made_of in SECTIONS.items():
-        lines += [
-            f"## {section}",
-            "",
-            made_of.__doc__ or "",
-            "",
-            "| key | default | what it does |",
-            "|---|---|---|",
-        ]
-        for setting in _documented(section):
-            lines.append(
-                f"| `{setting.key}` | `{_literal(to_toml(setting.default))}` | {setting.effect} |"
-            )
-        lines.append("")
-    return "\n".join(lines)
-
-
 def _documented(section: str) -> list[Setting]:
     return [each for each in SETTINGS.values() if each.section == section and not each.for_tests]
 
@@ -209,4 +187,4 @@ def _literal(value: object) -> str:
 
 
 if __name__ == "__main__":
-    print(tables() if sys.argv[1:] == ["tables"] else sample(), end="")
+    print(sample(), end="")

@@ -68,6 +68,7 @@ def settings_of(
         flap_limit=filing.flap_limit,
         caps=caps or Caps(filing.issues_per_hour, filing.issues_per_day),
         labels=filing.labels,
+        pull_labels=tuple(filter(None, map(str.strip, config.pulls.labels))),
         title=filing.title,
         stack_trace=filing.stack_trace,
         repositories=repositories_of(config),

@@ -18,17 +18,20 @@ class LanguageModel(NamedTuple):
     name: str  # with its provider
     url: str  # empty: that of the provider
     key: Secret
+    price: str = ""  # see `Price`; empty: that of LiteLLM's table
 
 
 def find_models(config: Pulls, environment: Mapping[str, str]) -> list[LanguageModel]:
     """The model, and its fallback. A key never goes to another provider. Raises `SetupError`."""
     first = _find(config.model, config.model_url, _read_key(environment, KEY_CREDENTIAL), environment)
+    first = first._replace(price=str(config.model_price))
     if not config.fallback_model:
         return [first]
     url, key = "", _read_key(environment, FALLBACK_CREDENTIAL)
     if not key and _provider(config.fallback_model) == _provider(config.model):
         url, key = first.url, first.key.reveal()
-    return [first, _find(config.fallback_model, url, key, environment, FALLBACK_CREDENTIAL)]
+    second = _find(config.fallback_model, url, key, environment, FALLBACK_CREDENTIAL)
+    return [first, second._replace(price=str(config.fallback_model_price))]
 
 
 def _find(

@@ -153,11 +153,11 @@ class Translation:
         own = name.partition(".")[2]
         self.patterns[own] = read_pattern(own, table)
         for key in fields:
-            why = (
-                "each fixer decides by itself whether it applies"
-                if key == "fix_type"
-                else "patterns have no such key"
-            )
+            why = "patterns have no such key"
+            if key == "fix_type":
+                why = "each fixer decides by itself whether it applies"
+            elif key in ("command", "check"):
+                why = "commands are never imported; write it into the file of patterns yourself"
             self.left_out[f"error_patterns.*.{key}"] = why
 
     def _switch_issues(self) -> None:

@@ -1,7 +1,7 @@
 """Every setting: its type, its default and what it does.
 
-To add a setting, add a field here. `config show`, `configs/error-aggregator.toml` and the table in
-`docs/configuration.md` are made from these classes. Nothing leaves this machine by default.
+To add a setting, add a field here. `config show` and `configs/error-aggregator.toml` are made from these classes.
+Nothing leaves this machine by default.
 The decisions in `aggregator/issues/` see only `FilingSettings`, which `settings_of` in `live.py` makes from this file.
 The effect of a setting that only tests change begins with "For tests"; the documentation leaves it out.
 """
@@ -23,6 +23,7 @@ from node.config.values import (
     Lookback,
     NodeAddress,
     Pause,
+    Price,
     Secret,
     Size,
     TransportAddress,
@@ -32,6 +33,7 @@ from node.config.values import (
 FILING = FilingSettings(node="", login="", marker_key=b"")  # has the defaults of filing
 
 Text = Annotated[str, Meta(pattern=r"^[^\x00-\x1f]*\Z")]
+Label = Annotated[Text, Meta(max_length=50)]  # GitHub's limit
 Repository = Annotated[str, Meta(pattern=r"^[A-Za-z0-9][A-Za-z0-9-]{0,38}/[A-Za-z0-9._-]{1,100}\Z")]
 RepositoryOrNone = Annotated[
     str, Meta(pattern=r"^([A-Za-z0-9][A-Za-z0-9-]{0,38}/[A-Za-z0-9._-]{1,100})?\Z")
@@ -241,7 +243,7 @@ class Pulls(Struct, frozen=True):
         'CI jobs that a fix may skip in part or allow to fail, such as "coverage" or "nightly.yml:*".',
     ] = ()
     model: Annotated[
-        ModelName, 'Model of the coding agent, such as "anthropic/claude-sonnet-4-5". Empty: no agent.'
+        ModelName, 'Model of the coding agent, such as "anthropic/claude-sonnet-5-5". Empty: no agent.'
     ] = ""
     model_url: Annotated[
         str,
@@ -256,7 +258,7 @@ class Pulls(Struct, frozen=True):
     ] = 0.0
     engine: Annotated[
         tuple[Text, ...],
-        "Program and arguments instead of `model`, for errors that no fixer can repair. Needs a check.",
+        "Program and arguments instead of `model`, for errors that no fixer can repair.",
     ] = ()
     copilot: Annotated[
         tuple[Repository, ...],
@@ -268,6 +270,14 @@ class Pulls(Struct, frozen=True):
     review_all: Annotated[
         tuple[Repository, ...], "Repositories in which Copilot reviews all pull requests."
     ] = ()
+    model_price: Annotated[
+        Price,
+        'US dollars for a million input and output tokens of `model`, such as "3,15". Empty: the built-in table.',
+    ] = Price("")
+    fallback_model_price: Annotated[Price, "The same for `fallback_model`."] = Price("")
+    labels: Annotated[
+        tuple[Label, ...], "Labels for a new pull request, each of up to 50 characters."
+    ] = FILING.pull_labels
 
     def allows(self, repository: str) -> bool:
         return repository.lower() in map(str.lower, self.repositories)

@@ -184,6 +184,17 @@ class Size(int):
         return f"{self // BYTES.get(unit, 1)}{unit}"
 
 
+class Price(str):
+    """US dollars for a million tokens of input and of output. Written "3,15", "$3/$15" or [3, 15]. Empty: unknown."""
+
+    def __new__(cls, given: object) -> Self:
+        text, dollars = str(given).strip("[] "), r"\$?([0-9]{1,5}(?:\.[0-9]{1,6})?|\.[0-9]{1,6})"
+        found = re.fullmatch(rf"(?:input *= *)?{dollars}(?: *[,/] *| +)(?:output *= *)?{dollars}", text)
+        if text and not found:
+            raise ValueError('expected two numbers such as "3,15" or "0.25,2"')
+        return super().__new__(cls, ",".join(found.groups()) if found else "")
+
+
 class TransportAddress(str):
     """Where other nodes reach this one."""
 
@@ -244,7 +255,9 @@ class ChatAddresses(Secret):
 
 def decode(kind: Callable[[object], object], given: object) -> object:
     """Make one of the types above; msgspec calls this."""
-    if kind is ChatAddresses and isinstance(given, list):
+    if kind is Price and isinstance(given, dict):
+        given = [f"{name}={each}" for name, each in sorted(cast("dict[str, object]", given).items())]
+    if kind in (ChatAddresses, Price) and isinstance(given, list):
         given = " ".join(map(str, cast("list[object]", given)))
     if isinstance(given, bool) or not isinstance(given, str | int | float):
         raise ValueError("expected text")

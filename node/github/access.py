@@ -68,10 +68,22 @@ from aggregator.reason import Reason
 from node.clock import Clock
 from node.config import Config, ConfigError
 from node.config.live import LiveSettings
-from node.github import actions, checks, claims, comments, issues, pulls, source, timeline
+from node.github import (
+    actions,
+    branches,
+    checks,
+    claims,
+    comments,
+    issues,
+    merges,
+    pulls,
+    reviews,
+    source,
+    timeline,
+)
 from node.github.client import GitHubClient, GitHubStatistics, get, send
 from node.github.errors import Elsewhere, says
-from node.github.files import read_history
+from node.github.files import read_date, read_history
 from node.github.repository import FACTS_AGE, RepositoryFacts, Session, read_rights
 from node.github.token import App, GitHubToken, TokenError, find_token
 
@@ -129,6 +141,9 @@ HANDLERS: dict[type[Call[Any]], Callable[[Session, Any], Awaitable[Any]]] = {
     AssignCopilot: pulls.assign_copilot,
     UnassignCopilot: pulls.unassign_copilot,
     **actions.HANDLERS,
+    **branches.HANDLERS,
+    **merges.HANDLERS,
+    **reviews.HANDLERS,
 }
 # Filing an issue needs none of these.
 POLLS = frozenset(
@@ -143,6 +158,9 @@ POLLS = frozenset(
         ReadChecks,
         ReadTimeline,
         *actions.HANDLERS,
+        *branches.HANDLERS,
+        *merges.HANDLERS,
+        *reviews.HANDLERS,
     }
 )
 
@@ -179,6 +197,9 @@ class GitHub(Session):
     async def download_archive(self, repository: str, sha: str, path: Path) -> None:
         """Write the files of one commit to `path`. Raises NotSent and Rejected."""
         await pulls.download_archive(self._polls, repository, sha, path)
+
+    async def read_date(self, repository: str, commit: str, path: str) -> float:
+        return await read_date(self._polls, repository, commit, path)
 
     async def read_history(self, repository: str, sha: str, path: str) -> tuple[OldFile, ...]:
         """Earlier texts of a file, the newest first. Raises NotSent and Rejected."""

@@ -1,18 +1,27 @@
-"""The new comments of a repository, read with a conditional request."""
+"""The new comments of a repository, read with a conditional request, and who has written a comment."""
 
 from datetime import datetime
+from typing import Any
 
 import msgspec
+from github import Github
 
+from aggregator.github import Rejected
 from aggregator.issues.comments import ListNewComments, NewComment, NewComments
-from node.github.client import PER_PAGE
-from node.github.issues import COMMENT_CHARS, WireUser, read_page
+from aggregator.pulls.words import ReadEditors, ReadRemark, Remark
+from node.github.client import PER_PAGE, get
+from node.github.errors import about_issue
+from node.github.issues import COMMENT_CHARS, read_page
 from node.github.repository import Session
+from node.github.reviews import WireAuthor
 
 # without `since`, because an ETag belongs to one address
 NEWEST_FIRST = {"sort": "created", "direction": "desc", "per_page": str(PER_PAGE)}
 MOST_PAGES = 10
 OLDEST = 7 * 86_400  # seconds
+EDITORS_QUERY = """query($ids: [ID!]!) {
+  nodes(ids: $ids) { id ... on Comment { userContentEdits(first: 100) { nodes { editor { login } } } } }
+}"""
 
 
 class WireNewComment(msgspec.Struct, frozen=True):
@@ -20,8 +29,11 @@ class WireNewComment(msgspec.Struct, frozen=True):
     issue_url: str
     created_at: datetime
     body: str | None = None
-    user: WireUser | None = None
+    user: WireAuthor | None = None
     html_url: str = ""
+    node_id: str = ""
+    updated_at: datetime | None = None
+    performed_via_github_app: dict[str, Any] | None = None
 
 
 def read_dated(text: str) -> list[tuple[float, NewComment]]:
@@ -29,8 +41,9 @@ def read_dated(text: str) -> list[tuple[float, NewComment]]:
     for wire in msgspec.json.decode(text, type=list[WireNewComment]):
         number, author = int(wire.issue_url.rpartition("/")[2]), wire.user.login if wire.user else ""
         on_pull = f"/pull/{number}#" in wire.html_url
-        comment = NewComment(wire.id, number, author, (wire.body or "")[:COMMENT_CHARS], on_pull)
-        found.append((wire.created_at.timestamp(), comment))
+        at, is_app = wire.created_at.timestamp(), bool(wire.user and wire.user.type == "Bot")
+        body = (wire.body or "")[:COMMENT_CHARS]
+        found.append((at, NewComment(wire.id, number, author, body, on_pull, at, is_app)))
     return found
 
 
@@ -46,3 +59,35 @@ async def list_new_comments(session: Session, call: ListNewComments) -> NewComme
             break
         page = await read_page(session.client, page.next_url, {}, read_dated)
     return NewComments(tuple(sorted(found)), first.etag)
+
+
+async def read_remark(session: Session, call: ReadRemark) -> Remark:
+    url = f"{(await session.readable(call.repository)).url}/issues/comments/{call.id}"
+
+    def read(g: Github) -> WireNewComment:
+        with about_issue(call.number):
+            return msgspec.convert(get(g, url), WireNewComment)
+
+    wire = await session.client.read(read)
+    is_edited, by_app = (
+        wire.updated_at not in (None, wire.created_at),
+        bool(wire.performed_via_github_app),
+    )
+    return Remark(wire.node_id, wire.body or "", is_edited=is_edited, by_app=by_app)
+
+
+async def read_editors(session: Session, call: ReadEditors) -> dict[str, set[str]] | None:
+    """Only GraphQL says who has edited a text."""
+
+    def read(g: Github) -> dict[str, set[str]]:
+        _, answer = g.requester.graphql_query(EDITORS_QUERY, {"ids": list(call.node_ids)})
+        return {
+            text["id"]: {edit["editor"]["login"] if edit["editor"] else "" for edit in edits["nodes"]}
+            for text in answer["data"]["nodes"]
+            if text and (edits := text.get("userContentEdits"))
+        }
+
+    try:
+        return await session.client.read(read, resource="graphql")
+    except Rejected:
+        return None

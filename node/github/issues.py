@@ -144,6 +144,7 @@ class WireIssue(msgspec.Struct, frozen=True):
 class WireComment(msgspec.Struct, frozen=True):
     body: str | None = None
     user: WireUser | None = None
+    id: int = 0
 
 
 def issue_of(wire: WireIssue, repository: str) -> Issue:
@@ -178,7 +179,7 @@ def read_issues(repository: str, text: str, *, pulls: bool) -> list[Issue]:
 def read_comments(text: str) -> list[Comment]:
     """The comments of one page, with only the beginning of their texts, where our marker is."""
     comments = msgspec.json.decode(text, type=list[WireComment])
-    return [Comment((each.body or "")[:COMMENT_CHARS], _login(each.user)) for each in comments]
+    return [Comment((each.body or "")[:COMMENT_CHARS], _login(each.user), each.id) for each in comments]
 
 
 def _login(user: WireUser | None) -> str:

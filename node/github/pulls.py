@@ -16,11 +16,10 @@ from urllib.parse import quote
 import msgspec
 import requests
 import trio
-from github import Github, GithubException, UnknownObjectException
-from github.Repository import Repository
+from github import Github, GithubException
 from msgspec.structs import replace
 
-from aggregator.github import NotSent, ReadRights, Rejected, Unsure
+from aggregator.github import NotSent, ReadRights, Rejected
 from aggregator.issues.listing import INSIDERS
 from aggregator.pulls.calls import (
     BRANCHES,
@@ -36,7 +35,7 @@ from aggregator.pulls.calls import (
     OwnCommit,
     Pull,
     Pulls,
-    PushCommit,
+    ReadConflict,
     ReadHead,
     ReadPull,
     RemoveLabel,
@@ -45,26 +44,25 @@ from aggregator.pulls.calls import (
 )
 from aggregator.pulls.propose import FIXER
 from aggregator.reason import Reason
-from aggregator.text import rfc3339
-from node.github.claims import AUTHOR, create_object
+from node.github.claims import AUTHOR
 from node.github.client import PER_PAGE, TIMEOUT, get, send
-from node.github.errors import about_issue, says, text_of
-from node.github.files import check_base, restore_archive
-from node.github.issues import NEWEST_FIRST, WireUser, change_part, read_page
+from node.github.conditional import poll_page
+from node.github.errors import about_issue, says
+from node.github.files import restore_archive
+from node.github.issues import NEWEST_FIRST, WireUser, change_part
+from node.github.pushes import push_commit as push_commit
 from node.github.repository import RepositoryFacts, Session, read_rights
-from node.github.token import TokenKind
 
 T = TypeVar("T")
 
 ARCHIVE_BYTES = 512 * 2**20
 DOWNLOAD_SECONDS = 300.0
-EXECUTABLE, FILE = "100755", "100644"
+CONFLICT_PAUSES = (0.0, 0.1, 0.4, 1.0, 2.5)  # seconds before each try
 # GitHub takes only the first name in requests, and mostly shows the second one.
 COPILOT_BOT = "copilot-swe-agent[bot]"
 COPILOT_LOGINS = (COPILOT_BOT, "Copilot")
 REVIEWER = "copilot-pull-request-reviewer[bot]"
 SIGNER = "noreply@github.com"  # the committer of the commits that GitHub signs
-RULES = ("reference update failed", "rule violation", "protected branch")  # in a 422
 CLOSES = re.compile(r"\b(?:fixes|closes|resolves) [\w./-]{0,140}#(\d{1,9})\b", re.IGNORECASE)
 
 
@@ -92,6 +90,8 @@ class WirePull(msgspec.Struct, frozen=True):
     author_association: str = "NONE"
     closed_at: datetime | None = None
     merged_at: datetime | None = None
+    merge_commit_sha: str | None = None  # before the merge, that of a trial
+    mergeable: bool | None = None
 
 
 def pull_of(wire: WirePull) -> Pull:
@@ -114,6 +114,9 @@ def pull_of(wire: WirePull) -> Pull:
         unfinished=by_copilot and wire.title.startswith("[WIP]"),
         outsider="" if by_member or by_copilot or author.endswith("[bot]") else author,
         member=author if by_member else "",
+        base=wire.base.ref,
+        merge_commit=(wire.merge_commit_sha or "") if wire.merged_at else "",
+        conflict=None if wire.mergeable is None else not wire.mergeable,
     )
 
 
@@ -143,7 +146,7 @@ async def list_pulls(session: Session, call: ListPulls) -> Pulls:
         return [pull_of(wire) for wire in msgspec.json.decode(text, type=list[WirePull])]
 
     try:
-        page = await read_page(session.client, f"{repository.url}/pulls", query, convert)
+        page = await poll_page(session, f"{repository.url}/pulls", query, convert)
     except Rejected:  # a bare 404 if they are off
         if RepositoryFacts.read(await session.readable(call.repository, 0.0)).has_pulls:
             raise
@@ -157,12 +160,32 @@ async def read_pull(session: Session, call: ReadPull) -> Pull:
     return await check_member(session, call.repository, pull)
 
 
-async def list_own_commits(session: Session, call: ListOwnCommits) -> tuple[OwnCommit, ...]:
-    def convert(data: Any) -> tuple[OwnCommit, ...]:
-        own = (each for each in data if _is_own(each["commit"]))
-        return tuple(OwnCommit(each["sha"], each["commit"]["message"]) for each in own)
+async def read_conflict(session: Session, call: ReadConflict) -> bool | None:
+    """The first request after a push only makes GitHub try the merge."""
+    repository = await session.readable(call.repository)
 
-    return await _read_part(session, call, "/commits", convert)
+    def convert(text: str) -> list[Pull]:
+        return [pull_of(msgspec.json.decode(text, type=WirePull))]
+
+    for pause in CONFLICT_PAUSES:
+        await trio.sleep(pause)
+        (pull,) = (await poll_page(session, f"{repository.url}/pulls/{call.number}", {}, convert)).items
+        if not pull.open or pull.head != call.head:
+            break
+        if pull.conflict is not None:
+            return pull.conflict
+    return None
+
+
+async def list_own_commits(session: Session, call: ListOwnCommits) -> tuple[OwnCommit, ...]:
+    repository = await session.readable(call.repository)
+
+    def convert(text: str) -> list[OwnCommit]:
+        own = (each for each in msgspec.json.decode(text) if _is_own(each["commit"]))
+        return [OwnCommit(each["sha"], each["commit"]["message"]) for each in own]
+
+    url = f"{repository.url}/pulls/{call.number}/commits"
+    return tuple((await poll_page(session, url, {"per_page": str(PER_PAGE)}, convert)).items)
 
 
 def _is_own(commit: dict[str, Any]) -> bool:
@@ -177,7 +200,7 @@ async def list_files(session: Session, call: ListFiles) -> tuple[str, ...]:
 
 
 async def _read_part(
-    session: Session, call: ReadPull | ListOwnCommits | ListFiles, part: str, convert: Callable[[Any], T]
+    session: Session, call: ReadPull | ListFiles, part: str, convert: Callable[[Any], T]
 ) -> T:
     repository = await session.readable(call.repository)
     url = f"{repository.url}/pulls/{call.number}{part}"
@@ -188,77 +211,6 @@ async def _read_part(
         return convert(data)
 
     return await session.client.read(read)
-
-
-async def push_commit(session: Session, call: PushCommit) -> str:
-    """Base, tree, commit, branch. Only the last request changes anything, and GitHub does it atomically."""
-    repository = await session.writable(call.repository)
-    base_tree = await check_base(session, call.repository, call.base, dict(call.originals))
-    files = [
-        {
-            "path": change.path,
-            "mode": EXECUTABLE if change.executable else FILE,
-            "type": "blob",
-            "content": change.content.decode(),
-        }
-        for change in call.changes
-    ]
-    author = {**AUTHOR, "date": rfc3339(call.at)}
-    commit: dict[str, Any] = {
-        "message": call.message,
-        "parents": [call.previous, call.base] if call.previous else [call.base],
-    }
-    # GitHub signs the commit of an app, unless it names an author or a committer.
-    if session.client.token.kind not in (TokenKind.APP, TokenKind.INSTALLATION):
-        commit |= {"author": author, "committer": author}
-
-    def create(g: Github) -> str:
-        tree = create_object(g, repository, "trees", {"base_tree": base_tree, "tree": files})
-        if call.previous and repository.get_git_commit(call.previous).tree.sha == tree:
-            return call.previous
-        return create_object(g, repository, "commits", {**commit, "tree": tree})
-
-    try:
-        sha = await session.client.read(create)
-        if sha == call.previous:
-            return sha
-        return await session.client.write(call.action, lambda g: _move_branch(g, repository, call, sha))
-    except Rejected as failure:
-        is_denied = failure.reason in (Reason.FORBIDDEN, Reason.REPOSITORY_MISSING)
-        if is_denied and any(each.path.startswith(".github/workflows/") for each in call.changes):
-            text = "the token may not change workflow files; run aggregator doctor"
-            raise Rejected(Reason.REJECTED, text) from None
-        raise
-
-
-def _move_branch(g: Github, repository: Repository, call: PushCommit, sha: str) -> str:
-    """Returns our commit at its head. An earlier try may have put it there, with a date that GitHub chose."""
-    try:
-        if call.previous:
-            url = f"{repository.url}/git/refs/heads/{quote(call.branch)}"
-            send(g, "PATCH", url, {"sha": sha, "force": False})
-        else:
-            repository.create_git_ref(f"refs/heads/{call.branch}", sha)
-    except GithubException as error:
-        if any(says(error, 422, words) for words in RULES):
-            folder = call.branch.rpartition("/")[0]
-            text = f"a branch rule forbids the push; allow branches in {folder}/ ({text_of(error)})"
-            raise Rejected(Reason.REJECTED, text) from None
-        if not says(error, 422, "already exists") and not says(error, 422, "not a fast forward"):
-            raise
-        try:
-            head = repository.get_git_ref(f"heads/{call.branch}").object.sha
-        except UnknownObjectException:  # a read may lag
-            raise Unsure(Reason.GITHUB_AWAY, f"cannot read the branch {call.branch}") from None
-        if head != sha and _content(g, repository, head) != _content(g, repository, sha):
-            raise Rejected(Reason.BRANCH_TAKEN, call.branch) from None
-        return head
-    return sha
-
-
-def _content(g: Github, repository: Repository, sha: str) -> tuple[object, ...]:
-    commit = get(g, f"{repository.url}/git/commits/{sha}")
-    return commit["tree"], commit["parents"], commit["message"], commit["committer"]["email"]
 
 
 async def create_pull(session: Session, call: CreatePull) -> Pull:

@@ -1,4 +1,7 @@
-"""Reads, checks and redacts the check-ins of scheduled jobs, for all entrances."""
+"""Reads, checks and redacts the check-ins of scheduled jobs, for all entrances.
+
+`exec` sends `hello` and `session` beside `check_in`, so an earlier release answers a hello and counts nothing.
+"""
 
 from typing import Annotated, Literal
 

@@ -4,16 +4,20 @@ from collections.abc import Sequence
 from importlib import resources
 
 from aggregator.pulls.fix import Command
+from aggregator.signature.s1 import digest
 from node.config.models import LanguageModel
+from node.config.schema import Pulls
 
 AGENT = "mini-swe-agent==2.4.6"
 # Without the packages for its benchmarks and its user interface, which are large.
-# Before you raise LiteLLM, check that it finds the price of a Claude model. With 1.115.1, our test server got none.
-PACKAGES = "litellm==1.99.4 jinja2 platformdirs pydantic python-dotenv pyyaml requests rich tenacity"
+# LiteLLM has the table of prices, from which a newer version drops retired models.
+# When you raise it, a test shows what changes in `node/config/priced_models.py`.
+PACKAGES = "litellm==1.115.1 jinja2 platformdirs pydantic python-dotenv pyyaml requests rich tenacity"
+# `python3` is the project's Python, which may be too old for the agent.
 _START = f"""\
-python3 -I -m venv "$TMPDIR/agent"
-"$TMPDIR/agent/bin/pip" install --quiet --no-compile {PACKAGES}
-"$TMPDIR/agent/bin/pip" install --quiet --no-deps {AGENT}
+"${{SANDBOX_PYTHON:-python3}}" -I -m venv "$TMPDIR/agent"
+"$TMPDIR/agent/bin/python" -I -m pip install --quiet --no-compile {PACKAGES}
+"$TMPDIR/agent/bin/python" -I -m pip install --quiet --no-deps {AGENT}
 exec "$TMPDIR/agent/bin/python" -I -c "$@"
 """
 
@@ -28,6 +32,19 @@ def agent_variables(models: Sequence[LanguageModel]) -> dict[str, str]:
     """Each key has a variable of its own, so that the sandbox hides it in all output."""
     variables = dict[str, str]()
     for role, model in zip(("MODEL", "FALLBACK"), models, strict=False):
-        fields = {"NAME": model.name, "URL": model.url, "API_KEY": model.key.reveal()}
+        fields = {
+            "NAME": model.name,
+            "URL": model.url,
+            "API_KEY": model.key.reveal(),
+            "PRICE": model.price,
+        }
         variables |= {f"AGENT_{role}_{field}": value for field, value in fields.items()}
     return variables
+
+
+def hash_settings(config: Pulls, repository: str) -> str:
+    """It changes with the settings that may repair the agent's check, or turn the agent off."""
+    has_agent = bool(config.model or config.engine)
+    return digest(
+        [repr((config.check_of(repository), config.environment, config.network, has_agent))], 8
+    )

@@ -1,29 +1,35 @@
 """One attempt at an issue: a fixer, then the coding agent if there is no fixer or its change fails the check."""
 
+from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 import trio
 from msgspec.structs import replace
 
 from aggregator.github import Issue, NotSent, ReadSample
-from aggregator.issues.schedule import Place
 from aggregator.issues.task import FilingTask
-from aggregator.pulls import budget, restraint
+from aggregator.pulls import broken_check, budget, restraint
+from aggregator.pulls.approval import find_asked, make_proposal
 from aggregator.pulls.choose import why_paused
-from aggregator.pulls.fix import Fix
+from aggregator.pulls.fix import Fix, hash_blob
 from aggregator.pulls.fixers.engine import ENGINE, Evidence
-from aggregator.pulls.propose import CHECKING, NO_SAMPLE, Proposal, save
+from aggregator.pulls.judge import CANNOT_RUN
+from aggregator.pulls.merges import why_reverting
+from aggregator.pulls.propose import CHECKING, NO_SAMPLE, WHY_BYTES, Proposal, hold_back, save
 from aggregator.pulls.requests import read_errors, read_request
-from aggregator.pulls.workflow_file import diff_workflows
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
-from aggregator.state import PullRecord, SharedState, is_stopped, issue_subject, read_pull
+from aggregator.redact import redact_public
+from aggregator.state import Decision, PullRecord, SharedState, is_stopped, issue_subject, read_pull
+from aggregator.state.erasures import ERASE
+from aggregator.state.fixes import BrokenCheck
+from aggregator.text import truncate
 from node.config import SetupError
 from node.context import Context
+from node.jobs.agent import hash_settings
 from node.jobs.fixing import Files, Fixing
 from node.jobs.issues import IssueService
-
-KEPT = 10  # changes of the agent; the oldest one goes first
+from node.jobs.stored_changes import Occasion, StoredChanges
 
 
 class NoProposal(NamedTuple):
@@ -32,26 +38,46 @@ class NoProposal(NamedTuple):
     is_paused: bool = False  # else looking again soon is useless
 
 
+class _Attempt(NamedTuple):
+    task: FilingTask
+    fixing: Fixing
+    files: Files
+    red: PullRecord | None
+    occasion: Occasion
+    sample: ErrorRecord | None
+    is_ordered: bool  # a person has just asked for it
+
+
 class Attempts:
-    """It keeps a change of the agent until `forget`, so that an outage of GitHub or an approval costs no second run."""
+    """It stores a paid or waiting change until `forget`, so that no outage, approval or restart costs a second run."""
 
     def __init__(self, context: Context, shared: SharedState, issues: IssueService) -> None:
         self._settings, self._clock = context.settings, context.clock
         self._shared, self._issues = shared, issues
-        self._kept: dict[Place, Proposal] = {}
+        self._peer = context.peer
+        self._stored = StoredChanges(context.store.path.parent, shared, context.clock)
         self._checking = trio.CancelScope()
 
     def cancel(self) -> None:
         self._checking.cancel()
 
     def forget(self, repository: str, group: str) -> None:
-        self._kept.pop((repository.lower(), group), None)
+        self._stored.forget(repository, group)
+
+    def has_change(self, repository: str, group: str) -> bool:
+        return self._stored.find(repository, group) is not None
+
+    def on_commit(self, decisions: Sequence[Decision]) -> None:
+        if any(each.kind in (ERASE, "pull") for each in decisions):
+            self._stored.sweep()
 
     def must_wait(self, group: str, record: PullRecord | None, fixing: Fixing) -> bool:
         """Whether an attempt would need a run of the agent that is not allowed yet."""
-        if (fixing.repository.lower(), group) in self._kept:
+        if self.has_change(fixing.repository, group):
             return False
         if record and record.fixer == ENGINE and self._why_too_costly(fixing):
+            return True
+        if record and record.why and record.why == why_reverting(self._shared, fixing.repository, group):
             return True
         return budget.has_run_today(self._shared, group, fixing.repository, self._clock.now())
 
@@ -62,22 +88,51 @@ class Attempts:
         fixing: Fixing,
         files: Files,
         red: PullRecord | None = None,
+        revise: Callable[[Fix], Fix] | None = None,
     ) -> Proposal | NoProposal:
-        """`red`: the open pull request whose checks failed. Raises `NotSent` if an operator stops it."""
-        if kept := self._kept.get((task.repository.lower(), task.group)):
-            return replace(kept, task=task)
+        """`red`: the open pull request that gets a further round. Raises `NotSent` if an operator stops it.
+
+        With `revise`, the agent gets the turn at once, and `revise` adapts its fix.
+        """
+        occasion = self._stored.begin(task, red.head if red else "")
+        if stored := await self._reuse(task, occasion, files):
+            return stored
+        self.forget(task.repository, task.group)
         is_requested = read_request(self._shared, task.group, task.repository) is not None
-        evidence = Evidence(await self._read_sample(task), issue if is_requested else None)
+        evidence = Evidence(await self._read_sample(task), issue if is_requested or revise else None)
+        is_ordered = revise is not None or self._is_reset(task)
+        attempt = _Attempt(task, fixing, files, red, occasion, evidence.record, is_ordered)
+        if revise:
+            fix, why = await trio.to_thread.run_sync(fixing.plan_agent, evidence, files)
+            return await self._try(attempt, revise(fix)) if fix else NoProposal(why)
         fix, why = await self._find(evidence, fixing, files)
         if fix is None:
             return NoProposal(why)
-        made = await self._try(task, fix, fixing, files, red)
+        made = await self._try(attempt, fix)
         if isinstance(made, NoProposal):
             return made
         second = await trio.to_thread.run_sync(
             fixing.plan_second_fix, evidence, files, fix, made.checked
         )
-        return await self._try(task, second, fixing, files, red) if second else made
+        return await self._try(attempt, second) if second else made
+
+    async def _reuse(self, task: FilingTask, now: Occasion, files: Files) -> Proposal | None:
+        """The stored change, unless the fleet has gone on without it."""
+        then = self._stored.find(task.repository, task.group)
+        if then is None or (then.round, then.head) != (now.round, now.head):
+            return None
+        if then.request != now.request and not find_asked(self._shared, task.group, task.repository):
+            return None
+        stored = await self._stored.read(task)
+        if stored and stored.fix.fixer != ENGINE and _is_outdated(stored, files):
+            return None  # a fixer costs nothing, and its new change has no conflict
+        return stored
+
+    def _is_reset(self, task: FilingTask) -> bool:
+        subject = issue_subject(task.group, task.repository)
+        return self._shared.value("pull", subject) is None and (
+            task.request > 0 or any(each.subject == subject for each in self._shared.decisions("pull"))
+        )
 
     async def _read_sample(self, task: FilingTask) -> ErrorRecord | None:
         performer, total = self._issues.performer, task.bundle.total
@@ -94,32 +149,52 @@ class Attempts:
                 return fix, ""
         return await trio.to_thread.run_sync(fixing.plan_agent, evidence, files)
 
-    async def _try(
-        self, task: FilingTask, fix: Fix, fixing: Fixing, files: Files, red: PullRecord | None
-    ) -> Proposal | NoProposal:
+    async def _try(self, attempt: _Attempt, fix: Fix) -> Proposal | NoProposal:
+        task, fixing, red = attempt.task, attempt.fixing, attempt.red
         shared, is_paid = self._shared, fix.fixer == ENGINE
         why = (
             restraint.why_off(fix.fixer, shared)
             if red
             else why_paused(fix.fixer, shared, task.repository, task.now)
         )
+        if is_paid and not (why or attempt.is_ordered):
+            why = why_reverting(shared, task.repository, task.group)
         if why := why or (is_paid and self._why_too_costly(fixing)):
             return NoProposal(why, fix.fixer, is_paused=True)
         try:
-            if is_paid:
-                fixing.require_agent()
-                run = budget.record_run(
-                    shared, task.group, task.repository, fixing.cost, self._clock.now()
-                )
-                await self._issues.performer.run_locally(run)
-            await self._show(task, fix, CHECKING)
-            proposal = await self._check(task, fix, fixing, files)
+            return await (self._run_agent if is_paid else self._run_fixer)(attempt, fix)
         except (SetupError, fixing.workshop.trouble) as error:
             return NoProposal(str(error), fix.fixer)
-        if is_paid:
-            self._kept[task.repository.lower(), task.group] = proposal
-            self._kept = dict(list(self._kept.items())[-KEPT:])
-            await self._show(task, fix, budget.RAN)
+
+    async def _run_fixer(self, attempt: _Attempt, fix: Fix) -> Proposal | NoProposal:
+        proposal = await self._check(attempt, fix)
+        if why := proposal.checked.cannot_run:
+            return NoProposal(CANNOT_RUN + why, fix.fixer)
+        held = hold_back(proposal, self._shared, attempt.fixing.config.protected)
+        if held and held.state == "waiting" and not held.after:
+            await self._stored.put(attempt.occasion, proposal)
+        return proposal
+
+    async def _run_agent(self, attempt: _Attempt, fix: Fix) -> Proposal | NoProposal:
+        shared, fixing, run = self._shared, attempt.fixing, self._issues.performer.run_locally
+        group, repository, now = attempt.task.group, attempt.task.repository, self._clock.now()
+        fixing.require_agent()
+        setup = broken_check.hash_setup(fix, attempt.files.head.sha, self._peer)
+        this = BrokenCheck("", hash_settings(fixing.config, repository), setup, int(now))
+        known = None if attempt.is_ordered else broken_check.read_broken(shared, repository)
+        if why := broken_check.why_hopeless(known, this, attempt.sample):
+            return NoProposal(CANNOT_RUN + why, fix.fixer)
+        await run(budget.record_run(shared, group, repository, fixing.cost, now))
+        proposal = await self._check(attempt, fix)
+        if why := truncate(redact_public(proposal.checked.cannot_run), WHY_BYTES):
+            await run(budget.correct_run(shared, group, repository, now, None))
+            await run(broken_check.record_check(shared, repository, replace(this, why=why)))
+            return NoProposal(CANNOT_RUN + why, fix.fixer)
+        await self._stored.put(attempt.occasion, proposal)
+        if fixing.uses_model and (cents := proposal.checked.cents) is not None:
+            await run(budget.correct_run(shared, group, repository, now, cents))
+        await run(broken_check.record_check(shared, repository, this))
+        await self._show(attempt.task, fix, budget.RAN)
         return proposal
 
     def _why_too_costly(self, fixing: Fixing) -> str:
@@ -138,11 +213,23 @@ class Attempts:
             record = PullRecord("none", fix.fixer, int(self._clock.now()), why=why)
             await self._issues.performer.run_locally(save(task.group, task.repository, record))
 
-    async def _check(self, task: FilingTask, fix: Fix, fixing: Fixing, files: Files) -> Proposal:
+    async def _check(self, attempt: _Attempt, fix: Fix) -> Proposal:
+        task, fixing, files = attempt.task, attempt.fixing, attempt.files
+        await self._show(task, fix, CHECKING)
         if not is_stopped(self._shared):
             with trio.CancelScope() as self._checking:
                 checked = await fixing.check(fix)
                 if self._settings.config.pulls.allows(task.repository):
-                    diff = diff_workflows(checked.changes, files.checkout.files)
-                    return Proposal(task, fix, checked, files.head, fixing.extra, diff)
+                    return await trio.to_thread.run_sync(
+                        make_proposal, task, fix, checked, files.head, files.checkout, fixing.extra
+                    )
         raise NotSent(Reason.STOPPED)
+
+
+def _is_outdated(stored: Proposal, files: Files) -> bool:
+    """Whether the default branch may have changed one of the same files since."""
+    texts, originals = files.checkout.files, stored.checked.originals
+    return stored.head != files.head and any(
+        originals.get(each.path) != (hash_blob(texts[each.path].encode()) if each.path in texts else "")
+        for each in stored.checked.changes
+    )

@@ -1,13 +1,15 @@
 """Twice a minute, the filer of a repository carries out the commands in its new comments and labels."""
 
 from collections import defaultdict
+from functools import partial
 
 import structlog
 import trio
 
 from aggregator.github import Failure
-from aggregator.issues.comments import COMMANDS, Position, obey_comments
-from aggregator.pulls.requests import LabelPosition, obey_labels, pull_commands
+from aggregator.issues.comments import COMMANDS, Command, Position, obey_comments
+from aggregator.pulls.requests import LabelPosition, may_write, obey_labels, pull_commands
+from aggregator.pulls.revert import reaches_revert, revert
 from aggregator.state import SharedState
 from node.context import Context
 from node.jobs.issues import IssueService
@@ -56,6 +58,9 @@ class CommentService:
         has_pulls = self._context.settings.config.pulls.allows(repository)
         shared, settings = self._shared, issues.filing_settings
         commands = COMMANDS | pull_commands(shared, repository, has_pulls)
+        if has_pulls:
+            reaches = partial(reaches_revert, shared, repository)
+            commands["revert"] = Command(revert, may_write, reaches, reaches)
         steps = obey_comments(repository, position, shared, settings, now, commands)
         try:
             obeyed = await issues.performer.run(github, steps)

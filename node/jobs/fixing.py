@@ -1,10 +1,12 @@
 """Find the fix of one error in the files of a repository, and check it. Nothing here talks to GitHub."""
 
+import sys
 from collections.abc import Awaitable, Callable, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
 import trio
+from msgspec.structs import replace
 
 from aggregator.ci.facts import read_facts
 from aggregator.github import Issue
@@ -12,11 +14,12 @@ from aggregator.pulls import restraint
 from aggregator.pulls.calls import Head
 from aggregator.pulls.classify import classify, text_of
 from aggregator.pulls.failed_job import why_no_agent, why_no_fix
-from aggregator.pulls.fix import Checked, Checkout, Command, Fix, NoFix, OldFile
-from aggregator.pulls.fixers import choose_history
+from aggregator.pulls.fix import Checked, Checkout, Command, Fix, NoFix, OldFile, script
+from aggregator.pulls.fixers import choose_history, find_importers
 from aggregator.pulls.fixers.engine import ENGINE, Evidence, engine_fix
+from aggregator.pulls.fixers.own import OWN
 from aggregator.pulls.propose import NO_FIXER, UNFIT, why_wrong
-from aggregator.pulls.suggest import suggest_check
+from aggregator.pulls.suggest import Suggestion, suggest
 from aggregator.records.record import ErrorRecord
 from node.config import SetupError
 from node.config.models import find_models
@@ -25,6 +28,7 @@ from node.jobs.agent import agent_command, agent_variables
 from node.store.classifier import load_model
 
 ReadHistory = Callable[[str], Awaitable[tuple[OldFile, ...]]]  # the earlier texts of a path
+ReadDate = Callable[[str], Awaitable[float]]  # Unix seconds of the last commit of a path
 
 NO_CHECK = "the coding agent needs the command that runs the tests; set pulls.check"
 
@@ -46,6 +50,11 @@ class Files(NamedTuple):
     checkout: Checkout
     read_history: ReadHistory
     histories: dict[str, tuple[OldFile, ...]]  # that were read, by path
+    read_date: ReadDate | None = None
+
+    def suggest(self, sample: ErrorRecord | None) -> Suggestion:
+        """It parses all workflows: call it in a thread."""
+        return suggest(self.checkout.files, sample, f"3.{sys.version_info.minor}")
 
     async def add_history(self, sample: ErrorRecord) -> Checkout:
         """The checkout with the history that a fixer needs for this error."""
@@ -53,8 +62,10 @@ class Files(NamedTuple):
         for path in paths:
             if path not in self.histories:
                 self.histories[path] = await self.read_history(path)
+        importers = await trio.to_thread.run_sync(find_importers, sample, self.checkout)
         return self.checkout._replace(
-            history=tuple(old for path in paths for old in self.histories[path])
+            changed_at={path: await self.read_date(path) for path in importers if self.read_date},
+            history=tuple(old for path in paths for old in self.histories[path]),
         )
 
 
@@ -90,10 +101,14 @@ class Fixing(NamedTuple):
         if self.uses_model:
             find_models(self.config, self.environment)
 
-    async def read_files(self, head: Head, read_history: ReadHistory) -> Files:
+    async def read_files(
+        self, head: Head, read_history: ReadHistory, read_date: ReadDate | None = None
+    ) -> Files:
         """Raises the workshop's `trouble`."""
         checkout = await trio.to_thread.run_sync(self.workshop.read_checkout, self.archive)
-        return Files(head, checkout._replace(optional_jobs=self.config.optional_jobs), read_history, {})
+        return Files(
+            head, checkout._replace(optional_jobs=self.config.optional_jobs), read_history, {}, read_date
+        )
 
     async def find(
         self, sample: ErrorRecord, files: Files, issue: Issue | None = None
@@ -105,28 +120,31 @@ class Fixing(NamedTuple):
         checkout = await files.add_history(sample)
         try:
             if fix := await trio.to_thread.run_sync(self.workshop.find_fix, sample, checkout):
-                return fix, ""
+                return await trio.to_thread.run_sync(self._add_pythons, fix, sample, files), ""
         except NoFix as refusal:
             fix, why = await trio.to_thread.run_sync(self.plan_agent, Evidence(sample, issue), files)
             return fix, f"{UNFIT}{refusal}" if why == NO_FIXER else why and f"{why}; {refusal}"
         return await trio.to_thread.run_sync(self.plan_agent, Evidence(sample, issue), files)
 
+    def _add_pythons(self, fix: Fix, sample: ErrorRecord, files: Files) -> Fix:
+        """A team's own commands need the project's Python, whatever the fix is about."""
+        if fix.pythons or not (self.extra or fix.fixer.startswith(OWN)):
+            return fix
+        return replace(fix, pythons=files.suggest(sample).pythons)
+
     def plan_agent(self, evidence: Evidence, files: Files) -> tuple[Fix | None, str]:
         """The fix that a coding agent would make, or why it gets no turn. A request overrules the classifier."""
-        config, check = self.config, self.config.check_of(self.repository)
+        config = self.config
         if evidence.record and not evidence.issue and (why := self._why_manual(evidence.record)):
             return None, why
-        if not self.uses_model:
-            return (
-                (engine_fix(config.engine, check, evidence), "")
-                if config.engine and check
-                else (None, NO_FIXER)
-            )
-        if not check and (line := suggest_check(files.checkout.files)):
-            check = ("sh", "-ec", line)
-        if not check:
+        if not config.engine and not config.model:
+            return None, NO_FIXER
+        suggestion = files.suggest(evidence.record)
+        checks = self.extra or tuple(script("", each) for each in suggestion.scripts)
+        if not checks:
             return None, NO_CHECK
-        return engine_fix(agent_command(config.cost_per_attempt), check, evidence), ""
+        fix = engine_fix(config.engine or agent_command(config.cost_per_attempt), checks[0], evidence)
+        return replace(fix, other_checks=checks[1:], pythons=suggestion.pythons), ""
 
     def plan_second_fix(
         self, evidence: Evidence, files: Files, fix: Fix, checked: Checked

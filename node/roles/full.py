@@ -8,7 +8,6 @@ from typing import NamedTuple
 import trio
 
 from aggregator.issues.knowledge import Knowledge
-from aggregator.pulls.fixers import search_fix
 from aggregator.state import Decision
 from aggregator.state.erasures import ERASE
 from aggregator.state.lookups import erasures_of
@@ -41,6 +40,7 @@ from node.jobs.ci import CiService
 from node.jobs.comments import CommentService
 from node.jobs.issues import IssueService, OtherNodes
 from node.jobs.misses import MissService, Outlets
+from node.jobs.own_fixers import with_own_fixers
 from node.jobs.pulls import PullService, Workshop
 from node.jobs.schedules import ScheduleService
 from node.notify import Notifier
@@ -125,6 +125,7 @@ async def build(
     ingest = IngestService(config, paths, store, counts, clock, issues.url_of, naming=patterns)
     ingest.batcher.on_check_ins(schedules.record)
     notifier = Notifier(context, known, window, cluster, issues.outages.name_cause, issue_key)
+    search_fix = with_own_fixers(lambda: context.settings.loaded)
     workshop = Workshop(sandbox.read_checkout, search_fix, sandbox.check, sandbox.SandboxError)
     pulls = PullService(context, known, issues, paths.directory, workshop, notifier.on_pull)
     ci = CiService(context, state, issues, ingest, notifier.on_event)

@@ -1,6 +1,7 @@
 """Checks a fix where it can do no harm: without the node's files, its user and its environment.
 
 `start` opens a sandbox, of systemd or of bubblewrap. `runner` is the program that runs inside.
+`steps` tells it what to do, through a `connection`.
 """
 
 from node.sandbox.check import check, read_checkout, why_not

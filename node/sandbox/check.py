@@ -8,6 +8,7 @@ import tempfile
 import zlib
 from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 import msgspec
@@ -16,39 +17,34 @@ from msgspec.structs import replace
 
 from aggregator.pulls.fix import (
     NOT_TEXT,
+    TAG_HEADER,
     Change,
     Checked,
     Checkout,
     Command,
+    Comparison,
     Fix,
     NoFix,
     hash_blob,
     is_about_packages,
 )
+from aggregator.pulls.fixers.engine import ENGINE
 from aggregator.pulls.loading import Fit, describe_load, find_error, judge_fit
 from aggregator.pulls.locks import clean_lock
 from aggregator.pulls.workflow_file import diff_workflows, is_workflow
 from aggregator.redact import REDACTED, redact_lines, redact_value
-from aggregator.text import UNREADABLE, brief
+from node.sandbox.connection import MAX_ANSWER, MIB, Connection, is_safe
+from node.sandbox.connection import read_answer as read_answer
 from node.sandbox.start import LIMITS, Limits, SandboxError, find_pythons, open_sandbox
+from node.sandbox.steps import check_engine, check_fixer
 from node.sandbox.workflows import why_invalid
 
-MIB = 1024**2
+NAMES = 1000  # of tests or files in one list of a result
 MAX_ARCHIVE = 512 * MIB
-MAX_ANSWER = 16 * MIB
-# The runner sends no more. A forged answer beyond these would block the node for many seconds.
-MAX_CHANGES, MAX_PATH, MAX_OUTPUT = 1000, 4096, 16 * 1024
 OUTPUT_CHARS = 8_000
 CANDIDATES = 4  # versions from a resolver that are checked
 VERSIONS = re.compile(r"^versions:((?: v\d[\w.]{0,40})+)$", re.MULTILINE)
 SHORTEST = 8  # characters of a secret; "false" is none
-
-
-class Answer(msgspec.Struct, frozen=True):
-    """One line of the runner. One of the two is there."""
-
-    checked: Checked | None = None
-    error: str = ""
 
 
 async def check(
@@ -132,7 +128,7 @@ def compare(checked: Checked, archive: Path, environment: Mapping[str, str]) -> 
     changes = list[Change]()
     for change in checked.changes:
         before, after = (each.decode("latin-1") for each in (old.get(change.path, b""), change.content))
-        cleaned = clean_lock(change.path, before, after, environment)
+        cleaned = "" if change.removed else clean_lock(change.path, before, after, environment)
         changes.append(replace(change, content=cleaned.encode("latin-1")))
     originals = {each.path: hash_blob(old[each.path]) if each.path in old else "" for each in changes}
     return replace(checked, changes=tuple(changes), originals=originals)
@@ -140,6 +136,8 @@ def compare(checked: Checked, archive: Path, environment: Mapping[str, str]) -> 
 
 def is_applied(change: Change) -> Command:
     """A check that passes only with the change. The runner needs one before it runs the operator's commands."""
+    if change.removed:
+        return ("test", "!", "-e", f"./{change.path}")
     line = f"{hashlib.sha256(change.content).hexdigest()}  {change.path}"
     return ("sh", "-c", 'echo "$0" | sha256sum -c', line)
 
@@ -157,11 +155,15 @@ async def run_checks(
     size = (await trio.Path(archive).stat()).st_size
     if size > MAX_ARCHIVE:
         raise SandboxError(f"the repository archive is larger than {MAX_ARCHIVE // MIB} MiB")
+    checkout = await trio.to_thread.run_sync(read_checkout, archive) if fix.fixer == ENGINE else None
+    extra = tuple(each for each in extra if each not in fix.check)
+    secrets = {name: value for name, value in environment.items() if name.startswith("AGENT_")}
     job = {
-        "fix": replace(fix, resolver=None),
+        "versions": fix.pythons,
+        "prefers_own_python": fix.fixer != ENGINE,
         "pythons": [f"{prefix}/bin" for prefix in find_pythons()],
-        "extra": extra,
-        "environment": environment,
+        "tag_header": TAG_HEADER,
+        "environment": {name: value for name, value in environment.items() if name not in secrets},
         "memory": limits.memory,
         "processes": limits.processes,
         "size": size,
@@ -170,57 +172,20 @@ async def run_checks(
     with trio.move_on_after(limits.seconds):
         try:
             async with open_sandbox(network, limits) as stream:
-                line = await ask(stream, msgspec.json.encode(job) + b"\n", archive)
-            return private(read_answer(line, fix.only), environment)
+                sandbox = Connection(
+                    stream, secrets, partial(hide, environment=environment), limits.seconds
+                )
+                await sandbox.begin(job, archive)
+                if checkout is None:
+                    checked = replace(
+                        await check_fixer(sandbox, fix, extra), lacks_python=sandbox.lacks_python
+                    )
+                else:
+                    checked = await check_engine(sandbox, fix, extra, checkout)
+            return await trio.to_thread.run_sync(private, checked, environment)
         except SandboxError as error:  # its text may quote the programs in the sandbox
             raise SandboxError(redact(str(error), environment)) from None
     raise SandboxError(f"the check took longer than {limits.seconds / 60:.0f} minutes")
-
-
-async def ask(stream: trio.SocketStream, job: bytes, archive: Path) -> bytes:
-    """Send the job and the archive, and return the answer. Raises `EOFError` if there is none."""
-    await stream.send_all(job)
-    async with await trio.open_file(archive, "rb") as file:
-        while part := await file.read(MIB):
-            await stream.send_all(part)
-    answer = bytearray()
-    while not answer.endswith(b"\n"):
-        part = await stream.receive_some(MIB)
-        if not part:
-            raise EOFError
-        answer += part
-        if len(answer) > MAX_ANSWER:
-            raise SandboxError(f"the sandbox sent more than {MAX_ANSWER // MIB} MiB")
-    return bytes(answer)
-
-
-def read_answer(line: bytes, only: Sequence[str] = ()) -> Checked:
-    """Nothing in it can be trusted, because programs of the repository ran beside the runner."""
-    try:
-        answer = msgspec.json.decode(line, type=Answer)
-    except UNREADABLE as error:
-        raise SandboxError(f"the sandbox sent no valid answer: {brief(error)}") from None
-    if answer.checked is None:
-        raise SandboxError(brief(answer.error))
-    if is_too_large(answer.checked):
-        raise SandboxError("the sandbox sent an answer that is too large")
-    for change in answer.checked.changes:
-        if not is_safe(change.path):
-            raise SandboxError(
-                f"the fix changes {brief(repr(change.path))}, which is not a file in the repository"
-            )
-        if only and change.path not in only:
-            raise SandboxError(f"the sandbox sent a forged change of {brief(repr(change.path))}")
-    return answer.checked
-
-
-def is_too_large(checked: Checked) -> bool:
-    texts = (checked.output, checked.output_before, checked.explanation, checked.load_failure)
-    return (
-        len(checked.changes) > MAX_CHANGES
-        or any(len(change.path) > MAX_PATH for change in checked.changes)
-        or any(len(text) > MAX_OUTPUT for text in texts)
-    )
 
 
 def refuse_secrets(
@@ -246,8 +211,17 @@ def refuse_secrets(
 
 def private(checked: Checked, environment: Mapping[str, str]) -> Checked:
     """`checked` with short texts without secrets."""
+
+    def clean(names: Sequence[str]) -> tuple[str, ...]:
+        return tuple(hide(name, environment) for name in names[:NAMES])
+
     return replace(
         checked,
+        comparison=checked.comparison
+        and Comparison(*map(clean, msgspec.structs.astuple(checked.comparison))),
+        left_out=clean(checked.left_out),
+        cannot_run=redact(checked.cannot_run, environment),
+        gave_up=redact(checked.gave_up, environment),
         load_failure=redact(checked.load_failure, environment),
         output=redact(checked.output, environment),
         output_before=redact(checked.output_before, environment),
@@ -257,9 +231,13 @@ def private(checked: Checked, environment: Mapping[str, str]) -> Checked:
 
 def redact(text: str, environment: Mapping[str, str]) -> str:
     """The end of `text`, without secrets."""
+    return "\n".join(redact_lines(hide(text, environment).splitlines()))[-OUTPUT_CHARS:]
+
+
+def hide(text: str, environment: Mapping[str, str]) -> str:
     for _, value in find_secrets(environment):
         text = text.replace(value, REDACTED)
-    return "\n".join(redact_lines(text.splitlines()))[-OUTPUT_CHARS:]
+    return text
 
 
 def find_secrets(environment: Mapping[str, str]) -> Iterator[tuple[str, str]]:
@@ -356,9 +334,3 @@ def read_contents(archive: Path, paths: Collection[str]) -> dict[str, bytes]:
             if path in paths and member.isreg() and (file := tar.extractfile(member)):
                 found[path] = file.read(MAX_ANSWER)
     return found
-
-
-def is_safe(path: str) -> bool:
-    """Whether `path` names a file below the repository's folder, and not one of git itself."""
-    parts = path.lower().split("/")
-    return {"", ".", "..", ".git"}.isdisjoint(parts)

@@ -1,19 +1,22 @@
 """A folder on this machine as a repository: its archive and its history. Nothing in it is changed."""
 
+import io
 import os
 import subprocess
 import tarfile
 from collections.abc import Iterator
 from pathlib import Path
 
+from aggregator.pulls.attributes import Attributes, is_attributes
 from aggregator.pulls.fix import COMMITS, OldFile
+from aggregator.pulls.tags import write_tag_header
 from node.sandbox.check import MAX_ENTRIES, MAX_UNPACKED, TOO_LARGE
 from node.sandbox.runner import IGNORED
 from node.sandbox.start import SandboxError
 
 
 def pack_folder(folder: Path, archive: Path) -> None:
-    """Pack the files that git would commit, as they are now. Raises `SandboxError` and `OSError`."""
+    """Pack the files that git would commit, with the line ends of a clone. Raises `SandboxError` and `OSError`."""
     listed = _ask_git(folder, "ls-files", "-z", "--cached", "--others", "--exclude-standard")
     paths, size = list[str](), 0
     for path in sorted({*listed.split("\0")} - {""}) or _walk(folder):
@@ -22,10 +25,22 @@ def pack_folder(folder: Path, archive: Path) -> None:
             size += (folder / path).lstat().st_size
         if len(paths) > MAX_ENTRIES or size > MAX_UNPACKED:
             raise SandboxError(TOO_LARGE)
-    with tarfile.open(archive, "w:gz", compresslevel=1) as tar:
+    headers = write_tag_header(_ask_git(folder, "tag", "--no-column", "--merged", "HEAD").split())
+    rules = [path for path in filter(is_attributes, paths) if not (folder / path).is_symlink()]
+    attributes = Attributes({path: (folder / path).read_text("utf-8", "replace") for path in rules})
+    with tarfile.open(archive, "w:gz", compresslevel=1, pax_headers=headers) as tar:
         for path in paths:
-            tar.dereference = not (folder / path).is_symlink()  # a hard link becomes a file
-            tar.add(folder / path, f"repository/{path}", recursive=False, filter=_as_in_git)
+            file, name = folder / path, f"repository/{path}"
+            tar.dereference = not file.is_symlink()  # a hard link becomes a file
+            if tar.dereference and attributes.read(path).get("eol") == "crlf":
+                member, content = (
+                    tar.gettarinfo(file, name),
+                    attributes.check_out(path, file.read_bytes()),
+                )
+                member.size = len(content)
+                tar.addfile(_as_in_git(member), io.BytesIO(content))
+            else:
+                tar.add(file, name, recursive=False, filter=_as_in_git)
 
 
 def read_history(folder: Path, path: str) -> tuple[OldFile, ...]:
@@ -34,6 +49,12 @@ def read_history(folder: Path, path: str) -> tuple[OldFile, ...]:
     return tuple(
         OldFile(each, path, _ask_git(folder, "cat-file", "blob", f"{each}:./{path}")) for each in commits
     )
+
+
+def read_date(folder: Path, path: str) -> float:
+    """Unix seconds of the last commit that changed a file; 0 if there is none."""
+    line = _ask_git(folder, "rev-list", "--timestamp", "--max-count=1", "HEAD", "--", path)
+    return float(line.partition(" ")[0] or 0)
 
 
 def _as_in_git(member: tarfile.TarInfo) -> tarfile.TarInfo:

@@ -34,6 +34,8 @@ APPARMOR_REMEDY = (
     "{ userns, }` to /etc/apparmor.d/bwrap, and run `sudo systemctl reload apparmor`"
 )
 RUNNER = Path(__file__).with_name("runner.py")
+PARTS = Path(__file__).with_name("inside")
+PROGRAM = "/program/node/sandbox"  # where bubblewrap shows both
 # For TLS, name resolution, and programs that /usr finds through links. Never all of /etc: it holds passwords.
 ETC = (
     "alternatives", "ca-certificates", "crypto-policies", "hosts", "ld.so.cache", "localtime", "nsswitch.conf",
@@ -150,8 +152,12 @@ def start(
     This blocks for milliseconds. A thread cannot do it: bubblewrap would end together with that thread.
     """
     reader, writer = os.pipe()
-    with connection, open(reader) as facts, RUNNER.open() as source:
-        options = [*arguments(network, limits, source.fileno()), "--info-fd", str(writer)]
+    files = {f"inside/{each.name}": each for each in PARTS.iterdir() if each.is_file()} | {
+        "runner.py": RUNNER
+    }
+    with connection, open(reader) as facts, contextlib.ExitStack() as opened:
+        sources = {name: opened.enter_context(path.open()).fileno() for name, path in files.items()}
+        options = [*arguments(network, limits, sources), "--info-fd", str(writer)]
         try:
             # Without the node's environment, because programs in the sandbox can read that of bubblewrap.
             process = subprocess.Popen(  # noqa: S603
@@ -161,7 +167,7 @@ def start(
                 stderr=subprocess.PIPE,
                 env={},
                 cwd="/",
-                pass_fds=(writer, source.fileno()),
+                pass_fds=(writer, *sources.values()),
             )
         finally:
             os.close(writer)
@@ -170,7 +176,7 @@ def start(
     return process, Init(pid, started) if (started := read_start(pid)) else None
 
 
-def arguments(network: bool, limits: Limits, source: int) -> list[str]:
+def arguments(network: bool, limits: Limits, sources: dict[str, int]) -> list[str]:
     """The view that programs in the sandbox have of the machine."""
     made = ["--unshare-pid", "--unshare-ipc", "--unshare-uts", "--unshare-cgroup-try"]
     made += [] if network else ["--unshare-net"]
@@ -184,14 +190,16 @@ def arguments(network: bool, limits: Limits, source: int) -> list[str]:
             # Only Python's own folders, because the prefix may be a home.
             folders += [f"{prefix}/{name}" for name in ("bin", "lib", "include")]
     # Bubblewrap itself would make these for root only.
-    for parent in sorted({parent for path in folders for parent in Path(path).parents[:-1]}):
+    shown = [*folders, *(f"{PROGRAM}/{name}" for name in sources)]
+    for parent in sorted({parent for path in shown for parent in Path(path).parents[:-1]}):
         made += ["--perms", "0755", "--dir", str(parent)]
     for path in folders:
         made += ["--ro-bind-try", path, path]
     made += ["--proc", "/proc", "--dev", "/dev"]
     made += ["--perms", "1777", "--size", str(limits.disk), "--tmpfs", "/tmp"]  # noqa: S108
     made += ["--perms", "1777", "--size", str(limits.disk // 8), "--tmpfs", "/dev/shm"]  # noqa: S108
-    made += ["--perms", "0444", "--ro-bind-data", str(source), "/runner.py"]
+    for name, source in sources.items():
+        made += ["--perms", "0444", "--ro-bind-data", str(source), f"{PROGRAM}/{name}"]
     made += ["--remount-ro", "/dev", "--remount-ro", "/", "--chdir", "/tmp"]  # noqa: S108
     if os.geteuid() == 0:
         return [*made, "--cap-add", "CAP_SETUID", "--cap-add", "CAP_SETGID"]
@@ -200,7 +208,7 @@ def arguments(network: bool, limits: Limits, source: int) -> list[str]:
 
 def runner() -> list[str]:
     python = f"{sys.base_prefix}/bin/python{sys.version_info.major}.{sys.version_info.minor}"
-    command = [python, "-I", "/runner.py", "/tmp"]  # noqa: S108
+    command = [python, "-I", "-S", f"{PROGRAM}/runner.py", "/tmp"]  # noqa: S108
     if os.geteuid() != 0:
         return command
     user = str(FIRST_USER + os.getpid() % USERS)

@@ -163,7 +163,7 @@ def activity(node: Client, request: Request) -> View:
         rules = node.rules()
     lists = {
         "rules": rules,
-        "waiting": [each for each in pulls if each.state == "waiting"],
+        "waiting": [each for each in pulls if each.state == "waiting" or each.needs_approval],
         "issues": node.issues()[::-1],
         "pulls": [each for each in pulls if each.number],
         "decisions": node.decisions(history=True)[::-1],

@@ -67,6 +67,11 @@ def measure_sentry(rounds: int) -> str:
 
 
 def measure_ingest(rounds: int) -> str:
+    """One connection repeats 20 errors. Each record has its own id, time and number, and is encoded beforehand.
+
+    The sender does not wait for answers. The clock stops at the last acknowledgement. Then the benchmark kills
+    the node and checks the count in its database.
+    """
     missing = rsyslog.find_missing()
     for name, like, records, goal in LOADS:
         data = stream(like, records)

@@ -1,6 +1,8 @@
 """A reference for ingest: rsyslog writes messages from a Unix socket to a file, without sync.
 
 It runs with its own socket and files, in its own network namespace. The system's log and settings stay untouched.
+
+A C program sends one datagram for each message to `imuxsock`, with `max_dgram_qlen` at 512.
 """
 
 import os

@@ -1,6 +1,9 @@
 """A storm of 200 errors with values in their messages: at the socket, through `follow`, and at the Sentry port.
 
 Each measurement starts a node, lets it meet every error, and sends the storm. It fails unless every count is exact.
+
+The figures leave out the start and new errors, but include the samples. So the ratio at the socket is higher in a
+longer storm.
 """
 
 import json

@@ -52,9 +52,16 @@ def test_every_symptom_has_existing_checks_and_every_check_has_a_symptom() -> No
     assert all("`aggregator " in what for what in without), "a symptom without a check needs a command"
 
 
-def test_every_reason_is_documented_with_its_text() -> None:
-    rows = re.findall(r"^\| `([A-Z_]+)` \| (.*) \|$", text("reasons.md"), re.MULTILINE)
-    assert rows == [(reason.name, reason.value) for reason in Reason]
+def test_every_reason_has_a_text_of_its_own_in_the_file_that_the_page_links() -> None:
+    """An enum makes a name with the text of another one its alias."""
+    assert f"](../{Reason.__module__.replace('.', '/')}.py)" in text("reasons.md")
+    assert [reason.name for reason in Reason if reason.value] == list(Reason.__members__)
+
+
+def test_every_protocol_between_nodes_is_documented() -> None:
+    code = "".join(path.read_text() for path in ROOT.glob("[an]*/cluster/**/*.py"))
+    names = set(re.findall(r'"/error-aggregator/([\w-]+/\d+)"', code))
+    assert names == set(re.findall(r"`([\w-]+/\d+)`", section("protocol.md", "Connection")))
 
 
 def test_every_label_of_refused_records_is_documented() -> None:

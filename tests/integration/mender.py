@@ -1,5 +1,6 @@
 """A filer with the real jobs for issues, comments and pull requests, on the stand-in. Its sandbox is scripted."""
 
+import shutil
 from contextlib import asynccontextmanager
 
 from aggregator.counts.history import History
@@ -69,6 +70,11 @@ class Mender:
         )
         self.issues.on_outcomes(self.pulls.on_outcomes)
 
+    def change_filer(self, **pulls):
+        """Start again without the changes that this machine has stored."""
+        shutil.rmtree(self.folder / "changes", ignore_errors=True)
+        self.start(**pulls)
+
     async def read_sample(self, _ids):
         return self.sample
 
@@ -116,6 +122,6 @@ class Mender:
 
 
 @asynccontextmanager
-async def mending(folder):
+async def mending(folder, kind=Mender):
     async with github_world() as world, open_store(folder) as store:
-        yield Mender(world, store, await open_state(store, "alice", SystemClock()), folder)
+        yield kind(world, store, await open_state(store, "alice", SystemClock()), folder)

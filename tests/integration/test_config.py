@@ -13,7 +13,7 @@ import pytest
 
 from node.cli.tables import literal
 from node.config import SETTINGS, Config, ConfigError, edit, load, places, value_of
-from node.config.edit import sample, set_values, tables
+from node.config.edit import sample, set_values
 from node.config.values import Duration, Size, to_toml
 from tests.integration.powers import without_powers
 
@@ -214,7 +214,7 @@ def test_durations_and_sizes_are_numbers_or_text() -> None:
         assert Size(str(Size(text))) == size
 
 
-def test_the_sample_and_the_documentation_have_every_setting_with_its_default(tmp_path: Path) -> None:
+def test_the_sample_that_the_manual_links_has_every_setting_with_its_default(tmp_path: Path) -> None:
     path = ROOT / "configs" / "error-aggregator.toml"
     assert path.read_text() == sample(), (
         "run: python -m node.config.edit > configs/error-aggregator.toml"
@@ -226,7 +226,7 @@ def test_the_sample_and_the_documentation_have_every_setting_with_its_default(tm
         key for key, setting in SETTINGS.items() if setting.for_tests
     }
     page = (ROOT / "docs" / "configuration.md").read_text()
-    assert page.endswith(tables()), "its end is the output of: python -m node.config.edit tables"
+    assert f"](../{path.relative_to(ROOT)})" in page
 
 
 def test_setting_a_value_keeps_comments_mode_and_links(tmp_path: Path) -> None:

@@ -108,11 +108,11 @@ async def test_engine_has_to_prove_its_change_with_a_test() -> None:
         'mkdir -p "$(python3 -m site --user-site)"; touch "$(python3 -m site --user-site)/helper.py"'
     )
     for commands, why in [
-        ((), "passes even without the fix"),
+        ((), "changed nothing"),
         ((REPAIR,), "passes even without the fix"),
         ((REPAIR, PROVE.replace("[]), 0", "[2]), 2")), "passes even without the fix"),
         ((PROVE,), "fails even with the fix"),
-        ((REPAIR, PROVE, "exit 1"), "fails even with the fix"),
+        ((PROVE, "exit 1"), "fails even with the fix"),
         ((REPAIR, PROVE, outside, "echo import helper >>mean.py"), "fails even with the fix"),
     ]:
         assert why in why_wrong((await run_engine(SMALL_ENGINE, *commands)).checked), commands

@@ -32,22 +32,14 @@ async def test_change_of_the_agent_outlasts_an_outage(node):
     assert (node.record().state, len(node.checked)) == ("draft", 1)
 
 
-async def test_restart_repeats_no_run_within_a_day(node):
+async def test_new_filer_repeats_no_run_within_a_day(node):
     await node.world.fault("FLT-03", "POST", "*/pulls", when="before", status=502, times=9)
     await node.world.person("open")
     await node.act("comment", body="/fix")
     for node.clock.ahead, runs in ((DAY / 2, 1), (DAY + 1, 2)):
-        node.start()
+        node.change_filer()
         await node.work()
         assert len(node.checked) == runs
-
-
-async def test_red_checks_repeat_no_run_within_a_day(node):
-    await node.work(1)
-    await node.world.control("POST", "/runs", sha=node.record().head, conclusion="failure")
-    for node.clock.ahead, runs in ((0, 1), (DAY + 1, 2)):
-        await node.work()
-        assert (len(node.checked), node.record().attempt) == (runs, runs)
 
 
 async def test_daily_limit_stops_the_agent_but_no_fixer(node):

@@ -1,5 +1,6 @@
 """The service for pull requests: when it looks for a fix, and when it does not. The sandbox is a stand-in."""
 
+import shutil
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from pathlib import Path
 from typing import Any, cast
@@ -178,8 +179,11 @@ async def test_protected_file_needs_an_approval(node: Repairing) -> None:
     assert record.state == "draft"
 
 
-async def test_approval_of_a_workflow_holds_for_the_diff_in_the_issue(node: Repairing) -> None:
+async def test_approval_of_a_workflow_holds_for_the_diff_in_the_issue(
+    node: Repairing, tmp_path: Path
+) -> None:
     for minutes in (15, 300):
+        shutil.rmtree(tmp_path / "changes", ignore_errors=True)  # another filer makes the fix again
         change = Change(".github/workflows/ci.yml", b"timeout-minutes: %d" % minutes)
         node.checked = replace(CHECKED, changes=(change,))
         await node.work(1)

@@ -1,4 +1,4 @@
-// Sync: section 9 of docs/protocol.md.
+// Sync: see "Sync" in docs/protocol.md.
 import { FUTURE, replaces } from './page.mjs'
 import { hex, pack, unpack } from './wire.mjs'
 

@@ -1,4 +1,4 @@
-// Values and frames: sections 2 and 4 of docs/protocol.md.
+// Values and frames: see "Values" and "Connection" in docs/protocol.md.
 import { createHash } from 'node:crypto'
 import { byteStream } from '@libp2p/utils'
 import { decode, encode } from '@msgpack/msgpack'

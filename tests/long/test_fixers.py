@@ -16,6 +16,7 @@ from tests.unit import test_code_style as style
 from tests.unit import test_node_package as node
 from tests.unit import test_python_package as python
 from tests.unit import test_small_fixers as small
+from tests.unit.test_fixer_layouts import CODE, POETRY, missing
 from tests.unit.test_python_package import Files
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(not shutil.which("bwrap"), reason="needs bubblewrap")]
@@ -107,6 +108,15 @@ async def test_lock_file_keeps_its_format(tool: str, command: str, lock: str) ->
     changed = await repair(record, files, record.message)
     assert set(changed) == {"pyproject.toml", lock}
     assert_keeps_lines(files[lock], changed[lock])
+
+
+@pytest.mark.parametrize("poetry", ["poetry==1.8.3", "poetry==2.1.3"])
+async def test_optional_package_of_poetry_becomes_required(poetry):
+    text = '[tool.poetry]\nname = "depot"\nversion = "1"\ndescription = ""\nauthors = []\n' + POETRY
+    text += 'arrow = {version = "^1", optional = true}\n[tool.poetry.extras]\nall = ["arrow"]\n'
+    lock = (*use_environment("tools", poetry), "poetry lock")
+    files = await write_lock(CODE | {"pyproject.toml": text}, "poetry.lock", *lock)
+    assert set(await repair(missing(), files, "arrow")) == {"pyproject.toml", "poetry.lock"}
 
 
 @pytest.mark.parametrize("layout", node.REPAIRED)

@@ -7,7 +7,9 @@ from pathlib import Path
 
 import trio
 
-from aggregator.pulls.fix import Change, Fix
+from aggregator.pulls.fix import Change, Fix, script
+from aggregator.pulls.fixers.engine import engine_fix
+from aggregator.records.record import ErrorRecord
 from node.sandbox import LIMITS, SandboxError, check, why_not
 
 SECRET = (
@@ -36,10 +38,22 @@ async def run(command: str, seconds: float = LIMITS.seconds) -> str:
         return "" if checked.passed_after else f"failed: {checked.output}"
 
 
+async def run_engine() -> str:
+    """Why the sandbox did not see a new test go from red to green, or an empty text."""
+    test = "import unittest\nclass T(unittest.TestCase):\n    def test_it(self): import rates"
+    engine = script("", f"echo '{test}' >test_rates.py", "echo 'RATE = 1' >rates.py")
+    fix = engine_fix(engine, ("python", "-m", "unittest"), ErrorRecord(message="no rates"))
+    with tempfile.NamedTemporaryFile() as archive:
+        tarfile.open(archive.name, "w:gz").close()
+        checked = await check(fix, Path(archive.name), {}, (), True)
+    return "" if checked.comparison and checked.comparison.repaired else f"failed: {checked}"
+
+
 async def main() -> str:
     return (
         await why_not()
         or await run(HIDDEN)
+        or await run_engine()
         or ("took longer" not in await run(ENDLESS, 3) and "no limit")
         or ""
     )

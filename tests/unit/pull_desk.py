@@ -24,26 +24,34 @@ from aggregator.issues.task import FilingTask, RetryState
 from aggregator.pulls.calls import (
     AddLabels,
     AssignCopilot,
+    CommitCheck,
+    CommitChecks,
     CreatePull,
     Head,
+    ListChecks,
     ListFiles,
     ListOwnCommits,
     ListPulls,
+    ListReviews,
     MarkReady,
     OwnCommit,
     Pull,
     Pulls,
     PushCommit,
     ReadChecks,
+    ReadConflict,
     ReadPull,
     RemoveLabel,
+    Review,
     UnassignCopilot,
 )
 from aggregator.pulls.fix import Change, Checked, Fix
 from aggregator.pulls.follow import Followed, OpenPull, follow
 from aggregator.pulls.propose import Proposal, settle
+from aggregator.pulls.standing import read_standing
 from aggregator.reason import Reason
 from aggregator.state import PullRecord, issue_subject, read_pull
+from aggregator.state.standing import Standing
 from tests.simulation.github import Faults, VirtualGitHub
 from tests.simulation.world import World
 from tests.unit.desk import Desk, Event, Script
@@ -71,6 +79,7 @@ class PullGitHub(VirtualGitHub):
         self.commits: dict[str, PushCommit] = {}  # by sha
         self.pulls: dict[int, Pull] = {}
         self.checks: dict[str, tuple[str, ...]] = {}
+        self.reviews: dict[int, tuple[Review, ...]] = {}
         self.labels: dict[int, tuple[str, ...]] = {}
         self.has_copilot = True
         self.assigned: set[int] = set()  # issues of Copilot
@@ -106,6 +115,13 @@ class PullGitHub(VirtualGitHub):
                 return tuple(change.path for change in newest.changes)
             case ReadChecks(sha=sha):
                 return self.checks.get(sha, ())
+            case ListChecks(sha=sha):
+                results = enumerate(self.checks.get(sha, ()), 1)
+                return CommitChecks(tuple(CommitCheck(f"check {n}", each) for n, each in results))
+            case ListReviews(number=number):
+                return self.reviews.get(number, ())
+            case ReadConflict(number=number):
+                return self.pulls[number].conflict
             case PushCommit():
                 return self._push(call)
             case CreatePull(branch=branch):
@@ -161,6 +177,8 @@ class PullGitHub(VirtualGitHub):
             merged=False,
             created_at=self.world.now,
             closed_at=0.0,
+            base="main",
+            conflict=False,
         )
         return self.pulls[number]
 
@@ -178,6 +196,10 @@ class PullDesk(Desk):
     @property
     def record(self) -> PullRecord | None:
         return read_pull(self.known.shared.value("pull", issue_subject(name(1), "acme/app")))
+
+    @property
+    def standing(self) -> Standing:
+        return read_standing(self.known.shared, name(1), "acme/app")
 
     def proposal(self, checked: Checked = CHECKED, fix: Fix = FIX) -> Proposal:
         now = self.world.now
@@ -226,7 +248,7 @@ class PullDesk(Desk):
         """Follow the pull request once."""
         this = self.open_pull()
         pull = self.github.pulls[this.record.number]
-        return self.run(follow(this, pull, self.settings, self.world.now))
+        return self.run(follow(this, pull, self.settings, self.world.now, self.standing))
 
     def run(self, procedure: Steps[T]) -> T:
         """Run a procedure without faults."""

@@ -36,8 +36,10 @@ def test_check_is_suggested_from_the_files():
         ({"a.py": "", "pyproject.toml": package}, "-e '.[test]'"),
         ({"a.py": "", "pyproject.toml": '[project]\ndependencies = ["a>1"]'}, "pytest 'a>1'"),
         ({"a.py": "", "pyproject.toml": "[broken", "uv.lock": ""}, "uv run --frozen"),
-        ({"manage.py": ""}, "manage.py test"),
+        ({"manage.py": "import django"}, "manage.py test"),
+        ({"manage.py": "import click"}, "pytest"),
         ({"package.json": '\ufeff{"scripts": {"test": "jest"}}', "package-lock.json": ""}, "npm ci"),
+        ({"a.py": "", "pyproject.toml": '[tool.poetry.dev-dependencies]\nmock = "^5"'}, "pytest mock"),
         ({"go.mod": "", "tools/a.py": ""}, "go test"),
         ({"Makefile": "test:\n\t./run"}, "make test"),
     ]:

@@ -1,11 +1,13 @@
 """Layouts in which the nearest list or the first version is the wrong one, although the check would pass."""
 
 import json
+import re
 
 import pytest
 
 from aggregator.pulls.fix import Checkout, NoFix, OldFile, show
 from aggregator.pulls.fixers import search_fix
+from aggregator.records.record import ErrorRecord, Frame
 from tests.unit.test_fixer_layouts import CODE, NODE, PLAIN, POETRY, PROJECT, added, missing, unloaded
 
 LIST, DEV, TOML = "requirements.txt", "requirements-dev.txt", "pyproject.toml"
@@ -135,3 +137,84 @@ def test_package_manager_chooses_among_lock_files():
 def test_plain_require_gets_no_es_module(end, major):
     files = NODE | {"src/web.js": f"const fetch = require('node-fetch'){end}\n"}
     assert f'"^{major}.' in added(unloaded("node-fetch"), files)["package.json"]
+
+
+EXTRA = PROJECT + '[project.optional-dependencies]\ndates = ["arrow>=1.1"]\n'
+
+
+@pytest.mark.parametrize(
+    "files",
+    [
+        {TOML: EXTRA},
+        {TOML: EXTRA, "Dockerfile": "RUN pip install .[web]"},
+        {
+            "setup.cfg": "[options]\ninstall_requires =\n  six\n[options.extras_require]\nall = arrow>=1.1\n"
+        },
+        {"setup.py": "setup(install_requires=[\n  'six',\n], extras_require={'all': ['arrow>=1.1']})"},
+        PLAIN | {"requirements-gpu.txt": "-r requirements.txt\narrow>=1.1\n"},
+        PLAIN | {"requirements/windows.txt": "arrow>=1.1\n", "Dockerfile.arm": "RUN pip install arrow"},
+    ],
+)
+def test_extra_or_list_for_other_machines_gives_only_the_version(files):
+    assert [each.strip("'\",") for each in added(missing(), CODE | files).values()] == ["arrow>=1.1"]
+
+
+@pytest.mark.parametrize(
+    ("files", "reason"),
+    [
+        ({TOML: EXTRA, "Dockerfile": "RUN uv sync --extra dates"}, "`Dockerfile` already provides"),
+        ({LIST: 'arrow; sys_platform == "win32"'}, "only under a condition"),
+        (
+            PLAIN | {"requirements-gpu.txt": "git+https://example.com/a/arrow.git\n"},
+            "a source of its own",
+        ),
+    ],
+)
+def test_package_that_comes_in_another_way_gets_a_reason(files, reason):
+    with pytest.raises(NoFix, match=reason):
+        added(missing(), CODE | files)
+
+
+@pytest.mark.parametrize("end", ["\n", "\r\n"])
+@pytest.mark.parametrize(
+    "entry",
+    [
+        'arrow = { version = "^1"<, optional = true> }',
+        'Arrow = {<optional=true, >version = "^1"}',
+        '[tool.poetry.dependencies.arrow]\n<optional = true\n>version = "^1"',
+    ],
+)
+def test_optional_package_of_poetry_loses_its_mark_and_leaves_the_extras(entry, end):
+    extras = 'a = [<"arrow">]\nb = ["lxml"<, "arrow">]\nc = [\n<  "arrow",\n>  "lxml",\n]\n'
+    text = f'{POETRY}lxml = {{version = "*", optional = true}}\n{entry}\n[tool.poetry.extras]\n{extras}'
+    before, after = (re.sub(gone, "", text.replace("\n", end)) for gone in ("[<>]", "<[^>]*>"))
+    (change,) = search_fix(missing(), Checkout(CODE | {TOML: before})).changes
+    assert change.content.decode() == after
+
+
+def test_module_of_an_extra_keeps_its_package_optional_unless_the_program_always_loads_it():
+    files, error = (
+        CODE | {TOML: EXTRA, "depot/dates.py": "import arrow\n"},
+        missing("arrow", "/srv/depot/dates.py"),
+    )
+    with pytest.raises(NoFix, match="belongs to the extra `dates`"):
+        added(error, files)
+    assert added(error, files | {"depot/__init__.py": "from . import dates\n"}) == {
+        TOML: '"arrow>=1.1",'
+    }
+
+
+@pytest.mark.parametrize("path", ["bin/backup", "scripts/backup", "backup.py"])
+@pytest.mark.parametrize("folder", ["/usr/bin", "/usr/local/sbin", "/opt/depot/venv/bin"])
+def test_script_in_a_system_folder_belongs_to_the_project(path, folder):
+    error = missing()
+    error.exceptions[0].frames[:] = [Frame(function="<module>", file=f"{folder}/backup", line=2)]
+    assert [*added(error, PLAIN | {path: "#!/usr/bin/python3\nimport arrow\n"})] == [LIST]
+
+
+def test_globally_installed_node_program_belongs_to_the_project():
+    files = NODE | {"package.json": '{"name": "depot", "dependencies": {"ws": "^8.1.0"}}'}
+    message = "Cannot find module 'koa'\nRequire stack:\n- /usr/lib/node_modules/{}/src/web.js"
+    assert [*added(ErrorRecord(message=message.format("depot")), files)] == ["package.json"]
+    with pytest.raises(NoFix, match="belongs to a library"):
+        added(ErrorRecord(message=message.format("depot/node_modules/other")), files)

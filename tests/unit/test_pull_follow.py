@@ -1,12 +1,16 @@
 """The node follows a pull request to its end."""
 
+import msgspec
 import pytest
 from msgspec.structs import replace
 
 from aggregator.issues.listing import DAY
-from aggregator.pulls.follow import ATTEMPTS, judge_checks, try_again
-from aggregator.pulls.propose import MANUAL
+from aggregator.pulls.calls import CommitCheck, Review
+from aggregator.pulls.follow import ATTEMPTS, give_up, judge_checks, resume, try_again
+from aggregator.pulls.propose import MANUAL, save
+from aggregator.pulls.standing import limit_names, standing_of, with_checks
 from aggregator.state import PullRecord
+from aggregator.state.standing import Standing
 from tests.unit.desk import Desk
 from tests.unit.factories import name
 from tests.unit.pull_desk import CHANGE, CHECKED, PullDesk, PullGitHub
@@ -144,3 +148,154 @@ def test_release_of_another_user_does_not_keep_an_issue_closed(release: str) -> 
     desk.see(release=release)
     desk.tick()
     assert desk.github.issues[number].issue.open
+
+
+def with_results(*results: str) -> tuple[PullDesk, PullRecord]:
+    desk, record = proposed()
+    desk.github.checks[record.head] = results
+    return desk, record
+
+
+def comments(desk: PullDesk) -> list[str]:
+    return [each.body for each in desk.github.issues[desk.standing.number].comments]
+
+
+def test_red_checks_show_at_once_and_a_green_round_counts_as_green() -> None:
+    desk, _ = with_results("pending", "failure")
+    done = desk.follow()
+    assert (done.failed, done.record.checks) == (True, "")
+    assert standing_of(done.record, desk.standing).failed == ("check 2",)
+    drive_again(desk, b"better")
+    assert standing_of(desk.record, desk.standing).checks == ""
+    desk.github.checks[desk.record.head] = ("success",)
+    assert desk.follow().record.checks == "green"
+
+
+@pytest.mark.parametrize(("head", "verdict"), [("", "green"), ("b" * 40, "red")])
+def test_fixer_that_gave_up_gets_credit_only_for_its_own_commit(head: str, verdict: str) -> None:
+    desk, record = with_results("failure")
+    desk.run(give_up(desk.open_pull(), desk.settings))
+    desk.github.change(record.number, head=head or record.head)
+    desk.github.checks[head or record.head] = ("success",)
+    done = desk.follow()
+    assert (done.record.state, done.record.checks) == ("ready", verdict)
+
+
+def test_conflict_gets_one_comment_and_an_unknown_one_changes_nothing() -> None:
+    desk, record = with_results("success")
+    for conflict, state, shown in (
+        (None, "draft", False),
+        (True, "draft", True),
+        (None, "draft", True),
+        (False, "ready", False),
+        (None, "ready", False),
+        (True, "draft", True),
+    ):
+        desk.github.change(record.number, conflict=conflict)
+        assert (desk.follow().record.state, desk.standing.conflict) == (state, shown)
+    (text,) = comments(desk)
+    assert "`/fix`" in text
+    desk.github.checks[record.head] = ("failure",)
+    assert not desk.follow().failed
+
+
+@pytest.mark.parametrize(
+    ("reviews", "state"),
+    [
+        ("ann:CHANGES_REQUESTED", "draft"),
+        ("ann:CHANGES_REQUESTED ann:COMMENTED", "draft"),
+        ("ann:CHANGES_REQUESTED bob:APPROVED", "draft"),
+        ("ann:APPROVED ann:CHANGES_REQUESTED", "draft"),
+        ("ann:CHANGES_REQUESTED ann:APPROVED", "ready"),
+        ("ann:CHANGES_REQUESTED ann:DISMISSED", "ready"),
+        ("stranger:CHANGES_REQUESTED", "ready"),
+        ("app:CHANGES_REQUESTED", "ready"),
+    ],
+)
+def test_latest_decisive_review_of_each_writer_counts(reviews: str, state: str) -> None:
+    desk, record = with_results("success")
+    desk.github.writers |= {"ann", "bob", "app"}
+    desk.github.reviews[record.number] = tuple(
+        Review(number, *each.split(":"), is_app=each.startswith("app"))
+        for number, each in enumerate(reviews.split())
+    )
+    assert desk.follow().record.state == state
+    assert desk.github.pulls[record.number].draft is (state == "draft")
+
+
+def test_draft_whose_checks_were_skipped_is_announced_once_and_followed_further() -> None:
+    desk, record = proposed()
+    for result, expected in (
+        ("skipped", ("ready", "", True, False)),
+        ("pending", ("ready", "", False, False)),
+        ("failure", ("draft", "", False, True)),
+        ("success", ("ready", "green", False, False)),
+    ):
+        desk.github.checks[record.head] = (result, "skipped")
+        done = desk.follow()
+        assert (done.record.state, done.record.checks, done.announce, done.failed) == expected
+    (text,) = comments(desk)
+    assert "`check 1` and `check 2`" in text
+
+
+def test_commit_of_a_person_ends_ready_and_starts_no_round() -> None:
+    desk, record = with_results("success")
+    desk.follow()
+    desk.github.change(record.number, head="b" * 40)
+    for result, state in (("pending", "draft"), ("failure", "draft"), ("success", "ready")):
+        desk.github.checks["b" * 40] = (result,)
+        done = desk.follow()
+        assert (done.record.state, done.failed, done.announce) == (state, False, False)
+
+
+@pytest.mark.parametrize("by_earlier_release", [False, True])
+def test_pull_request_that_a_person_turned_back_is_left_alone(by_earlier_release: bool) -> None:
+    desk, record = with_results("success")
+    if by_earlier_release:
+        desk.run(save(name(1), "acme/app", replace(record, state="ready", checks="green")))
+    else:
+        desk.follow()
+    desk.github.change(record.number, draft=True)
+    desk.world.now += 15 * DAY
+    for result in ("success", "failure", "success"):
+        desk.github.checks[record.head] = (result,)
+        done = desk.follow()
+        assert (done.record.state, done.failed) == ("draft", False)
+        assert desk.github.pulls[record.number].draft
+    desk.github.change(record.number, draft=False)
+    done = desk.follow()
+    assert (done.record.state, done.announce) == ("ready", False)
+
+
+def test_reopened_draft_with_green_checks_is_still_marked_as_ready() -> None:
+    desk, record = with_results("success")
+    desk.github.change(record.number, conflict=True)
+    closed = replace(desk.follow().record, state="rejected")
+    desk.github.change(record.number, conflict=False)
+    desk.run(save(name(1), "acme/app", resume(closed, desk.github.pulls[record.number])))
+    assert desk.follow().announce
+    assert not desk.github.pulls[record.number].draft
+
+
+def test_further_round_gives_a_draft_another_14_days() -> None:
+    desk, _ = with_results("failure")
+    desk.world.now += 13 * DAY
+    drive_again(desk, b"better")
+    for days, state in ((0, "draft"), (13, "draft"), (2, "ignored")):
+        desk.world.now += days * DAY
+        assert desk.follow().record.state == state
+
+
+def test_many_long_names_fit_into_a_decision() -> None:
+    names = [f"{number} {'試' * 300}" for number in range(300)]
+    checks = [CommitCheck(each, result) for each in names for result in ("failure", "skipped")]
+    standing = with_checks(Standing(reviewers=limit_names(names)), checks)
+    assert standing.skipped[-1] == "290 more"
+    assert len(msgspec.msgpack.encode(standing)) < 3_000
+
+
+def test_further_attempt_cannot_change_an_approved_file_in_another_way() -> None:
+    desk, record = proposed()
+    proposal = desk.proposal(replace(CHECKED, changes=(replace(CHANGE, content=b"other"),)))
+    assert desk.run(try_again(desk.open_pull(), proposal, record.files, desk.settings)).state == "failed"
+    assert desk.github.pulls[record.number].head == record.head

@@ -7,6 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from aggregator.github import Failure
+from aggregator.pulls.approval import make_proposal
 from aggregator.pulls.fix import Change, Checkout, show
 from aggregator.pulls.fixers.engine import ENGINE
 from aggregator.pulls.fixers.environment_example import add_to_environment_example
@@ -161,15 +162,19 @@ def test_commands_and_names_of_a_fixer_are_exact_but_their_output_is_not() -> No
 @pytest.mark.parametrize(
     ("fixer", "diff", "is_exact"),
     [
-        ("timeout", "@@ -1 +1 @@\n+uses: actions/cache@v4", True),
-        ("timeout", " if: contains(github.event.comment.body, '@claude')", False),
+        ("timeout", "@@ -0,0 +1 @@\n+uses: actions/cache@v4", True),
+        ("timeout", "+if: contains(github.event.comment.body, '@claude')", False),
         (ENGINE, "+name: x@claude", False),
     ],
 )
 def test_diff_of_a_workflow_is_exact_unless_it_could_start_an_agent(fixer, diff, is_exact) -> None:
     desk = PullDesk(PullGitHub())
     desk.github.report_by_hand("CI", "", "aggregator[bot]")
-    desk.propose(proposal=replace(desk.proposal(fix=replace(FIX, fixer=fixer)), diff=diff))
+    change = Change(".github/workflows/ci.yml", diff.rpartition("+")[2].encode())
+    made = desk.proposal(replace(CHECKED, changes=(change,)), replace(FIX, fixer=fixer))
+    checkout = Checkout({change.path: ""})
+    desk.propose(proposal=make_proposal(made.task, made.fix, made.checked, made.head, checkout))
+    assert diff in desk.github.issues[1].comments[0].body.replace("\u200b", "")
     assert (diff in desk.github.issues[1].comments[0].body) == is_exact
 
 

@@ -236,9 +236,10 @@ def test_package_is_added_in_the_style_of_the_others(layout: str) -> None:
 WORKER = {"worker/main.py": IMPORTS, "requirements.txt": "requests\n"}
 LEFT_ALONE: dict[str, tuple[ErrorRecord, Files]] = {
     "it is listed, but nobody installed it": (crash(), {**WORKER, "requirements.txt": "PyYAML>=6\n"}),
-    "it is an extra": (
+    "the container installs its extra": (
         crash(),
         {
+            "Dockerfile": "RUN pip install '.[web,yaml]'\n",
             "worker/main.py": IMPORTS,
             "pyproject.toml": '[project]\ndependencies = ["rich"]\noptional-dependencies.yaml = ["pyyaml"]\n',
         },

@@ -2,6 +2,9 @@
 
 An excerpt may name too few errors, because a full node merges the others into their pattern. It must not name a muted
 one. So it has a limit on its size, and a Bloom filter stands for the errors that patterns leave alone.
+
+A group sets eight bits of the filter: its BLAKE2b-256 hash as eight big-endian numbers, each modulo the number of
+bits. Bit 0 is the lowest of the first byte.
 """
 
 from collections.abc import Collection, Iterable

@@ -61,7 +61,10 @@ class Deliver(msgspec.Struct, frozen=True, tag="deliver", omit_defaults=True):
 
 
 class Receipt(msgspec.Struct, frozen=True, tag="receipt", omit_defaults=True):
-    """The full node has the request on its disk, except the `refused` pages."""
+    """The full node has the request on its disk, except the `refused` pages.
+
+    A node that has not synced omits `edition`, and also `network_keys`, because it may not know a ban yet.
+    """
 
     incarnation: str  # of the full node; after a restart it may have another disk
     name: str = ""  # its host name

@@ -19,6 +19,11 @@ Number = Annotated[int, msgspec.Meta(ge=0, lt=2**53)]
 
 
 class LightProof(msgspec.Struct, frozen=True, array_like=True):
+    """It counts if `joined` is before any ban of its invitation or voucher, also after the invitation has expired.
+
+    `lost` may be too high, because it includes pages whose receipt never arrived.
+    """
+
     member: Member  # without a sig until a full node has vouched
     name: Annotated[str, msgspec.Meta(max_length=MACHINE_CHARS)] = ""  # of the host
     lost: Number = 0  # occurrences that expired before a full node had them

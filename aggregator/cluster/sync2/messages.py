@@ -1,4 +1,8 @@
-"""The questions and answers of `sync/2`. Each is one MessagePack value, compressed."""
+"""The questions and answers of `sync/2`. Each is one MessagePack value, compressed.
+
+Here the state leaves out the proofs of machines. Light pages are part of totals, digests and lists only if the
+neighbour's hello has `takes_light`. To continue, pass an answer's `cursor` or `last` as the next `after`.
+"""
 
 from typing import Annotated, NamedTuple
 

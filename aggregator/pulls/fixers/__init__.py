@@ -1,6 +1,6 @@
 """Functions that repair one kind of cause each, if they are certain of it."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from itertools import product
 
 from aggregator.ci.facts import read_facts
@@ -9,8 +9,12 @@ from aggregator.pulls.fix import Checkout, Fix, Fixer, NoFix
 from aggregator.pulls.fixers.code_style import repair_style
 from aggregator.pulls.fixers.environment_example import add_to_environment_example
 from aggregator.pulls.fixers.executable import make_executable
-from aggregator.pulls.fixers.node_package import add_node_package, find_node_lists
-from aggregator.pulls.fixers.python_package import add_python_package, find_python_lists
+from aggregator.pulls.fixers.node_package import add_node_package, find_node_importer, find_node_lists
+from aggregator.pulls.fixers.python_package import (
+    add_python_package,
+    find_python_importer,
+    find_python_lists,
+)
 from aggregator.pulls.fixers.removed_step import restore_step
 from aggregator.pulls.fixers.runner_needs import find_missing
 from aggregator.pulls.fixers.version_limit import limit_version
@@ -66,7 +70,7 @@ def search_fix(record: ErrorRecord, checkout: Checkout) -> Fix | None:
 
 def choose_history(record: ErrorRecord, checkout: Checkout) -> list[str]:
     """The files whose earlier texts `search_fix` can use for this error."""
-    facts, lists = read_facts(record), _choose_lists(record, checkout)
+    facts, lists = read_facts(record), _find_paths(record, checkout, find_python_lists, find_node_lists)
     if (
         facts
         and find_missing(facts)
@@ -77,10 +81,19 @@ def choose_history(record: ErrorRecord, checkout: Checkout) -> list[str]:
     return lists
 
 
-def _choose_lists(record: ErrorRecord, checkout: Checkout) -> list[str]:
-    for error, find_lists in product(_find_errors(record), (find_python_lists, find_node_lists)):
+def find_importers(record: ErrorRecord, checkout: Checkout) -> list[str]:
+    """The files whose date `search_fix` can use for this error."""
+    return _find_paths(record, checkout, find_python_importer, find_node_importer)
+
+
+def _find_paths(
+    record: ErrorRecord,
+    checkout: Checkout,
+    *finders: Callable[[ErrorRecord, Mapping[str, str]], list[str]],
+) -> list[str]:
+    for error, find in product(_find_errors(record), finders):
         try:
-            if paths := find_lists(error, checkout.files):
+            if paths := find(error, checkout.files):
                 return paths
         except NoFix:
             continue

@@ -23,6 +23,7 @@ from aggregator.pulls.fix import (
     run_in,
     script,
 )
+from aggregator.pulls.fixers.guesses import THEN, read_guess
 from aggregator.pulls.fixers.insert import insert_item
 from aggregator.pulls.fixers.node_lock import LOCKS, OTHER_LOCKS, install_for_production
 from aggregator.pulls.fixers.node_lock import plan_installation as plan_installation
@@ -39,16 +40,26 @@ _MESSAGE = re.compile(
     r"(?:\s+Require stack:\s+- (?P<required>[^\n]+).*| imported from (?P<imported>[^\n]+).*)?",
     re.DOTALL,
 )
+_GLOBAL = re.compile(
+    r"/lib/node_modules/((?:@[^/]+/)?[^/]+)/"
+)  # where `npm install --global` puts a package
 _RANGE = re.compile(
     r"^[\d~^<>=*][\w.~^<>=*| -]{0,80}$"
 )  # of versions in a registry, not a path or an address
-# Reads the answer of `npm view`, and prints the newest release of each major version.
+# Reads the answer of `npm view`, and prints the newest release of each major version. See `guesses.py` for the order.
 _MAJORS = """\
 const found = [JSON.parse(require("fs").readFileSync(0))].flat()[0], majors = new Map()
-const compare = (a, b) => a.localeCompare(b, "en", {numeric: true})
-for (const each of [found.versions].flat().sort(compare))
-  if (/^[0-9.]+$/.test(each) && compare(each, found.version) <= 0) majors.set(each.match(/^(0[.])?[0-9]+/)[0], each)
-console.log("versions:", [...majors.values()].reverse().slice(0, 9).map(each => "v" + each).join(" "))"""
+const compare = (a, b) => a.localeCompare(b, "en", {numeric: true}), [at, mark] = process.argv.slice(1)
+let current
+for (const each of [found.versions].flat().sort(compare)) {
+  if (!/^[0-9.]+$/.test(each) || compare(each, found.version) > 0) continue
+  const major = each.match(/^(0[.])?[0-9]+/)[0]
+  majors.set(major, each)
+  if (Date.parse((found.time || {})[each]) <= at * 1000) current = major
+}
+const candidates = [...majors.values()].reverse(), then = candidates.indexOf(majors.get(current))
+if (then > 0) candidates.unshift(candidates.splice(then, 1) + mark)
+console.log("versions:", candidates.slice(0, 9).map(each => "v" + each).join(" "))"""
 # Packages that are released together, and work only with the same version of each other.
 _FAMILIES = (
     ("react", "react-dom"),
@@ -163,9 +174,9 @@ def add_node_package(record: ErrorRecord, checkout: Checkout) -> Fix | None:
         ]
         return (choose_specifier(others, version) or f"^{version}") if version else "*"
 
-    def remake(version: str, is_older: bool) -> Fix:
-        how = "newer major versions failed the check" if is_older else "it is the newest one"
-        return make(write(version), f"Version {version} is a guess: {how}.")
+    def remake(candidate: str, is_older: bool) -> Fix:
+        guess = read_guess(candidate, is_older, loading, "it is the newest one")
+        return make(write(guess.version), guess.origin)
 
     if evidence:
         fix = make(
@@ -174,8 +185,9 @@ def add_node_package(record: ErrorRecord, checkout: Checkout) -> Fix | None:
         )
     else:
         fix = make(write(VERSIONS[name]), "The version is a guess, because the repository names none.")
-    view = f'npm view --json {quote(name)} version versions >"$TMPDIR/versions"'
-    command = script(folder, view, f'node -e {quote(_MAJORS)} <"$TMPDIR/versions"')
+    view = f'npm view --json {quote(name)} version versions time >"$TMPDIR/versions"'
+    at = int(checkout.changed_at.get(loading, 0))
+    command = script(folder, view, f'node -e {quote(_MAJORS)} {at} {THEN} <"$TMPDIR/versions"')
     return replace(
         fix,
         resolver=Resolver(
@@ -188,6 +200,12 @@ def find_node_lists(record: ErrorRecord, files: Mapping[str, str]) -> list[str]:
     """The package.json that may once have had the missing package. Raises `NoFix`."""
     message = _MESSAGE.fullmatch(record.message.strip())
     return [_examine(message, record, files)[1]] if message else []
+
+
+def find_node_importer(record: ErrorRecord, files: Mapping[str, str]) -> list[str]:
+    """The file that loads the missing package. Raises `NoFix`."""
+    message = _MESSAGE.fullmatch(record.message.strip())
+    return [_examine(message, record, files)[0]] if message else []
 
 
 def _examine(message: re.Match[str], record: ErrorRecord, files: Mapping[str, str]) -> tuple[str, str]:
@@ -303,6 +321,10 @@ def _find_elsewhere(name: str, manifest: str, files: Mapping[str, str]) -> Itera
 
 def _find_source(file: str, files: Mapping[str, str]) -> str | None:
     """The file in the checkout, or the TypeScript from which it was compiled."""
+    if installed := _GLOBAL.search(file):
+        manifests = (path for path in files if f"/{path}".endswith("/package.json"))
+        if own := next((path for path in manifests if _read(files[path]).name == installed[1]), ""):
+            file = f"/{own.removesuffix('package.json')}{file[installed.end() :]}"
     source = re.sub(r"/(?:dist|build|lib|out)/", "/src/", file)
     return find_file(file, files) or find_file(re.sub(r"\.([cm]?)js$", r".\1ts", source), files)
 

@@ -8,6 +8,7 @@ from collections.abc import Callable, Collection, Iterator
 from typing import NamedTuple, cast
 
 from aggregator.pulls.fix import Checkout, folders_above, is_about_packages
+from aggregator.pulls.fixers.poetry_optional import read_poetry_extras
 from aggregator.pulls.fixers.python_manifest import (
     Dependency,
     Unreadable,
@@ -15,19 +16,24 @@ from aggregator.pulls.fixers.python_manifest import (
     normalize,
     parse_requirement,
     read_dependencies,
+    read_ini,
     read_toml,
 )
-from aggregator.pulls.fixers.python_project import GENERATED, Project
+from aggregator.pulls.fixers.python_project import GENERATED, Project, without_comments
 
 _LOCKED = re.compile(r'^name = "([\w.-]+)"\r?\nversion = "(\d[\w.]*)"', re.MULTILINE)
 _NOT_FROM_INDEX = re.compile(r"^source = \{ (?!registry)|^\[package\.source\]", re.MULTILINE)
 _OWN_INDEX = re.compile(
     r"^(?:-[if] |--(?:extra-)?index-url|--find-links|\[\[tool\.uv\.index).*", re.MULTILINE
 )
-_FROM_ADDRESS = re.compile(r"^[^#\n]+#egg=([\w.-]+)", re.MULTILINE)
+_FROM_ADDRESS = re.compile(
+    r"^[^#\n]+#egg=([\w.-]+)|^(?:-e )?git\+\S{1,300}/([\w.-]+)\.git\b", re.MULTILINE
+)
 _PIPFILE_LOCK = re.compile(r'"([\w.-]{1,100})": \{[^{}]*?"version": "==(\d[\w.]{0,40})"')
 _FLOOR = re.compile(r"(?:^|==|>=|~=|[~^]) ?(\d{1,9}(?:\.\d{1,9}){0,4}(?:\.?(?:post|rc|a|b)\d{1,9})?)")
 _EXACT = re.compile(r"\A={0,3}\s*\d[\w.+]*")
+_EXTRA = re.compile(r"['\"]([\w-]{1,50})['\"]: ?\[((?:[^\[\]]|\[[\w, -]{0,99}\]){0,5000})")
+_QUOTED = re.compile(r"(['\"])(.{1,500}?)\1")
 _MOST_LISTS = 100
 
 
@@ -57,13 +63,19 @@ class Evidence(NamedTuple):
         return self.dependency._replace(specifier=f">={self.version},<{limit}")
 
 
-def find_own_source(names: Collection[str], checkout: Checkout) -> str:
+def find_own_source(names: Collection[str], checkout: Checkout, folder: str = "") -> str:
     """The list that last took the package from an address or a path, such as a fork. `names` are normalized."""
-    for _, path, text in checkout.history:
+    lists = [
+        path
+        for path in checkout.files
+        if is_about_packages(path) and not path.endswith((".json", ".lock"))
+    ]
+    today = (("", path, checkout.files[path]) for path in lists[:_MOST_LISTS] if path.startswith(folder))
+    for _, path, text in (*checkout.history, *today):
         for each in read_packages(path, text):
             if normalize(each.name) in names:
                 return path if "@" in each.text or not each.is_public else ""
-        if any(normalize(each) in names for each in _FROM_ADDRESS.findall(text)):
+        if any(normalize("".join(each)) in names for each in _FROM_ADDRESS.findall(text)):
             return path
     return ""
 
@@ -116,12 +128,35 @@ def read_packages(path: str, text: str) -> Iterator[Dependency]:
                     yield Dependency(found[1], f"=={found[2]}", "")
         elif name == "pyproject.toml":
             yield from _read_pyproject(text)
-        elif name == "setup.py" or (name == "setup.cfg" and "install_requires" in text):
-            yield from read_dependencies(name, text)
+        elif name in ("setup.py", "setup.cfg"):
+            if "install_requires" in text:
+                yield from read_dependencies(name, text)
+            yield from (each for _, each in read_extras(name, text))
         elif name.endswith((".txt", ".in")):
             yield from read_dependencies("requirements", text.replace("\\", ""))
     except (Unreadable, KeyError):
         return
+
+
+def read_extras(name: str, text: str) -> Iterator[tuple[str, Dependency]]:
+    """The optional packages of a setup file or a pyproject.toml, each with its extra. Raises `Unreadable`."""
+    if name == "setup.cfg":
+        section = read_ini(text).get("options.extras_require", {})
+        extras = [(extra, without_comments(lines).splitlines()) for extra, lines in section.items()]
+    else:
+        table = (
+            without_comments(text).partition("extras_require")[2]
+            if name == "setup.py"
+            else str(dig(read_toml(text), "project", "optional-dependencies"))
+        )
+        extras = [
+            (extra, [each[2] for each in _QUOTED.finditer(items)])
+            for extra, items in _EXTRA.findall(table.partition("}")[0])
+        ]
+    if name == "pyproject.toml":
+        extras += read_poetry_extras(read_toml(text)).items()
+    for extra, entries in extras:
+        yield from ((extra, found) for each in entries if (found := parse_requirement(each.strip())))
 
 
 def _items(table: object) -> list[tuple[str, object]]:

@@ -1,7 +1,7 @@
 """A program imports a package that its project does not list: add it to the dependencies."""
 
 import re
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -16,7 +16,14 @@ from aggregator.pulls.fix import (
     is_for_development,
 )
 from aggregator.pulls.fixers.distributions import DISTRIBUTIONS, TABLE_PYTHON, Distribution
+from aggregator.pulls.fixers.guesses import read_guess
 from aggregator.pulls.fixers.import_names import EXTRAS, PROVIDERS, REMOVED_MODULES
+from aggregator.pulls.fixers.poetry_optional import find_optional, make_required
+from aggregator.pulls.fixers.python_elsewhere import (
+    find_extras,
+    find_other_way,
+    is_part_of_extra,
+)
 from aggregator.pulls.fixers.python_evidence import (
     Evidence,
     find_evidence,
@@ -28,19 +35,13 @@ from aggregator.pulls.fixers.python_manifest import (
     Manner,
     Unreadable,
     add_dependency,
-    dig,
     normalize,
-    read_ini,
-    read_toml,
 )
 from aggregator.pulls.fixers.python_project import (
-    FOR_DEVELOPERS,
-    GENERATED,
     Manifest,
     Project,
     find_project,
     list_names,
-    without_comments,
 )
 from aggregator.pulls.fixers.python_versions import ask_for_versions
 from aggregator.pulls.loading import load_python
@@ -49,12 +50,6 @@ from aggregator.records.record import ErrorRecord
 from aggregator.text import join_with_and
 
 _MESSAGE = re.compile(r"No module named '?([A-Za-z_][\w.]{0,200})'?")
-# Files that say how packages get onto a machine.
-_INSTALLS = re.compile(
-    r"^(?:(?>[^/]*?requirements)[^/]*\.(?:txt|in)|requirements/[^/]+|pyproject\.toml|setup\.(?:cfg|py)"
-    r"|(?:[^/]*\.)?Dockerfile[^/]*)"
-)
-_EXTRA = re.compile(r"['\"]([\w-]{1,50})['\"]: ?\[((?:[^\[\]]|\[[\w, -]{0,99}\]){0,5000})")
 GUESS = "The version is a guess, because the repository names none"
 
 
@@ -68,6 +63,7 @@ class _Missing(NamedTuple):
     evidence: list[Evidence]
     project: Project
     lacking: list[Manifest]
+    optional: str  # its key, if Poetry lists it as optional
 
 
 def add_python_package(record: ErrorRecord, checkout: Checkout) -> Fix | None:
@@ -77,25 +73,24 @@ def add_python_package(record: ErrorRecord, checkout: Checkout) -> Fix | None:
         return None
     try:
         missing = _examine(name, record, checkout)
+        if missing.optional and len(missing.lacking) == 1:
+            return _make_fix(missing, "", "usual", "The entry keeps its version.", checkout)
         fix, is_guess, trusted = _choose_version(missing, checkout)
-        command = ask_for_versions(missing.package.name, missing.project, checkout.files)
+        at = checkout.changed_at.get(missing.importing, 0)
+        command = ask_for_versions(missing.package.name, missing.project, checkout.files, at)
     except Unreadable as error:
         raise NoFix(f"a list of dependencies cannot be read: {error}") from None
     python = f" and Python 3.{missing.project.oldest}" if missing.project.oldest else ""
 
-    def remake(version: str, is_older: bool) -> Fix:
-        how = (
-            "newer major versions failed the check"
-            if is_older
-            else f"pip's resolver chose it for the other dependencies{python}"
-        )
-        origin = f"Version {version} is a guess: {how}."
-        return _make_fix(
-            missing._replace(evidence=[]), version, "capped" if is_older else "usual", origin, checkout
-        )
+    def remake(candidate: str, is_older: bool) -> Fix:
+        newest = f"pip's resolver chose it for the other dependencies{python}"
+        guess = read_guess(candidate, is_older, missing.importing, newest)
+        manner = "capped" if guess.needs_limit else "usual"
+        return _make_fix(missing._replace(evidence=[]), guess.version, manner, guess.origin, checkout)
 
     names_versions = is_guess and remake("1.0", False).changes != remake("2.0", False).changes
-    return replace(fix, resolver=Resolver(command, remake, first=names_versions, trusted=trusted))
+    first = names_versions or (is_guess and at > 0)
+    return replace(fix, resolver=Resolver(command, remake, first=first, trusted=trusted))
 
 
 def find_python_lists(record: ErrorRecord, files: Mapping[str, str]) -> list[str]:
@@ -103,6 +98,11 @@ def find_python_lists(record: ErrorRecord, files: Mapping[str, str]) -> list[str
     if not _read_missing(record):
         return []
     return [each.path for each in find_project(find_running_file(record, files), files).manifests]
+
+
+def find_python_importer(record: ErrorRecord, files: Mapping[str, str]) -> list[str]:
+    """The file that imports the missing package. Raises `NoFix`."""
+    return [find_running_file(record, files)] if _read_missing(record) else []
 
 
 def _read_missing(record: ErrorRecord) -> str:
@@ -134,22 +134,38 @@ def _examine(name: str, record: ErrorRecord, checkout: Checkout) -> _Missing:
     project = find_project(importing, files)
     module, package, evidence = _identify(name, statement, project, checkout)
     names = {normalize(each) for each in (package.name, *PROVIDERS.get(module, ()))}
-    lacking = [each for each in project.manifests if not names & list_names(each, files)]
+    poetry = [each for each in project.manifests if each.kind == "poetry"]
+    optional = find_optional(names, files[poetry[0].path]) if poetry else ""
+    lacking = [
+        each
+        for each in project.manifests
+        if not names & list_names(each, files) or (optional and each in poetry)
+    ]
     if not lacking:
-        raise NoFix(
-            f"`{project.manifests[0].path}` already lists {package.name}: install it on the machine"
-        )
-    if path := _find_other_way(names, project, files):
+        path = project.manifests[0].path
+        entries = [
+            each.text for each in read_packages(path, files[path]) if normalize(each.name) in names
+        ]
+        if entries and all(";" in each for each in entries):
+            raise NoFix(
+                f"`{path}` already lists {package.name}, but only under a condition: "
+                "remove that, or install it on the machine"
+            )
+        raise NoFix(f"`{path}` already lists {package.name}: install it on the machine")
+    if path := find_other_way(names, project, files):
         raise NoFix(
             f"`{path}` already provides {package.name}, so the machine was installed in another way"
         )
-    if path := find_own_source(names, checkout):
+    for extra in find_extras(names, project, files):
+        if is_part_of_extra(extra, importing, statement, files):
+            raise NoFix(f"`{importing}` belongs to the extra `{extra}`: install that on the machine")
+    if path := find_own_source(names, checkout, project.folder):
         raise NoFix(
             f"`{path}` had {package.name} from a source of its own, and the public package may differ"
         )
     extras = next((each.dependency.extras for each in evidence if each.dependency.extras), "")
     package = package._replace(extras=extras or _choose_extras(package.name, project, files))
-    return _Missing(importing, statement, module, package, evidence, project, lacking)
+    return _Missing(importing, statement, module, package, evidence, project, lacking, optional)
 
 
 def _identify(
@@ -204,49 +220,6 @@ def _choose_extras(name: str, project: Project, files: Mapping[str, str]) -> str
     )
 
 
-def _find_other_way(names: Collection[str], project: Project, files: Mapping[str, str]) -> str:
-    """The file that installs the package as an extra, from an address, for some machines, or in a container."""
-    words = "|".join(re.escape(name).replace(r"\-", "[-_.]") for name in names)
-    mention = re.compile(rf"(?<![\w.-])(?:{words})(?:\.git)?(?![\w.-])", re.IGNORECASE)
-    own = {each.path for each in project.manifests}
-    for path, text in files.items():
-        name = path.removeprefix(project.folder)
-        if (
-            not path.startswith(project.folder)
-            or not _INSTALLS.fullmatch(name)
-            or FOR_DEVELOPERS.search(name)
-        ):
-            continue
-        if not GENERATED.search(text) and mention.search(_read_installed(name, text, path in own)):
-            return path
-    return ""
-
-
-def _read_installed(name: str, text: str, is_own: bool) -> str:
-    """The parts of a file that install packages besides the dependencies. Comments and settings install nothing."""
-    if name == "setup.cfg":
-        extras = read_ini(text).get("options.extras_require", {}).items()
-    elif name == "setup.py":
-        extras = _EXTRA.findall(without_comments(text).partition("extras_require")[2])
-    elif name == "pyproject.toml":
-        extras = _EXTRA.findall(str(dig(read_toml(text), "project", "optional-dependencies")))
-    elif "Dockerfile" in name:
-        lines = (
-            without_comments(text)
-            .replace("\r", "")
-            .replace("\\\n", " ")
-            .replace("&&", "\n")
-            .splitlines()
-        )
-        return "\n".join(
-            line.partition(" install ")[2] for line in lines if "pip" in line or "conda" in line
-        )
-    else:
-        lines = (f" {line}".partition(" #")[0] for line in text.splitlines())
-        return "\n".join(line for line in lines if not is_own or "/" in line)
-    return " ".join(packages for extra, packages in extras if not FOR_DEVELOPERS.search(extra))
-
-
 # Which version it gets
 
 
@@ -299,7 +272,10 @@ def _make_fix(missing: _Missing, version: str, manner: Manner, origin: str, chec
         for model in [*reversed(by_marker.values())] or [
             best.as_range(kind == "poetry") if best else None
         ]:
-            content = add_dependency(kind, content, package, manner, model)
+            if kind == "poetry" and missing.optional:
+                content = make_required(missing.optional, files[path])
+            else:
+                content = add_dependency(kind, content, package, manner, model)
             if content is None:
                 raise NoFix(
                     f"unsupported layout: the list in `{path}` has a form that the fixer cannot edit safely"
@@ -310,12 +286,17 @@ def _make_fix(missing: _Missing, version: str, manner: Manner, origin: str, chec
         " does" if len(changes) == 1 else " do"
     )
     extras = f" It needs the extra `{package.extras}`." if package.extras else ""
+    verb = (
+        "require"
+        if missing.optional or find_extras({normalize(package.name)}, project, files)
+        else "list"
+    )
     renewed = " The project's package manager updated the generated files." if plan.edit else ""
     return Fix(
         fixer="python-package",
         title=f"Add {package.name} to the dependencies",
         reason=f"`{missing.importing}` imports `{missing.module}`, "
-        f"but {lists} not list {package.name}.{extras}{renewed}",
+        f"but {lists} not {verb} {package.name}.{extras}{renewed}",
         changes=tuple(changes),
         edit=plan.edit,
         only=plan.paths,

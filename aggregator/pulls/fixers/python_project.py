@@ -64,7 +64,7 @@ def find_project(path: str, files: Mapping[str, str]) -> Project:
     for folder in sorted(folders_above(path), key=lambda each: _is_inside_package(each, files)):
         try:
             if manifests := _find_manifests(folder, files):
-                return Project(folder, manifests, *_find_pythons(folder, files))
+                return Project(folder, manifests, *find_project_pythons(folder, files))
             if dig(read_toml(files.get(f"{folder}pyproject.toml", "")), "project", "name"):
                 raise NoFix(f"unsupported layout: `{folder}pyproject.toml` has no list `dependencies`")
         except Unreadable as error:
@@ -218,7 +218,7 @@ def _find_named(folder: str, files: Mapping[str, str]) -> list[str]:
     return [join_path(folder, name) for name in names[:1] or (read if len(read) == 1 else [])]
 
 
-def _find_pythons(folder: str, files: Mapping[str, str]) -> tuple[tuple[str, ...], int]:
+def find_project_pythons(folder: str, files: Mapping[str, str]) -> tuple[tuple[str, ...], int]:
     pinned = [
         int(found[1])
         for above in folders_above(folder)

@@ -4,9 +4,11 @@ from collections.abc import Mapping
 from shlex import join
 
 from aggregator.pulls.fix import Command, script, use_environment
+from aggregator.pulls.fixers.guesses import THEN
 from aggregator.pulls.fixers.python_lock import python_of
 from aggregator.pulls.fixers.python_manifest import read_dependencies
 from aggregator.pulls.fixers.python_project import Project
+from aggregator.text import rfc3339
 
 # Both programs begin with this. `releases` are those that the project's oldest Python can install, the newest first.
 _RELEASES = """\
@@ -26,14 +28,27 @@ def newest_of_each(series):
         found.setdefault(series(release.split("+")[0].split(".")), release.split("+")[0])
     return found
 """
+# Pip knows the dates of releases from version 26 on, if the index has them. A year, as in pytz, is no major version.
 _CHOOSE = """\
+date, mark, *rest = rest
 done = pip("install", "--quiet", "--dry-run", "--ignore-installed", "--report", "-", *rest, f"{name}<={releases[0]}")
 plain = lambda text: re.sub(r"[-_.]+", "-", text).lower()
 for each in [] if done.returncode else json.loads(done.stdout)["install"]:
     if plain(each["metadata"]["name"]) == plain(name) and each["metadata"]["version"] in releases:
         del releases[: releases.index(each["metadata"]["version"])]
-majors = newest_of_each(lambda parts: tuple(parts[: 2 if parts[0] == "0" else 1]))
-print("\\nversions:", *("v" + each for each in list(majors.values())[:9]))
+major = lambda parts: tuple(parts[: 2 if parts[0] == "0" else 1])
+majors = newest_of_each(major)
+candidates = list(majors.values())
+if date and len(majors) > 1 and not re.match("[0-9]{4}", releases[0]):
+    ask = '''python3 -I -m venv "$TMPDIR/dates" && cd "$TMPDIR/dates/bin" && ./pip install --quiet "pip>=26" &&
+        ./pip index versions --ignore-requires-python --uploaded-prior-to "$0" "$1"'''
+    earlier = subprocess.run(["sh", "-c", ask, date, name], stdout=subprocess.PIPE).stdout.decode()
+    then = re.search("versions: ([0-9.]+)", earlier)
+    then = then and majors.get(major(then[1].split(".")))
+    if then in candidates[1:]:
+        candidates.remove(then)
+        candidates.insert(0, then + mark)
+print("\\nversions:", *("v" + each for each in candidates[:9]))
 """
 # It steps back through the minor versions, ever faster, until one has the name. Then it bisects.
 _FIND_REMOVAL = """\
@@ -55,8 +70,11 @@ print("\\nversions: v" + minors[lacks][0])
 """
 
 
-def ask_for_versions(name: str, project: Project, files: Mapping[str, str]) -> Command:
-    """The version that pip chooses beside the other dependencies, then the newest of each older major version."""
+def ask_for_versions(name: str, project: Project, files: Mapping[str, str], at: float = 0) -> Command:
+    """The version that pip chooses beside the other dependencies, then the newest of each older major version.
+
+    `at`: Unix seconds; the major version of that time comes before all of them.
+    """
     others = list[str]()
     for path, kind in project.manifests:
         if kind == "requirements":
@@ -73,9 +91,8 @@ def ask_for_versions(name: str, project: Project, files: Mapping[str, str]) -> C
         *_create_environment(project),
         "python=python; fi",
     )
-    return script(
-        project.folder, *choose, f'"$python" -I -c {join([_RELEASES + _CHOOSE, name, oldest, *others])}'
-    )
+    arguments = [name, oldest, rfc3339(at) if at else "", THEN, *others]
+    return script(project.folder, *choose, f'"$python" -I -c {join([_RELEASES + _CHOOSE, *arguments])}')
 
 
 def ask_for_removal(name: str, module: str, statement: str, project: Project) -> Command:

@@ -2,6 +2,8 @@
 
 A commit and a request to a neighbour cost more than a page does. So parcels that arrive together share both, as a
 batch. If `BATCHES` are waiting, the keeper takes no more.
+
+A question is a list of `Parcel`, and its answer has one `Kept` for each. They are MessagePack in zlib.
 """
 
 import math

@@ -2,13 +2,18 @@
 
 from msgspec.structs import replace
 
-from aggregator.state import is_stopped, machine_name
+from aggregator.issues.listing import DAY
+from aggregator.pulls import broken_check
+from aggregator.pulls.judge import CANNOT_RUN
+from aggregator.state import SharedState, is_stopped, machine_name
 from node.api.ci import find_ci_problems
 from node.api.fleet_health import examine_filers
 from node.api.schemas import Finding
 from node.api.services import Services
 from node.api.words import why
 from node.config import Places
+from node.config.schema import Pulls
+from node.jobs.agent import hash_settings
 from node.ops.doctor.case import PROBLEM, make_case, problem, unknown
 from node.ops.doctor.github import check_token
 
@@ -31,7 +36,25 @@ async def check_filing(services: Services, offline: bool) -> list[Finding]:
         found.append(
             problem("issues", "an operator stopped all writes to GitHub", "aggregator panic --end")
         )
+    context = services.context
+    found += check_agent_checks(
+        services.known.shared, context.settings.config.pulls, context.clock.now()
+    )
     return found + [problem("ci", *each) for each in find_ci_problems(services)]
+
+
+def check_agent_checks(shared: SharedState, config: Pulls, now: float) -> list[Finding]:
+    """The repositories in which the agent's check could not run, unless a setting has changed since."""
+    found: list[Finding] = []
+    for repository in sorted(each.subject for each in shared.decisions(broken_check.KIND)):
+        if (broken := broken_check.read_broken(shared, repository)) and (
+            broken.settings == hash_settings(config, repository)
+            if config.allows(repository)
+            else now - broken.at < DAY  # only the filer knows its settings
+        ):
+            remedy = broken_check.advise_check(repository)
+            found.append(problem("pulls", CANNOT_RUN + " ".join(broken.why.split()), remedy, repository))
+    return found
 
 
 async def _check_tokens_of_filers(services: Services) -> list[Finding]:

@@ -7,10 +7,11 @@ from node.config import SetupError
 from node.config.fleet import FLEET
 from node.config.live import policy_of, watched_by
 from node.config.models import find_models
+from node.config.priced_models import PRICED
 from node.github.access import GitHub
 from node.github.errors import LIMIT_WAIT
 from node.github.repository import RepositoryFacts
-from node.ops.doctor.case import Case, ok, problem, unknown
+from node.ops.doctor.case import OK, Case, advice, ok, problem, unknown
 
 LOG_IN = (
     "run `gh auth login` as the node's user, set GITHUB_TOKEN in the node's environment, or, under systemd, set "
@@ -196,6 +197,8 @@ def check_pulls(case: Case) -> list[Finding]:
             found.append(problem("pulls", "Copilot reviews none of its pull requests", remedy, name))
     if pulls.model:
         found.append(check_model(case))
+        if found[-1].state == OK:
+            found += check_prices(case)
     if pulls.engine and not all(map(pulls.check_of, pulls.repositories or [""])):
         remedy = "set pulls.check to the command that runs your tests"
         found.append(problem("pulls", "does not run without a check", remedy, "pulls.engine"))
@@ -225,3 +228,17 @@ def check_model(case: Case) -> Finding:
         f"{pulls.model}, up to ${pulls.cost_per_day:.2f} a day; not tried with its provider",
         about,
     )
+
+
+def check_prices(case: Case) -> list[Finding]:
+    """A warning for each model whose cost the agent may be unable to count."""
+    models, found = find_models(case.config.pulls, case.environment), list[Finding]()
+    for model, key in zip(models, ("model_price", "fallback_model_price"), strict=False):
+        provider, _, name = model.name.partition("/")
+        if model.price or name in PRICED.get(provider, ()):
+            continue
+        lacks = "has no known price, so" if provider in PRICED else "may have no known price; then"
+        text = f"{model.name} {lacks} an attempt ends after 50 steps, not at pulls.cost_per_attempt"
+        remedy = f"aggregator config set pulls.{key} INPUT,OUTPUT (US dollars for a million tokens)"
+        found.append(advice("pulls", text, remedy))
+    return found

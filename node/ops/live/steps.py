@@ -137,7 +137,7 @@ async def add_comment(scratch: Scratch) -> str:
     in_issue = await scratch.wait_shown(
         "the comment",
         ListComments(scratch.name, scratch.issue),
-        lambda comments: (body, scratch.login) in comments,
+        lambda comments: any((each.body, each.author) == (body, scratch.login) for each in comments),
     )
     in_repository = await scratch.wait_shown(
         "the comment among those of the repository",

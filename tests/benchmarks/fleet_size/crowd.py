@@ -1,4 +1,10 @@
-"""Measures real full nodes while a crowd of imitated light nodes calls them."""
+"""Measures real full nodes while a crowd of imitated light nodes calls them.
+
+All join in the first minute. Each has 30 of 2,000 errors, with Zipf weights, and all occur again before each
+call. A call is a new connection to a random full node, and its time includes the delays of the imitation.
+
+Memory counts as level if it grows by at most 5 % in the last third. The full nodes create no issues.
+"""
 
 import math
 import shutil

@@ -1,4 +1,9 @@
-"""Measures one real light node: bytes to join, memory and idle CPU."""
+"""Measures one real light node: bytes to join, memory and idle CPU.
+
+A relay counts the TCP payload in both directions, from `aggregator join` until the full node lists the machine.
+The node delivers one error, and then idles for two minutes. `--idle-seconds 1800` includes the calls of an idle
+node.
+"""
 
 import select
 import socket

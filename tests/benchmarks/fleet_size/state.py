@@ -3,6 +3,8 @@
 It is a database 6, with all formats spelled out here. So this file does not follow the store, and the first start of a
 node measures the upgrade. The founder has admitted every machine, with invitations of 1,000 uses.
 One machine in twenty was killed, and said no goodbye.
+
+The invitations are still valid, so a new node fetches all their members. An unlimited one would spare it that.
 """
 
 import sqlite3

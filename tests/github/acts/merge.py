@@ -1,4 +1,4 @@
-"""Merging a pull request, as a person (or a test that plays one) does. A rebase is done as a squash."""
+"""Merging a pull request, as a person (or a test that plays one) does."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from tests.github.git import commits
 from tests.github.git.commits import Person
 from tests.github.git.merge import merged_tree
 from tests.github.git.refs import Change
+from tests.github.git.store import Store
 from tests.github.model.issues import Issue
 from tests.github.model.pulls import Pull
 from tests.github.model.users import User
@@ -22,6 +23,17 @@ def check(issue: Issue, pull: Pull, wanted: str | None) -> None:
         raise Problem(405, "Pull Request is still a draft")
     if wanted is not None and wanted != pull.head_sha:
         raise Problem(409, "Head branch was modified. Review and try the merge again.")
+
+
+async def rebase(git: Store, pull: Pull, committer: Person) -> str:
+    """Copy each commit onto the base, with its author and message. Returns the last copy."""
+    head = pull.base_sha
+    for sha in await commits.history(git, "--reverse", "--no-merges", pull.head_sha, f"^{head}"):
+        commit, tree = await commits.read_commit(git, sha), await merged_tree(git, pull.base_sha, sha)
+        if commit is None or tree is None:
+            raise Problem(405, "This branch can't be rebased")
+        head = await commits.write_commit(git, tree, (head,), commit.author, committer, commit.message)
+    return head
 
 
 async def merge_pull(
@@ -42,7 +54,10 @@ async def merge_pull(
         person = Person(actor.login, actor.email, int(world.now()))
         parents = (pull.base_sha, pull.head_sha) if method == "merge" else (pull.base_sha,)
         text = message or f"Merge pull request #{issue.number} from {repository.owner.login}/{pull.head}"
-        sha = await commits.write_commit(repository.git, tree, parents, person, person, text)
+        if method == "rebase":
+            sha = await rebase(repository.git, pull, person)
+        else:
+            sha = await commits.write_commit(repository.git, tree, parents, person, person, text)
         change = Change(f"refs/heads/{pull.base}", pull.base_sha, sha)
         await refs.apply(world, repository, actor, world.now(), [change])
         # Moving the base has marked it, unless its own commits are not in the base: after a squash.

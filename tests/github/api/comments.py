@@ -70,6 +70,7 @@ async def edit(call: Call) -> Answer:
     body = fields.needed(call.fields, "body")
     issues.check_comment(body)
     comment.body, comment.updated_at = body, call.now
+    comment.editors.append(call.user)
     issues.touched(call.world, issue, call.now, call.user, "")
     issues.announce_comment(call.world, issue, comment, "edited", call.user)
     return Answer(200, view.comment(call.links, issue, comment))

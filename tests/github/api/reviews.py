@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from tests.github.acts import issues
 from tests.github.api.lookup import the_pull
-from tests.github.model.pulls import Review
+from tests.github.model.pulls import LineComment, Review
 from tests.github.model.users import COPILOT, User
 from tests.github.view import people
 from tests.github.view import pull as view
@@ -81,26 +81,50 @@ async def create(call: Call) -> Answer:
     review = Review(
         call.world.new_id(), call.user, fields.text(body, "body") or "", state, pull.head_sha, call.now
     )
+    for each in map(fields.mapping, body.get("comments") or ()):
+        path, text = fields.needed(each, "path"), fields.needed(each, "body")
+        review.comments.append(LineComment(call.world.new_id(), path, each.get("line"), text))
     pull.reviews.append(review)
     pull.reviewers = [user for user in pull.reviewers if by_login([call.user], user.login) is None]
     issues.touched(call.world, issue, call.now, call.user, "reviewed")
     return Answer(200, view.review(call.links, issue, review))
 
 
+def the_review(call: Call) -> Review:
+    for review in view.the_pull(the_pull(call)).reviews:
+        if review.id == call.params["review_id"]:
+            return review
+    raise not_found()
+
+
 async def read(call: Call) -> Answer:
-    issue = the_pull(call)
-    found = next(
-        (each for each in view.the_pull(issue).reviews if each.id == call.params["review_id"]), None
-    )
-    if found is None:
-        raise not_found()
-    return Answer(200, view.review(call.links, issue, found))
+    return Answer(200, view.review(call.links, the_pull(call), the_review(call)))
+
+
+async def edit(call: Call) -> Answer:
+    review = the_review(call)
+    call.need("read" if review.author == call.user else "write", "pull_requests")
+    review.body = fields.needed(call.fields, "body")
+    review.editors.append(call.user)
+    return await read(call)
+
+
+async def dismiss(call: Call) -> Answer:
+    review = the_review(call)
+    call.need("write", "pull_requests")
+    fields.needed(call.fields, "message")
+    if review.state == "COMMENTED":
+        raise Problem(422, "Can not dismiss a commented pull request review")
+    review.state = "DISMISSED"
+    issues.touched(call.world, the_pull(call), call.now, call.user, "review_dismissed")
+    return await read(call)
 
 
 async def comments(call: Call) -> Answer:
-    """Comments on lines of the diff: there are none."""
-    the_pull(call)
-    return Answer(200, [])
+    """Comments on lines of the diff."""
+    reviews = view.the_pull(the_pull(call)).reviews
+    found = [(review, comment) for review in reviews for comment in review.comments]
+    return call.many(found, lambda each: view.line_comment(call.links, *each))
 
 
 routes = [
@@ -110,5 +134,7 @@ routes = [
     Route("GET", "/pulls/{number:int}/reviews", list_reviews),
     Route("POST", "/pulls/{number:int}/reviews", create),
     Route("GET", "/pulls/{number:int}/reviews/{review_id:int}", read),
+    Route("PUT", "/pulls/{number:int}/reviews/{review_id:int}", edit),
+    Route("PUT", "/pulls/{number:int}/reviews/{review_id:int}/dismissals", dismiss),
     Route("GET", "/pulls/{number:int}/comments", comments),
 ]

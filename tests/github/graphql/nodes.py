@@ -9,6 +9,7 @@ from typing import Any
 
 from tests.github.graphql.loop import no_node
 from tests.github.model.issues import Comment, Issue, Label
+from tests.github.model.pulls import Review
 from tests.github.model.repositories import Repository
 from tests.github.model.users import COPILOT, GHOST, User, at_least
 from tests.github.wire.call import Call
@@ -32,11 +33,13 @@ class CommentPlace:
     comment: Comment
 
 
-Found = User | Repository | Issue | Label | RefName | CommitName | CommentPlace
+Found = User | Repository | Issue | Label | RefName | CommitName | CommentPlace | Review
 
 
 def parts(identifier: str) -> tuple[str, list[str]]:
     prefix, _, encoded = identifier.partition("_")
+    if prefix == "PRR":
+        return prefix, [encoded]
     try:
         text = base64.urlsafe_b64decode(encoded + "=" * (-len(encoded) % 4)).decode()
     except (binascii.Error, UnicodeDecodeError, ValueError):
@@ -80,6 +83,9 @@ def numbered(call: Call, prefix: str, number: int) -> Found | None:
         for issue in repository.issues.values():
             if prefix in ("I", "PR") and issue.id == number and bool(issue.pull) == (prefix == "PR"):
                 return None if issue.deleted else issue
+            for review in issue.pull.reviews if issue.pull and prefix == "PRR" else ():
+                if review.id == number:
+                    return review
         found = repository.find_comment(number) if prefix == "IC" else None
         if found is not None:
             return CommentPlace(*found)

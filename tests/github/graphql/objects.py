@@ -62,7 +62,12 @@ def comment(call: Call, issue: Issue, value: Comment) -> dict[str, Any]:
         "createdAt": stamp(value.created_at),
         "updatedAt": stamp(value.updated_at),
         "url": issue_view.comment(call.links, issue, value)["html_url"],
+        "userContentEdits": edits(call, value.editors),
     }
+
+
+def edits(call: Call, editors: Sequence[User]) -> Lazy:
+    return listed(editors[::-1], lambda each: {"editor": actor(call, each)})
 
 
 def listed(found: Sequence[T], view: Callable[[T], Any]) -> Lazy:

@@ -10,8 +10,9 @@ from tests.github.graphql import git_objects
 from tests.github.graphql.connections import connection
 from tests.github.graphql.loop import Arguments, Refusal, no_node
 from tests.github.graphql.nodes import CommentPlace, CommitName, Found, RefName, find
-from tests.github.graphql.objects import actor, comment, issue_or_pull, label, repository_object
+from tests.github.graphql.objects import actor, comment, edits, issue_or_pull, label, repository_object
 from tests.github.model.issues import Issue, Label
+from tests.github.model.pulls import Review
 from tests.github.model.repositories import Repository
 from tests.github.model.users import User, at_least
 from tests.github.model.world import stamp
@@ -37,6 +38,12 @@ async def shown(call: Call, found: Found | None) -> Any:
         return label(found)
     if isinstance(found, CommentPlace):
         return comment(call, found.issue, found.comment)
+    if isinstance(found, Review):
+        return {
+            "__typename": "PullRequestReview",
+            "id": f"PRR_{found.id}",
+            "userContentEdits": edits(call, found.editors),
+        }
     if isinstance(found, RefName):
         return await git_objects.ref(call, found.repository, found.name)
     if isinstance(found, CommitName):

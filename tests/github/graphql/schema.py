@@ -52,7 +52,7 @@ type {kind}Connection {{ totalCount: Int! nodes: [{kind}] edges: [{kind}Edge] pa
 PAGE = "first: Int, last: Int, after: String, before: String"
 LISTED = (
     "Actor", "User", "Issue", "PullRequest", "Label", "IssueComment", "Ref", "Commit", "PullRequestCommit",
-    "SearchResultItem",
+    "SearchResultItem", "UserContentEdit",
 )  # fmt: skip
 CONNECTIONS = "".join(connection(kind) for kind in LISTED)
 
@@ -77,7 +77,11 @@ type StatusCheckRollup {{ state: StatusState! }}
 
 ISSUES = f"""
 type Label implements Node {{ id: ID! name: String! color: String! description: String }}
-type IssueComment implements Node {{
+type UserContentEdit {{ editor: Actor }}
+interface Comment {{ id: ID! userContentEdits({PAGE}): UserContentEditConnection }}
+type PullRequestReview implements Node & Comment {{ id: ID! userContentEdits({PAGE}): UserContentEditConnection }}
+type IssueComment implements Node & Comment {{
+  userContentEdits({PAGE}): UserContentEditConnection
   id: ID! databaseId: Int author: Actor body: String! createdAt: DateTime! updatedAt: DateTime! url: URI!
 }}
 type Issue implements Node {{

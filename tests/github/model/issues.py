@@ -39,6 +39,7 @@ class Comment:
     body: str
     created_at: float
     updated_at: float
+    editors: list[User] = field(default_factory=list[User])
 
     @property
     def node_id(self) -> str:

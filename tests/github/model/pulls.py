@@ -8,13 +8,23 @@ from tests.github.model.users import User
 
 
 @dataclass(frozen=True)
+class LineComment:
+    id: int
+    path: str
+    line: int | None
+    body: str
+
+
+@dataclass
 class Review:
     id: int
     author: User
     body: str
-    state: str  # APPROVED, CHANGES_REQUESTED, COMMENTED
+    state: str  # APPROVED, CHANGES_REQUESTED, COMMENTED, DISMISSED
     sha: str
     at: float
+    comments: list[LineComment] = field(default_factory=list[LineComment])
+    editors: list[User] = field(default_factory=list[User])
 
 
 @dataclass(eq=False)

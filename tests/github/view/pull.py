@@ -6,7 +6,7 @@ import re
 from typing import Any
 
 from tests.github.model.issues import Issue
-from tests.github.model.pulls import Pull, Review
+from tests.github.model.pulls import LineComment, Pull, Review
 from tests.github.model.world import stamp
 from tests.github.view import issue as issue_view
 from tests.github.view import people
@@ -118,7 +118,7 @@ def full_pull(links: Links, issue: Issue, sizes: dict[str, int], failing: bool) 
         "mergeable_state": merge_state(issue, failing),
         "merged_by": people.maybe_user(links, value.merged_by),
         "comments": len(issue.comments),
-        "review_comments": 0,
+        "review_comments": sum(len(each.comments) for each in value.reviews),
         "maintainer_can_modify": value.maintainer_can_modify,
         **sizes,
     }
@@ -139,4 +139,19 @@ def review(links: Links, issue: Issue, value: Review) -> dict[str, Any]:
         "submitted_at": stamp(value.at),
         "commit_id": value.sha,
         "author_association": people.association(issue.repository, value.author),
+    }
+
+
+def line_comment(links: Links, parent: Review, value: LineComment) -> dict[str, Any]:
+    return {
+        "id": value.id,
+        "node_id": f"PRRC_{value.id}",
+        "pull_request_review_id": parent.id,
+        "user": people.user(links, parent.author),
+        "body": value.body,
+        "path": value.path,
+        "line": value.line,
+        "original_line": value.line,
+        "commit_id": parent.sha,
+        "created_at": stamp(parent.at),
     }

@@ -1,0 +1,55 @@
+"""The lines that give a script what a runner of GitHub and its setup actions would: an environment and tools."""
+
+import re
+from collections.abc import Iterator, Mapping
+from shlex import join
+
+VENV = 'python3 -m venv "$TMPDIR/tests"\n. "$TMPDIR/tests/bin/activate"'
+# They get an environment of their own, because they remove packages from that of the tests.
+MANAGERS = ("uv", "poetry", "pdm", "pipenv")
+NODE_MANAGERS = ("pnpm", "yarn", "bun")
+_RUNNERS = ("tox", "nox", "hatch")
+_SETTINGS = {
+    "uv": 'UV_PYTHON="$VIRTUAL_ENV/bin/python" UV_PROJECT_ENVIRONMENT="$VIRTUAL_ENV"',
+    # Without these, tox runs every environment, and hides the variables of the sandbox.
+    "tox": "TOXENV=py TOX_OVERRIDE='testenv.pass_env=*;testenv:.pkg.pass_env=*'",
+}
+PYTHON = re.compile(
+    r"\b(?:python3?|pip3?|py\.?test|coverage run|uvx?|poetry|pdm|pipenv|[tn]ox|hatch)\b|\.py\b"
+)
+NODE = re.compile(r"\b(?:node|np[mx]|pnpm|yarn|bun)\b")
+
+
+def prepare_tools(script: str, versions: Mapping[str, str]) -> Iterator[str]:
+    """`script` includes the text of the files that it runs. `versions`: of tools, by name."""
+    used = set(re.findall(r"(?<![\w./=-])([a-z]+)(?![\w./:-])", script.replace("uvx ", "uv ")))
+
+    def pin(name: str) -> str:
+        return f"{name}=={versions[name]}.*" if name in versions else name
+
+    if PYTHON.search(script):
+        yield VENV
+    if managers := [pin(name) for name in MANAGERS if name in used]:
+        yield f'python3 -m venv "$TMPDIR/tools"\n"$TMPDIR/tools/bin/pip" install -q {join(managers)}'
+        yield 'export PATH="$VIRTUAL_ENV/bin:$TMPDIR/tools/bin:$PATH"'
+    for name in _RUNNERS:
+        if name in used and not re.search(rf"(?:pip3? install|uvx|uv run) .{{0,200}}\b{name}\b", script):
+            yield f"pip install -q {join([pin(name)])}"
+    yield from (f"export {line}" for name, line in _SETTINGS.items() if name in used)
+    if NODE.search(script):
+        yield 'export CI=true npm_config_prefix="$TMPDIR/node" PATH="$TMPDIR/node/bin:$PATH"'
+    for name in NODE_MANAGERS:
+        if name in used:
+            version = versions.get(name, "latest")
+            package = "@yarnpkg/cli-dist" if name == "yarn" and version[0] in "23456789" else name
+            yield f"npm install --global --silent {package}@{version}"
+
+
+def read_versions(folder: str, files: Mapping[str, str]) -> dict[str, str]:
+    """The version of the package manager that the files of a Node project ask for."""
+    manifests = files.get(f"{folder}package.json", "") + files.get("package.json", "")
+    if named := re.search(r'"packageManager": *"(\w+)@(\d[\d.]*)', manifests):
+        return {named[1]: named[2]}
+    if lock := re.match(r"lockfileVersion: '?([569])", files.get(f"{folder}pnpm-lock.yaml", "")):
+        return {"pnpm": {"5": "7", "6": "8", "9": "10"}[lock[1]]}
+    return {"yarn": "4"} if "\n__metadata:" in files.get(f"{folder}yarn.lock", "") else {}

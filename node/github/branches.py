@@ -1,0 +1,88 @@
+"""The facts that a further round on a branch needs: its files, and the words of people."""
+
+import base64
+from collections.abc import Awaitable, Callable, Iterable
+from pathlib import PurePosixPath
+from typing import Any
+
+from aggregator.github import Call, Rejected
+from aggregator.pulls.fix import Change
+from aggregator.pulls.revision import Branch, ReadBranch
+from aggregator.pulls.words import ReadEditors, ReadRemark
+from aggregator.reason import Reason
+from node.github.client import get
+from node.github.comments import read_editors, read_remark
+from node.github.files import FETCHED_BYTES, FILE_BYTES, MODES, TreeEntry, list_tree
+from node.github.pushes import EXECUTABLE
+from node.github.repository import Session
+
+MOST_FILES = 50  # each takes two requests
+FOLDER = "040000"
+
+Tree = dict[str, TreeEntry]
+
+
+async def read_branch(session: Session, call: ReadBranch) -> Branch:
+    url = (await session.readable(call.repository)).url
+
+    async def read_tree(commit: str) -> Tree:
+        _, entries = await list_tree(session, call.repository, commit)
+        return {each.path: each for each in entries if each.mode != FOLDER}
+
+    compare = f"{url}/compare/{call.base}...{call.head}"
+    fork = await session.client.read(
+        lambda g: get(g, compare, {"per_page": 1})["merge_base_commit"]["sha"]
+    )
+    old, new = await read_tree(fork), await read_tree(call.head)
+    paths = _compare(old, new)
+    sizes = [tree[path].size for tree in (old, new) for path in paths if path in tree]
+    if len(paths) > MOST_FILES or sum(size for size in sizes if size <= FILE_BYTES) > FETCHED_BYTES:
+        limit = f"{MOST_FILES} files or {FETCHED_BYTES // 2**20} MiB"
+        raise Rejected(Reason.REJECTED, f"the branch changes more than {limit}")
+    changes, undo, others = list[Change](), list[Change](), list[str]()
+    for path in sorted(paths):
+        after = await _read_file(session, url, path, new)
+        if after and (before := await _read_file(session, url, path, old)):
+            changes.append(after)
+            undo.append(before)
+        else:
+            others.append(path)
+    start = fork
+    if fork != call.base and not others:
+        moved = _compare(old, await read_tree(call.base))
+        # A token may lack the right to push workflows, also as part of a merge.
+        has_workflows = any(path.startswith(".github/workflows/") for path in moved)
+        if not (has_workflows or moved & paths or moved & _folders(paths) or paths & _folders(moved)):
+            start = call.base
+    return Branch(call.head, start, start != fork, tuple(changes), tuple(undo), tuple(others))
+
+
+def _compare(old: Tree, new: Tree) -> set[str]:
+    return {path for path in old.keys() | new.keys() if old.get(path) != new.get(path)}
+
+
+def _folders(paths: Iterable[str]) -> set[str]:
+    return {str(folder) for path in paths for folder in PurePosixPath(path).parents}
+
+
+async def _read_file(session: Session, url: str, path: str, tree: Tree) -> Change | None:
+    """None: it is a link, a submodule, too large, or not UTF-8."""
+    entry = tree.get(path)
+    if entry is None:
+        return Change(path, b"", removed=True)
+    if entry.mode not in MODES or entry.size > FILE_BYTES:
+        return None
+    blob = f"{url}/git/blobs/{entry.sha}"
+    content = await session.client.read(lambda g: base64.b64decode(get(g, blob)["content"]))
+    try:
+        content.decode()
+    except UnicodeDecodeError:
+        return None
+    return Change(path, content, entry.mode == EXECUTABLE)
+
+
+HANDLERS: dict[type[Call[Any]], Callable[[Session, Any], Awaitable[Any]]] = {
+    ReadBranch: read_branch,
+    ReadEditors: read_editors,
+    ReadRemark: read_remark,
+}

@@ -1,0 +1,162 @@
+"""Talk to the runner. No answer can be trusted, because programs of the repository run beside it."""
+
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+
+import msgspec
+import trio
+from msgspec.structs import replace
+
+from aggregator.pulls.comparison import CheckRun
+from aggregator.pulls.fix import Change, Checked, Command, Fix, Load
+from aggregator.text import UNREADABLE, brief
+from node.sandbox.start import SandboxError
+
+MIB = 1024**2
+MAX_ANSWER = 16 * MIB
+# The runner sends no more. A forged answer beyond these would block the node for many seconds.
+MAX_CHANGES, MAX_PATH, MAX_OUTPUT = 1000, 4096, 16 * 1024
+
+
+class Answer(msgspec.Struct, frozen=True):
+    """One line of the runner."""
+
+    error: str = ""
+    lacks_python: bool = False
+    run: CheckRun = CheckRun(False)
+    checked: Checked | None = None
+    rewritten: frozenset[str] = frozenset()
+
+
+class Connection:
+    """The methods raise `SandboxError`, and `EOFError` if the runner has ended.
+
+    `secrets`: variables that only `edit` gets. `hide` takes secrets out of a text. `seconds`: until the sandbox ends.
+    """
+
+    def __init__(
+        self,
+        stream: trio.SocketStream,
+        secrets: Mapping[str, str],
+        hide: Callable[[str], str],
+        seconds: float,
+    ) -> None:
+        self._stream, self._secrets, self._hide = stream, secrets, hide
+        self.seconds, self._end = seconds, trio.current_time() + seconds
+        self.lacks_python = False
+
+    @property
+    def seconds_left(self) -> float:
+        return self._end - trio.current_time()
+
+    async def begin(self, job: Mapping[str, object], archive: Path) -> None:
+        await self._stream.send_all(msgspec.json.encode(job) + b"\n")
+        async with await trio.open_file(archive, "rb") as file:
+            while part := await file.read(MIB):
+                await self._stream.send_all(part)
+        self.lacks_python = decode_answer(await self._receive()).lacks_python
+
+    async def open_copy(self, name: str, changes: Sequence[Change] = ()) -> None:
+        """It replaces the last copy. Only one with the name `edit` can be edited."""
+        decode_answer(await self._ask("open", name=name, changes=changes))
+
+    async def run(self, commands: Sequence[Command], as_project: bool = False) -> CheckRun:
+        """`as_project`: `python3` and `pip` are those of the project."""
+        return await self._run("run", commands=commands, as_project=as_project)
+
+    async def run_tests(self, commands: Sequence[Command], seconds: float | None = None) -> CheckRun:
+        return await self._run("run_tests", commands=commands, seconds=seconds)
+
+    async def load(self, load: Load) -> str:
+        """The output if the file does not load."""
+        run = await self.run(load.setup)
+        if run.succeeded:
+            run = await self._run("load", command=load.command)
+        return "" if run.succeeded else run.output.strip() or "it failed without a message"
+
+    async def edit(
+        self, fix: Fix, as_project: bool, seconds: float | None = None
+    ) -> tuple[Checked, frozenset[str]]:
+        """`passed_after` says how the commands ended. Also returns the paths that tests had changed before."""
+        line = await self._ask(
+            "edit",
+            fix=replace(fix, resolver=None),
+            secrets=self._secrets,
+            as_project=as_project,
+            seconds=seconds,
+        )
+        sent = read_answer(line, fix.only)
+        edited = Checked(
+            True,
+            sent.passed_after,
+            sent.changes,
+            self._hide(sent.output),
+            explanation=sent.explanation,
+            left_out=sent.left_out,
+            cents=sent.cents and max(0, sent.cents),
+        )
+        return edited, decode_answer(line).rewritten
+
+    async def _run(self, action: str, **arguments: object) -> CheckRun:
+        run = decode_answer(await self._ask(action, **arguments)).run
+        sizes = (len(name) + len(each.message) for name, each in (run.tests or {}).items())
+        if len(run.output) > MAX_OUTPUT or any(size > MAX_PATH for size in sizes):
+            raise SandboxError("the sandbox sent an answer that is too large")
+        return replace(run, output=self._hide(run.output))  # before a reason cuts a secret in two
+
+    async def _ask(self, action: str, **arguments: object) -> bytes:
+        await self._stream.send_all(msgspec.json.encode((action, arguments)) + b"\n")
+        return await self._receive()
+
+    async def _receive(self) -> bytes:
+        answer = bytearray()
+        while not answer.endswith(b"\n"):
+            part = await self._stream.receive_some(MIB)
+            if not part:
+                raise EOFError
+            answer += part
+            if len(answer) > MAX_ANSWER:
+                raise SandboxError(f"the sandbox sent more than {MAX_ANSWER // MIB} MiB")
+        return bytes(answer)
+
+
+def decode_answer(line: bytes) -> Answer:
+    try:
+        answer = msgspec.json.decode(line, type=Answer)
+    except UNREADABLE as error:
+        raise SandboxError(f"the sandbox sent no valid answer: {brief(error)}") from None
+    if answer.error:
+        raise SandboxError(brief(answer.error))
+    return answer
+
+
+def read_answer(line: bytes, only: Sequence[str] = ()) -> Checked:
+    answer = decode_answer(line)
+    if answer.checked is None:
+        raise SandboxError("the sandbox sent no valid answer: it lacks the changes")
+    if is_too_large(answer.checked):
+        raise SandboxError("the sandbox sent an answer that is too large")
+    for change in answer.checked.changes:
+        if not is_safe(change.path):
+            raise SandboxError(
+                f"the fix changes {brief(repr(change.path))}, which is not a file in the repository"
+            )
+        if only and change.path not in only:
+            raise SandboxError(f"the sandbox sent a forged change of {brief(repr(change.path))}")
+    return answer.checked
+
+
+def is_too_large(checked: Checked) -> bool:
+    texts = (checked.output, checked.output_before, checked.explanation, checked.load_failure)
+    return (
+        len(checked.changes) > MAX_CHANGES
+        or any(len(change.path) > MAX_PATH for change in checked.changes)
+        or any(len(path) > MAX_PATH for path in checked.left_out)
+        or any(len(text) > MAX_OUTPUT for text in texts)
+    )
+
+
+def is_safe(path: str) -> bool:
+    """Whether `path` names a file below the repository's folder, and not one of git itself."""
+    parts = path.lower().split("/")
+    return {"", ".", "..", ".git"}.isdisjoint(parts)

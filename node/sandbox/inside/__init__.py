@@ -1,0 +1,1 @@
+"""The parts of the runner. They run inside of the sandbox, and use only the standard library."""

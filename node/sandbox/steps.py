@@ -1,0 +1,172 @@
+"""The order in which a fix is made and checked in one sandbox."""
+
+import re
+from functools import partial
+
+import trio
+from msgspec.structs import replace
+
+from aggregator.pulls.comparison import (
+    CheckRun,
+    alters_lines,
+    compare_failures,
+    compare_runs,
+    find_rewritten,
+    is_proven,
+    why_cannot_run,
+)
+from aggregator.pulls.fix import Change, Checked, Checkout, Command, Fix
+from aggregator.pulls.fixers.engine import complete_task
+from aggregator.pulls.fixers.own import OWN
+from aggregator.pulls.scratch import find_scratch
+from node.sandbox.connection import Connection
+from node.sandbox.start import SandboxError
+
+# Shares of the sandbox's time: the most for one run on the unchanged files, the least for the engine, and a reserve.
+BASELINE, ENGINE_SHARE, RESERVE = 1 / 5, 1 / 4, 1 / 30
+LATER_RUNS = 2.4  # two, which may be slower than the first one
+
+
+async def check_fixer(sandbox: Connection, fix: Fix, extra: tuple[Command, ...]) -> Checked:
+    """Do what the docstring of `Fix` says. Without a check, the answer has the output of `edit`."""
+    is_own = fix.fixer.startswith(OWN)
+    await sandbox.open_copy("edit")
+    edited, _ = await sandbox.edit(fix, as_project=is_own)
+    changes = edited.changes
+    if not is_own and (
+        removed := [each for each in changes if each.removed and each not in fix.changes]
+    ):
+        raise SandboxError(
+            f"the fix removes {removed[0].path}, but this fixer may only add and change files"
+        )
+    if not edited.passed_after or not fix.check:
+        return Checked(True, False, changes, edited.output)
+    await sandbox.open_copy("before", select_tests(fix, changes))
+    before = await sandbox.run(fix.check, as_project=is_own)
+    if before.succeeded:
+        return Checked(False, False, (), before.output)
+    await sandbox.open_copy("after", changes)
+    after = await sandbox.run(fix.check, as_project=is_own)
+    output = after.output
+    if after.succeeded and extra:
+        after = await sandbox.run_tests(extra)
+        output += after.output
+    checked = Checked(True, after.succeeded, changes, output, before.output, edited.explanation)
+    if after.succeeded and fix.load:
+        checked = replace(checked, load_failure=await sandbox.load(fix.load))
+    if not after.succeeded or not after.red:
+        return checked
+    if not after.select("passed", "failed"):
+        return replace(checked, passed_after=False)
+    await sandbox.open_copy("baseline")
+    await sandbox.run(fix.check, as_project=is_own)  # `extra` may use what it installs
+    comparison = compare_failures(await sandbox.run_tests(extra), after)
+    return replace(checked, passed_after=not comparison.broken, comparison=comparison)
+
+
+def select_tests(fix: Fix, changes: tuple[Change, ...]) -> tuple[Change, ...]:
+    return tuple(each for each in changes if fix.tests and re.search(fix.tests, each.path))
+
+
+async def check_engine(
+    sandbox: Connection, fix: Fix, extra: tuple[Command, ...], checkout: Checkout
+) -> Checked:
+    """Find a check that runs, and let the engine work where it ran. Without `edit`, it only finds the check."""
+    nothing = Checked(True, False, (), "", check=fix.check)
+    if sandbox.lacks_python:
+        why = (
+            f"this machine lacks Python {fix.pythons[0]}, which the project needs: install it with venv"
+        )
+        return replace(nothing, cannot_run=why)
+    check, baseline, why = await choose_check(sandbox, fix, extra, checkout)
+    count = len(baseline.select("passed", "failed", "error"))
+    if why or not fix.edit:
+        return replace(
+            nothing, cannot_run=why, check=check, tests_run=count, output_before=baseline.output
+        )
+    fix = replace(fix, task=complete_task(fix, check, list(baseline.red)), check=(*check, *extra))
+    reserve = LATER_RUNS * baseline.seconds + RESERVE * sandbox.seconds
+    edited, rewritten = await sandbox.edit(fix, as_project=True, seconds=sandbox.seconds_left - reserve)
+    last_line = (
+        edited.output.strip().rpartition("\n")[2] or "it ended with an error, and printed nothing"
+    )
+    edited = replace(
+        edited, check=check, tests_run=count, gave_up="" if edited.passed_after else last_line
+    )
+    kept = {each.path for each in fix.changes}
+    scratch = await trio.to_thread.run_sync(
+        find_scratch, edited.changes, checkout.files, kept, rewritten
+    )
+    check_without = partial(check_change, sandbox, fix, checkout, baseline, edited)
+    checked = await check_without(scratch.certain | scratch.likely)
+    if (
+        checked.changes
+        and not checked.passed_after
+        and scratch.likely
+        and sandbox.seconds_left > reserve
+    ):
+        missed = {path for path in scratch.likely if path.rpartition("/")[2] in checked.output}
+        second = await check_without(scratch.certain | (scratch.likely - (missed or scratch.likely)))
+        return second if second.passed_after else checked
+    return checked
+
+
+async def choose_check(
+    sandbox: Connection, fix: Fix, extra: tuple[Command, ...], checkout: Checkout
+) -> tuple[tuple[Command, ...], CheckRun, str]:
+    """The first check that can run, whose copy stays open. If none can: the very first one, with its reason."""
+    failed = list[tuple[tuple[Command, ...], CheckRun, str]]()
+    for check in (fix.check, *((each,) for each in fix.other_checks)):
+        await sandbox.open_copy("edit")
+        spare = (sandbox.seconds_left - ENGINE_SHARE * sandbox.seconds) / (1 + LATER_RUNS)
+        run = await sandbox.run_tests((*check, *extra), min(BASELINE * sandbox.seconds, spare))
+        why = await trio.to_thread.run_sync(why_cannot_run, run, fix.reported, checkout.files)
+        if not why:
+            return check, run, ""
+        failed.append((check, run, why))
+    return failed[0]
+
+
+async def check_change(
+    sandbox: Connection,
+    fix: Fix,
+    checkout: Checkout,
+    baseline: CheckRun,
+    edited: Checked,
+    scratch: frozenset[str],
+) -> Checked:
+    """Check exactly the files that would be proposed."""
+    changes = tuple(each for each in edited.changes if each.path not in scratch)
+    checked = replace(edited, changes=changes, left_out=tuple(sorted({*scratch, *edited.left_out})))
+    if not changes:
+        return replace(checked, passed_after=False)
+    before = baseline
+    if tests := select_tests(fix, changes):
+        await sandbox.open_copy("before", tests)
+        before = await sandbox.run_tests(
+            fix.check, sandbox.seconds_left / 2
+        )  # the bug may be an endless loop
+    await sandbox.open_copy("after", changes)
+    after = await sandbox.run_tests(fix.check, sandbox.seconds_left - RESERVE * sandbox.seconds / 2)
+    comparison = await trio.to_thread.run_sync(compare_runs, baseline, before, after, fix.reported)
+    passed = after.succeeded and not (comparison and comparison.broken)
+    old = [each for each in tests if each.path in checkout.files]
+    if passed and comparison and old:
+        # A test may have become stricter, or may now expect something else. Only its old form can tell.
+        rewritten = find_rewritten(baseline, before, after)
+        has_time = sandbox.seconds_left > 2 * after.seconds + RESERVE * sandbox.seconds
+        if has_time and (rewritten or any(alters_lines(each, checkout.files) for each in old)):
+            await sandbox.open_copy("old-tests", tuple(each for each in changes if each not in old))
+            mixed = await sandbox.run_tests(
+                fix.check, sandbox.seconds_left - RESERVE * sandbox.seconds / 2
+            )
+            rewritten = find_rewritten(baseline, mixed, after)
+        comparison = replace(comparison, rewritten=rewritten)
+    return replace(
+        checked,
+        failed_before=not passed or is_proven(baseline, before, after, comparison),
+        passed_after=passed,
+        output=after.output,
+        output_before=(before if before.red or not before.succeeded else baseline).output,
+        comparison=comparison,
+    )

@@ -1,0 +1,157 @@
+"""The real mini-swe-agent and LiteLLM, installed once and without a sandbox. The scripted model has Anthropic's API."""
+
+import json
+import os
+import re
+import subprocess
+import sys
+import threading
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from types import SimpleNamespace
+
+import pytest
+
+from node.config.models import LanguageModel
+from node.config.priced_models import PRICED
+from node.config.schema import SETTINGS
+from node.config.values import Secret
+from node.jobs.agent import agent_command, agent_variables
+
+pytestmark = pytest.mark.long
+
+EXAMPLE = re.search(r'"(anthropic/.*)"', SETTINGS["pulls.model"].effect)[1]
+UNKNOWN = "anthropic/claude-sonnet-99"
+FINISH = "echo COMPLETE_TASK_AND_SUBMIT_FINAL_OUTPUT"
+REFUSE, HANG = object(), object()
+*INSTALL, PROGRAM, DOLLARS = agent_command(1.0)
+
+
+@pytest.fixture(scope="module")
+def installed(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("agent")
+    (folder / "python3").symlink_to("/bin/false")  # a project's Python that cannot run the agent
+    variables = {
+        "TMPDIR": str(folder),
+        "SANDBOX_PYTHON": sys.executable,
+        "PATH": f"{folder}:{os.defpath}",
+    }
+    subprocess.run([*INSTALL, "pass"], env=os.environ | variables, check=True)
+    return folder / "agent"
+
+
+@pytest.fixture
+def attempt(installed, tmp_path):
+    def run(*steps, models=((EXAMPLE, ""),)):
+        """A step is the model's words and its command. Each has 100,000 tokens of input, and 10,000 of output."""
+        script, requests, ended = iter(steps), [], threading.Event()
+
+        class Model(BaseHTTPRequestHandler):
+            def do_POST(self):
+                requests.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
+                words, command = next(script, ("", "true"))
+                if command is HANG:
+                    ended.wait()
+                    return
+                if command is REFUSE:
+                    self.send_error(401)
+                    return
+                call = {
+                    "type": "tool_use",
+                    "id": f"c{len(requests)}",
+                    "name": "bash",
+                    "input": {"command": command},
+                }
+                answer = {
+                    "model": requests[-1]["model"],
+                    "content": [{"type": "text", "text": words}, *([call] if command else [])],
+                    "stop_reason": "tool_use" if command else "end_turn",
+                    "usage": {"input_tokens": 100_000, "output_tokens": 10_000},
+                }
+                self.send_response(200)
+                self.send_header("Content-Type", "application/json")
+                self.end_headers()
+                self.wfile.write(json.dumps(answer).encode())
+
+        (tmp_path / "task").write_text("Repair it.")
+        with HTTPServer(("127.0.0.1", 0), Model) as server:
+            threading.Thread(target=server.serve_forever, args=(0.01,)).start()
+            url = f"http://127.0.0.1:{server.server_port}"
+            variables = agent_variables(
+                [LanguageModel(name, url, Secret("key"), price) for name, price in models]
+            )
+            variables |= {
+                "TMPDIR": str(tmp_path),
+                "HOME": str(tmp_path),
+                "PATH": f"/project/bin:{os.defpath}",
+            }
+            command = [installed / "bin/python", "-I", "-c", PROGRAM, DOLLARS, "task"]
+            try:
+                done = subprocess.run(
+                    command, env=variables, cwd=tmp_path, capture_output=True, text=True, check=False
+                )
+            finally:
+                ended.set()
+                server.shutdown()
+        files = {
+            name: path.read_text() if (path := tmp_path / name).exists() else None
+            for name in ("cents", "explanation")
+        }
+        gave_up = done.stderr.splitlines()[-1] if done.returncode else ""
+        return SimpleNamespace(steps=len(requests), gave_up=gave_up, **files)
+
+    return run
+
+
+def test_doctor_knows_the_models_of_the_pinned_table_which_does_not_retire_the_example(installed):
+    (path,) = installed.glob("lib/*/site-packages/litellm/model_prices_and_context_window_backup.json")
+    table = json.loads(path.read_bytes())
+    for provider, names in PRICED.items():
+        assert names == {
+            name.removeprefix(f"{provider}/")
+            for name, facts in table.items()
+            if facts.get("litellm_provider") == provider
+            and facts.get("mode") in ("chat", "responses")
+            and facts.get("output_cost_per_token")
+        }
+    assert "deprecation_date" not in table[EXAMPLE.partition("/")[2]]
+
+
+def test_example_has_a_price_and_its_commands_run_in_bash_with_the_path_of_the_project(attempt):
+    done = attempt(("", '[[ 1 ]] && cat <<<"it\'s ${PATH%%:*}" >$TMPDIR/explanation'), ("Done.", FINISH))
+    assert (done.gave_up, done.cents) == ("", "60")
+    assert done.explanation == f"it's /project/bin ({EXAMPLE}, 2 steps, $0.60)"
+
+
+@pytest.mark.parametrize("name", [EXAMPLE, UNKNOWN])
+def test_price_of_the_operator_stops_the_agent_whose_last_words_remain(attempt, name):
+    done = attempt(("The cache is stale.", "true"), models=[(name, "3,15")])
+    assert (done.steps, done.cents) == (3, "135")
+    assert done.gave_up == f"{name} reached pulls.cost_per_attempt with $1.35"
+    assert done.explanation.startswith("The cache is stale.")
+
+
+@pytest.mark.parametrize(("price", "cents"), [("", None), ("0,0", "0")])
+def test_free_model_and_one_without_a_price_get_50_steps(attempt, price, cents):
+    done = attempt(models=[(UNKNOWN, price)])
+    assert (done.steps, done.cents) == (50, cents)
+    assert done.gave_up.endswith("the limit of 50 steps")
+    assert done.explanation.startswith("Its last command: true")
+
+
+def test_refusal_without_a_tool_call_is_counted_and_quoted(attempt):
+    done = attempt(*[("The bug is in the database.", "")] * 3)
+    assert done.cents == "90"
+    assert done.explanation.startswith("The bug is in the database.")
+
+
+def test_fallback_has_its_own_price_and_a_failed_request_leaves_the_cost_open(attempt):
+    steps = ("", "echo 0 >$TMPDIR/cents"), ("", REFUSE), ("Done.", FINISH)
+    done = attempt(*steps, models=[(EXAMPLE, ""), (UNKNOWN, "1,1")])
+    assert (done.gave_up, done.cents) == ("", None)
+    assert done.explanation.endswith("at least $0.41)")
+
+
+def test_diagnosis_remains_if_the_time_ends_in_a_step(attempt):
+    done = attempt(("The lock is held twice.", "kill -ALRM $PPID"), ("", HANG))
+    assert done.gave_up.endswith("needed more than 18 minutes")
+    assert (done.cents, done.explanation.partition(" (")[0]) == (None, "The lock is held twice.")

@@ -1,0 +1,74 @@
+"""`aggregator pulls try` with an engine and without a configured check, in the real sandbox."""
+
+import json
+import os
+import subprocess
+import sys
+
+import pytest
+
+from tests.integration.programs import ROOT
+
+ERROR = 'Traceback (most recent call last):\n  File "/srv/rates.py", line 1, in rate\n    pass\nKeyError: 7\n'
+TESTS = """\
+import unittest, rates
+class Rates(unittest.TestCase):
+    def test_old(self): self.fail()
+    def test_form(self): assert open("form.txt", "rb").read() == b"a\\r\\n"
+    def test_dropped(self): pass
+"""
+FILES = {
+    ".gitattributes": "*.txt eol=crlf\n",
+    ".github/workflows/ci.yml": "on: push\njobs: {a: {runs-on: ubuntu-24.04, steps: [run: python -m unittest]}}",
+    "form.txt": "a\n",
+    "rates.py": "RATES = {}\n",
+    "test_rates.py": TESTS,
+}
+REPAIR = """\
+echo 'RATES = {7: 1}' >rates.py
+sed -i 's/test_dropped.*/test_seven(self): rates.RATES[7]/' test_rates.py
+echo 'The rate was missing.' >"$TMPDIR/explanation"
+"""
+
+
+def try_engine(tmp_path, engine, *options, **variables):
+    for path, text in (FILES | {"engine.sh": engine}).items():
+        (tmp_path / path).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / path).write_text(text)
+    variables |= {
+        "PATH": os.environ["PATH"],
+        "HOME": str(tmp_path),
+        "AGGREGATOR_PULLS_ENGINE": "sh,engine.sh",
+    }
+    command = [sys.executable, "-m", "aggregator", "pulls", "try", "--checkout", tmp_path, *options]
+    return subprocess.run(
+        command, cwd=ROOT, env=variables, input=ERROR, text=True, capture_output=True, check=True
+    ).stdout
+
+
+@pytest.mark.long
+def test_check_of_the_workflow_gives_the_comparison_and_the_doubt(tmp_path):
+    tried = json.loads(try_engine(tmp_path, REPAIR, "--json"))
+    assert "+RATES = {7: 1}" in tried["fix"]["diff"]
+    assert tried["check"].endswith("python -m unittest")
+    for kind, name in {
+        "repaired": "test_seven",
+        "still_red": "test_old",
+        "lost": "test_dropped",
+    }.items():
+        (found,) = tried["comparison"][kind]
+        assert name in found
+        assert name in tried["reason"]
+    assert "test_dropped" in tried["approval"]
+
+
+def test_check_that_cannot_run_keeps_the_engine_from_starting(tmp_path):
+    tried = json.loads(try_engine(tmp_path, REPAIR, "--json", AGGREGATOR_PULLS_CHECK="absent-program"))
+    assert "absent-program" in tried["cannot_run"]
+    assert (tried["fix"], tried["diagnosis"]) == (None, "")
+
+
+def test_diagnosis_of_an_engine_that_declines_is_shown_once(tmp_path):
+    text = try_engine(tmp_path, REPAIR.splitlines()[-1], AGGREGATOR_PULLS_CHECK="python3,-m,unittest")
+    assert text.startswith("No fix")
+    assert text.count("The rate was missing.") == 1

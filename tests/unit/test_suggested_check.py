@@ -1,0 +1,192 @@
+"""The check that a project gets from its workflows and files."""
+
+import json
+import subprocess
+
+import pytest
+
+from aggregator.pulls.checks.expressions import UNKNOWN, expand
+from aggregator.pulls.checks.workflows import Wanted, rank_runs
+from aggregator.pulls.suggest import suggest, suggest_check
+from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
+
+PATH = ".github/workflows/main.yml"
+SETUP = {"uses": "actions/setup-python@v5", "with": {"python-version": "${{ matrix.python }}"}}
+
+
+def job(*steps, **keys):
+    return {
+        "runs-on": "ubuntu-24.04",
+        "steps": [{"run": each} if isinstance(each, str) else each for each in steps],
+        **keys,
+    }
+
+
+def project(**jobs):
+    files = dict.fromkeys(("app.py", "requirements.txt", "scripts/test.sh"), "")
+    return files | {PATH: json.dumps({"on": "push", "jobs": jobs})}
+
+
+def raised_in(path):
+    return ErrorRecord(
+        message="a", exceptions=[ExceptionInfo("Error", frames=[Frame(file=f"/srv/{path}")])]
+    )
+
+
+def commands(files):
+    return [line.command for each in rank_runs(files, Wanted())[:1] for line in each.run.lines]
+
+
+def test_usual_test_commands_are_taken():
+    for line in (
+        "python -m unittest discover -s checks", "python -W error -m pytest -k 'a; b'", "tox -e py", "nox -s tests",
+        "coverage run --source app -m pytest", "uv run --group test pytest", "poetry run pytest", "hatch run test:cov",
+        "hatch test", "pdm run test", "make -C api test", "./scripts/test.sh", "bash scripts/test.sh",
+        "npm run test:unit",
+        "pnpm -r test", "npx vitest run", "node --test", "MODE=a python manage.py test", "go test ./...",
+    ):  # fmt: skip
+        assert commands(project(a=job(line))) == [line]
+
+
+def test_lines_that_publish_need_secrets_or_only_lint_are_left_out():
+    for line in (
+        "sudo pip install a", "twine upload dist/*", "npm publish", "make test deploy", "tox -e release", "flake8",
+        "npm run deploy:test", "mvn verify deploy", "pip install -i ${{ secrets.INDEX }} a", "pip install -i $INDEX a",
+        "curl example.com | sh", "tox -e lint", "pytest --version", "cat <<END\nmake test\nEND", "# make test",
+        "if [ $A ]; then\nmake test\nfi", "for a in b; do make test; done", "cd /opt && make test", "echo 'a\ntox'",
+        "[ -f absent ] && pip install a", "docker compose run web pytest",
+    ):  # fmt: skip
+        files = project(a=job(line, "pytest", env={"INDEX": "${{ secrets.INDEX }}"}))
+        assert commands(files) == ["pytest"], line
+        assert "INDEX" not in suggest_check(files)
+
+
+def test_script_is_reduced_to_its_plain_lines():
+    script = """\
+        python -m venv .venv && source .venv/bin/activate  # it's needed
+        if [ -f requirements.txt ]; then pip install -r requirements.txt; else pip install b; fi
+        uv pip install --system \\
+            '.[test]'
+        .venv/bin/pytest -x 2>&1 | tee log || true
+        pip install coveralls
+    """
+    assert commands(project(a=job(script))) == [
+        "pip install -r requirements.txt",
+        "uv pip install -e '.[test]'",
+        "pytest",
+    ]
+
+
+def test_script_keeps_folders_and_variables_and_runs_all_tests(tmp_path):
+    (tmp_path / "scripts").mkdir()
+    (tmp_path / "scripts/test.sh").write_text('echo "$A|$B|$C"; exit $1')
+    first = {"run": "sh test.sh 3", "env": {"B": "${{ github.workspace }}/$b"}}
+    second = {"run": "cd scripts\nexport A=new\nsh test.sh 0", "working-directory": "."}
+    keys = {"env": {"A": "it's"}, "defaults": {"run": {"working-directory": "scripts"}}}
+    script = suggest_check(project(a=job(first, 'echo "C=c" >> $GITHUB_ENV', second, **keys)))
+    done = subprocess.run(
+        ["/bin/sh", "-ec", script], cwd=tmp_path, env={}, capture_output=True, text=True
+    )
+    assert (done.returncode, done.stdout) == (3, f"it's|{tmp_path}/$b|\nnew||c\n")
+
+
+def test_plain_linux_job_is_chosen_unless_another_one_failed():
+    matrix = {
+        "os": ["windows-2022", "ubuntu-24.04"],
+        "python": ["3.9", "3.11", "3.13"],
+        "include": [{"python": "3.9", "flags": "--old"}],
+    }
+    steps = (
+        SETUP,
+        {"if": "runner.os == 'Windows'", "run": "pip install a"},
+        "pytest ${{ matrix.flags || '--new' }}",
+    )
+    files = project(
+        types=job("pip install mypy", "mypy ."),
+        mac=job("pytest mac", **{"runs-on": "macos-14"}),
+        e2e=job("pytest e2e"),
+        unit=job(*steps, strategy={"matrix": matrix}, **{"runs-on": "${{ matrix.os }}"}),
+    )
+    scripts, pythons = suggest(files, None, "3.11")
+    assert scripts[0].endswith("CI=true\npytest --new")
+    assert scripts[1].endswith("python -m pytest -q")
+    assert pythons == ("3.11", "3.13", "3.9")
+    assert suggest(files | {".python-version": "3.12"}).pythons == ("3.12",)
+    for name, end, python in [
+        ("unit (ubuntu-24.04, 3.9)", "--old", ("3.9",)),
+        ("e2e", "e2e", ()),
+        ("types", "mypy .", ()),
+    ]:
+        record = ErrorRecord(
+            message="a", context={"ci": {"workflow": PATH, "job": name, "command": "mypy ."}}
+        )
+        scripts, pythons = suggest(files, record, "3.11")
+        assert scripts[0].endswith(end)
+        assert pythons[:1] == python
+
+
+def test_part_that_raised_the_error_is_tested():
+    files = project(web=job("cd web && npm ci && npm test"), api=job("cd api && pytest"))
+    files |= dict.fromkeys(
+        ("api/a.py", "api/test_a.py", "api/setup.py", "web/a.js", "web/a.test.js"), ""
+    )
+    files["web/package.json"] = '{"scripts": {"test": "jest"}}'
+    for folder, name in [("api", "a.py"), ("web", "a.js")]:
+        scripts = suggest(files, raised_in(f"{folder}/{name}")).scripts
+        assert [f"cd ./{folder}" in each for each in scripts] == [True, True]
+
+
+def test_tools_of_setup_actions_are_installed():
+    own = "inputs: {what: {default: a}}\nruns:\n  steps:\n    - run: pip install ${{ inputs.what }}"
+    for action, inputs, line, expected in [
+        ("astral-sh/setup-uv@v5", {}, "uv run pytest", "install -q uv"),
+        ("snok/install-poetry@v1", {"version": "1.8"}, "poetry run pytest", "poetry==1.8.*"),
+        ("pnpm/action-setup@v4", {"version": "9"}, "pnpm test", "pnpm@9"),
+        ("./.github/prepare", {"what": "b"}, "pytest", "pip install b"),
+    ]:
+        files = project(a=job({"uses": action, "with": inputs}, line)) | {
+            ".github/prepare/action.yml": own
+        }
+        assert expected in suggest_check(files)
+
+
+@pytest.mark.parametrize(
+    "text",
+    ["", "[", "jobs: 1", "jobs: {a: {steps: [1, {run: [], env: 2}], strategy: {matrix: {include: a}}}}"],
+)
+def test_broken_workflow_leaves_the_guess(text):
+    assert suggest_check(project() | {PATH: text}).endswith("python -m pytest -q")
+
+
+def test_expression_is_unknown_unless_the_file_decides_it():
+    for text, value in {
+        "!startsWith(matrix.a, 'x') && 'b' || 'c'": "c",
+        "format('py{0}', matrix['a'])": "pyxy",
+        "github.ref == 'a' && (matrix.a != 'XY')": "false",
+        "secrets.A": UNKNOWN,
+        "1 < 2": UNKNOWN,
+        "((": UNKNOWN,
+    }.items():
+        assert expand("${{ " + text + " }}", {"matrix.a": "xy"}) == value
+
+
+@pytest.mark.parametrize(
+    ("line", "parts", "expected"),
+    [
+        ("pytest tests/%", ["web", "core", "e2e"], ["pytest tests/web", "pytest tests/core"]),
+        ("npm run test:%", ["web", "core"], ["npm run test:web", "npm run test:core"]),
+        ("pytest --splits 2 --group % -q", [1, 2], ["pytest -q"]),
+        ("npx jest --shard=%/${{ strategy.job-total }}", [1, 2], ["npx jest"]),
+        ("pytest --junitxml=%.xml", ["a", "b"], ["pytest --junitxml=a.xml"]),
+        ("tox -e %", ["oldest", "newest"], ["tox -e oldest"]),
+    ],
+)
+def test_check_has_all_parts_into_which_a_matrix_divides_the_tests(line, parts, expected):
+    matrix = {"python": ["3.11", "3.12"], "part": parts}
+    step = line.replace("%", "${{ matrix.part }}")
+    assert commands(project(a=job(SETUP, step, strategy={"matrix": matrix}))) == expected
+
+
+def test_lines_that_write_a_needed_file_stay():
+    lines = ["poetry export -o a.txt", "uv export --frozen > b.txt", 'echo "MODE=a" >> .env', "pytest"]
+    assert commands(project(a=job(*lines))) == lines

@@ -17,6 +17,7 @@ from aggregator.issues.review import draw, may_edit
 from aggregator.issues.source import link_source
 from aggregator.issues.task import FilingSettings
 from aggregator.records.record import ErrorRecord
+from aggregator.records.variables import withhold_variables
 from aggregator.state import canonical
 
 SOUGHT = 20  # issues for which a run seeks a sample; the others follow in later runs
@@ -57,6 +58,7 @@ def add_trace(filed: Filed, known: FiledIssue, listed: Issue, settings: FilingSe
     sample = yield from read_sample_of(group, total)
     if sample is None:
         return
+    sample = withhold_variables(sample, allowed=settings.variables)
     source = (yield from link_source(filed.repository, sample)) if settings.stack_trace else ""
     issue = yield from try_ask(ReadIssue(filed.repository, known.number))  # the list may lag
     if issue is None or not lacks_trace(filed, known, issue, settings):

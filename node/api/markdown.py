@@ -7,6 +7,7 @@ from aggregator.issues.advice import advise
 from aggregator.issues.orders import reason_of
 from aggregator.records.record import ErrorRecord
 from aggregator.records.traceback_text import request_and_task, trace
+from aggregator.records.variables import withhold_variables
 from aggregator.text import exact_block, exact_span, how_often, restore, truncate
 from node.api.pattern_schemas import PatternRow
 from node.api.pattern_words import pattern_facts
@@ -45,7 +46,7 @@ def heading_row(rows: list[ErrorRow], pattern: PatternRow | None = None, title: 
     )
 
 
-def error_markdown(detail: Detail) -> str:
+def error_markdown(detail: Detail, *, sdk_variables: bool = True) -> str:
     pattern = (
         [(name, exact_span(text)) for name, text in pattern_facts(detail.pattern)]
         if detail.pattern
@@ -83,6 +84,7 @@ def error_markdown(detail: Detail) -> str:
     ]
     if detail.records:
         record = msgspec.convert(detail.records[0], ErrorRecord)
+        record = withhold_variables(record, allowed=sdk_variables)
         context = record.context | request_and_task(record)
         blocks = {
             "Stack trace": _shorten(trace(record) or f"{record.type_name}: {record.message}"),

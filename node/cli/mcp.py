@@ -20,6 +20,7 @@ from node.api.words import ONLY_SAMPLES, change_text, state_text
 from node.cli.command import DONE, Answer, Cli, Problem, format_json
 from node.cli.preview import explain, explained_text
 from node.cli.role import require_full_node
+from node.config import ConfigError
 
 ROWS = 20  # on one page
 WARNING = (
@@ -95,7 +96,7 @@ class Tools:
 
         A name with p1- is a pattern: messages that differ in the word at `*`. The answer has some of these words.
         """
-        return as_data(lambda: error_markdown(self._cli.node.show(name)))
+        return as_data(lambda: self._show(name))
 
     def explain_error(self, name: str) -> str:
         """Explain how an error is grouped, and why it has an issue or none. `name` is from search_errors."""
@@ -108,6 +109,13 @@ class Tools:
     def count_machines(self) -> str:
         """Count the full nodes by state, and sum up the light machines: their last error, and errors that they lost."""
         return as_data(self._count_machines)
+
+    def _show(self, name: str) -> str:
+        try:
+            allowed = self._cli.loaded.config.filing.variables
+        except ConfigError:  # with `--socket`, nothing else needs the settings
+            allowed = False
+        return error_markdown(self._cli.node.show(name), sdk_variables=allowed)
 
     def _count_machines(self) -> str:
         status = self._cli.node.status()

@@ -80,8 +80,9 @@ def try_fix(cli: Cli, name: str = "", checkout: str = "", no_check: bool = False
     workshop = Workshop(sandbox.read_checkout, find, sandbox.check, sandbox.SandboxError)
 
     async def run(archive: Path) -> Tried:
+        config, state = cli.loaded.config, cli.places.directory
         fixing = Fixing(
-            workshop, cli.loaded.config.pulls, cli.environment, repository, archive, cli.places.directory
+            workshop, config.pulls, cli.environment, repository, archive, state, config.filing.variables
         )
         try:
             files = await (

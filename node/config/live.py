@@ -72,6 +72,7 @@ def settings_of(
         title=filing.title,
         stack_trace=filing.stack_trace,
         repositories=repositories_of(config),
+        variables=filing.variables,
     )
 
 

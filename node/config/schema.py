@@ -174,6 +174,10 @@ class Filing(Struct, frozen=True):
     update_interval: Annotated[
         Duration, "For tests: minimum time between updates of the counts in an issue."
     ] = Duration(FILING.update_interval)
+    variables: Annotated[
+        bool,
+        "Also give the local variables from Sentry SDKs to GitHub, coding agents and MCP. They may hold personal data.",
+    ] = FILING.variables
 
     @property
     def is_on(self) -> bool:

@@ -21,6 +21,7 @@ from aggregator.pulls.fixers.own import OWN
 from aggregator.pulls.propose import NO_FIXER, UNFIT, why_wrong
 from aggregator.pulls.suggest import Suggestion, suggest
 from aggregator.records.record import ErrorRecord
+from aggregator.records.variables import withhold_variables
 from node.config import SetupError
 from node.config.models import find_models
 from node.config.schema import Pulls
@@ -78,6 +79,7 @@ class Fixing(NamedTuple):
     repository: str
     archive: Path
     directory: Path | None = None  # of the node's state, which may have a trained classifier
+    with_variables: bool = False  # the setting `filing.variables`
 
     @property
     def extra(self) -> tuple[Command, ...]:
@@ -143,6 +145,9 @@ class Fixing(NamedTuple):
         checks = self.extra or tuple(script("", each) for each in suggestion.scripts)
         if not checks:
             return None, NO_CHECK
+        if evidence.record:
+            shown = withhold_variables(evidence.record, allowed=self.with_variables)
+            evidence = evidence._replace(record=shown)
         fix = engine_fix(config.engine or agent_command(config.cost_per_attempt), checks[0], evidence)
         return replace(fix, other_checks=checks[1:], pythons=suggestion.pythons), ""
 

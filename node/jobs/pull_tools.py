@@ -84,7 +84,10 @@ class PullTools:
 
     def fixing(self, repository: str) -> Fixing:
         environment, archive = self.settings.environment, self.archive
-        return Fixing(self.workshop, self.config, environment, repository, archive, archive.parent)
+        variables = self.settings.config.filing.variables
+        return Fixing(
+            self.workshop, self.config, environment, repository, archive, archive.parent, variables
+        )
 
     async def task(self, repository: str, group: str) -> FilingTask | None:
         policy, now = self.settings.policy, self.clock.now()

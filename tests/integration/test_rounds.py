@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from aggregator.issues.listing import DAY
 from aggregator.reason import Reason
+from aggregator.records.record import ExceptionInfo, Frame
 from aggregator.state import merge_subject
 from node.jobs import following, pulls
 from tests.integration.mender import Mender, mending
@@ -147,6 +148,17 @@ async def test_failed_round_is_explained_and_fix_alone_repeats_it(node):
     node.failing = []
     assert "Pushed" in await node.ask("/fix")
     assert "use a loop" in node.task
+
+
+@pytest.mark.parametrize("allowed", [False, True])
+async def test_variables_of_an_sdk_reach_the_agent_only_with_the_setting(bare, allowed):
+    frame = Frame("total", "cart", "cart.py", variables={"street": "9 Wren Lane"})
+    bare.sample = replace(bare.sample, exceptions=[ExceptionInfo("ZeroDivisionError", frames=[frame])])
+    bare.filing_variables = str(allowed).lower()
+    bare.start()
+    await bare.work(1)
+    await bare.ask("/fix use a loop")
+    assert ["Wren Lane" in each.task for each in bare.checked] == [allowed, allowed]
 
 
 # The branch

@@ -152,3 +152,28 @@ def test_sample_of_another_repository_is_not_sought():
     assert {call.total.sources for call in calls if isinstance(call, ReadSample)} == {
         frozenset({(name(1), "shop", 0)})
     }
+
+
+@pytest.mark.parametrize(
+    ("library", "allowed", "is_shown"),
+    [
+        ("sentry.python 2.40.0", False, False),
+        (None, False, False),
+        ("sentry.python 2.40.0", True, True),
+        ("error-aggregator 0.2.0", False, True),
+    ],
+)
+def test_new_and_late_traces_show_variables_only_with_consent(library, allowed, is_shown):
+    frames = [replace(each, variables={"street": "9 Wren Lane"}) for each in FRAMES]
+    raised = [
+        ExceptionInfo("ValueError", frames=frames),
+        ExceptionInfo("KeyError", frames=frames, link="cause", parent=0),
+    ]
+    late, new = file_without_trace(), Desk(github())
+    new.see()
+    for desk in (late, new):
+        desk.sample = replace(SAMPLE, exceptions=raised, context={"library": library})
+        desk.settings = replace(desk.settings, variables=allowed)
+        desk.tick()
+        assert "outermost" in body(desk)
+        assert body(desk).count("Wren Lane") == (6 if is_shown else 0)

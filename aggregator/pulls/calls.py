@@ -169,7 +169,10 @@ class ListChecks(Call[CommitChecks], frozen=True):
 
 
 class ListOwnCommits(Call[tuple[OwnCommit, ...]], frozen=True):
-    """The commits of a pull request that a node has made and no person has rewritten, the oldest first."""
+    """The commits of a pull request that a node has made and no person has rewritten, the oldest first.
+
+    Each one is an attempt, so our merges of the base branch are left out.
+    """
 
     repository: str
     number: int
@@ -214,6 +217,7 @@ class ReadTimeline(Call[tuple[IssueEvent, ...]], frozen=True):
 class PushCommit(Call[str], frozen=True):
     """Put one commit on a branch of ours, and return its sha. Raises `Rejected(BRANCH_TAKEN)` if others use the branch.
 
+    If the branch lacks `base`, a merge comes before that commit.
     If the branch has these very files already, nothing is done, and `previous` is returned.
     A repeated call returns the commit of the first one.
     """

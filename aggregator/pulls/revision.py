@@ -2,7 +2,7 @@
 
 A check must fail without the fix, so a round cannot start from the files of the branch. It starts from a commit of
 the base branch, and the sandbox applies all that the branch changes, including the commits of people. The result is
-checked as a whole. The new commit is always a child of the branch's head, so no push needs force.
+checked as a whole. The new commit always descends from the branch's head, so no push needs force.
 """
 
 import json
@@ -62,7 +62,7 @@ class Branch(NamedTuple):
 
     head: str
     start: str  # the commit of the base branch to which `changes` apply
-    is_behind: bool  # the branch lacks `start`, so the next commit merges it
+    is_behind: bool  # the branch lacks `start`, so the next push merges it first
     changes: tuple[Change, ...]
     undo: tuple[Change, ...]  # the same files as they are in `start`
     others: tuple[str, ...] = ()  # changed paths that are no text files; they stay as they are
@@ -184,7 +184,7 @@ def commit_on(branch: Branch, name: str, proposal: Proposal) -> PushCommit:
 
 def describe_push(number: int, sha: str, branch: Branch, checked: Checked) -> str:
     files = _name_files(each.path for each in find_difference(branch, checked))
-    merge = ", and merges the base branch" if branch.is_behind else ""
+    merge = ", after a merge of the base branch" if branch.is_behind else ""
     text = (
         f"Pushed {sha} to #{number}. It changes {files}{merge}. The coding agent wrote it, and the whole fix "
         "passed its check again."

@@ -12,29 +12,19 @@ from aggregator.pulls.words import ReadEditors, ReadRemark
 from aggregator.reason import Reason
 from node.github.client import get
 from node.github.comments import read_editors, read_remark
-from node.github.files import FETCHED_BYTES, FILE_BYTES, MODES, TreeEntry, list_tree
+from node.github.files import FETCHED_BYTES, FILE_BYTES, MODES
 from node.github.pushes import EXECUTABLE
 from node.github.repository import Session
+from node.github.trees import Tree, find_changed, find_fork, read_tree
 
 MOST_FILES = 50  # each takes two requests
-FOLDER = "040000"
-
-Tree = dict[str, TreeEntry]
 
 
 async def read_branch(session: Session, call: ReadBranch) -> Branch:
     url = (await session.readable(call.repository)).url
-
-    async def read_tree(commit: str) -> Tree:
-        _, entries = await list_tree(session, call.repository, commit)
-        return {each.path: each for each in entries if each.mode != FOLDER}
-
-    compare = f"{url}/compare/{call.base}...{call.head}"
-    fork = await session.client.read(
-        lambda g: get(g, compare, {"per_page": 1})["merge_base_commit"]["sha"]
-    )
-    old, new = await read_tree(fork), await read_tree(call.head)
-    paths = _compare(old, new)
+    fork = await find_fork(session, call.repository, call.base, call.head)
+    old, new = [await read_tree(session, call.repository, each) for each in (fork, call.head)]
+    paths = find_changed(old, new)
     sizes = [tree[path].size for tree in (old, new) for path in paths if path in tree]
     if len(paths) > MOST_FILES or sum(size for size in sizes if size <= FILE_BYTES) > FETCHED_BYTES:
         limit = f"{MOST_FILES} files or {FETCHED_BYTES // 2**20} MiB"
@@ -49,16 +39,12 @@ async def read_branch(session: Session, call: ReadBranch) -> Branch:
             others.append(path)
     start = fork
     if fork != call.base and not others:
-        moved = _compare(old, await read_tree(call.base))
+        moved = find_changed(old, await read_tree(session, call.repository, call.base))
         # A token may lack the right to push workflows, also as part of a merge.
         has_workflows = any(path.startswith(".github/workflows/") for path in moved)
         if not (has_workflows or moved & paths or moved & _folders(paths) or paths & _folders(moved)):
             start = call.base
     return Branch(call.head, start, start != fork, tuple(changes), tuple(undo), tuple(others))
-
-
-def _compare(old: Tree, new: Tree) -> set[str]:
-    return {path for path in old.keys() | new.keys() if old.get(path) != new.get(path)}
 
 
 def _folders(paths: Iterable[str]) -> set[str]:

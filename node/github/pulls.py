@@ -50,6 +50,7 @@ from node.github.conditional import poll_page
 from node.github.errors import about_issue, says
 from node.github.files import restore_archive
 from node.github.issues import NEWEST_FIRST, WireUser, change_part
+from node.github.pushes import MERGE_MESSAGE
 from node.github.pushes import push_commit as push_commit
 from node.github.repository import RepositoryFacts, Session, read_rights
 
@@ -182,7 +183,11 @@ async def list_own_commits(session: Session, call: ListOwnCommits) -> tuple[OwnC
 
     def convert(text: str) -> list[OwnCommit]:
         own = (each for each in msgspec.json.decode(text) if _is_own(each["commit"]))
-        return [OwnCommit(each["sha"], each["commit"]["message"]) for each in own]
+        return [
+            OwnCommit(each["sha"], each["commit"]["message"])
+            for each in own
+            if each["commit"]["message"].strip() != MERGE_MESSAGE
+        ]
 
     url = f"{repository.url}/pulls/{call.number}/commits"
     return tuple((await poll_page(session, url, {"per_page": str(PER_PAGE)}, convert)).items)

@@ -1,4 +1,8 @@
-"""Put one commit on a branch of ours, without force."""
+"""Put one change on a branch of ours, without force.
+
+`git rebase` drops merge commits with all that they change. So if the branch lacks its base, a merge of the base comes
+first, and the change is an ordinary commit on top of it.
+"""
 
 from typing import Any
 from urllib.parse import quote
@@ -18,13 +22,15 @@ from node.github.errors import says, text_of
 from node.github.files import prepare_changes
 from node.github.repository import Session
 from node.github.token import TokenKind
+from node.github.trees import find_changed, find_fork, read_tree
 
 EXECUTABLE, FILE = "100755", "100644"
+MERGE_MESSAGE = "Merge the base branch"
 RULES = ("reference update failed", "rule violation", "protected branch")  # in a 422
 
 
 async def push_commit(session: Session, call: PushCommit) -> str:
-    """Base, tree, commit, branch. Only the last request changes anything, and GitHub does it atomically."""
+    """Base, trees, commits, branch. Only the last request changes anything, and GitHub does it atomically."""
     repository = await session.writable(call.repository)
     base_tree, changes = await prepare_changes(session, call)
     files = [
@@ -36,20 +42,28 @@ async def push_commit(session: Session, call: PushCommit) -> str:
         }
         for change in changes
     ]
+    earlier = await _list_earlier_changes(session, call)
     author = {**AUTHOR, "date": rfc3339(call.at)}
-    commit: dict[str, Any] = {
-        "message": call.message,
-        "parents": list(dict.fromkeys(filter(None, (call.previous, call.base)))),
-    }
     # GitHub signs the commit of an app, unless it names an author or a committer.
-    if session.client.token.kind not in (TokenKind.APP, TokenKind.INSTALLATION):
-        commit |= {"author": author, "committer": author}
+    is_app = session.client.token.kind in (TokenKind.APP, TokenKind.INSTALLATION)
+    people = {} if is_app else {"author": author, "committer": author}
+
+    def create_tree(g: Github, entries: list[dict[str, Any]]) -> str:
+        return create_object(g, repository, "trees", {"base_tree": base_tree, "tree": entries})
+
+    def create_commit(g: Github, message: str, tree: str, *parents: str) -> str:
+        commit = {"message": message, "tree": tree, "parents": list(parents), **people}
+        return create_object(g, repository, "commits", commit)
 
     def create(g: Github) -> str:
-        tree = create_object(g, repository, "trees", {"base_tree": base_tree, "tree": files})
+        tree, parent = create_tree(g, files), call.previous or call.base
         if call.previous and repository.get_git_commit(call.previous).tree.sha == tree:
             return call.previous
-        return create_object(g, repository, "commits", {**commit, "tree": tree})
+        if earlier is not None:
+            merged = create_tree(g, earlier) if earlier else base_tree
+            parent = create_commit(g, MERGE_MESSAGE, merged, call.previous, call.base)
+        # It is empty if a fixer tries the same change on a newer base. It then only records that attempt.
+        return create_commit(g, call.message, tree, parent)
 
     try:
         sha = await session.client.read(create)
@@ -62,6 +76,28 @@ async def push_commit(session: Session, call: PushCommit) -> str:
             text = "the token may not change workflow files; run aggregator doctor"
             raise Rejected(Reason.REJECTED, text) from None
         raise
+
+
+async def _list_earlier_changes(session: Session, call: PushCommit) -> list[dict[str, Any]] | None:
+    """The entries that turn the tree of the base into that of the merge. None: the branch needs no merge.
+
+    If both sides have changed a file, the merge takes that of the branch. The commit on top starts from the base,
+    so it brings the other side back.
+    """
+    if call.previous in ("", call.base):
+        return None
+    fork = await find_fork(session, call.repository, call.base, call.previous)
+    if fork == call.base:
+        return None
+    old, ours, base = [
+        await read_tree(session, call.repository, each) for each in (fork, call.previous, call.base)
+    ]
+    return [
+        {"path": path, "type": "blob", "mode": ours[path].mode, "sha": ours[path].sha}
+        if path in ours
+        else {"path": path, "type": "blob", "mode": FILE, "sha": None}
+        for path in sorted(find_changed(old, ours) & find_changed(base, ours))
+    ]
 
 
 def _move_branch(g: Github, repository: Repository, call: PushCommit, sha: str) -> str:
@@ -83,12 +119,22 @@ def _move_branch(g: Github, repository: Repository, call: PushCommit, sha: str) 
             head = repository.get_git_ref(f"heads/{call.branch}").object.sha
         except UnknownObjectException:  # a read may lag
             raise Unsure(Reason.GITHUB_AWAY, f"cannot read the branch {call.branch}") from None
-        if head != sha and _content(g, repository, head) != _content(g, repository, sha):
+        if not _is_same(g, repository, head, sha):
             raise Rejected(Reason.BRANCH_TAKEN, call.branch) from None
         return head
     return sha
 
 
-def _content(g: Github, repository: Repository, sha: str) -> tuple[object, ...]:
-    commit = get(g, f"{repository.url}/git/commits/{sha}")
-    return commit["tree"], commit["parents"], commit["message"], commit["committer"]["email"]
+def _is_same(g: Github, repository: Repository, one: str, other: str, depth: int = 2) -> bool:
+    """Whether two commits differ only in their dates, and in those of the merges below them."""
+    if one == other or not depth:
+        return one == other
+    first, second = (get(g, f"{repository.url}/git/commits/{sha}") for sha in (one, other))
+    return _content(first) == _content(second) and all(
+        _is_same(g, repository, left["sha"], right["sha"], depth - 1)
+        for left, right in zip(first["parents"], second["parents"], strict=True)
+    )
+
+
+def _content(commit: dict[str, Any]) -> tuple[object, ...]:
+    return commit["tree"], len(commit["parents"]), commit["message"], commit["committer"]["email"]

@@ -1,6 +1,8 @@
 """A filer whose scripted agent revises its draft, and the people who talk to it."""
 
 import base64
+import os
+import subprocess
 
 from aggregator.pulls.calls import branch_of
 from aggregator.pulls.fix import Change, Checked
@@ -74,6 +76,15 @@ class Talker(Mender):
     async def read(self, path, branch=BRANCH):
         content = (await self.api("GET", f"contents/{path}?ref={branch}")).get("content")
         return content and base64.b64decode(content).decode(errors="replace")
+
+    def rebase(self):
+        """A person clones the draft, and rebases it on main. Returns the folder."""
+        clone, variables = self.folder / "clone", {"PATH": os.environ["PATH"]}
+        origin = self.world.standin.world.repositories[SHOP].git.path
+        git = ["git", "-c", "user.name=writer", "-c", "user.email=writer@localhost"]
+        subprocess.run([*git, "clone", "-qb", BRANCH, origin, clone], env=variables, check=True)
+        subprocess.run([*git, "-C", clone, "rebase", "-q", "origin/main"], env=variables, check=True)
+        return clone
 
     async def fail_checks(self):
         jobs = [{"name": "unit", "conclusion": "failure", "log": LOG}]

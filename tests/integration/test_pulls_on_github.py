@@ -112,6 +112,26 @@ async def test_commit_of_an_app_is_signed_and_found_again(node):
     assert [each.sha for each in await app.perform(ListOwnCommits(SHOP, number))] == [sha]
 
 
+@pytest.mark.parametrize("kind", ["installation", "classic"])
+async def test_push_with_a_merge_is_found_again_and_is_one_attempt(node, kind):
+    github = node.world.github(await node.world.token(kind=kind))
+
+    async def push(previous, content, at):
+        base = (await github.perform(ReadHead(SHOP))).sha
+        changes = (Change("a", content),)
+        return await github.perform(
+            PushCommit(SHOP, "fix", base, previous, changes, "Fix\n\nFixer: engine\n", at)
+        )
+
+    first = await push("", b"a", 0)
+    await node.world.control("POST", "/commits", branch="main", files={"new.py": "new"})
+    second = await push(first, b"b", 60)
+    await node.world.control("POST", "/clock", advance=60)
+    assert await push(first, b"b", 120) == second
+    number = (await node.world.person("open_pull", head="fix"))["number"]
+    assert [each.sha for each in await github.perform(ListOwnCommits(SHOP, number))] == [first, second]
+
+
 @pytest.mark.parametrize("link", [{"source": 2}, {}], ids=["mention", "sidebar"])
 async def test_pull_request_of_copilot_is_found_in_the_timeline_and_followed_unchanged(node, link):
     node.start(model="", copilot=SHOP)

@@ -172,12 +172,40 @@ async def test_round_keeps_the_commits_of_people_and_of_the_base_branch(node, mo
     await node.ask("/fix use a loop")
     assert ("new.py" in node.files) == ("new.py" in moved)
     commit = await node.api("GET", f"git/commits/{node.record().head}")
+    if "new.py" in moved:  # the merge lies between them
+        commit = await node.api("GET", f"git/commits/{commit['parents'][0]['sha']}")
     assert commit["parents"][0]["sha"] == theirs
     await node.world.person("ready", number=DRAFT, login="writer", permission="push")
     await node.act("merge", DRAFT)
     wanted = {"cart.py": "run = 2\n", "README.md": None, **moved}
     wanted["tax.py"] = moved.get("tax.py", "a\nb\nc\nd\ne\n").replace("a", "A")
     assert {path: await node.read(path, "main") for path in wanted} == wanted
+
+
+async def test_second_round_on_a_moved_base_survives_a_rebase(node):
+    await node.push({"new.py": "new\n"}, "main")
+    assert "after a merge of the base branch" in await node.ask("/fix use a loop")
+    assert len(await node.world.asked("PATCH", BRANCH)) == 1
+    await node.push({"later.py": "later\n"}, "main")
+    clone = node.rebase()
+    assert [(clone / each).read_text() for each in ("cart.py", "new.py")] == ["run = 2\n", "new\n"]
+    await node.push({"notes.txt": "A new head makes the node count its commits.\n"})
+    await node.work()
+    assert node.record().attempt == 2
+
+
+@pytest.mark.parametrize("moved", [{}, {"new.py": "new\n"}, {"tax.py": "a\nb\nc\nd\nE\n"}])
+async def test_second_attempt_of_a_fixer_survives_a_rebase(bare, moved):
+    bare.fix, bare.writes = replace(FIX, changes=()), {"tax.py": "wrong\nb\nc\nd\ne\n"}
+    bare.start(model="")
+    await bare.work(1)
+    if moved:
+        await bare.push(moved, "main")
+    bare.writes = {"tax.py": (await bare.read("tax.py", "main")).replace("a", "right")}
+    await bare.fail_checks()
+    await bare.work()
+    await bare.push({"later.py": "later\n"}, "main")
+    assert (bare.rebase() / "tax.py").read_text() == await bare.read("tax.py") == bare.writes["tax.py"]
 
 
 async def test_round_keeps_a_binary_file_of_a_person(node):

@@ -1,0 +1,24 @@
+"""Compares the files of commits."""
+
+from node.github.client import get
+from node.github.files import TreeEntry, list_tree
+from node.github.repository import Session
+
+FOLDER = "040000"
+
+Tree = dict[str, TreeEntry]  # by path, without folders
+
+
+async def read_tree(session: Session, repository: str, commit: str) -> Tree:
+    _, entries = await list_tree(session, repository, commit)
+    return {each.path: each for each in entries if each.mode != FOLDER}
+
+
+async def find_fork(session: Session, repository: str, base: str, head: str) -> str:
+    """The newest commit that both have in their history."""
+    url = f"{(await session.readable(repository)).url}/compare/{base}...{head}"
+    return await session.client.read(lambda g: get(g, url, {"per_page": 1})["merge_base_commit"]["sha"])
+
+
+def find_changed(old: Tree, new: Tree) -> set[str]:
+    return {path for path in old.keys() | new.keys() if old.get(path) != new.get(path)}

@@ -6,6 +6,7 @@ annotation tells them apart. Some tokens cannot read annotations; then the job's
 
 import re
 from collections.abc import Collection, Sequence
+from functools import partial
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -15,7 +16,8 @@ from aggregator.ci.analyze import Analysis
 from aggregator.ci.calls import AnalyzeLog, ListAnnotations, ListJobs, NewAnalyzer, ReadWorkflow
 from aggregator.ci.record import TESTS, FailedJob, JobFailure
 from aggregator.ci.runs import RED, Job, Run, without_matrix
-from aggregator.github import Steps, ask
+from aggregator.ci.workflows import ParsedWorkflow, Unsuitable
+from aggregator.github import Compute, Steps, ask
 from aggregator.text import plural
 
 LOGS = 20  # that are read for one step of one matrix; further jobs are taken to fail like the last one
@@ -32,7 +34,6 @@ _OF_OTHER_JOBS = re.compile(
     r"(?:\w+ ){0,5}jobs?\b|\"result\": \"(?:failure|cancelled)\""
     r"|\b(?:failure|cancelled)\W* [!=]=? \W*(?:success|failure|cancelled)\b"
 )
-_KEY = re.compile(r"^( +)([\w-]+):[ \t]*(.*)", re.MULTILINE)
 
 
 class Attempt(NamedTuple):
@@ -67,7 +68,8 @@ def find_timed_out(run: Run, jobs: Sequence[Job]) -> Steps[set[int]]:
         messages = yield from ask(ListAnnotations(run.repository, job))
         if messages is None:
             text = yield from ask(ReadWorkflow(run))
-            return late | {each.id for each in cancelled if has_reached_limit(each, text)}
+            stated = yield from ask(Compute(partial(read_time_limits, text)))
+            return late | {each.id for each in cancelled if _has_run_out(each, stated)}
         if any(TIMED_OUT in message for message in messages):
             late.add(job.id)
         else:
@@ -76,7 +78,11 @@ def find_timed_out(run: Run, jobs: Sequence[Job]) -> Steps[set[int]]:
 
 
 def has_reached_limit(job: Job, workflow: str) -> bool:
-    for name, minutes in read_time_limits(workflow):
+    return _has_run_out(job, read_time_limits(workflow))
+
+
+def _has_run_out(job: Job, stated: Sequence[tuple[str, int]]) -> bool:
+    for name, minutes in stated:
         if has_name(job, name) and 0 <= job.seconds - 60 * minutes <= STOPPING:
             return True
     return 0 <= job.seconds - 60 * DEFAULT_LIMIT <= STOPPING
@@ -95,15 +101,15 @@ def read_time_limits(workflow: str) -> list[tuple[str, int]]:
 
 
 def read_job_settings(workflow: str) -> list[dict[str, str]]:
-    """The keys of each job with their values as text. Each has a `name`."""
-    keys = _KEY.findall(re.split(r"(?m)^jobs:", workflow)[-1])
-    jobs: list[dict[str, str]] = []
-    for indent, key, value in keys:
-        if indent == keys[0][0]:
-            jobs.append({"name": key})
-        elif indent == keys[1][0]:
-            jobs[-1][key] = value.partition(" #")[0].strip("\r \"'")
-    return jobs
+    """The keys of each job that have a single value, as text. Each has a `name`. An unreadable file has no jobs."""
+    try:
+        jobs = ParsedWorkflow(workflow).jobs
+    except Unsuitable:
+        return []
+    return [
+        {"name": name} | {key: value.strip() for key, value in job.items() if isinstance(value, str)}
+        for name, job in jobs.items()
+    ]
 
 
 def is_copy(job: Job, run: Run) -> bool:

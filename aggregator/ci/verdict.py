@@ -6,6 +6,7 @@ a cancelled job.
 
 import re
 from collections.abc import Collection, Sequence
+from functools import partial
 
 from msgspec.structs import replace
 
@@ -22,7 +23,7 @@ from aggregator.ci.failures import (
 )
 from aggregator.ci.record import JobFailure
 from aggregator.ci.runs import RED, Job, Run, without_matrix
-from aggregator.github import Steps, ask
+from aggregator.github import Compute, Steps, ask
 
 _GATE_NAME = re.compile(
     r"(?i)(?<![a-z])(?:gate|green|required|results?|status|success|conclusion|passed|ok|done)(?![a-z])"
@@ -70,8 +71,9 @@ def judge(
 
 def find_optional(run: Run, failed: Sequence[Job], siblings: Sequence[Run]) -> Steps[set[int]]:
     """The jobs whose failure would have left the run green. The file says so, or the last green run shows it."""
-    settings = read_job_settings((yield from ask(ReadWorkflow(run))))
-    names = [each["name"] for each in settings if each.get("continue-on-error") == "true"]
+    text = yield from ask(ReadWorkflow(run))
+    settings = yield from ask(Compute(partial(read_job_settings, text)))
+    names = [each["name"] for each in settings if each.get("continue-on-error", "").lower() == "true"]
     others = [each["name"] for each in settings if each["name"] not in names]
     green = [each for each in siblings if each.is_green]
     alike = [each for each in green if each.event == run.event] or green

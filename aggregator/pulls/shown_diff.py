@@ -3,9 +3,9 @@
 import re
 from bisect import bisect_right
 
+from aggregator.ci.workflows import is_workflow
 from aggregator.pulls.diff import write_diff
 from aggregator.pulls.fix import Change, Checked, Checkout, hash_blob
-from aggregator.pulls.workflow_file import is_workflow
 from aggregator.redact import redact_text
 from aggregator.text import brief, code_span, fenced, own_block, plural
 

@@ -1,30 +1,24 @@
-"""Finds a job in a workflow file, and changes single lines of it.
+"""Changes single lines of a workflow file.
 
 A YAML library would rewrite the whole file. So the parser only gives positions, and the text is edited. The result is
 parsed again: if anything else has changed its meaning, as with an anchor that other jobs share, there is no edit.
 """
 
-import re
 from collections.abc import Iterable, Mapping
+from copy import deepcopy
 from difflib import unified_diff
-from itertools import count, groupby
-from typing import Any, cast
+from itertools import groupby
+from typing import Any
 
+from aggregator.ci.workflows import (
+    Keys,
+    ParsedWorkflow,
+    Unsuitable,
+    is_workflow,
+)
+from aggregator.ci.workflows import as_list as as_list
+from aggregator.ci.workflows import as_map as as_map
 from aggregator.pulls.fix import Change
-
-Keys = tuple[str | int, ...]  # the way from the top of the file to a value
-
-FILE_CHARS = 256 * 1024
-VALUES = 50_000  # aliases can multiply them
-_EXPRESSION = re.compile(r"\$\{\{.*?\}\}")
-
-
-class Unsuitable(Exception):
-    """The file has a layout that we do not change."""
-
-
-def is_workflow(path: str) -> bool:
-    return bool(re.fullmatch(r"\.github/workflows/[^/]+\.ya?ml", path))
 
 
 def diff_workflows(changes: Iterable[Change], files: Mapping[str, str]) -> str:
@@ -39,50 +33,13 @@ def diff_workflows(changes: Iterable[Change], files: Mapping[str, str]) -> str:
     return "\n".join(lines)
 
 
-def as_map(value: Any) -> dict[str, Any]:
-    return cast("dict[str, Any]", value) if isinstance(value, dict) else {}
-
-
-def as_list(value: Any) -> list[Any]:
-    return cast("list[Any]", value) if isinstance(value, list) else []
-
-
-class WorkflowFile:
-    """All scalars in `data` are texts. The constructor and the methods raise `Unsuitable`."""
+class WorkflowFile(ParsedWorkflow):
+    """Each edit returns the new text, or raises `Unsuitable`."""
 
     def __init__(self, text: str) -> None:
-        self.text = text
+        super().__init__(text)
         self._lines = text.replace("\r\n", "\n").split("\n")
-        self._root = _compose(text)
         self._newline = "\r\n" if 2 * text.count("\r\n") > text.count("\n") else "\n"
-        self.data = as_map(_to_data(self._root))
-        self.jobs = {key: as_map(job) for key, job in as_map(self.data.get("jobs")).items()}
-
-    def find_job(self, shown: str) -> str:
-        """The key of the only job that GitHub would show under this name."""
-        names = {key: str(job.get("name", key)) for key, job in self.jobs.items()}
-        found = [key for key, name in names.items() if name == shown]
-        found = found or [key for key, name in names.items() if _fits(name, shown, r"(?: \(.*)?")]
-        if len(found) != 1 or not isinstance(self.jobs[found[0]].get("steps"), list):
-            raise Unsuitable
-        return found[0]
-
-    def list_steps(self, job: str) -> list[dict[str, Any]]:
-        return [as_map(each) for each in as_list(self.jobs[job].get("steps"))]
-
-    def find_step(self, job: str, shown: str, command: str) -> int:
-        """The index of the only step with this name, or else with this command."""
-        named, running = set[int](), set[int]()
-        for index, step in enumerate(self.list_steps(job)):
-            run = str(step.get("run") or step.get("uses")).strip()
-            if _fits(str(step.get("name") or "Run " + run.partition("\n")[0]), shown):
-                named.add(index)
-            if _fits(run, command):
-                running.add(index)
-        found = named & running or named or running
-        if len(found) != 1:
-            raise Unsuitable
-        return found.pop()
 
     def put(self, keys: Keys, key: str, value: str | dict[str, str]) -> str:
         """The text with `key` set in the map at `keys`."""
@@ -180,8 +137,9 @@ class WorkflowFile:
 
     def _walk(self, keys: Keys) -> tuple[Any, Any, Any]:
         """The node at `keys`, a copy of all data, and the value at `keys` in that copy."""
-        node = self._root
-        inner = whole = _to_data(node)
+        node = self.root
+        whole = deepcopy(self.data)
+        inner: Any = whole
         for key in keys:
             children: Any = node.value if isinstance(key, int) else {k.value: v for k, v in node.value}
             node, inner = children[key], inner[key]
@@ -201,7 +159,7 @@ class WorkflowFile:
 
     def _splice(self, start: int, end: int, new: str, expected: Any) -> str:
         text = self.text[:start] + new + self.text[end:]
-        if _to_data(_compose(text)) != expected:
+        if ParsedWorkflow(text).data != expected:
             raise Unsuitable
         return text
 
@@ -226,36 +184,3 @@ def _nest(lines: list[str], old: int, new: int) -> list[str]:
         margin = min((_margin(line) for line in block if line.strip()), default=0)
         nested += [_shift(line, new - old if margin == old else 0) for line in block]
     return nested
-
-
-def _fits(template: str, shown: str, ending: str = "") -> bool:
-    *first, last = (re.escape(part) for part in _EXPRESSION.split(" ".join(template.split())))
-    start = first[0] + "".join(f"(?>.*?{part})" for part in first[1:]) + ".*" if first else ""
-    return bool(re.fullmatch(start + last + ending, " ".join(shown.split())))
-
-
-def _compose(text: str) -> Any:
-    from ruamel.yaml import YAML, YAMLError
-
-    try:
-        root = (
-            cast("Any", YAML(typ="base", pure=True)).compose(text) if len(text) <= FILE_CHARS else None
-        )
-    except (YAMLError, RecursionError):
-        root = None
-    if root is None:
-        raise Unsuitable
-    return root
-
-
-def _to_data(root: Any) -> Any:
-    counter = count()
-
-    def convert(node: Any, depth: int) -> Any:
-        if next(counter) > VALUES or depth > 32:
-            raise Unsuitable
-        if node.id == "mapping":
-            return {str(key.value): convert(value, depth + 1) for key, value in node.value}
-        return [convert(each, depth + 1) for each in node.value] if node.id == "sequence" else node.value
-
-    return convert(root, 0)

@@ -150,7 +150,8 @@ def analyze_run(
     async def work(github: GitHub, run: Run) -> list[tuple[str, Analysis]]:
         if not run.conclusion and not await has_ended_job(github, run):
             raise Problem(f"run {run.id} has not finished yet")
-        attempt, found = await drive(read_attempt(run), github.perform), list[tuple[str, Analysis]]()
+        attempt = await drive(read_attempt(run), partial(perform, github, {}))
+        found = list[tuple[str, Analysis]]()
         for job in (each for each in (attempt.jobs if attempt else ()) if each.conclusion in RED):
             log = await drive(read_log(run, job, new_analyzer), github.perform)
             found.append(

@@ -5,9 +5,9 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 import msgspec
-from ruamel.yaml import YAML, YAMLError
 
 from aggregator.ci.template import COMMAND, PACKAGE_VARIABLE, as_pattern, make_template, quote
+from aggregator.ci.workflows import EmptyWorkflow, ParsedWorkflow, Unsuitable
 from node.cli.command import PROBLEM, Answer, Cli, Problem
 from node.cli.fleet_settings import in_force, read_fleet
 from node.cli.tables import safe
@@ -96,14 +96,18 @@ def read_workflow(file: Path) -> Workflow | None:
     path = f"{FOLDER}/{file.name}"
     try:
         text = decode_file(file.read_bytes())
-        parser: Any = YAML(typ="base")  # every value is a text, as `on` and `3.10` must be
-        if not (data := parser.load(text)):
-            return None
-        header = msgspec.convert(data, Header)
+        parsed = ParsedWorkflow(text)
+        if parsed.repeated:
+            raise Unsuitable(f"it has the key `{parsed.repeated[0][-1]}` twice")
+        if not parsed.data:
+            raise Unsuitable("it needs the keys `on` and `jobs`")
+        header = msgspec.convert(parsed.data, Header)
         reports = None
         if COMMAND in text and isinstance(header.on, dict) and "workflow_run" in header.on:
             reports = as_list(msgspec.convert(header.on["workflow_run"], Trigger).workflows)
-    except (YAMLError, ValueError, msgspec.ValidationError, RecursionError) as error:
+    except EmptyWorkflow:
+        return None
+    except (Unsuitable, ValueError, msgspec.ValidationError) as error:
         raise Problem(
             f"{safe(path)} is not a valid workflow: {safe(' '.join(str(error).split()))}"
         ) from None

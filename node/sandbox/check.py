@@ -15,6 +15,7 @@ import msgspec
 import trio
 from msgspec.structs import replace
 
+from aggregator.ci.workflows import is_workflow
 from aggregator.pulls.fix import (
     NOT_TEXT,
     TAG_HEADER,
@@ -31,7 +32,7 @@ from aggregator.pulls.fix import (
 from aggregator.pulls.fixers.engine import ENGINE
 from aggregator.pulls.loading import Fit, describe_load, find_error, judge_fit
 from aggregator.pulls.locks import clean_lock
-from aggregator.pulls.workflow_file import diff_workflows, is_workflow
+from aggregator.pulls.workflow_file import diff_workflows
 from aggregator.redact import REDACTED, redact_lines, redact_value
 from node.sandbox.connection import MAX_ANSWER, MIB, Connection, is_safe
 from node.sandbox.connection import read_answer as read_answer

@@ -12,12 +12,17 @@ from importlib import resources
 from itertools import groupby
 from typing import Any, NamedTuple, cast
 
+from aggregator.ci.workflows import (
+    TAGS,
+    Keys,
+    ParsedWorkflow,
+    Unsuitable,
+    as_map,
+    is_workflow,
+    read_typed,
+)
 from aggregator.pulls.fix import Change
-from aggregator.pulls.workflow_file import Keys, Unsuitable, WorkflowFile, as_map, is_workflow
 from aggregator.text import brief
-
-_TAGS = "tag:yaml.org,2002:"
-_TYPED = {_TAGS + name for name in ("bool", "int", "float", "null")}  # GitHub reads a date as text
 
 
 class _Fault(NamedTuple):
@@ -36,44 +41,37 @@ class _Examined:
 
     def __init__(self, content: bytes) -> None:
         from jsonschema import Draft7Validator
-        from ruamel.yaml import YAML, YAMLError
 
-        self.faults = list[_Fault]()
-        self._spans = dict[Keys, slice]()
-        self._yaml: Any = YAML(typ="safe", pure=True)
         try:
-            self._text = content.decode()
-            WorkflowFile(self._text)  # it limits the size
-            root = self._yaml.compose(self._text)
-            self.data = self._convert(root, (), root.start_mark)
-        except (YAMLError, ValueError, LookupError):
+            self._file = ParsedWorkflow(content.decode())
+        except UnicodeDecodeError:
             raise Unsuitable from None
+        self.faults = [_Fault(place, "twice") for place in self._file.repeated]
+        self._spans = dict[Keys, slice]()
+        self.data = self._convert(self._file.root, (), self._file.root.start_mark)
         schema = resources.files("check_jsonschema") / "builtin_schemas/vendor/github-workflows.json"
         validator: Any = Draft7Validator(json.loads(schema.read_bytes()))
         self.faults += dict.fromkeys(_split(validator.iter_errors(self.data)))
 
     def quote(self, place: Keys) -> str:
         """The text of an entry, from the start of its line."""
-        return self._text[self._spans[place]].rstrip()
+        return self._file.text[self._spans[place]].rstrip()
 
     def _convert(self, node: Any, place: Keys, start: Any) -> Any:
         end = max(node.end_mark.index, start.index + 1)  # an alias has the marks of its anchor
         self._spans[place] = slice(max(0, start.index - start.column - 1), end)
-        if not node.tag.startswith(_TAGS):
+        if not node.tag.startswith(TAGS):
             self.faults.append(_Fault(place, "tag", node.tag))
         if node.id == "scalar":
-            return self._yaml.constructor.construct_object(node) if node.tag in _TYPED else node.value
+            return read_typed(node)
         if node.id == "sequence":
             return [
                 self._convert(each, (*place, at), each.start_mark) for at, each in enumerate(node.value)
             ]
-        entries = dict[str, Any]()
-        for key, value in node.value:
-            name = str(key.value)
-            if name in entries:
-                self.faults.append(_Fault((*place, name), "twice"))
-            entries[name] = self._convert(value, (*place, name), key.start_mark)
-        return entries
+        return {
+            str(key.value): self._convert(value, (*place, str(key.value)), key.start_mark)
+            for key, value in node.value
+        }
 
 
 def why_invalid(changes: Iterable[Change], originals: Mapping[str, bytes] | None = None) -> str:

@@ -145,7 +145,11 @@ def test_jobs_that_fail_through_a_cancellation_leave_the_workflow_green(ci, shop
 
 
 def test_optional_jobs_of_a_cancelled_run_do_not_count(ci, shop):
-    ci.push({".github/workflows/ci.yml": "jobs:\n  audit:\n    continue-on-error: true\n"})
+    ci.push(
+        {
+            ".github/workflows/ci.yml": "jobs:\n  unit:\n    steps: []\n  'audit':\n    continue-on-error: true\n"
+        }
+    )
     ci.run("success", jobs=[job("beta")])
     ci.run("cancelled", jobs=[job("audit"), job("beta"), job("unit")])
     assert names(Filer(shop).first) == ["unit"]

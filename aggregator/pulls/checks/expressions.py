@@ -5,7 +5,7 @@ from collections.abc import Callable, Mapping
 from itertools import islice, product
 from typing import Any
 
-from aggregator.pulls.workflow_file import as_list, as_map
+from aggregator.ci.workflows import as_list, as_map
 
 Values = Mapping[str, str]  # by dotted names in lower case, such as `matrix.os`
 

@@ -6,12 +6,12 @@ from functools import lru_cache
 from shlex import quote
 from typing import Any, NamedTuple
 
+from aggregator.ci.workflows import ParsedWorkflow, Unsuitable, as_list, as_map
 from aggregator.pulls.checks.commands import ASSIGNMENT, Purpose, adapt, find_purpose, split_script
 from aggregator.pulls.checks.expressions import UNKNOWN, Values, expand, flatten, may_run
 from aggregator.pulls.checks.tools import MANAGERS, NODE_MANAGERS, prepare_tools, read_versions
 from aggregator.pulls.fix import join_path
 from aggregator.pulls.fixers.python_manifest import dig
-from aggregator.pulls.workflow_file import Unsuitable, WorkflowFile, as_list, as_map
 
 _STEPS, _COMMAND_CHARS = 100, 1000
 _RUNNER = {
@@ -53,7 +53,7 @@ class JobRun:
     """Reads the steps with one row of the matrix. `failed`: the index of the step that CI reported."""
 
     def __init__(
-        self, workflow: WorkflowFile, key: str, row: Values, files: Mapping[str, str], failed: int = -1
+        self, workflow: ParsedWorkflow, key: str, row: Values, files: Mapping[str, str], failed: int = -1
     ) -> None:
         self.lines = list[Line]()
         self.pythons = list[str]()
@@ -227,6 +227,6 @@ def _read_own_action(folder: str, files: Mapping[str, str]) -> dict[str, Any]:
 @lru_cache(maxsize=8)  # each row of each job may use it
 def _parse_action(text: str) -> dict[str, Any]:
     try:
-        return WorkflowFile(text).data
+        return ParsedWorkflow(text).data
     except Unsuitable:
         return {}

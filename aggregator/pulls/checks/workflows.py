@@ -6,11 +6,11 @@ from itertools import islice
 from typing import Any, NamedTuple
 
 from aggregator.ci.facts import JobFacts
+from aggregator.ci.workflows import ParsedWorkflow, Unsuitable, is_workflow
 from aggregator.pulls.checks.commands import SHIPPING, is_vague
 from aggregator.pulls.checks.expressions import Values, expand, list_rows, may_run
 from aggregator.pulls.checks.job import JobRun
 from aggregator.pulls.checks.tools import NODE, PYTHON
-from aggregator.pulls.workflow_file import Unsuitable, WorkflowFile, is_workflow
 
 _WORKFLOWS, _JOBS, _ROWS = 30, 30, 12  # that are read: of a repository, a workflow and a job
 _OTHER_SYSTEM = re.compile(r"(?i)windows|macos")
@@ -52,7 +52,7 @@ def rank_runs(files: Mapping[str, str], wanted: Wanted) -> list[Candidate]:
 
 
 def _read_workflow(path: str, files: Mapping[str, str], wanted: Wanted) -> Iterator[Candidate]:
-    workflow = WorkflowFile(files[path])
+    workflow = ParsedWorkflow(files[path])
     failed_job, failed_step = _find_failure(workflow, path, wanted.job)
     is_regular = bool(re.search("push|pull_request|workflow_call", str(workflow.data.get("on"))))
     for key, job in islice(workflow.jobs.items(), _JOBS):
@@ -88,7 +88,7 @@ def _read_workflow(path: str, files: Mapping[str, str], wanted: Wanted) -> Itera
                 yield Candidate(run, (path, key), has_failed, drawbacks)
 
 
-def _find_failure(workflow: WorkflowFile, path: str, facts: JobFacts | None) -> tuple[str, int]:
+def _find_failure(workflow: ParsedWorkflow, path: str, facts: JobFacts | None) -> tuple[str, int]:
     """The key of the job and the index of the step, as far as they are in this file."""
     key = ""
     if facts is None or facts.workflow != path:

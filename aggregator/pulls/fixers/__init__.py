@@ -4,6 +4,7 @@ from collections.abc import Callable, Mapping
 from itertools import product
 
 from aggregator.ci.facts import read_facts
+from aggregator.ci.workflows import is_workflow
 from aggregator.pulls.failed_job import find_program_errors
 from aggregator.pulls.fix import Checkout, Fix, Fixer, NoFix
 from aggregator.pulls.fixers.code_style import repair_style
@@ -20,7 +21,6 @@ from aggregator.pulls.fixers.runner_needs import find_missing
 from aggregator.pulls.fixers.version_limit import limit_version
 from aggregator.pulls.fixers.workflow import repair_workflow
 from aggregator.pulls.fixers.yaml_tabs import replace_yaml_tabs
-from aggregator.pulls.workflow_file import is_workflow
 from aggregator.records.record import ErrorRecord
 
 FIXERS: Mapping[str, Fixer] = {

@@ -6,8 +6,8 @@ from enum import IntEnum
 from itertools import pairwise
 from typing import Any
 
+from aggregator.ci.workflows import as_map
 from aggregator.pulls.fix import join_path
-from aggregator.pulls.workflow_file import as_map
 
 Step = dict[str, Any]
 

@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import NamedTuple
 
 from aggregator.ci.facts import JobFacts
+from aggregator.ci.workflows import Unsuitable, as_map, is_workflow
 from aggregator.pulls.fix import Checkout, Fix
 from aggregator.pulls.fixers.install_steps import (
     Proof,
@@ -15,7 +16,7 @@ from aggregator.pulls.fixers.install_steps import (
     list_words,
 )
 from aggregator.pulls.fixers.runner_needs import find_missing, list_foreign_managers, list_providers
-from aggregator.pulls.workflow_file import Unsuitable, WorkflowFile, as_map, is_workflow
+from aggregator.pulls.workflow_file import WorkflowFile
 from aggregator.text import brief, plural
 
 _REFERENCE = re.compile(r"(?<![\w./-])(steps|matrix|needs)\.([\w-]+)")

@@ -6,9 +6,10 @@ from fnmatch import fnmatch
 from typing import Any, NamedTuple
 
 from aggregator.ci.facts import JobFacts
+from aggregator.ci.workflows import Unsuitable, as_map, is_workflow
 from aggregator.pulls.fix import Checkout, Fix
 from aggregator.pulls.fixers.runner_needs import choose_installation, find_permission
-from aggregator.pulls.workflow_file import Unsuitable, WorkflowFile, as_map, is_workflow
+from aggregator.pulls.workflow_file import WorkflowFile
 
 CLOSE = 0.8  # of its limit; a job that is usually faster has hung, and more time would not help
 MOST_MINUTES = 360  # on GitHub's runners

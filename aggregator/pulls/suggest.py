@@ -1,15 +1,21 @@
-"""The check and the Python for a project whose operator has set none."""
+"""The check and the Python for a project whose operator has set none.
+
+The sandbox starts no `services:`, and it can reach this machine's ports. Tests that expect a database on `localhost`
+would use the real one, and might empty it. So such a job never becomes a check. Its repository gets no guessed check
+either, because a guess runs all tests.
+"""
 
 from collections.abc import Mapping
 from typing import NamedTuple
 
 from aggregator.ci.facts import read_facts
 from aggregator.pulls.checks.guess import find_folder, guess_checks
-from aggregator.pulls.checks.workflows import Candidate, Wanted, rank_runs
+from aggregator.pulls.checks.workflows import Candidate, Wanted, find_job_with_services, rank_runs
 from aggregator.pulls.fix import find_files
 from aggregator.pulls.fixers.python_manifest import Unreadable
 from aggregator.pulls.fixers.python_project import find_project_pythons
 from aggregator.records.record import ErrorRecord
+from aggregator.text import brief, code_span
 
 CHECKS = 3  # each one may take minutes to fail
 SCRIPT_CHARS = 8_000
@@ -26,7 +32,10 @@ def suggest(files: Mapping[str, str], record: ErrorRecord | None = None, python:
     path = next(filter(None, find_files((each.file for each in reversed(frames)), files)), "")
     wanted = Wanted(path, read_facts(record) if record else None, python)
     runs = rank_runs(files, wanted)
-    scripts = [*(each.run.write_script() for each in runs[:1]), *guess_checks(files, path)]
+    safe = [each for each in runs if not each.has_services]
+    scripts = [each.run.write_script() for each in safe[:1]]
+    if not find_job_with_services(files):
+        scripts += guess_checks(files, path)
     usable = [each for each in dict.fromkeys(scripts) if len(each) <= SCRIPT_CHARS and "\0" not in each]
     return Suggestion(tuple(usable[:CHECKS]), _choose_pythons(files, runs, wanted))
 
@@ -34,6 +43,18 @@ def suggest(files: Mapping[str, str], record: ErrorRecord | None = None, python:
 def suggest_check(files: Mapping[str, str]) -> str:
     """A script for the shell; empty if the files do not tell."""
     return next(iter(suggest(files).scripts), "")
+
+
+def why_unsafe(files: Mapping[str, str], repository: str) -> str:
+    """Why the node guesses no check; empty if it may. Call it in a thread."""
+    if not (found := find_job_with_services(files)):
+        return ""
+    path, key = (code_span(brief(each)) for each in found)
+    return (
+        f"the job {key} in {path} needs `services:`, and its tests could use this machine's own database or cache. "
+        "Give the coding agent a check that needs no service: "
+        f"`aggregator config set pulls.checks.{repository or 'OWNER/REPOSITORY'} 'COMMAND'`"
+    )
 
 
 def _choose_pythons(files: Mapping[str, str], runs: list[Candidate], wanted: Wanted) -> tuple[str, ...]:
@@ -45,6 +66,7 @@ def _choose_pythons(files: Mapping[str, str], runs: list[Candidate], wanted: Wan
     except Unreadable:
         allowed = ()
     failed = runs[0].run.pythons if runs and runs[0].has_failed else []
+    runs = [each for each in runs if not each.has_services] or runs
     tested = [version for each in runs if each.job == runs[0].job for version in each.run.pythons]
     tested = [version for version in tested if version in allowed or not allowed]
     return tuple(

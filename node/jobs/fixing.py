@@ -19,7 +19,7 @@ from aggregator.pulls.fixers import choose_history, find_importers
 from aggregator.pulls.fixers.engine import ENGINE, Evidence, engine_fix
 from aggregator.pulls.fixers.own import OWN
 from aggregator.pulls.propose import NO_FIXER, UNFIT, why_wrong
-from aggregator.pulls.suggest import Suggestion, suggest
+from aggregator.pulls.suggest import Suggestion, suggest, why_unsafe
 from aggregator.records.record import ErrorRecord
 from aggregator.records.variables import withhold_variables
 from node.config import SetupError
@@ -144,7 +144,7 @@ class Fixing(NamedTuple):
         suggestion = files.suggest(evidence.record)
         checks = self.extra or tuple(script("", each) for each in suggestion.scripts)
         if not checks:
-            return None, NO_CHECK
+            return None, why_unsafe(files.checkout.files, self.repository) or NO_CHECK
         if evidence.record:
             shown = withhold_variables(evidence.record, allowed=self.with_variables)
             evidence = evidence._replace(record=shown)

@@ -179,3 +179,18 @@ def test_pages_are_found_from_the_address_of_the_api():
             None, {"HOME": "/nonexistent", "AGGREGATOR_GITHUB_API_URL": f"https://{api}"}
         ).config
         assert issue_address(config, SHOP, 7) == f"https://{site}/{SHOP}/issues/7"
+
+
+async def test_tests_that_need_services_wait_for_a_check_of_the_operator(node):
+    workflow = "jobs:\n  test:\n    services: {redis: {image: redis}}\n    steps:\n    - run: pytest\n"
+    files = {".github/workflows/ci.yml": workflow, "test_cart.py": "", "requirements.txt": ""}
+    await node.world.control("POST", "/commits", branch="main", files=files)
+    node.start(check="")
+    await node.work(1)
+    (answer,) = await node.answers()
+    assert "the job `test` in `.github/workflows/ci.yml` needs `services:`" in answer
+    assert f"pulls.checks.{SHOP}" in answer
+    assert node.checked == []
+    node.start()
+    await node.act("comment", body="/fix")
+    assert node.record().state == "draft"

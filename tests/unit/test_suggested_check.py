@@ -125,6 +125,23 @@ def test_plain_linux_job_is_chosen_unless_another_one_failed():
         assert pythons[:1] == python
 
 
+REDIS = {"redis": {"image": "redis", "ports": ["6379:6379"]}}
+
+
+@pytest.mark.parametrize("failed", ["", "test"])
+def test_job_without_services_is_the_only_check(failed):
+    files = project(test=job("pytest", services=REDIS), smoke=job("pytest tests/unit", services={}))
+    record = ErrorRecord(message="a", context={"ci": {"workflow": PATH, "job": failed}})
+    (script,) = suggest(files, record).scripts
+    assert script.endswith("pytest tests/unit")
+
+
+@pytest.mark.parametrize("command", ["pytest", "./everything"])
+def test_nothing_is_guessed_if_the_tests_need_services(command):
+    assert suggest(project(test=job(command), lint=job("ruff check ."))).scripts
+    assert suggest(project(test=job(command, services=REDIS), lint=job("ruff check ."))).scripts == ()
+
+
 def test_part_that_raised_the_error_is_tested():
     files = project(web=job("cd web && npm ci && npm test"), api=job("cd api && pytest"))
     files |= dict.fromkeys(

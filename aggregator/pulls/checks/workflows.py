@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from itertools import islice
 from typing import Any, NamedTuple
 
@@ -33,6 +34,7 @@ class Candidate(NamedTuple):
     job: tuple[str, str]  # the path of the workflow, and the key
     has_failed: bool
     drawbacks: tuple[bool, ...]  # the gravest first
+    has_services: bool = False  # GitHub starts containers for the job, such as a database
 
 
 def rank_runs(files: Mapping[str, str], wanted: Wanted) -> list[Candidate]:
@@ -49,6 +51,17 @@ def rank_runs(files: Mapping[str, str], wanted: Wanted) -> list[Candidate]:
         except Unsuitable:
             continue
     return sorted(found, key=lambda each: (not each.has_failed, each.drawbacks))
+
+
+def find_job_with_services(files: Mapping[str, str]) -> tuple[str, str] | None:
+    """The path and the key of the first one. Its tests may hide in a script, so its steps do not matter."""
+    paths = sorted(path for path in files if is_workflow(path) and "services" in files[path])
+    for path in paths[:_WORKFLOWS]:
+        with suppress(Unsuitable):
+            for key, job in ParsedWorkflow(files[path]).jobs.items():
+                if job.get("services"):
+                    return path, key
+    return None
 
 
 def _read_workflow(path: str, files: Mapping[str, str], wanted: Wanted) -> Iterator[Candidate]:
@@ -81,11 +94,11 @@ def _read_workflow(path: str, files: Mapping[str, str], wanted: Wanted) -> Itera
                     not any(wanted.path.startswith(line.folder) for line in tests),
                     all(is_vague(line.command) for line in tests),
                     bool(_UNUSUAL.search(name)) or is_shipping or not is_regular,
-                    "services" in job or "container" in job,
+                    "container" in job,
                     not any(line.folder and wanted.path.startswith(line.folder) for line in tests),
                     "test" not in name.removeprefix(path).lower(),
                 )
-                yield Candidate(run, (path, key), has_failed, drawbacks)
+                yield Candidate(run, (path, key), has_failed, drawbacks, bool(job.get("services")))
 
 
 def _find_failure(workflow: ParsedWorkflow, path: str, facts: JobFacts | None) -> tuple[str, int]:

@@ -5,10 +5,11 @@ parsed again: if anything else has changed its meaning, as with an anchor that o
 """
 
 from collections.abc import Iterable, Mapping
-from copy import deepcopy
 from difflib import unified_diff
 from itertools import groupby
 from typing import Any
+
+import msgspec
 
 from aggregator.ci.workflows import (
     Keys,
@@ -138,7 +139,7 @@ class WorkflowFile(ParsedWorkflow):
     def _walk(self, keys: Keys) -> tuple[Any, Any, Any]:
         """The node at `keys`, a copy of all data, and the value at `keys` in that copy."""
         node = self.root
-        whole = deepcopy(self.data)
+        whole = msgspec.to_builtins(self.data)
         inner: Any = whole
         for key in keys:
             children: Any = node.value if isinstance(key, int) else {k.value: v for k, v in node.value}

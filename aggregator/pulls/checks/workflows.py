@@ -2,7 +2,6 @@
 
 import re
 from collections.abc import Iterator, Mapping
-from contextlib import suppress
 from itertools import islice
 from typing import Any, NamedTuple
 
@@ -57,10 +56,13 @@ def find_job_with_services(files: Mapping[str, str]) -> tuple[str, str] | None:
     """The path and the key of the first one. Its tests may hide in a script, so its steps do not matter."""
     paths = sorted(path for path in files if is_workflow(path) and "services" in files[path])
     for path in paths[:_WORKFLOWS]:
-        with suppress(Unsuitable):
-            for key, job in ParsedWorkflow(files[path]).jobs.items():
-                if job.get("services"):
-                    return path, key
+        try:
+            jobs = ParsedWorkflow(files[path]).jobs
+        except Unsuitable:
+            continue
+        for key, job in jobs.items():
+            if job.get("services"):
+                return path, key
     return None
 
 

@@ -29,6 +29,8 @@ FORMER = {
     "aggregator.issues.phases",
     "aggregator.patterns.plan",
     "aggregator.schedules.issue",
+    "aggregator.upgrade.functions",
+    "node.upgrade.functions",
 }
 PURE = {
     "__future__", "abc", "aggregator", "ast", "base64", "binascii", "bisect", "codecs",
@@ -108,7 +110,8 @@ def domain() -> list[str]:
 
 def test_domain_uses_no_io_clock_or_event_loop() -> None:
     for name in domain():
-        assert not [each for each in modules(name) if not within(each, PURE)], name
+        allowed = PURE | {"importlib"} if name == "aggregator/upgrade/names.py" else PURE
+        assert not [each for each in modules(name) if not within(each, allowed)], name
 
 
 def is_former(name: str) -> bool:
@@ -169,7 +172,7 @@ def test_services_of_the_node_do_not_import_each_other() -> None:
     found: dict[str, set[str]] = {}
     for name in files("node"):
         own = name.split("/")[1].removesuffix(".py")
-        if name.startswith(FRONT_ENDS) or own == "__init__":
+        if name.startswith(FRONT_ENDS) or own == "__init__" or is_former(name):
             continue
         allowed = FOR_ALL | ({"api", "web"} if own == "web" else SERVICES & {own})
         used = {each.split(".")[1] for each in modules(name) if each.startswith("node.")}

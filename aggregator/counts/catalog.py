@@ -15,8 +15,9 @@ from msgspec.structs import replace
 from aggregator.counts.history import DAY, History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.summary import ErrorSummary
-from aggregator.counts.trend import RISING_COUNT, Scope, rise_of
+from aggregator.counts.trend import RISING_COUNT, Scope, measure_rise
 from aggregator.steps import Slowly
+from aggregator.upgrade.names import OldMethod
 
 T = TypeVar("T")
 
@@ -58,6 +59,8 @@ class Entry(msgspec.Struct, frozen=True, gc=False):
 
 
 class Catalog:
+    parts = OldMethod()
+
     def __init__(self, ledger: Ledger, history: History) -> None:
         self._ledger, self._history = ledger, history
         self._entries: dict[str, Entry] = {}
@@ -168,7 +171,7 @@ def entry_of(signature: str, summary: ErrorSummary, now: float) -> Entry:
         last=summary.last + 0.0,
         oldest=float(min(map(min, counts))),
         newest=float(max(map(max, counts))),
-        rise=rise_of(counts, now) if total >= RISING_COUNT else 0.0,
+        rise=measure_rise(counts, now) if total >= RISING_COUNT else 0.0,
         first_release=_shared_name(summary.first_release),
         sources=_shared_sources(services, summary.releases, summary.environments, summary.machines),
     )

@@ -133,8 +133,11 @@ class Summaries:
     def count(self, signature: str) -> int:
         return sum(self._errors[signature].recent.values()) if signature in self._errors else 0
 
-    def services(self, signatures: Iterable[str]) -> set[str]:
-        """The services that reported any of these signatures."""
+    def services(self, signatures: Iterable[str], aged: bool = False) -> set[str]:
+        """The services that reported any of these signatures within the lookback, or in aged windows."""
+        if aged:
+            kinds = (each for error in self._find(signatures) for each in error.windows.items())
+            return {kind.service for kind, times in kinds if min(times) < self.since}
         return {kind.service for error in self._find(signatures) for kind in error.recent}
 
     # All errors

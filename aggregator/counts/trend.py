@@ -16,6 +16,7 @@ from aggregator.counts.ledger import Ledger
 from aggregator.counts.summary import ErrorSummary
 from aggregator.counts.sums import Shares
 from aggregator.counts.tally import Tally, Total
+from aggregator.upgrade.names import serve_old_names
 
 HOUR = 3_600  # seconds
 UNNAMED = -1  # in place of a machine id: those that a neighbour's row does not name
@@ -150,7 +151,7 @@ class Bins(NamedTuple):
         return counts
 
 
-def rise_of(counts: Sequence[Mapping[int, int]], now: float) -> float:
+def measure_rise(counts: Sequence[Mapping[int, int]], now: float) -> float:
     """By what factor the last hour or day exceeds the usual rate of an error; 0 unless it is rising.
 
     `counts`: its occurrences by Unix seconds.
@@ -170,3 +171,6 @@ def rise_of(counts: Sequence[Mapping[int, int]], now: float) -> float:
 def most_frequent(counts: Mapping[str, int]) -> dict[str, int]:
     """`counts` with the highest first."""
     return dict(sorted(counts.items(), key=lambda item: (-item[1], item[0])))
+
+
+__getattr__ = serve_old_names(__name__, "rise_of")

@@ -44,6 +44,7 @@ from aggregator.reason import Reason
 from aggregator.state import SharedState, canonical, issue_subject
 from aggregator.state.outages import is_outage
 from aggregator.times import BadTimeError, split_time
+from aggregator.upgrade.names import serve_old_names
 
 _COMMAND = re.compile(r"\A[\s\ufeff]*/([A-Za-z]+)(?!\S)([^\r\n]*)")
 _FOREVER = re.compile(r"(?i)\A(?:forever\b[.,:;!]?|\Z)")
@@ -217,3 +218,6 @@ def obey_once(command: Command, order: Order, comment_id: int, settings: FilingS
 
 def find_groups(shared: SharedState, repository: str, number: int) -> list[str]:
     return list(groups_of_issue(shared, repository, number).values())
+
+
+__getattr__ = serve_old_names(__name__, "read_seconds")

@@ -24,7 +24,6 @@ from aggregator.issues.content import (
     Bundle,
     Related,
     bundle,
-    machines_of,
     related_to,
     sketch,
 )
@@ -59,6 +58,7 @@ from aggregator.state import (
 from aggregator.state.lookups import first_name
 from aggregator.state.outages import outage_of
 from aggregator.steps import Slowly
+from aggregator.upgrade.names import serve_old_names
 
 # Programs also import the names of `content` and `knowledge` from here.
 __all__ = [
@@ -83,7 +83,6 @@ __all__ = [
     "known_brief",
     "known_outline",
     "known_total",
-    "machines_of",
     "related_to",
     "signatures_of",
     "sketch",
@@ -198,3 +197,6 @@ def _judge_in(
     if reason is Reason.DUE:
         return ("due", reason) if repository else ("refused", Reason.NO_ROUTE)
     return "refused" if reason is Reason.DROPPED else "new", reason
+
+
+__getattr__ = serve_old_names(__name__, "machines_of")

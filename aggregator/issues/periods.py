@@ -11,6 +11,7 @@ from aggregator.counts.sums import Sum, add_sums
 from aggregator.counts.tally import ServiceFilter, Tally, Total, combine
 from aggregator.state.outages import Cover
 from aggregator.steps import Slowly
+from aggregator.upgrade.names import serve_old_names
 
 JOB_LOOKBACK = KEPT_DAYS * DAY  # seconds that count for an error that ended its program
 TOGETHER = 900  # seconds within which the errors of an outage begin
@@ -60,3 +61,6 @@ def total_during(
 
 def _overlaps(cover: Cover, counted: Tally | Total) -> bool:
     return counted.last >= cover.since - TOGETHER and not 0 < cover.until < counted.first
+
+
+__getattr__ = serve_old_names(__name__, "is_after")

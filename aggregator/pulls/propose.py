@@ -108,9 +108,12 @@ def quote_diagnosis(checked: Checked) -> str:
 
 
 def explain(
-    task: FilingTask, held: PullRecord, settings: FilingSettings, diagnosis: str = ""
+    task: FilingTask, held: PullRecord, settings: FilingSettings, diagnosis: str = "", *, diff: str = ""
 ) -> Steps[PullRecord]:
-    """Record that a fix is queued or refused, and say why in the issue, once. A revert has its own comments."""
+    """Record that a fix is queued or refused, and say why in the issue, once. A revert has its own comments.
+
+    Only programs for 0.2.0 pass the `diff` of a waiting fix. The node uses `ask_approval`.
+    """
     if held.fixer != REVERT and (issue := (yield from read_open(task.repository, task.number))):
         text = f"A fix for this error {held.why}."
         if held.state == "none":
@@ -126,6 +129,8 @@ def explain(
             event += f"-{task.request}"
         if diagnosis and held.state == "refused":  # each paid attempt has its own
             event += f"-{digest([diagnosis], 8)}"
+        if diff and held.state == "waiting" and not held.after:
+            event, text = f"{event}-{digest([diff], 8)}", f"{text}\n\n{fenced(diff)}"
         yield from comment_once(settings, issue, event, text, set())
     return (yield from save(task.group, task.repository, held))
 

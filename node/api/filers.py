@@ -19,6 +19,7 @@ from aggregator.reason import Reason
 from aggregator.state import machine_name
 from aggregator.state.settings import FleetValue
 from aggregator.text import brief
+from aggregator.upgrade.names import serve_old_names
 from node.api.obstacles import find_obstacles, name_absent
 from node.api.schemas import Obstacle
 from node.config import Config, value_of
@@ -285,3 +286,6 @@ def _check(view: View) -> CheckedView:
         view.divides,
         view.is_threshold_set,
     )
+
+
+__getattr__ = serve_old_names(__name__, "name_absent_filers")

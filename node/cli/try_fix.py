@@ -17,8 +17,8 @@ import trio
 
 from aggregator.ci.facts import read_facts
 from aggregator.github import Failure
+from aggregator.pulls import diff as diffs
 from aggregator.pulls.calls import Head, ReadHead
-from aggregator.pulls.diff import write_diff
 from aggregator.pulls.fix import Checked, Comparison, Fix, show
 from aggregator.pulls.fixers.engine import ENGINE, Evidence
 from aggregator.pulls.judge import why_doubt, why_wrong
@@ -27,6 +27,7 @@ from aggregator.pulls.restraint import why_ask
 from aggregator.records.record import BadRecord, ErrorRecord, decode, parse_traceback
 from aggregator.redact import redact_text
 from aggregator.text import escape_controls, restore
+from aggregator.upgrade.names import serve_old_names
 from node import sandbox
 from node.cli.command import Answer, Cli, Problem, Usage
 from node.cli.preview import LINE_BYTES
@@ -156,7 +157,7 @@ async def download(fixing: Fixing, cli: Cli) -> Files:
     )
 
 
-def print_suggestion(fixing: Fixing, files: Files, record: ErrorRecord) -> None:
+def print_suggestion(fixing: Fixing, files: Files, record: ErrorRecord | None = None) -> None:
     if not fixing.extra and (scripts := files.suggest(record).scripts):
         line = quote(scripts[0].replace("\n", "; "))
         command = f"aggregator config set pulls.checks.{fixing.repository or 'OWNER/REPOSITORY'} {line}"
@@ -196,7 +197,7 @@ async def attempt(fixing: Fixing, record: ErrorRecord, files: Files, no_check: b
 
 def present(fixing: Fixing, files: Files, fix: Fix, checked: Checked) -> Tried:
     old = read_contents(fixing.archive, {change.path for change in checked.changes})
-    diff = write_diff(checked.changes, old, files.checkout.executable)
+    diff = diffs.write_diff(checked.changes, old, files.checkout.executable)
     doubts = why_ask(checked.changes, fixing.config.protected), why_doubt(checked)
     approval = restore(", and ".join(filter(None, doubts)))
     sentences = (
@@ -244,3 +245,6 @@ def tried_text(tried: Tried) -> str:
         text = textwrap.fill(text, width, break_on_hyphens=False, break_long_words=False)
         diff = "\n".join(escape_controls(line.expandtabs()) for line in diff.splitlines())
     return f"{text}\n\n{diff}".rstrip("\n")
+
+
+__getattr__ = serve_old_names(__name__, "write_diff")

@@ -113,14 +113,15 @@ class SampleExchange:
             else:
                 await trio.sleep(RETRY)
 
-    async def offer(self, sources: Mapping[str, Key]) -> None:
-        """Copy those of these samples whose source the best keeper lacks. `sources`: by id."""
-        ids, keepers = list(sources)[:OFFERED], self.find_keepers()[:1]
+    async def offer(
+        self, sources: Mapping[str, Key] | Sequence[str] = (), *, ids: Sequence[str] = ()
+    ) -> None:
+        """Copy those of these samples whose source the best keeper lacks. `sources`: by id, or only the ids."""
+        ids, keepers = list(sources or ids)[:OFFERED], self.find_keepers()[:1]
         if not ids or not keepers:
             return
-        answer = await self._ask(
-            keepers[0], OfferSamples(ids, [name_source(sources[each]) for each in ids])
-        )
+        names = [name_source(sources[each]) for each in ids] if isinstance(sources, Mapping) else []
+        answer = await self._ask(keepers[0], OfferSamples(ids, names))
         with suppress(msgspec.DecodeError):
             for name in msgspec.msgpack.decode(answer or b"", type=list[str]):
                 if not await self._copy(name, keepers):

@@ -15,6 +15,7 @@ from aggregator.github import Rejected
 from aggregator.pulls.calls import HIDDEN, CommitCheck, CommitChecks, ListChecks, ReadChecks
 from aggregator.pulls.readiness import choose_run
 from aggregator.reason import Reason
+from aggregator.upgrade.names import serve_old_names
 from node.github.conditional import poll_list
 from node.github.repository import Session
 
@@ -158,3 +159,6 @@ async def _read_jobs(session: Session, url: str, run: int, attempt: int) -> list
             raise
         return []
     return [CommitCheck(job.name, job.conclusion or "pending") for job in jobs]
+
+
+__getattr__ = serve_old_names(__name__, "newest_runs")

@@ -35,6 +35,7 @@ from aggregator.pulls.fix import (
 )
 from aggregator.pulls.tags import write_tag_header
 from aggregator.reason import Reason
+from aggregator.upgrade.names import serve_old_names
 from node.github.client import get
 from node.github.repository import Session
 
@@ -246,3 +247,6 @@ async def read_date(session: Session, name: str, commit: str, path: str) -> floa
         )
 
     return await session.client.read(read)
+
+
+__getattr__ = serve_old_names(__name__, "check_base")

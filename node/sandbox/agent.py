@@ -69,8 +69,8 @@ def main() -> None:
     for model in models:
         if not model.name or meter.dollars >= dollars or time.monotonic() >= end:
             break
-        agent = create_agent(model, meter, dollars - meter.dollars, end)
-        problem = run(agent, task, meter, end)
+        agent = build_agent(model, meter, dollars - meter.dollars, end)
+        problem = run_agent(agent, task, meter, end)
         author = f"{model.name}, {agent.n_calls} steps"
         if not problem:
             break
@@ -111,7 +111,7 @@ def find_cost(response, model: Model) -> float | None:
         return None
 
 
-def create_agent(model: Model, meter: Meter, dollars: float, end: float):
+def build_agent(model: Model, meter: Meter, dollars: float, end: float):
     import litellm
     from minisweagent.agents.default import DefaultAgent
     from minisweagent.config import get_config_from_spec
@@ -149,7 +149,7 @@ def create_agent(model: Model, meter: Meter, dollars: float, end: float):
     return agent
 
 
-def run(agent, task: str, meter: Meter, end: float) -> str:
+def run_agent(agent, task: str, meter: Meter, end: float) -> str:
     """Why the agent did not finish; empty: it did."""
     # The agent looks at the time only between steps, and retries a request after most other exceptions.
     signal.signal(signal.SIGALRM, signal.default_int_handler)
@@ -181,3 +181,7 @@ def run(agent, task: str, meter: Meter, end: float) -> str:
 
 if __name__ == "__main__":
     main()
+else:  # the sandbox lacks this package
+    from aggregator.upgrade.names import serve_old_names
+
+    __getattr__ = serve_old_names(__name__, "create_agent", "run")

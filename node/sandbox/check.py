@@ -34,6 +34,7 @@ from aggregator.pulls.loading import Fit, describe_load, find_error, judge_fit
 from aggregator.pulls.locks import clean_lock
 from aggregator.pulls.workflow_file import diff_workflows
 from aggregator.redact import REDACTED, redact_lines, redact_value
+from aggregator.upgrade.names import serve_old_names
 from node.sandbox.connection import MAX_ANSWER, MIB, Connection, is_safe
 from node.sandbox.connection import read_answer as read_answer
 from node.sandbox.start import LIMITS, Limits, SandboxError, find_pythons, open_sandbox
@@ -335,3 +336,6 @@ def read_contents(archive: Path, paths: Collection[str]) -> dict[str, bytes]:
             if path in paths and member.isreg() and (file := tar.extractfile(member)):
                 found[path] = file.read(MAX_ANSWER)
     return found
+
+
+__getattr__ = serve_old_names(__name__, "Answer", "is_too_large")

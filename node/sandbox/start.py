@@ -20,6 +20,8 @@ from typing import NamedTuple
 import msgspec
 import trio
 
+from aggregator.upgrade.names import serve_old_names
+
 GIB = 1024**3
 SOCKET = Path("/run/error-aggregator/sandbox.sock")
 UNIT = "error-aggregator-sandbox"
@@ -157,7 +159,7 @@ def start(
     }
     with connection, open(reader) as facts, contextlib.ExitStack() as opened:
         sources = {name: opened.enter_context(path.open()).fileno() for name, path in files.items()}
-        options = [*arguments(network, limits, sources), "--info-fd", str(writer)]
+        options = [*list_options(network, limits, sources), "--info-fd", str(writer)]
         try:
             # Without the node's environment, because programs in the sandbox can read that of bubblewrap.
             process = subprocess.Popen(  # noqa: S603
@@ -176,7 +178,7 @@ def start(
     return process, Init(pid, started) if (started := read_start(pid)) else None
 
 
-def arguments(network: bool, limits: Limits, sources: dict[str, int]) -> list[str]:
+def list_options(network: bool, limits: Limits, sources: dict[str, int]) -> list[str]:
     """The view that programs in the sandbox have of the machine."""
     made = ["--unshare-pid", "--unshare-ipc", "--unshare-uts", "--unshare-cgroup-try"]
     made += [] if network else ["--unshare-net"]
@@ -213,3 +215,6 @@ def runner() -> list[str]:
         return command
     user = str(FIRST_USER + os.getpid() % USERS)
     return ["setpriv", "--reuid", user, "--regid", user, "--clear-groups", "--inh-caps=-all", *command]
+
+
+__getattr__ = serve_old_names(__name__, "arguments")

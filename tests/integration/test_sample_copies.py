@@ -334,6 +334,8 @@ async def test_node_that_stops_passes_on_only_sources_that_the_keeper_lacks(new,
     host.make("lacking", 2)
     await host.exchange.offer({each: source for source, each, _ in list_sources(host.db, 0)})
     assert keeper.ids() == {"held", "lacking"}
+    await host.exchange.offer(ids=["same source"])  # as 0.2.0 called it
+    assert "same source" in keeper.ids()
 
 
 async def test_questions_of_older_nodes_are_answered(new, autojump_clock):

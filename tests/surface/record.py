@@ -6,7 +6,7 @@ import pkgutil
 import re
 from importlib import import_module
 from pathlib import Path
-from unittest.mock import Mock
+from unittest.mock import Mock, patch
 
 import msgspec
 from msgspec.inspect import LiteralType, StructType, Type, type_info
@@ -14,12 +14,15 @@ from msgspec.inspect import LiteralType, StructType, Type, type_info
 import aggregator
 import node.cli
 from aggregator.__main__ import HELP
+from aggregator.client import api
 from aggregator.client.counters import Counters
+from aggregator.client.settings import Settings
 from aggregator.notify import Notification
 from aggregator.records.record import ErrorRecord
 from node.api.client import Client
 from node.api.metrics import METRICS, PREFIX
 from node.api.server import control_application
+from node.cli import mcp
 from node.cli.app import make_parser
 from node.cluster.admission import Tested
 from node.config import SETTINGS
@@ -45,6 +48,25 @@ def list_library():
         value = getattr(aggregator, name)
         yield from list_signature(name, value) if callable(value) else [f"library {name}"]
     yield from (f"library statistics key {key}" for key in Counters().as_dict())
+
+
+def list_variables():
+    """The environment variables that the library really reads."""
+    environ = Mock(**{"get.return_value": ""})
+    Settings(environ)
+    with patch.object(api, "os", Mock(environ=environ)):
+        api.disabled()
+    return [f"library variable {call.args[0]}" for call in environ.get.call_args_list]
+
+
+def list_tools():
+    """An agent passes all arguments by name."""
+    for name in mcp.TOOLS:
+        parameters = inspect.signature(getattr(mcp.Tools(None), name)).parameters.values()
+        yield f"mcp {name}({', '.join(each.name for each in parameters if each.default is each.empty)})"
+        for each in parameters:
+            yield f"mcp {name} argument {each.name}"
+            yield from list_fields(f"mcp {name} argument {each.name}", each.annotation)
 
 
 def list_commands(parser, prefix="command aggregator"):
@@ -112,6 +134,7 @@ def list_json():
 
 def list_surface():
     entries = {*list_library(), *list_commands(make_parser()), *list_routes(), *list_json()}
+    entries |= {*list_variables(), *list_tools()}
     entries |= {f"command aggregator exec {option}" for option in re.findall(r"--\w[\w-]*", HELP)}
     for key, setting in SETTINGS.items():
         entries |= {f"setting {key}", *list_fields(f"setting {key}", setting.type)}

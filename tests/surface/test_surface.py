@@ -14,6 +14,12 @@ def test_removed_setting_and_metric_are_noticed(monkeypatch):
     assert {"setting log.level", "metric error_aggregator_links gauge"} <= read() - list_surface()
 
 
+def test_removed_tool_and_variable_are_noticed(monkeypatch):
+    monkeypatch.setattr("node.cli.mcp.TOOLS", ())
+    monkeypatch.setattr("aggregator.client.settings.read_variable", lambda *_: "")
+    assert {"mcp show_error(name)", "library variable AGGREGATOR_SPOOL"} <= read() - list_surface()
+
+
 def test_signature_may_only_gain_optional_arguments():
     def keeps_calls(function):
         return set(list_signature("f", lambda a, b=0: (a, b))) <= set(list_signature("f", function))

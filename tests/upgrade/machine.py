@@ -52,6 +52,7 @@ class Machine:
         self._environment = environment_in(directory) | {
             "PYTHONPATH": str(checkout or ROOT),
             "GITHUB_TOKEN": hub.token,
+            "AGGREGATOR_SOCKET": f"{directory}/ingest.sock",
         }
         (directory / "spool").mkdir(parents=True, exist_ok=True)
         interval = interval_without_ticks(time.time() + skew)

@@ -1,8 +1,8 @@
 """Lets a release write its fixture: `python -m tests.upgrade.record CHECKOUT`, after `make setup` in that checkout.
 
 Three machines form a fleet on loopback, count errors and file them on the GitHub stand-in. Their operator replaces
-keys, bans the third machine and makes decisions. The archive has the files of the first two machines. The JSON file
-has what the first one showed, and what GitHub held. The keys in the archive protect nothing.
+keys, bans the third machine and makes decisions. The archive has the files of the first two machines, and of a light
+node. The JSON file has what the first one showed, and what GitHub held. The keys in the archive protect nothing.
 """
 
 import json
@@ -26,7 +26,7 @@ from tests.fleet.workflows import Workflows
 from tests.integration.standin import started
 from tests.sender import error
 from tests.upgrade.machine import ERRORS, FIXTURES, Machine
-from tests.upgrade.stored import FIRST_RELEASES
+from tests.upgrade.stored import BEFORE_0_3, FIRST_RELEASES
 
 
 def sign_group(record):
@@ -135,6 +135,28 @@ def use_features_of_0_2(first, second, shop):
     first.wait(lambda: shop.github.get("pulls").json(), "the pull request")
 
 
+def use_features_of_0_3(first, worker):
+    """A rule, a pattern, a resolution, an erasure, a scheduled job, and the counts of a light node."""
+    first.cli("rules", "add", "--service", "lab*", "--no-issue")
+    resolved, erased = error(40, service="lab"), error(41, service="lab")
+    declined = [{"message": f"card declined for {name}", "service": "lab"} for name in ("ann", "bob")]
+    first.report(resolved, erased, *declined, error(42, service="lab", count=9))
+    first.cli("merge", "--like", "card declined for *")
+    first.cli("resolve", sign_group(resolved))
+    first.cli("erase", sign_group(erased), "--yes")
+    first.python("-m", "aggregator", "exec", "--schedule=@yearly", "--name", "archive", "true")
+    worker.cli(
+        "join", given=first.cli("invite", "--light", "--address", first.address, "--allow-loopback")
+    )
+    with worker:
+        worker.report(error(43, service="lab"))
+        first.wait(lambda: sign_group(error(43)) in first.counts(), "counts of the light node")
+
+
+def read_lists(machine):
+    return {path: machine.ask(path) for path in ("rules", "patterns", "jobs", "light/machines")}
+
+
 def read_decisions(machine):
     with closing(sqlite3.connect(machine.state / "state.db")) as db:
         rows = db.execute("SELECT value FROM shared_state WHERE kind = 'decision'").fetchall()
@@ -172,9 +194,9 @@ def record(checkout, stack):
     home = Path(stack.enter_context(tempfile.TemporaryDirectory()))
     hub = stack.enter_context(started())
     shop = Shop(hub, hub.repository)
-    first, second, third = (
+    first, second, third, worker = (
         Machine(home / name, hub, reserve(stack), files=name == "first", checkout=checkout)
-        for name in ("first", "second", "third")
+        for name in ("first", "second", "third", "worker")
     )
     count_in_the_past(first)
     first.cli("init", "--name", "shop")
@@ -187,20 +209,25 @@ def record(checkout, stack):
             use(first, second, shop)
             if release not in FIRST_RELEASES:
                 use_features_of_0_2(first, second, shop)
+            if release not in BEFORE_0_3:
+                use_features_of_0_3(first, worker)
             first.report(ERRORS["waiting"] | {"count": 3})
             first.wait(lambda: first.counts() == second.counts(), "equal counts")
             second.wait((second.state / "addresses.json").exists, "the address book")
             shown = describe(first, shop) | {"banned": banned}
             if release not in FIRST_RELEASES:
                 shown["errors"] = first.ask("errors")
+            if release not in BEFORE_0_3:
+                shown["lists"] = read_lists(first)
     if release not in FIRST_RELEASES:
         shown["decisions"] = msgspec.to_builtins(read_decisions(first))
     first.python("-c", SPOOL)
     text = json.dumps(shown, indent=1).replace(hub.url, "https://github.example")
     (FIXTURES / f"{release}.json").write_text(text + "\n")
     with tarfile.open(FIXTURES / f"{release}.tar.gz", "w:gz") as archive:
-        for name in ("first/state", "first/spool", "second/state"):
-            archive.add(home / name, name, filter=without_owner)
+        for name in ("first/state", "first/spool", "second/state", "worker/state"):
+            if (home / name).exists():
+                archive.add(home / name, name, filter=without_owner)
 
 
 if __name__ == "__main__":

@@ -7,6 +7,7 @@ from tests.upgrade.machine import FIXTURES
 
 RELEASES = sorted(path.stem for path in FIXTURES.glob("*.json"))
 FIRST_RELEASES = ("f80939c", "1705ea1")  # both call themselves 0.1.0
+BEFORE_0_3 = (*FIRST_RELEASES, "125679b", "78dc6cc")
 
 
 def unpack(release, directory):

@@ -1,4 +1,4 @@
-"""The issues that 125679bd filed for CI still close, and get no twin. `record_ci.py` made the fixture."""
+"""The issues that releases filed for CI still close, and get no twin. `record_ci.py` made the fixtures."""
 
 import msgspec
 import pytest
@@ -8,12 +8,13 @@ from tests.simulation.github import Stored
 from tests.upgrade.ci_stories import STORIES, Project, Recorded
 from tests.upgrade.machine import FIXTURES
 
-LINES = (FIXTURES / "125679b-ci.jsonl").read_bytes()
+RELEASES = ("125679b", "0065cf7")
 FEWER = "several tests, then fewer"
 
 
-def upgraded(name):
-    old = dict(msgspec.json.Decoder(tuple[str, Recorded]).decode_lines(LINES))[name]
+def upgraded(name, release="125679b"):
+    lines = (FIXTURES / f"{release}-ci.jsonl").read_bytes()
+    old = dict(msgspec.json.Decoder(tuple[str, Recorded]).decode_lines(lines))[name]
     project = Project(STORIES[name])
     github, known = project.github, project.filer.known
     for result in project.story.before.split():
@@ -34,12 +35,14 @@ def upgraded(name):
     assert shown == [(issue.open, comments) for issue, comments in old.issues], (
         "the upgrade changed an issue"
     )
+    assert old.issues
+    project.old_issues = len(old.issues)
     return project
 
 
 def assert_old_issues_are(project, *, is_open):
     issues = [each.issue for each in project.github.issues.values()]
-    assert [each.open for each in issues] == [is_open] * len(project.story.workflows), [
+    assert [each.open for each in issues] == [is_open] * project.old_issues, [
         each.title for each in issues
     ]
 
@@ -53,15 +56,17 @@ def turn_green(project):
 
 
 @pytest.mark.parametrize("name", STORIES)
-def test_old_issue_closes_when_the_next_run_is_green(name):
-    project = upgraded(name)
+@pytest.mark.parametrize("release", RELEASES)
+def test_old_issue_closes_when_the_next_run_is_green(name, release):
+    project = upgraded(name, release)
     turn_green(project)
     assert_old_issues_are(project, is_open=False)
 
 
 @pytest.mark.parametrize("name", [each for each in STORIES if each != FEWER])
-def test_old_issue_gets_no_twin_when_it_fails_again_and_then_closes(name):
-    project = upgraded(name)
+@pytest.mark.parametrize("release", RELEASES)
+def test_old_issue_gets_no_twin_when_it_fails_again_and_then_closes(name, release):
+    project = upgraded(name, release)
     for _ in range(3):  # so often that a flaky failure reopens, too
         project.add_runs("red", project.story.later)
         project.file()

@@ -81,8 +81,11 @@ def test_an_upgraded_database_has_the_layout_of_a_new_one(release, tmp_path):
     assert layout(stored(release, tmp_path)) == layout(tmp_path / "new.db")
 
 
-def test_decisions_of_0_2_stay_valid_and_keep_their_values(tmp_path):
-    before = unpack("125679b", tmp_path)["decisions"]
+@pytest.mark.parametrize(
+    ("release", "kinds"), [("125679b", ()), ("0065cf7", ("rule", "pattern", "resolve", "erase", "job"))]
+)
+def test_decisions_stay_valid_and_keep_their_values(release, kinds, tmp_path):
+    before = unpack(release, tmp_path)["decisions"]
     with closing(open_writer(tmp_path / "first/state/state.db")) as db:
         decisions = [decode(each, type=Decision) for each in read_entries(db, "decision")]
     assert all(map(is_valid_decision, decisions))
@@ -91,7 +94,7 @@ def test_decisions_of_0_2_stay_valid_and_keep_their_values(tmp_path):
     assert {(kind, subject): value for kind, subject, value in after} == {
         (kind, subject): value for kind, subject, value in before
     }
-    assert {"setting", "outage", "closing", "ci-error", "pull", "goodbye"} < {
+    assert {"setting", "outage", "closing", "ci-error", "pull", "goodbye", *kinds} < {
         each.kind for each in decisions
     }
 

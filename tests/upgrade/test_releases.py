@@ -12,8 +12,9 @@ from tests.fleet.founding import reserve
 from tests.fleet.shop import Shop
 from tests.fleet.workflows import Workflows
 from tests.integration.standin import started
+from tests.sender import error
 from tests.upgrade.machine import ERRORS, Machine
-from tests.upgrade.record import SESSION
+from tests.upgrade.record import SESSION, read_lists, sign_group
 from tests.upgrade.stored import RELEASES, unpack
 
 SAME = (
@@ -77,9 +78,21 @@ def check_list(machine, rows):
         assert (row["issue"] or {}).get("number") == (was["issue"] or {}).get("number")
 
 
+def check_part(old, new):
+    """Today's answers may have further fields, and the machine has another host name."""
+    if isinstance(old, dict):
+        for name in old.keys() - {"machine"}:
+            check_part(old[name], new[name])
+    elif isinstance(old, list):
+        for pair in zip(old, new, strict=True):
+            check_part(*pair)
+    else:
+        assert new == old
+
+
 @pytest.mark.parametrize(
     "release",
-    [pytest.param(each, marks=[pytest.mark.long] * (each != "78dc6cc")) for each in RELEASES],
+    [pytest.param(each, marks=[pytest.mark.long] * (each != "0065cf7")) for each in RELEASES],
 )
 def test_an_upgraded_fleet_keeps_everything_and_files_nothing_twice(release, tmp_path):
     before = unpack(release, tmp_path)
@@ -101,6 +114,8 @@ def test_an_upgraded_fleet_keeps_everything_and_files_nothing_twice(release, tmp
         check_list(
             first, [row for row in before.get("errors", []) if row["signature"] != waiting["signature"]]
         )
+        if "lists" in before:
+            check_part(before["lists"], read_lists(first))
         actions = [[each["action"], each["subject"], each["detail"]] for each in first.ask("actions")]
         assert actions[: len(before["audit"])] == before["audit"]
         spooled = first.wait(
@@ -124,3 +139,10 @@ def test_an_upgraded_fleet_keeps_everything_and_files_nothing_twice(release, tmp
         assert first.ask("bundles") == []
         states = [each["state"] for each in Shop(hub, hub.repository).issues()]
         assert states == [*(each["state"] for each in before["issues"]), "open"]
+
+        if (tmp_path / "worker").exists():
+            worker = Machine(tmp_path / "worker", hub, reserve(stack), skew=skew)
+            point_at(worker, first)
+            with worker:  # its stop hands the repeat over
+                worker.report(error(43, service="lab"))
+            first.wait(lambda: first.counts()[sign_group(error(43))] == 2, "the light node's counts")

@@ -4,23 +4,43 @@ A request passes four descriptors: a connection, and the three standard streams.
 line of JSON. It gets two lines back: the process id, and later the exit status.
 """
 
+import atexit
 import gc
 import importlib
 import json
 import os
+import pkgutil
 import runpy
 import signal
 import socket
 import sys
+import threading
 
 PRELOADED = (
     "node.roles.full",
     "node.roles.light",
     "node.cluster.network.network",
     "node.github.repository",
-    "node.cli.app",
-    "node.cli.command",
+    "tests.github.server",
 )
+
+
+def preload():
+    """Does once what each process would do on first use: imports, and compiling the expressions that name an error."""
+    for name in PRELOADED:
+        importlib.import_module(name)
+    from aggregator.records.record import ErrorRecord
+    from aggregator.records.sample import redact_in_steps
+    from aggregator.signature import sign
+    from aggregator.steps import finish
+    from node import cli
+
+    for module in pkgutil.iter_modules(cli.__path__, "node.cli."):
+        if not module.name.endswith("__main__"):
+            importlib.import_module(module.name)
+    for message in ("order 17 has no 'price' at https://shop/a?token=b", "order 17"):
+        sign(finish(redact_in_steps(ErrorRecord(message=message), {})))
+    gc.freeze()  # or each process would copy all objects when it collects garbage
 
 
 def serve():
@@ -60,11 +80,26 @@ def become(module, arguments, environment, directory):
     os.environ.clear()
     os.environ.update(environment)
     sys.argv[1:] = arguments
-    runpy.run_module(module, run_name="__main__", alter_sys=True)
+    try:
+        runpy.run_module(module, run_name="__main__", alter_sys=True)
+    except SystemExit as end:
+        if not isinstance(end.code, int | None):
+            raise
+        exit_quickly(end.code or 0)
+
+
+def exit_quickly(status):
+    """Ends as Python does, but frees no objects. Freeing copies the shared memory, and costs more than a command."""
+    threading._shutdown()
+    atexit._run_exitfuncs()
+    try:
+        sys.stdout.flush()
+        sys.stderr.flush()
+    except (OSError, ValueError):
+        sys.exit(status)
+    os._exit(status)
 
 
 if __name__ == "__main__":
-    for name in PRELOADED:
-        importlib.import_module(name)
-    gc.freeze()  # or each process would copy all objects when it collects garbage
+    preload()
     become(**serve())

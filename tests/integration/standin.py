@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import subprocess
 import sys
 import time
 from collections.abc import Callable, Generator
@@ -17,6 +16,8 @@ from typing import Any, TypeVar
 import github
 import httpx
 from github.Repository import Repository
+
+from tests import forked
 
 ROOT = Path(__file__).parents[2]
 PATIENCE = 60.0  # seconds for an eventual result
@@ -34,7 +35,7 @@ class Hub:
     repository: str
     control: str
     http: httpx.Client = field(
-        default_factory=lambda: httpx.Client(trust_env=False, timeout=60, limits=IDLE)
+        default_factory=lambda: httpx.Client(trust_env=False, timeout=60, limits=IDLE, verify=False)
     )
 
     @property
@@ -140,11 +141,17 @@ class Hub:
 def started(*arguments: str) -> Generator[Hub]:
     """Run a stand-in process for the length of the block."""
     command = [sys.executable, "-m", "tests.github", "--json", *arguments]
-    environment = {**os.environ, "PYTHONPATH": str(ROOT)}
-    with subprocess.Popen(command, stdout=subprocess.PIPE, env=environment, cwd=ROOT) as process:
+    environment = forked.ENVIRONMENT | {
+        name: os.environ[name] for name in ("PATH", "TMPDIR") if name in os.environ
+    }
+    reading, writing = os.pipe()
+    with open(reading) as output:
+        with open(writing, "w") as stdout:
+            process = forked.start(
+                command, env=environment, cwd=ROOT, stdout=stdout, stderr=sys.__stderr__
+            )
         try:
-            assert process.stdout is not None
-            hub = Hub(**json.loads(process.stdout.readline()))
+            hub = Hub(**json.loads(output.readline()))
             with hub.http:
                 yield hub
         finally:

@@ -1,1 +1,1 @@
-"""Objects and refs in a real bare git repository: every function here ends in a git command."""
+"""Objects and refs in a real bare git repository."""

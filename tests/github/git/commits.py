@@ -90,6 +90,8 @@ async def read_commit(store: Store, sha: str) -> Commit | None:
 
 async def resolve(store: Store, name: str) -> str | None:
     """The commit that a sha, branch, tag or full ref name means."""
+    if store.cache.get(name, ("",))[0] == "commit":
+        return name
     for candidate in (name, f"refs/heads/{name}", f"refs/tags/{name}", f"refs/{name}"):
         if candidate.startswith("-") or "\0" in candidate:
             continue

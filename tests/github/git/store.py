@@ -1,12 +1,19 @@
 """One bare git repository, reached by running git.
 
 Objects are immutable, so what was read once is remembered; refs are read from the repository every time, because a
-test may push to it behind our back. Nothing of the user's or the machine's git configuration is looked at."""
+test may push to it behind our back. Nothing of the user's or the machine's git configuration is looked at.
+
+A process costs more than all the rest of a request. So loose objects are written, and loose refs are read, as files."""
 
 from __future__ import annotations
 
+import hashlib
 import os
+import re
 import subprocess
+import zlib
+from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -15,6 +22,12 @@ import trio
 CACHED_OBJECTS = 2_000  # beyond that the oldest is forgotten and read again
 CACHED_SIZE = 65_536  # bytes; larger objects are read every time
 ZERO = "0" * 40
+# A command that names objects only by their shas always gives the same answer.
+UNCHANGING = re.compile(
+    r"check-ref-format .*|(?:ls-tree|merge-base|merge-tree|diff-tree|rev-list|rev-parse)"
+    r"(?: (?:-[a-zA-Z]|--(?:verify|quiet|count|raw|reverse|numstat|no-renames|write-tree|is-ancestor)))*"
+    r"(?:(?: |\.\.)[0-9a-f]{40}(?:\^\{\w+\})?)+(?: -- .*)?"
+)
 
 
 class GitError(Exception):
@@ -32,6 +45,7 @@ class Ref:
 class Store:
     path: Path
     cache: dict[str, tuple[str, bytes]] = field(default_factory=dict[str, tuple[str, bytes]])
+    answers: dict[tuple[str, ...], bytes] = field(default_factory=dict[tuple[str, ...], bytes])
 
     def environment(self, **extra: str) -> dict[str, str]:
         return {
@@ -54,15 +68,15 @@ class Store:
         self, *arguments: str, data: bytes = b"", index: str = ""
     ) -> tuple[int, bytes, str]:
         """Run git; return exit code, standard output, standard error."""
-        extra = {"GIT_INDEX_FILE": index} if index else {}
-        done = await trio.run_process(
-            ["git", *arguments],
-            stdin=data,
-            capture_stdout=True,
-            capture_stderr=True,
-            check=False,
-            env=self.environment(**extra),
+        if arguments in self.answers:
+            return 0, self.answers[arguments], ""
+        environment = self.environment(**({"GIT_INDEX_FILE": index} if index else {}))
+        done = await trio.to_thread.run_sync(
+            lambda: subprocess.run(["git", *arguments], input=data, capture_output=True, env=environment)
         )
+        has_room = len(self.answers) < CACHED_OBJECTS and len(done.stdout) <= CACHED_SIZE
+        if not done.returncode and has_room and UNCHANGING.fullmatch(" ".join(arguments)):
+            self.answers[arguments] = done.stdout
         return done.returncode, done.stdout, done.stderr.decode(errors="replace").strip()
 
     async def run(self, *arguments: str, data: bytes = b"", index: str = "") -> bytes:
@@ -77,18 +91,16 @@ class Store:
 
     async def create(self) -> None:
         self.path.mkdir(parents=True, exist_ok=True)
-        # git's own environment variable would name the directory twice.
-        await trio.run_process(
-            ["git", "init", "--quiet", "--bare", str(self.path)],
-            stdout=subprocess.DEVNULL,
-            env={name: value for name, value in self.environment().items() if name != "GIT_DIR"},
-        )
-        await self.run("config", "core.logAllRefUpdates", "false")
+        await self.run("init", "--quiet", "--bare", "--template=")
         await self.run("config", "gc.auto", "0")
 
     async def write(self, kind: str, data: bytes) -> str:
-        """Store an object (blob, commit, tag) and return its sha. Raises GitError when it is not well-formed."""
-        sha = await self.line("hash-object", "-t", kind, "-w", "--stdin", data=data)
+        """Store a blob or a commit, and return its sha."""
+        content = f"{kind} {len(data)}\0".encode() + data
+        sha = hashlib.sha1(content).hexdigest()
+        if not (path := self.path / "objects" / sha[:2] / sha[2:]).exists():
+            path.parent.mkdir(exist_ok=True)
+            path.write_bytes(zlib.compress(content, 1))
         self._remember(sha, kind, data)
         return sha
 
@@ -119,12 +131,23 @@ class Store:
         """Refs whose full name starts with `pattern`, by name."""
         if "\0" in pattern:
             return []
+        if not any((self.path / each).exists() for each in ("packed-refs", "reftable")):
+            loose = sorted(self._read_loose_refs(pattern))
+            return [Ref(name, sha, await self.kind(sha) or "") for name, sha in loose]
         folder = pattern.rpartition("/")[0] or "refs"
         output = await self.run(
             "for-each-ref", "--format=%(objectname) %(objecttype) %(refname)", folder
         )
         found = (line.split(" ", 2) for line in output.decode(errors="replace").splitlines())
         return [Ref(name, sha, kind) for sha, kind, name in found if name.startswith(pattern)]
+
+    def _read_loose_refs(self, pattern: str) -> Iterator[tuple[str, str]]:
+        for folder, _, files in os.walk(self.path / "refs"):
+            for file in files:
+                name = f"{folder}/{file}".removeprefix(f"{self.path}/")
+                if name.startswith(pattern) and not name.endswith(".lock"):
+                    with suppress(FileNotFoundError):  # git has just deleted it
+                        yield name, Path(folder, file).read_text().strip()
 
     async def ref(self, name: str) -> Ref | None:
         """The ref of exactly this full name."""

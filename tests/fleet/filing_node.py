@@ -77,7 +77,7 @@ class FilingNode(DaemonProcess):
         super().__init__(
             directory, toml(settings), {"GITHUB_TOKEN": token or shop.hub.token, **programs}
         )
-        transport = httpx.HTTPTransport(uds=str(directory / "control.sock"), limits=IDLE)
+        transport = httpx.HTTPTransport(uds=str(directory / "control.sock"), limits=IDLE, verify=False)
         self._control = httpx.Client(transport=transport, base_url="http://node/v1/", timeout=PATIENCE)
 
     def __exit__(self, *args: object) -> None:

@@ -300,7 +300,7 @@ def test_user_who_takes_the_ports_does_not_stop_the_node(tmp_path: Path, founded
         port_of_the_network_in_use(node, held)
         held.enter_context(node)
         send(node, new_session(), range(1, 2))
-        transport = httpx.HTTPTransport(uds=str(tmp_path / "control.sock"))
+        transport = httpx.HTTPTransport(uds=str(tmp_path / "control.sock"), verify=False)
         with httpx.Client(transport=transport, timeout=PATIENCE) as control:
             assert "uses another port" in control.get("http://node/v1/status").text
             assert "uses another port" in control.post("http://node/v1/doctor?offline=1").text

@@ -66,7 +66,7 @@ def test_light_machines_are_summed_up_and_listed_only_on_request(full):
     status = full.control.status()
     assert (status.online, status.offline, status.stopped, status.warnings) == (1, 0, 0, [])
 
-    transport = httpx.HTTPTransport(uds=str(full.control.socket))
+    transport = httpx.HTTPTransport(uds=str(full.control.socket), verify=False)
     with httpx.Client(transport=transport, timeout=PATIENCE) as http:
         metrics = http.get("http://node/metrics").text
     assert "error_aggregator_light_machines 1200.0" in metrics

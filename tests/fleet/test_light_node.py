@@ -65,7 +65,7 @@ def complaint(machine, command):
 
 
 def request(machine, method, path):
-    transport = httpx.HTTPTransport(uds=str(machine.control.socket))
+    transport = httpx.HTTPTransport(uds=str(machine.control.socket), verify=False)
     with httpx.Client(transport=transport, timeout=PATIENCE) as http:
         return http.request(method, f"http://node{path}")
 

@@ -36,7 +36,7 @@ def test_long_list_of_machines_is_complete_for_programs_and_brief_for_people(tmp
         assert "To list all: aggregator machines --all" in node.run("machines")
         assert any("invite --light" in each.mend for each in node.control.doctor(offline=True))
 
-        transport = httpx.HTTPTransport(uds=str(node.directory / "control.sock"))
+        transport = httpx.HTTPTransport(uds=str(node.directory / "control.sock"), verify=False)
         with httpx.Client(transport=transport, base_url="http://node", timeout=PATIENCE) as http:
             assert len(http.get("/v1/peers").json()) == 1_701
             assert 'error_aggregator_members{state="unknown"} 1700.0' in http.get("/metrics").text

@@ -82,7 +82,10 @@ class World:
 
 @asynccontextmanager
 async def github_world() -> AsyncGenerator[World]:
-    async with serve() as standin, httpx.AsyncClient(trust_env=False, timeout=60, limits=IDLE) as http:
+    async with (
+        serve() as standin,
+        httpx.AsyncClient(trust_env=False, timeout=60, limits=IDLE, verify=False) as http,
+    ):
         world = World(standin, http)
         try:
             yield world

@@ -470,7 +470,7 @@ async def test_bug_in_one_request_affects_no_other(tmp_path: Path, monkeypatch: 
 
 async def test_a_request_that_is_too_large_or_no_json_is_refused(tmp_path: Path):
     async with serving(some_view(tmp_path), tmp_path / "c.sock") as client:
-        transport = httpx.AsyncHTTPTransport(uds=str(client.socket))
+        transport = httpx.AsyncHTTPTransport(uds=str(client.socket), verify=False)
         async with httpx.AsyncClient(transport=transport, base_url="http://node") as http:
             for content in (b"x", b'{"action": 7}', b'{"action":"' + b"x" * 70_000 + b'"}'):
                 assert (await http.post("/v1/decisions", content=content)).status_code == 400

@@ -40,7 +40,7 @@ async def test_control_socket_exports_metrics(tmp_path: Path) -> None:
     view.losses.add("shop", "count", 2, NOW)
     view.losses.add("shop", "dropped", 7, NOW)
     async with serving(view, tmp_path / "c.sock") as client:
-        transport = httpx.AsyncHTTPTransport(uds=str(client.socket))
+        transport = httpx.AsyncHTTPTransport(uds=str(client.socket), verify=False)
         async with httpx.AsyncClient(transport=transport, base_url="http://node") as http:
             answer = await http.get("/metrics")
     assert answer.headers["content-type"].startswith("text/plain; version=0.0.4")

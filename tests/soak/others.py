@@ -24,7 +24,7 @@ WORSE = ("[filing]\nissues = 7\n", "[[[\n", "[bundle]\nthreshold = 9999999999999
 
 
 async def asked(site: Site, method: str, path: str) -> httpx.Response:
-    transport = httpx.AsyncHTTPTransport(uds=str(site.control))
+    transport = httpx.AsyncHTTPTransport(uds=str(site.control), verify=False)
     async with httpx.AsyncClient(transport=transport, base_url="http://node", timeout=30) as http:
         return await http.request(method, "/" + path)
 

@@ -46,7 +46,7 @@ async def links(node: DaemonProcess) -> int:
 
 async def _values(node: DaemonProcess) -> dict[str, float]:
     # The node keeps an idle connection for 5 s, so without the header each measurement would count the earlier ones.
-    transport = httpx.AsyncHTTPTransport(uds=str(node.directory / "control.sock"))
+    transport = httpx.AsyncHTTPTransport(uds=str(node.directory / "control.sock"), verify=False)
     async with httpx.AsyncClient(
         transport=transport, headers={"Connection": "close"}, base_url="http://node", timeout=30
     ) as http:

@@ -35,7 +35,7 @@ def test_datagram_is_counted_under_the_old_names(tmp_path):
         ingest = {{ datagram_socket = "{datagrams}", spool = ["{tmp_path}/spool"] }}
     """)
     command = [sys.executable, "-m", "node", "--config", home.config]
-    transport = httpx.HTTPTransport(uds=str(control))
+    transport = httpx.HTTPTransport(uds=str(control), verify=False)
     with (
         subprocess.Popen(command, env=home.environment()) as node,
         httpx.Client(transport=transport, base_url="http://node", timeout=PATIENCE) as http,

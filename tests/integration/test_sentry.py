@@ -918,6 +918,7 @@ async def test_brotli_does_not_block_the_event_loop(
         (partial(decode, json=True), b'"context":{"a":[%s]},'),
     ],
 )
+@pytest.mark.slow
 def test_number_that_is_hard_to_round_costs_about_as_much_as_others(read: Any, field: bytes) -> None:
     def measure(number: bytes) -> float:
         many = field % b",".join([number] * 5_000) if b"[" in field else field % number * 5_000

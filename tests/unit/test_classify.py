@@ -3,6 +3,7 @@
 from collections import Counter
 
 import msgspec
+import pytest
 
 from aggregator.pulls.classify import Model, classify, text_of
 from aggregator.pulls.rules import CATEGORIES
@@ -32,6 +33,7 @@ def test_model_is_small():
     assert MODEL.stat().st_size < 100_000
 
 
+@pytest.mark.slow
 def test_rules_take_linear_time():
     for module in ("aggregator.output.categories", "aggregator.pulls.classify"):
         for name, pattern in expressions_of(module).items():

@@ -8,6 +8,7 @@ import pytest
 
 from aggregator.github import AdvanceClaim, CreateClaim, CreateIssue, Elapsed
 from aggregator.reason import Reason
+from tests.seeds import seeds
 from tests.simulation import checks
 from tests.unit.desk import Desk, Event, Killed, Script, github, is_filed
 from tests.unit.factories import name
@@ -276,8 +277,7 @@ class Race:
 
 
 @pytest.mark.parametrize("nodes", [2, 3])
-@pytest.mark.parametrize("seed", range(200))
-@pytest.mark.long
+@pytest.mark.parametrize("seed", seeds(quick=5, long=60, slow=200))
 def test_interleaved_processes_create_one_issue(seed: int, nodes: int) -> None:
     race = Race(seed, nodes)
     for _ in range(120 * nodes):

@@ -7,6 +7,7 @@ import pytest
 
 from aggregator.issues.listing import read_own_issue
 from aggregator.state import canonical, merge_subject
+from tests.seeds import seeds
 from tests.unit.desk import Desk, Event, Killed, github
 from tests.unit.factories import name
 
@@ -102,8 +103,7 @@ class Story:
                 self.github.refs.pop(group, None)
 
 
-@pytest.mark.parametrize("seed", range(150))
-@pytest.mark.long
+@pytest.mark.parametrize("seed", seeds(quick=5, long=60, slow=150))
 def test_every_bug_ends_with_at_most_one_open_issue_whatever_people_do(seed: int) -> None:
     story = Story(seed)
     story.run()

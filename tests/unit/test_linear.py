@@ -1,4 +1,7 @@
-"""Hostile text takes linear time, in every regular expression and in a whole record."""
+"""Hostile text takes linear time, in every regular expression and in a whole record.
+
+Comparisons of CPU times are `slow`, because a busy machine can upset them. Run them after you change an expression.
+"""
 
 import re
 import time
@@ -98,12 +101,14 @@ def hide_keys_in(text: str) -> list[str]:
     ],
     ids=["headers", "entries", "lists", "brackets", "ends of keys", "apostrophes", "open quote"],
 )
+@pytest.mark.slow
 def test_repeated_pieces_take_linear_time(work: Callable[[str], object], piece: str, size: int):
     """Each of these texts once delayed the node by a tenth of a second, though all expressions are linear."""
     long = (piece * size)[:size]
     assert takes_less(lambda: work(long), LINEAR, lambda: work(long[: size // TIMES]))
 
 
+@pytest.mark.slow
 def test_unfinished_pydantic_errors_take_little_time():
     """The time was always linear, but the expression read each character thousands of times."""
 
@@ -114,6 +119,7 @@ def test_unfinished_pydantic_errors_take_little_time():
     assert takes_less(work(", input_value="), 8, work(", input_other="))
 
 
+@pytest.mark.slow
 def test_unfinished_addresses_take_little_time():
     """The search for queries once read 256 characters after each `://`."""
     assert takes_less(
@@ -129,7 +135,7 @@ def patterns_of(module: str) -> dict[str, re.Pattern[str]]:
 
 
 @pytest.mark.parametrize("module", MODULES + FIXERS)
-@pytest.mark.long
+@pytest.mark.slow
 def test_every_expression_takes_linear_time(module: str):
     for name, pattern in patterns_of(module).items():
         for text in hostile_texts(pattern, SIZE):
@@ -233,6 +239,7 @@ def test_a_hostile_stack_trace_takes_little_time():
         assert seconds(lambda text=text: parse_traceback(text), 1) < 5, (line, following)
 
 
+@pytest.mark.slow
 def test_long_names_in_a_stack_trace_take_little_time():
     def work(name: str) -> Callable[[], object]:
         head = "thread 'main' panicked at src/main.rs:4:5:\nboom\nstack backtrace:\n"
@@ -242,6 +249,7 @@ def test_long_names_in_a_stack_trace_take_little_time():
     assert takes_less(work("a" * 1_000), 3, work("shop::cart::" * 8 + "total"))
 
 
+@pytest.mark.slow
 def test_an_event_with_many_backslashes_takes_little_time():
     """The last byte is not valid, so the node looks for halves of characters."""
 
@@ -263,6 +271,7 @@ def test_event_with_very_many_numbers_keeps_decimals_as_text():
     assert decode_map(b'{"a":[%s2]}' % (b"1.5," * 200_000))["a"][-2:] == ["1.5", 2]
 
 
+@pytest.mark.slow
 def test_frames_beyond_the_limit_cost_little_time():
     def work(frames: int) -> Callable[[], object]:
         frame = {"in_app": True, "vars": dict.fromkeys("abcdefghij", 1)}
@@ -272,6 +281,7 @@ def test_frames_beyond_the_limit_cost_little_time():
     assert takes_less(work(limits.FRAMES), 3, work(limits.ALL_FRAMES // limits.EXCEPTIONS))
 
 
+@pytest.mark.slow
 def test_time_to_write_an_issue_is_bounded():
     """Only a small part of a large sample fits into an issue."""
 
@@ -284,6 +294,7 @@ def test_time_to_write_an_issue_is_bounded():
     )
 
 
+@pytest.mark.slow
 def test_fixers_parse_only_the_beginning_of_a_large_file():
     def find(definitions: int) -> set[str]:
         return find_needed_modules("import yaml\n" + "\n\ndef pay():\n    return [1, 2]\n" * definitions)
@@ -292,6 +303,7 @@ def test_fixers_parse_only_the_beginning_of_a_large_file():
     assert takes_less(lambda: find(30_000), 3, lambda: find(1_500))
 
 
+@pytest.mark.slow
 def test_fixers_read_empty_lines_in_linear_time():
     """An expression blocks the event loop even in a thread."""
 
@@ -300,3 +312,8 @@ def test_fixers_read_empty_lines_in_linear_time():
         return lambda: find_fix(record, Checkout({}))
 
     assert takes_less(work(TIMES), LINEAR, work(1))
+
+
+def test_fixers_find_the_imports_at_the_beginning_of_a_large_file():
+    code = "import yaml\n" + "\n\ndef pay():\n    return [1, 2]\n" * 30_000 + "import late\n"
+    assert find_needed_modules(code) == {"yaml"}

@@ -6,6 +6,7 @@ from pathlib import Path
 from time import thread_time
 from timeit import repeat
 
+import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
@@ -128,6 +129,7 @@ def test_notes_of_node_are_not_part_of_the_error():
     assert [each.type for each in record.exceptions] == ["Error", "TypeError"]
 
 
+@pytest.mark.slow
 def test_slashes_in_a_frame_of_go_cost_no_more_than_other_characters():
     def seconds(piece: str) -> float:
         text = f"panic: x\ngoroutine 1 [\n{piece * 170}{'a' * 100}\n" * 50

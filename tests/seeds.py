@@ -1,0 +1,12 @@
+"""Shares the seeds of a random test among the suites."""
+
+import pytest
+
+
+def seeds(quick, long, slow):
+    """Each argument is the number of seeds up to and including that suite."""
+    return [
+        *range(quick),
+        *(pytest.param(seed, marks=pytest.mark.long) for seed in range(quick, long)),
+        *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(long, slow)),
+    ]

@@ -11,10 +11,10 @@ from pathlib import Path
 from typing import Any, NoReturn
 
 from aggregator import __version__, limits
-from aggregator.upgrade.names import serve_old_names
 from node.cli.encoding import escape_output
 from node.cli.help import EVERYDAY
 from node.cli.parser import ERROR, USAGE, Verb, Verbs
+from node.cli.parser import readable as readable
 from node.upgrade.commands import current_arguments, explain_retired
 
 STATES = ("new", "due", "waiting", "filed", "muted", "refused", "active", "resolved")
@@ -462,6 +462,3 @@ def show_help(parser: Verb, words: list[str], every: bool) -> NoReturn:
 def find(verb: str) -> Any:
     file, function = verb.split(".")
     return getattr(import_module(f"node.cli.{file}"), function)
-
-
-__getattr__ = serve_old_names(__name__, "readable")

@@ -14,7 +14,6 @@ from aggregator.pulls.fix import Change, Checkout
 from aggregator.state import machine_name
 from aggregator.times import SECONDS, read_amount
 from aggregator.times import is_bare_number as is_bare_number
-from node.cli.parser import readable as readable
 from node.config import edit
 from node.config.values import SPELLINGS, to_toml
 from node.github.checks import WireWorkflowRun

@@ -115,6 +115,7 @@ def test_a_body_names_the_request_and_the_job_that_failed():
         context={
             "request": {"method": "GET", "route": "/orders/<id>", "status": 500},
             "task": {"name": "send_invoice", "id": "7f3a"},
+            "library": "error-aggregator 0.3.1",
         },
     )
     _, error, *sections = written(record=record).split("\n\n")

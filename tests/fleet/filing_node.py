@@ -1,6 +1,6 @@
-"""A node that files on the stand-in, with timeouts of seconds. Tests use only its sockets and its command line.
+"""A node that files on the stand-in, with a tick each second. Tests use only its sockets and its command line.
 
-takeover age 3 s   >   three times a create deadline 1 s;   relist gap 1 s;   a tick each second
+Its pauses are short. Its deadlines are the shipped ones, because a busy machine would miss short ones.
 """
 
 import json
@@ -23,7 +23,6 @@ SHORT: Mapping[str, Setting] = {
     "bundle.interval": "1s",
     "bundle.window": "2s",
     "filing.issues": True,
-    "filing.takeover_age": "3s",
     "filing.relist_gap": "1s",
     "filing.scan_missing": 5,
     "filing.update_interval": "1s",
@@ -32,11 +31,9 @@ SHORT: Mapping[str, Setting] = {
     "filing.issues_per_day": 1000,
     "github.write_interval": "1ms",
 }
-# overridden: bundles run when a test asks for one, and a slow machine does not end an attempt
-BY_HAND: Mapping[str, Setting] = {
-    "bundle.interval": NO_TICKS,
-    "filing.takeover_age": "60s",
-}
+BY_HAND: Mapping[str, Setting] = {"bundle.interval": NO_TICKS}  # bundles run when a test asks for one
+# For tests that wait until an abandoned claim is taken over. A node gives up an attempt after a third of this.
+QUICK_TAKEOVER: Mapping[str, Setting] = {"filing.takeover_age": "3s"}
 IDLE = httpx.Limits(keepalive_expiry=2.0)  # seconds; shorter than the node keeps an idle connection
 
 

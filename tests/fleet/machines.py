@@ -42,10 +42,10 @@ def unpack_release(commit, source):
 
 
 class Machine(FleetNode):
-    """`stack` kills its node. It sends its presence every two seconds, and reads its spool once an hour."""
+    """`stack` kills its node. It reads its spool once an hour."""
 
     def __init__(self, directory, stack):
-        variables = {"AGGREGATOR_FILING_TAKEOVER_AGE": "8s", "AGGREGATOR_INGEST_SPOOL_INTERVAL": "1h"}
+        variables = {"AGGREGATOR_INGEST_SPOOL_INTERVAL": "1h"}
         super().__init__(directory.name, "", directory, listening(reserve(stack)), variables)
         self.state = directory / "state"
         stack.callback(self.kill)

@@ -37,7 +37,6 @@ def test_logic_bug_and_labelled_issue_each_become_a_draft(shop, start):
         node = start(
             changed={
                 "pulls.repositories": [shop.name],
-                "filing.takeover_age": "10m",
                 "pulls.model": "openai/gpt-5",
                 "pulls.environment": list(INDEX),
             },

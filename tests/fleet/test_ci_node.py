@@ -99,7 +99,7 @@ def test_restarted_node_counts_each_job_once_and_misses_none(start, shop):
 def test_shipped_settings_file_at_the_next_poll_and_idle_for_free(start, shop):
     ci = Workflows(shop)
     ci.green()
-    shipped = {"filing.takeover_age": "10m", "github.write_interval": "1s", "bundle.window": "15m"}
+    shipped = {"github.write_interval": "1s", "bundle.window": "15m"}
     node = start({**BY_HAND, **shipped, "ci.enabled": True})
     shop.wait_request("GET", "actions/runs$", 2)
     eventually(lambda: shop.requests()[-1]["status"], "its answer")

@@ -111,7 +111,6 @@ def test_planted_phrase_leaves_all_state_directories_also_of_stopped_nodes(new, 
         *map(new, ("first", "second", "away", "worker", "idle"))
     ]
     let_file(first, shop)
-    first.environment["AGGREGATOR_FILING_TAKEOVER_AGE"] = "60s"
     full, light = first.found().invite("--uses", "2"), first.invite("--light")
     for machine in machines[1:]:
         machine.join(light if machine in (worker, idle) else full).start()

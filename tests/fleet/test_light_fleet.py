@@ -28,8 +28,6 @@ def test_counts_and_stack_traces_outlive_a_full_node_and_its_disk(tmp_path_facto
     with ExitStack() as stack, ThreadPoolExecutor(4) as pool:
         full = first, *survivors = [Machine(tmp_path / f"full-{each}", stack).named() for each in "abc"]
         workers = [Machine(tmp_path / f"worker-{each:02}", stack).named() for each in range(size)]
-        for machine in full:
-            machine.environment["AGGREGATOR_FILING_TAKEOVER_AGE"] = "60s"
         invitation = first.found().invite("--uses", "2")
         for machine in survivors:
             let_file(machine, shop)

@@ -21,7 +21,7 @@ class LaterNode(FilingNode):
 
     def __init__(self, directory: Path, shop: Shop) -> None:
         later = {"bundle.window": "15m", "filing.closing_grace": "15m", "filing.paused": True}
-        super().__init__(directory, shop, {**CAPS, **later, "filing.takeover_age": "60s"})
+        super().__init__(directory, shop, {**CAPS, **later})
         self._offset = directory / "offset"
         self._offset.write_text("0")
         self.program = ("-m", "tests.fleet.later_node", str(self._offset))

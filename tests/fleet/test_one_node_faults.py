@@ -10,9 +10,8 @@ from typing import Any, NamedTuple
 import pytest
 
 from tests.fleet.conftest import Start
-from tests.fleet.filing_node import FilingNode
+from tests.fleet.filing_node import BY_HAND, QUICK_TAKEOVER, FilingNode
 from tests.fleet.founding import reserve
-from tests.fleet.harness import NO_TICKS
 from tests.fleet.shop import Shop, count_in, eventually
 from tests.fleet.stories import Story, tell
 from tests.integration.standin import Hub, started
@@ -116,14 +115,13 @@ def goes_wrong(case: Case) -> Story:
 def test_node_shows_the_reason_of_a_single_fault_and_recovers(hub: Hub, tmp_path: Path) -> None:
     """Without ticks, because an early bundle could recover before the test has checked the reason."""
     stories = {str(case): goes_wrong(case) for case in ONCE}
-    assert tell(hub, tmp_path, stories, {"bundle.interval": NO_TICKS}) == []
+    assert tell(hub, tmp_path, stories, BY_HAND | QUICK_TAKEOVER) == []
 
 
 @pytest.mark.long
 def test_node_shows_the_reason_of_a_lasting_fault_until_it_ends(hub: Hub, tmp_path: Path) -> None:
-    """With time for each attempt, because a slow one would replace the reason by OUT_OF_TIME."""
     stories = {str(case): goes_wrong(case) for case in UNTIL_CLEARED}
-    assert tell(hub, tmp_path, stories, {"filing.takeover_age": "60s"}) == []
+    assert tell(hub, tmp_path, stories) == []
 
 
 def concerns_other_things(identifier: str) -> Story:
@@ -217,7 +215,7 @@ def test_stale_or_repeated_claims_cause_no_second_issue(hub: Hub, tmp_path: Path
         "twice, the first answer": made_twice("first"),
         "twice, the second answer": made_twice("second"),
     }
-    assert tell(hub, tmp_path, stories) == []
+    assert tell(hub, tmp_path, stories, QUICK_TAKEOVER) == []
 
 
 @pytest.mark.slow

@@ -13,7 +13,7 @@ from typing import NamedTuple
 import pytest
 
 from tests.fleet.conftest import Start
-from tests.fleet.filing_node import FilingNode
+from tests.fleet.filing_node import QUICK_TAKEOVER, FilingNode
 from tests.fleet.shop import Shop, count_in, eventually
 from tests.fleet.stories import Story, tell
 from tests.integration.standin import Hub
@@ -84,12 +84,16 @@ def arrived(shop: Shop, step: Step) -> bool:
 
 @pytest.mark.long
 def test_node_killed_before_any_step_creates_one_issue(hub: Hub, tmp_path: Path) -> None:
-    assert tell(hub, tmp_path, {step.name: killed_at(step, BEFORE) for step in STEPS}) == []
+    assert (
+        tell(hub, tmp_path, {step.name: killed_at(step, BEFORE) for step in STEPS}, QUICK_TAKEOVER) == []
+    )
 
 
 @pytest.mark.slow
 def test_node_killed_after_any_step_creates_one_issue(hub: Hub, tmp_path: Path) -> None:
-    assert tell(hub, tmp_path, {step.name: killed_at(step, AFTER) for step in STEPS}) == []
+    assert (
+        tell(hub, tmp_path, {step.name: killed_at(step, AFTER) for step in STEPS}, QUICK_TAKEOVER) == []
+    )
 
 
 @pytest.mark.slow
@@ -100,7 +104,7 @@ def test_delayed_write_of_a_dead_node_causes_no_second_issue(hub: Hub, tmp_path:
 
 @pytest.mark.slow
 def test_node_killed_at_several_steps_in_turn_creates_one_issue(shop: Shop, start: Start) -> None:
-    node = start()
+    node = start(QUICK_TAKEOVER)
     stop_at(shop, COMMIT, AFTER, lambda: node.report(*[error(1)] * 3))
     for step in (CLAIM, CREATE, SAY_FILED):
         node.kill()

@@ -50,7 +50,6 @@ def settings(shop: Shop, index: str) -> dict[str, Any]:
         "changed": {
             "pulls.repositories": [shop.name],
             "pulls.environment": ["PIP_INDEX_URL"],
-            "filing.takeover_age": "60s",  # an attempt that takes a third of this is repeated
         },
         "environment": {"PIP_INDEX_URL": index},
     }
@@ -151,7 +150,6 @@ def test_list_does_not_ask_for_an_approval_twice(shop: Shop, start: Start) -> No
         {
             "pulls.repositories": [shop.name],
             "pulls.protected": list(SCRIPT),
-            "filing.takeover_age": "60s",
         }
     )
     node.report({**DENIED, "count": 3})

@@ -19,7 +19,6 @@ def test_operator_approves_the_fix_of_a_labelled_issue(shop, start):
     node = start(
         changed={
             "pulls.repositories": [shop.name],
-            "filing.takeover_age": "10m",
             "pulls.protected": ["*.sh"],
         }
     )

@@ -48,7 +48,6 @@ def test_fix_is_followed_from_its_draft_to_its_revert(shop, start):
         node = start(
             changed={
                 "pulls.repositories": [shop.name],
-                "filing.takeover_age": "10m",
                 "pulls.model": "openai/gpt-5",
                 "pulls.check": ["python3", "-m", "unittest"],
                 "pulls.environment": list(INDEX),

@@ -125,8 +125,7 @@ async def node(
         settings = NetworkSettings(psk=key, listen=("/ip4/127.0.0.1/tcp/0",), seeds=seeds)
         file = founders.file(identity.peer, asking=asking)
         save(directory, file)
-        # so presence is sent every 2 s
-        variables = {"HOME": str(directory), "AGGREGATOR_FILING_TAKEOVER_AGE": "8s"}
+        variables = {"HOME": str(directory)}
         context = Context(LiveSettings(load(None, variables), variables), store, clock, identity.peer)
         membership = Membership(directory, identity, file)
         network = Network(settings, identity.private_bytes(), directory / "addresses.json")

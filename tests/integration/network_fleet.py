@@ -82,7 +82,7 @@ class Fleet:
             "redial_first": 0.1,
             "redial_longest": 1.0,
             "announce_every": 0.3,
-            "repair_after": 1.0,
+            "repair_after": 20.0,  # a busy machine may need seconds to open a stream
             "exchange_every": 1.0,
             "guest": 1.0,
             # All nodes of a test share one event loop. A busy machine can delay it for longer than a ping may take.

@@ -283,7 +283,7 @@ async def test_a_connected_peer_outside_pubsub_is_repaired(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with fleet_in(tmp_path) as fleet:
-        alice, bob = await fleet.pair()
+        alice, bob = await fleet.pair(repair_after=1.0)
         await forget_in_pubsub(alice, bob, monkeypatch)
         assert not stack_of(alice).in_pubsub()
         await linked(alice, bob)

@@ -4,6 +4,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from aggregator import __version__
 
 ROOT = Path(__file__).parents[1]
@@ -19,10 +21,12 @@ def test_command_prints_the_version_without_any_dependency():
     assert python("-S", "-m", "aggregator", "--version") == f"aggregator {__version__}\n"
 
 
+@pytest.mark.long
 def test_package_is_built_with_the_same_version():
     assert python("-c", "import setuptools; setuptools.setup()", "--version").strip() == __version__
 
 
+@pytest.mark.long
 def test_workflow_is_valid_and_runs_the_ci_script():
     workflow = ROOT / ".github/workflows/ci.yml"
     python("-m", "check_jsonschema", "--builtin-schema", "vendor.github-workflows", workflow)

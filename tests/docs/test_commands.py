@@ -37,6 +37,7 @@ def worlds() -> Generator[tuple[World, World]]:
         yield World(Path(directory) / "a", reserved), World(Path(directory) / "b", reserved)
 
 
+@pytest.mark.long
 def test_quick_start_of_the_readme_works(worlds: tuple[World, World]) -> None:
     first, second = worlds
     every = [each.line for each in runnable(README)]

@@ -81,6 +81,7 @@ def test_failure_that_an_edit_could_start_again_edits_no_issue(start, shop):
     assert len(shop.requests("PATCH", "issues/1$")) == len(shop.issues()) == 1
 
 
+@pytest.mark.long
 def test_restarted_node_counts_each_job_once_and_misses_none(start, shop):
     ci = Workflows(shop)
     node = start({**QUICK, "ci.enabled": True})

@@ -96,6 +96,7 @@ def test_run_that_an_issue_started_files_nothing_but_closes_an_issue(ci, shop):
     assert ci.report(ci.green(event="issues")) == ["CI_GREEN"]
 
 
+@pytest.mark.long
 def test_repeated_failure_edits_its_issue_only_for_push_and_schedule(ci, shop):
     assert ci.report(ci.red(event="workflow_run")) == ["CREATED"]
     for event in ("workflow_run", "workflow_dispatch"):
@@ -107,6 +108,7 @@ def test_repeated_failure_edits_its_issue_only_for_push_and_schedule(ci, shop):
     assert ci.report(ci.green(event="workflow_run")) == ["CI_GREEN"]
 
 
+@pytest.mark.long
 def test_reports_at_once_create_one_issue(ci, shop):
     with ThreadPoolExecutor() as pool:
         reasons = [
@@ -129,6 +131,7 @@ def test_report_waits_out_a_stuck_claim(ci, shop, fault):
     assert len(shop.issues()) == 1
 
 
+@pytest.mark.long
 def test_decisions_of_people_hold(ci, shop):
     red = ci.red(ago=100)
     ci.report(red)

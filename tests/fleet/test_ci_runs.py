@@ -34,6 +34,7 @@ def add_ref(shop, ref, sha):
     assert shop.github.post("git/refs", {"ref": f"refs/{ref}", "sha": sha}).status_code == 201
 
 
+@pytest.mark.long
 def test_next_tag_of_the_same_line_ends_an_error(ci, shop):
     filer = Filer(shop)
     good, bad = ci.green(tag="build-9"), ci.red(tag="build-10")

@@ -26,6 +26,7 @@ def start_pair(new):
     return first, worker
 
 
+@pytest.mark.long
 def test_machine_that_stops_leaves_its_errors_and_is_no_problem(new):
     first = new("first").found()
     worker = new("worker").join(first.invite())

@@ -103,6 +103,7 @@ class Stubborn(threading.Thread):
 
 
 @pytest.mark.parametrize("rounds", ROUNDS)
+@pytest.mark.long
 def test_killed_node_loses_no_acknowledged_record_and_counts_none_twice(
     tmp_path: Path, rounds: int
 ) -> None:

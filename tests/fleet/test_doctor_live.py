@@ -183,6 +183,7 @@ def test_lagging_reads_pass_with_a_note(live, shop):
         pytest.param(signal.SIGHUP, True, marks=pytest.mark.long),
     ],
 )
+@pytest.mark.long
 def test_signal_leaves_no_ref(live, shop, tmp_path, stop, closes_output):
     # The last step waits for this log.
     Workflows(shop).run("failure", jobs=[{"name": "build", "conclusion": "failure", "log": None}])
@@ -271,6 +272,7 @@ def test_failed_cleanup_says_what_is_left(live, shop):
     assert "is open, close it" in ran.out
 
 
+@pytest.mark.long
 def test_rate_limit_ends_the_steps_and_the_cleanup_waits(live, shop):
     shop.fault("RTE-02", "POST", "issues$", seconds=1)
     ran = live.run()
@@ -299,6 +301,7 @@ def test_unfit_repository_gets_a_remedy_and_no_write(live, shop, settings, remed
 @pytest.mark.parametrize(
     ("setting", "skipped"), [("drafts", DRAFT), ("has_pull_requests", ["push a branch", *DRAFT])]
 )
+@pytest.mark.long
 def test_repository_without_drafts_skips_them(live, shop, setting, skipped):
     shop.change(**{setting: False})
     ran = live.run()
@@ -387,6 +390,7 @@ def test_node_in_the_same_repository_ignores_all_that_a_check_leaves(live, shop,
     assert refs(shop) == claims
 
 
+@pytest.mark.long
 def test_branch_rule_names_the_branches_of_the_check(live, shop):
     shop.change(branch_rule=True)
     (failed,) = steps(live.run(), "failed").values()

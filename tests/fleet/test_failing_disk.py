@@ -59,6 +59,7 @@ def limited(path: Path) -> Generator[Disk]:
 
 
 @pytest.mark.parametrize("kind", [mounted, limited])
+@pytest.mark.long
 def test_node_with_a_full_disk_refuses_records_and_counts_exactly_after_it_recovers(
     tmp_path: Path, kind: Callable[[Path], Any]
 ) -> None:
@@ -243,6 +244,7 @@ async def test_node_with_a_full_disk_accepts_pages_of_a_new_peer_later(
 @pytest.mark.parametrize(
     "verb", [["config", "set", "bundle.threshold", "4"], ["init"], ["config", "show"]]
 )
+@pytest.mark.long
 async def test_command_that_cannot_write_names_the_file_and_changes_nothing(
     tmp_path: Path, verb: list[str]
 ) -> None:

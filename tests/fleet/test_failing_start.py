@@ -257,6 +257,7 @@ def ended(
 
 
 @pytest.mark.parametrize("name", CASES)
+@pytest.mark.long
 def test_node_that_cannot_start_prints_one_line_with_place_and_remedy(
     name: str, ended: dict[str, tuple[Path, Ended]]
 ) -> None:
@@ -292,6 +293,7 @@ def send(node: DaemonProcess, session: bytes, kinds: range) -> int:
     return following
 
 
+@pytest.mark.long
 def test_user_who_takes_the_ports_does_not_stop_the_node(tmp_path: Path, founded: Founded) -> None:
     node = DaemonProcess(tmp_path)
     founded.copy("alice", tmp_path)

@@ -119,6 +119,7 @@ def sent(some: Fleet) -> list[dict[str, Any]]:
     return [each for each in every if each["time"] >= some.began and each["login"] in NAMES]
 
 
+@pytest.mark.long
 async def test_next_filer_continues_after_a_kill_without_duplicates(
     tmp_path: Path, founded: Founded, hub: Hub
 ) -> None:

@@ -42,6 +42,7 @@ async def counted(node: FleetNode, counter: str) -> bool:
     return (await node.status()).gossip.get(counter, 0) > 0
 
 
+@pytest.mark.long
 async def test_node_without_key_membership_or_valid_invitation_has_no_effect(
     tmp_path: Path, founded: Founded, hub: Hub
 ) -> None:

@@ -9,6 +9,8 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
+import pytest
+
 from node.cli.command import Cli, execute
 from node.cli.init import init
 from node.cli.invite import invite
@@ -103,6 +105,7 @@ def test_two_machines_form_a_fleet_change_its_key_and_separate(tmp_path: Path) -
         assert bob.file().network_keys[0].generation == 2
 
 
+@pytest.mark.long
 def test_machine_that_is_busy_for_a_moment_still_gets_the_goodbye_of_another(tmp_path: Path) -> None:
     with contextlib.ExitStack() as running:
         alice, bob = (Machine(tmp_path / each, running) for each in ("alice", "bob"))

@@ -60,6 +60,7 @@ def offer(machine, invitation):
     return joiner
 
 
+@pytest.mark.long
 def test_commands_name_the_remedy_for_each_mistake(machines):
     first, second, _ = machines
     assert "leave out --uses" in refusal(first, "invite", "--light", "--uses", "1")
@@ -92,6 +93,7 @@ def test_only_a_light_invitation_drops_the_peer_id_of_a_given_address(machines):
         assert text.startswith("ea2_" if options else "ea1_")
 
 
+@pytest.mark.long
 async def test_thirty_join_at_once_without_waiting_for_a_silent_address(machines, monkeypatch):
     first, *_ = machines
     monkeypatch.setattr("node.cluster.light.admission.TEST_SECONDS", 120.0)
@@ -112,6 +114,7 @@ async def test_thirty_join_at_once_without_waiting_for_a_silent_address(machines
         assert [each.address for each in tested] == token.addresses[1:]
 
 
+@pytest.mark.long
 def test_node_that_was_alone_delivers_its_errors_after_an_untested_join(machines):
     first, second, _ = machines
     second.start()
@@ -174,6 +177,7 @@ def test_change_of_role_in_both_directions_counts_each_error_once(machines):
     assert len(peers) == 3
 
 
+@pytest.mark.long
 def test_light_node_keeps_undelivered_errors_unless_they_are_given_up(machines):
     first, second, _ = machines
     second.join(first.invite("--light"), "--untested").start()
@@ -186,6 +190,7 @@ def test_light_node_keeps_undelivered_errors_unless_they_are_given_up(machines):
     assert second.join(full, "--untested", "--new-identity").counts() == {}
 
 
+@pytest.mark.long
 def test_copied_disk_takes_a_new_identity_and_does_not_repeat_its_counts(
     machines, monkeypatch, tmp_path
 ):

@@ -52,6 +52,7 @@ def banned(full):
     return {row.machine for row in full.control.light_machines() if row.banned}
 
 
+@pytest.mark.long
 def test_light_machines_are_summed_up_and_listed_only_on_request(full):
     assert "light" not in full.run("machines")
     add_machines(full, 1_200)

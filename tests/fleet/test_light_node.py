@@ -191,6 +191,7 @@ def test_node_follows_its_invitation_until_it_has_joined(full, tmp_path, stack):
     assert worker.control.status().deliveries
 
 
+@pytest.mark.long
 def test_user_of_an_sdk_counts_once_on_light_and_full_nodes(full, worker, stack):
     worker.start()
     deliver(worker, 1)

@@ -54,6 +54,7 @@ def writes(hub: Hub) -> list[str]:
     return [each["title"] for each in hub.get("issues?state=all").json()]
 
 
+@pytest.mark.long
 async def test_three_reports_become_one_issue_and_a_restart_adds_none(tmp_path: Path):
     with started() as hub:
         home = home_of(hub, tmp_path)
@@ -105,6 +106,7 @@ async def test_the_only_machine_of_a_fleet_creates_issues_right_after_its_start(
 NOTICE = "has been automatically reported: queued"
 
 
+@pytest.mark.long
 async def test_exec_reports_a_failure_and_a_mute_survives_a_restart(tmp_path: Path):
     with started() as hub:
         home = home_of(hub, tmp_path)

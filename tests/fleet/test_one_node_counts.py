@@ -60,6 +60,7 @@ def reported(reports: Sequence[dict[str, Any]]) -> dict[str, int]:
 
 
 @pytest.mark.parametrize("module", ["worker", "raw_worker"])
+@pytest.mark.long
 def test_10_000_occurrences_from_eight_processes_are_counted_and_filed_exactly(
     shop: Shop, start: Start, module: str
 ) -> None:

@@ -64,6 +64,7 @@ def asked(node_shop: Shop) -> list[str]:
     return [f"{each['method']} {each['path']}" for each in every]
 
 
+@pytest.mark.long
 def test_new_installation_sends_no_request_until_filing_is_enabled(shop: Shop, start: Start) -> None:
     node = start({"filing.issues": False})
     node.report(*[error(1)] * 5)

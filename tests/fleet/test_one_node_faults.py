@@ -310,6 +310,7 @@ def test_issues_created_during_listing_hide_no_other(shop: Shop, start: Start) -
     assert len([each for each in shop.issues() if each["title"].startswith("Error1")]) == 1
 
 
+@pytest.mark.long
 def test_due_errors_wait_for_a_new_token_after_the_old_one_is_revoked(shop: Shop, start: Start) -> None:
     old = token(shop, login="fleet-bot")
     node = start(token=old)

@@ -179,6 +179,7 @@ def test_completed_issue_is_reopened_with_one_comment_when_its_error_returns(bug
 # The issue was closed as not planned.
 
 
+@pytest.mark.long
 def test_issue_that_a_writer_closed_as_not_planned_is_never_filed_again(bug: Bug) -> None:
     number = bug.filed()
     bug.close(number, state_reason="not_planned")
@@ -203,6 +204,7 @@ def test_issue_that_a_triager_closed_as_not_planned_stays_closed(bug: Bug) -> No
 # The issue was closed as a duplicate.
 
 
+@pytest.mark.long
 def test_duplicate_of_an_open_issue_stays_closed_and_gets_no_new_one(bug: Bug) -> None:
     number = bug.filed()
     canonical = bug.shop.act("open", title="The shop is down", body="All of it")["number"]

@@ -144,6 +144,7 @@ async def test_pull_request_survives_the_death_of_the_node_that_creates_it(
         assert pull["body"].startswith(f"Fixes #{issue['number']}\n")
 
 
+@pytest.mark.long
 def test_list_does_not_ask_for_an_approval_twice(shop: Shop, start: Start) -> None:
     shop.hub.steer("/commits", {"repository": shop.name, "files": SCRIPT})
     node = start(

@@ -55,6 +55,7 @@ def test_node_counts_and_explains_until_an_invitation_works(machines):
     assert second.stop() == 0
 
 
+@pytest.mark.long
 def test_member_ignores_further_invitations(machines, tmp_path):
     first, second, _ = machines
     second.environment["CREDENTIALS_DIRECTORY"] = str(tmp_path)

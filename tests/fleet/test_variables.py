@@ -2,6 +2,8 @@
 
 import sys
 
+import pytest
+
 from node.cli.command import Cli
 from node.cli.mcp import Tools
 from tests import forked
@@ -41,6 +43,7 @@ def test_stored_variables_of_an_sdk_follow_the_setting(start):
     assert find_street(node) == ["show", "issue", "mcp"]
 
 
+@pytest.mark.long
 def test_variables_that_a_program_asked_for_need_no_setting(start, tmp_path):
     node = start()
     (tmp_path / "post.py").write_text(PROGRAM)

@@ -60,6 +60,7 @@ def wheel(source):
     return next(source.glob("*.whl"))
 
 
+@pytest.mark.long
 def test_wheel_has_every_file_of_the_program(source, wheel):
     files = set(run("find", "-L", "aggregator", "node", "-type", "f", cwd=source).splitlines())
     assert "node/systemd/user/error-aggregator.service" in files

@@ -67,6 +67,7 @@ def test_target_accepts_its_seeds(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", TARGETS)
+@pytest.mark.long
 def test_laws_hold_for_any_input(name: str) -> None:
     feed(name, SHORT)
 

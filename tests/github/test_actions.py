@@ -159,6 +159,7 @@ def listener(status: int = 200) -> Generator[tuple[str, list[dict[str, Any]]]]:
             thread.join()
 
 
+@pytest.mark.long
 def test_hok_01_deliveries_are_signed_and_never_sent_again_unasked(hub: Hub):
     with listener(status=500) as (url, got):
         config = {"url": url, "content_type": "json", "secret": "s3cret"}

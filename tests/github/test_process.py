@@ -72,6 +72,7 @@ async def test_the_repository_on_disk_is_sound_git(tmp_path: Path):
     assert shown.stdout.decode().strip() == head.sha
 
 
+@pytest.mark.long
 def test_a_signal_stops_the_program_cleanly(tmp_path: Path):
     command = [sys.executable, "-m", "tests.github", "--json"]
     environment = {**os.environ, "TMPDIR": str(tmp_path)}

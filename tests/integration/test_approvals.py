@@ -34,6 +34,7 @@ async def diffs(node):
 
 
 @pytest.mark.parametrize("fix", [None, FIX])
+@pytest.mark.long
 async def test_restarted_filer_pushes_the_change_that_it_showed(node, fix):
     node.fix = fix
     await node.work(1)
@@ -52,6 +53,7 @@ async def test_restarted_filer_pushes_the_change_that_it_showed(node, fix):
 
 
 @pytest.mark.parametrize(("path", "requests"), [("migrations/1.py", 1), ("migrations/2.py", 2)])
+@pytest.mark.long
 async def test_another_filer_asks_again_only_for_another_diff(node, path, requests):
     await node.work(1)
     move_to_another_machine(node)
@@ -63,6 +65,7 @@ async def test_another_filer_asks_again_only_for_another_diff(node, path, reques
     assert len(await diffs(node)) == len(node.news) == requests
 
 
+@pytest.mark.long
 async def test_approval_that_is_older_than_the_diff_does_not_count(node):
     await node.world.person("open")
     await node.world.person("comment", number=1, login="writer", permission="push", body="/fix")
@@ -86,6 +89,7 @@ async def test_lost_answer_repeats_neither_the_request_nor_the_run(node):
 
 
 @pytest.mark.parametrize("length", [5, -5])
+@pytest.mark.long
 async def test_damaged_change_is_made_again(node, length):
     await node.work(1)
     (file,) = stored(node)
@@ -104,6 +108,7 @@ async def test_erase_removes_the_changes_of_its_errors(node):
         assert len(stored(node)) == left
 
 
+@pytest.mark.long
 async def test_stored_changes_are_bounded_in_number_and_age(node, monkeypatch):
     monkeypatch.setattr(stored_changes, "MOST", 2)
     await node.work(1, 2, 3)

@@ -40,12 +40,14 @@ def ask_doctor(node, check=("make", "test")):
 
 
 @pytest.mark.parametrize(("cents", "final"), [(None, 100), (0, 0), (7, 7), (135, 135), (-5, 100)])
+@pytest.mark.long
 async def test_whole_limit_is_booked_first_and_corrected_by_a_known_cost(node, cents, final):
     node.result = replace(CHECKED, cents=cents)
     await node.work(1)
     assert (node.booked_at_start, booked(node)) == ([[100]], [final])
 
 
+@pytest.mark.long
 async def test_check_that_cannot_run_costs_nothing_and_is_tried_once_for_all_errors(node):
     node.result = BROKEN
     await node.work(1, 2, 3)
@@ -62,6 +64,7 @@ async def test_check_that_cannot_run_costs_nothing_and_is_tried_once_for_all_err
 
 
 @pytest.mark.parametrize("way", ["setting", "comment"])
+@pytest.mark.long
 async def test_changed_setting_or_request_tries_the_check_again(node, way):
     node.result = BROKEN
     await node.work(1)
@@ -74,6 +77,7 @@ async def test_changed_setting_or_request_tries_the_check_again(node, way):
     assert (node.record().state, ask_doctor(node)) == ("draft", [])
 
 
+@pytest.mark.long
 async def test_error_that_breaks_the_check_still_gets_its_turn(node):
     node.result = BROKEN
     await node.work(1)
@@ -83,6 +87,7 @@ async def test_error_that_breaks_the_check_still_gets_its_turn(node):
 
 
 @pytest.mark.parametrize("gave_up", ["", "gpt-5 reached pulls.cost_per_attempt"])
+@pytest.mark.long
 async def test_issue_quotes_the_diagnosis_as_harmless_text(node, gave_up):
     token = "ghp_" + "a" * 36
     node.result = replace(NOTHING, gave_up=gave_up, explanation=f"The disk is full.\n```\n@acme {token}")
@@ -102,6 +107,7 @@ async def test_issue_quotes_the_diagnosis_as_harmless_text(node, gave_up):
         ({"labels": "[]"}, []),
     ],
 )
+@pytest.mark.long
 async def test_operator_chooses_the_labels_of_pull_requests(node, setting, labels):
     node.result = CHECKED
     node.start(**setting)

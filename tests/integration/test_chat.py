@@ -131,6 +131,7 @@ def test_addresses_come_from_a_list_a_variable_or_a_credential(tmp_path):
         assert find_targets(load(path, variables), variables).chat.reveal() == expected
 
 
+@pytest.mark.long
 def test_node_without_a_chat_does_not_load_apprise():
     code = "import sys, node.roles.full; sys.exit('apprise' in sys.modules)"
     assert subprocess.call([sys.executable, "-c", code]) == 0

@@ -85,6 +85,7 @@ async def test_each_run_checks_in_and_only_a_failed_one_is_an_error(tmp_path):
         (["--grace", "5m"], "needs --every"),
     ],
 )
+@pytest.mark.long
 async def test_bad_schedule_gets_one_line_and_the_run_still_counts(tmp_path, options, words):
     async with ingesting(tmp_path) as node:
         found = collect(node)

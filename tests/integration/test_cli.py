@@ -92,6 +92,7 @@ async def node(tmp_path: Path, *more: Tally) -> AsyncGenerator[tuple[Home, FakeV
         yield home, view
 
 
+@pytest.mark.long
 async def test_reading_commands_print_tables_without_colour_in_a_pipe(tmp_path: Path):
     async with node(tmp_path) as (home, _):
         for verb in READING:
@@ -177,6 +178,7 @@ async def test_a_hostile_title_cannot_control_the_terminal(tmp_path: Path):
     assert "[red]bold" in ran.out
 
 
+@pytest.mark.long
 async def test_show_and_preview_describe_one_error(tmp_path: Path):
     async with node(tmp_path) as (home, _):
         shown = await home.run("show", name(2))
@@ -212,6 +214,7 @@ async def test_bundle_runs_at_once_or_as_a_dry_run(tmp_path: Path):
     assert neither.code == 2
 
 
+@pytest.mark.long
 async def test_every_decision_reaches_the_node(tmp_path: Path):
     async with node(tmp_path) as (home, view):
         for arguments in (
@@ -513,6 +516,7 @@ async def test_explain_shows_the_decision_about_a_known_error(tmp_path: Path):
 
 
 @pytest.mark.parametrize("verb", ["explain", "preview"])
+@pytest.mark.long
 def test_without_a_name_it_does_not_wait_for_input_of_a_terminal(tmp_path: Path, verb: str):
     ours, theirs = os.openpty()
     os.write(ours, b"\x04")  # Ctrl-D, so that a command that waits ends

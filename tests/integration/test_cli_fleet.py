@@ -69,6 +69,7 @@ async def joins(desk: CommandLine, given: str) -> Ran:
     return await trio.to_thread.run_sync(lambda: desk.do(join, stdin=given, as_json=True))
 
 
+@pytest.mark.long
 async def test_two_machines_become_a_fleet(tmp_path: Path):
     alice, bob = (
         CommandLine(tmp_path / "alice", AGGREGATOR_BUNDLE_WINDOW="5m"),
@@ -179,6 +180,7 @@ async def test_an_invitation_as_an_argument_is_refused_and_not_repeated(tmp_path
     assert not (tmp_path / "bob" / "state").exists()
 
 
+@pytest.mark.long
 def test_an_invitation_is_pasted_into_a_terminal_that_does_not_show_it(tmp_path: Path):
     """The invitation has several lines, as after a line break in a mail."""
     line, bob = (

@@ -64,6 +64,7 @@ def fail(folder, code, **variables):
 
 @pytest.mark.parametrize("program", PROGRAMS)
 @pytest.mark.parametrize("allowed", ["ingest.sock", "shared"])
+@pytest.mark.long
 def test_a_failure_is_marked_if_the_node_or_its_spool_has_it(tmp_path, node, program, allowed):
     (tmp_path / allowed).chmod(0o700)
     assert fail(tmp_path, PROGRAMS[program]) == (True, [])
@@ -72,6 +73,7 @@ def test_a_failure_is_marked_if_the_node_or_its_spool_has_it(tmp_path, node, pro
 
 @pytest.mark.parametrize("program", PROGRAMS)
 @pytest.mark.parametrize("home", [0o500, 0o700])
+@pytest.mark.long
 def test_a_program_without_access_prints_the_fix_and_marks_nothing(tmp_path, node, program, home):
     (tmp_path / "home").chmod(home)
     is_marked, (line,) = fail(tmp_path, PROGRAMS[program])

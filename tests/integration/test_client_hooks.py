@@ -109,6 +109,7 @@ def test_previous_hooks_are_called(tmp_path: Path, node: FakeNode) -> None:
     "stop", ["raise KeyboardInterrupt", "raise SystemExit(4)", "import asyncio; raise asyncio.CancelledError",
              "raise BaseExceptionGroup('g', [KeyboardInterrupt()])"],
 )  # fmt: skip
+@pytest.mark.long
 def test_intended_exits_are_not_reported(tmp_path: Path, node: FakeNode, stop: str) -> None:
     bare, ours = (
         run(tmp_path, f"\n{stop}\n"),
@@ -165,6 +166,7 @@ LOGGING = """
 @pytest.mark.parametrize(
     ("lines", "logged", "first"), [(50, 60, 10), (200, 250, 50), (100, 10, 0), (0, 10, 10)]
 )
+@pytest.mark.long
 def test_the_last_log_lines_are_sent_in_order(
     tmp_path: Path, node: FakeNode, lines: int, logged: int, first: int
 ) -> None:
@@ -205,6 +207,7 @@ def test_a_forked_process_has_its_own_session_and_log(tmp_path: Path, node: Fake
 
 
 @pytest.mark.parametrize("method", ["fork", "spawn"])
+@pytest.mark.long
 def test_a_child_of_multiprocessing_sends_its_errors(
     tmp_path: Path, node: FakeNode, method: str
 ) -> None:
@@ -222,6 +225,7 @@ def test_a_child_of_multiprocessing_sends_its_errors(
 
 
 @pytest.mark.parametrize("method", ["fork", "spawn", "forkserver"])
+@pytest.mark.long
 def test_an_exception_that_ends_a_child_of_multiprocessing_is_reported(
     tmp_path: Path, node: FakeNode, method: str
 ) -> None:

@@ -260,6 +260,7 @@ def test_a_successful_request_of_flask_calls_nothing_of_the_library(node: FakeNo
 @pytest.mark.parametrize(
     "order", ["import flask; aggregator.install()", "aggregator.install(); import flask"]
 )
+@pytest.mark.long
 def test_flask_is_seen_in_debug_mode_if_it_is_imported_before_or_after(
     tmp_path: Path, node: FakeNode, order: str
 ) -> None:
@@ -289,6 +290,7 @@ def test_nothing_is_lost_if_a_child_ends_at_once(tmp_path: Path, node: FakeNode)
     assert [record["message"] for record in node.wait_records(1)] == ["the job failed"]
 
 
+@pytest.mark.long
 def test_the_plugin_for_pytest_reports_failed_tests(tmp_path: Path, node: FakeNode) -> None:
     (tmp_path / "test_it.py").write_text("def test_fine(): pass\ndef test_broken(): assert 1 == 2\n")
     run(tmp_path, f"""

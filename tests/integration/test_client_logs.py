@@ -97,6 +97,7 @@ def test_a_script_keeps_the_lines_of_all_its_threads_and_tasks(play: Play) -> No
     """) == {"outside": ["start", "task", "pool", "thread", "foreign"], "without lines": []}
 
 
+@pytest.mark.long
 def test_requests_of_flask_in_one_thread_keep_their_lines_however_they_report(play: Play) -> None:
     found = play(FLASK, """
         import structlog
@@ -115,6 +116,7 @@ def test_requests_of_flask_in_one_thread_keep_their_lines_however_they_report(pl
     assert found == {way: [way] for way in ("raise", "report", "logging", "structlog")}
 
 
+@pytest.mark.long
 def test_a_stream_and_the_access_log_belong_to_their_request(play: Play) -> None:
     assert play(FLASK, """
         from werkzeug.serving import make_server
@@ -150,6 +152,7 @@ def test_an_error_that_an_unknown_server_logs_after_the_request_has_its_lines(pl
     """) == {"late": ["Bob"], "outside": ["start"]}
 
 
+@pytest.mark.long
 def test_a_pool_shares_the_log_of_a_request_and_a_new_thread_has_its_own(play: Play) -> None:
     assert play(FLASK, """
         pool = ThreadPoolExecutor(1)
@@ -169,6 +172,7 @@ def test_a_pool_shares_the_log_of_a_request_and_a_new_thread_has_its_own(play: P
     """) == {"request": ["Bob"], "thread": ["thread of Bob"], "outside": ["start"]}  # fmt: skip
 
 
+@pytest.mark.long
 def test_install_and_fork_work_in_the_middle_of_a_request(play: Play) -> None:
     assert play(FLASK, f"""
         aggregator.client.api.uninstall()
@@ -203,6 +207,7 @@ def test_a_log_is_bounded_and_is_freed_with_its_request(play: Play) -> None:
     """) == {"long": ["3", "4"], "outside": ["start"]}  # fmt: skip
 
 
+@pytest.mark.long
 def test_overlapping_requests_of_fastapi_keep_their_lines(play: Play) -> None:
     found = play(FASTAPI, """
         WAYS = ("async", "sync", "stream", "background")
@@ -248,6 +253,7 @@ def test_overlapping_requests_of_fastapi_keep_their_lines(play: Play) -> None:
     assert found == {way: [f"task {way}", f"pool {way}", f"end {way}"] for way in ways}
 
 
+@pytest.mark.long
 def test_garbage_that_fails_within_another_request_gets_none_of_its_lines(play: Play) -> None:
     assert play(FASTAPI, """
         kept = []
@@ -280,6 +286,7 @@ def test_garbage_that_fails_within_another_request_gets_none_of_its_lines(play: 
 
 
 @pytest.mark.parametrize("pool", ["solo", pytest.param("threads", marks=pytest.mark.long)])
+@pytest.mark.long
 def test_jobs_of_celery_keep_their_lines(play: Play, pool: str) -> None:
     assert play(f"""
         import celery
@@ -305,6 +312,7 @@ def test_jobs_of_celery_keep_their_lines(play: Play, pool: str) -> None:
     """) == {"Bob": ["Bob", "pool"], "eager": ["eager", "pool"], "outside": ["start"]}
 
 
+@pytest.mark.long
 def test_garbage_that_fails_within_another_request_does_not_get_its_route(tmp_path):
     program = START + FLASK + textwrap.dedent("""
         class Broken:
@@ -326,6 +334,7 @@ def test_garbage_that_fails_within_another_request_does_not_get_its_route(tmp_pa
     assert (requests["request"]["route"], requests["object"]) == ("/collect", None)
 
 
+@pytest.mark.long
 def test_coroutines_on_a_shared_event_loop_keep_the_lines_of_their_request(play):
     assert play(FLASK, """
         loop = asyncio.new_event_loop()

@@ -45,6 +45,7 @@ def run(*command: str, folder: Path, **variables: str) -> subprocess.CompletedPr
     )
 
 
+@pytest.mark.long
 def test_exec_ignores_modules_in_the_current_folder(installed: Path, tmp_path: Path) -> None:
     for name in ("node.py", "typing.py", "subprocess.py", "signal.py"):
         (tmp_path / name).write_text("raise SystemExit('the wrong file was imported')\n")
@@ -59,6 +60,7 @@ def test_exec_ignores_modules_in_the_current_folder(installed: Path, tmp_path: P
     assert spooled.count(b'"exit_status":3') == 3
 
 
+@pytest.mark.long
 def test_other_commands_say_how_to_install_the_node(installed: Path, tmp_path: Path) -> None:
     for arguments in (("status",), ("doctor",), ("node",)):
         done = run(f"{installed}/bin/aggregator", *arguments, folder=tmp_path)
@@ -69,6 +71,7 @@ def test_other_commands_say_how_to_install_the_node(installed: Path, tmp_path: P
         assert len(done.stderr.splitlines()) == 1
 
 
+@pytest.mark.long
 def test_exec_runs_the_command_if_the_library_is_broken(installed: Path, tmp_path: Path) -> None:
     (module,) = installed.glob("lib/python*/site-packages/aggregator/client/capture.py")
     module.write_text("raise RuntimeError('broken')\n")

@@ -341,6 +341,7 @@ def test_a_program_that_ends_with_a_full_spool_loses_nothing(tmp_path: Path) -> 
     assert len(read_spool(spools(tmp_path)[0])[1]) == 100
 
 
+@pytest.mark.long
 def test_a_failing_program_leaves_its_errors_on_disk(tmp_path: Path) -> None:
     code = """
         import aggregator
@@ -355,6 +356,7 @@ def test_a_failing_program_leaves_its_errors_on_disk(tmp_path: Path) -> None:
     assert [[record["type"] for record in one] for one in records] == [["ZeroDivisionError"]] * 2
 
 
+@pytest.mark.long
 def test_a_program_that_ends_after_many_errors_loses_none(tmp_path: Path) -> None:
     done = run(tmp_path, """
         import time, aggregator

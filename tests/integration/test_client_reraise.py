@@ -111,6 +111,7 @@ def report(folder, inner, outer, main):
     ],
     ids=range(12),
 )
+@pytest.mark.long
 def test_logged_failure_and_its_wrappers_count_once(tmp_path, inner, outer, main, types):
     assert sorted(each["type"] for each in report(tmp_path, inner, outer, main)) == types
 
@@ -127,6 +128,7 @@ def test_log_line_before_a_wrapper_does_not_change_the_name_of_the_crash(tmp_pat
 @pytest.mark.parametrize(
     "inner", [TRACE, LOG, f"{TRACE}; raise", f"{LOG}; raise", "aggregator.capture(error)"]
 )
+@pytest.mark.long
 def test_logged_failure_counts_as_a_crash_only_if_it_ends_the_program(tmp_path, inner):
     main = "try: weigh()\n{}: time.sleep(0.1)"
     for clause, has_ended in (("finally", True), ("except Exception", False)):

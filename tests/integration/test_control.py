@@ -92,6 +92,7 @@ async def test_the_node_filters_and_limits_errors(tmp_path: Path):
             assert [row.signature for row in rows] == [name(number) for number in numbers], wanted
 
 
+@pytest.mark.long
 async def test_limited_list_is_cheap_with_many_errors(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
     view, judged = some_view(tmp_path), list[str]()
     for number in range(10, 30):

@@ -136,6 +136,7 @@ def permissions(**levels: str) -> Setup:
     ],
     ids=lambda value: getattr(value, "__qualname__", None),
 )
+@pytest.mark.long
 async def test_a_problem_with_token_or_repository_is_named(
     tmp_path: Path, setup: Setup, check: str, words: str, remedy: str
 ) -> None:
@@ -160,6 +161,7 @@ async def test_with_every_permission_there_is_no_problem_and_nothing_is_written(
         assert await world.issues() == before
 
 
+@pytest.mark.long
 async def test_permissions_for_ci_are_named(tmp_path: Path) -> None:
     config = f'{FILING}\n[ci]\nenabled = true\n[pulls]\nrepositories = ["{SHOP}"]\n'
     async with github_world() as world:
@@ -206,6 +208,7 @@ async def test_services_without_a_repository_are_named(tmp_path: Path) -> None:
     assert [each.state for each in found] == ["ok"]
 
 
+@pytest.mark.long
 async def test_settings_of_pull_requests_without_an_effect_are_named(tmp_path: Path) -> None:
     for setting, named in (
         (f'repositories = ["{SHOP.upper()}"]\ncopilot = ["{SHOP}"]', []),
@@ -392,6 +395,7 @@ def states(found: Sequence[dict[str, Any]], check: str) -> list[str]:
     return [each["state"] for each in found if each["check"] == check]
 
 
+@pytest.mark.long
 async def test_a_directory_that_cannot_be_written_or_created_is_a_problem(tmp_path: Path) -> None:
     home = Home(tmp_path)
     home.config.write_text("")
@@ -624,6 +628,7 @@ def test_programs_that_use_another_socket_or_spool_are_a_problem(tmp_path: Path)
 # The command.
 
 
+@pytest.mark.long
 async def test_a_running_node_examines_itself(tmp_path: Path) -> None:
     home = Home(tmp_path)
     async with serving(some_view(tmp_path), home.socket):

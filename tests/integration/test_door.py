@@ -20,6 +20,7 @@ def knows(some: MeshNode, other: str) -> bool:
     return some.mesh.replica.why_not(other) is None
 
 
+@pytest.mark.long
 async def test_a_new_member_admits_others_after_a_restart_although_the_first_node_is_gone(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

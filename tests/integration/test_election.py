@@ -177,6 +177,7 @@ def creators(world: World) -> list[tuple[str, str]]:
     return [(group, by) for group, _, by in world.created]
 
 
+@pytest.mark.long
 async def test_only_the_first_candidate_sends_requests_to_github(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
@@ -229,6 +230,7 @@ async def test_next_candidate_files_if_the_token_of_the_filer_is_refused(
         assert set(world.runs) == set(ORDER[:2])
 
 
+@pytest.mark.long
 async def test_no_node_warns_about_an_outage_that_is_over(
     autojump_clock: trio.testing.MockClock,
 ) -> None:

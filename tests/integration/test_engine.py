@@ -103,6 +103,7 @@ async def test_pull_request_shows_the_explanation_and_both_runs_of_the_tests() -
     assert after.count("Ran 2 tests") == 1
 
 
+@pytest.mark.long
 async def test_engine_has_to_prove_its_change_with_a_test() -> None:
     outside = (
         'mkdir -p "$(python3 -m site --user-site)"; touch "$(python3 -m site --user-site)/helper.py"'
@@ -118,6 +119,7 @@ async def test_engine_has_to_prove_its_change_with_a_test() -> None:
         assert why in why_wrong((await run_engine(SMALL_ENGINE, *commands)).checked), commands
 
 
+@pytest.mark.long
 async def test_pull_request_does_not_show_the_key_of_the_model() -> None:
     explain = 'echo "I used $OPENAI_API_KEY" >"$TMPDIR/explanation"'
     show = """echo 'import os; print("I used", os.environ["OPENAI_API_KEY"])' >>test_empty.py"""
@@ -126,6 +128,7 @@ async def test_pull_request_does_not_show_the_key_of_the_model() -> None:
     assert KEY not in text
 
 
+@pytest.mark.long
 async def test_no_command_line_shows_the_error() -> None:
     look = 'cat /proc/[0-9]*/cmdline | grep -c "division by zer[o]" >"$TMPDIR/explanation" || true'
     proposal = await run_engine(SMALL_ENGINE, REPAIR, PROVE, look)

@@ -45,6 +45,7 @@ def test_exec_reports_a_failed_command_with_its_last_lines(tmp_path: Path, node:
 
 
 @pytest.mark.parametrize("later", [0, 99])
+@pytest.mark.long
 def test_exec_sends_no_single_line_of_a_secret(tmp_path: Path, node: FakeNode, later: int) -> None:
     (tmp_path / "pod.yaml").write_text("- name: DB_PASSWORD\n  value: Summer24\n" + "more\n" * later)
     execute(tmp_path, "sh", "-c", f"cat {tmp_path}/pod.yaml >&2; exit 1")
@@ -63,6 +64,7 @@ LIBRARY = "import aggregator; aggregator.install()\n"
         "try: raise ValueError('boom')\nexcept ValueError: aggregator.capture(); raise",
     ],
 )
+@pytest.mark.long
 def test_exec_does_not_report_what_the_program_has_reported_itself(
     tmp_path: Path, node: FakeNode, code: str
 ) -> None:
@@ -81,6 +83,7 @@ def test_exec_does_not_report_what_the_program_has_reported_itself(
         ([sys.executable, "-c", f"{LIBRARY}raise ValueError"], 1, "ValueError"),
     ],
 )
+@pytest.mark.long
 def test_a_failure_within_two_calls_of_exec_is_reported_once(
     tmp_path: Path, node: FakeNode, argv: list[str], status: int, type: str
 ) -> None:
@@ -102,6 +105,7 @@ def test_exec_reports_the_failure_after_an_exception_that_was_reported(
     ("group", "file"),
     [("0::/job", "job/memory.events"), ("4:memory:/job", "memory/job/memory.oom_control")],
 )
+@pytest.mark.long
 def test_exec_says_that_the_kernel_killed_the_program_because_no_memory_was_left(
     tmp_path: Path, node: FakeNode, group: str, file: str
 ) -> None:
@@ -135,6 +139,7 @@ def test_exec_prints_nothing_if_the_command_succeeds(tmp_path: Path, node: FakeN
 @pytest.mark.parametrize(
     ("name", "reported"), [("SEGV", True), ("ABRT", True), ("TERM", False), ("PIPE", False)]
 )
+@pytest.mark.long
 def test_exec_reports_fatal_signals_but_no_intended_exits(
     tmp_path: Path, node: FakeNode, name: str, reported: bool
 ) -> None:
@@ -147,6 +152,7 @@ def test_exec_reports_fatal_signals_but_no_intended_exits(
         assert f"SIG{name}" in node.records[0]["message"]
 
 
+@pytest.mark.long
 def test_exec_reports_a_missing_command(tmp_path: Path, node: FakeNode) -> None:
     status, _, err = execute(tmp_path, "no-such-command-here")
     assert status == 127
@@ -176,6 +182,7 @@ def test_exec_runs_scripts_without_an_interpreter_line(tmp_path: Path, node: Fak
     assert (tmp_path / "file").read_text() == "kept\n"
 
 
+@pytest.mark.long
 def test_exec_does_not_wait_for_background_processes_of_the_command(
     tmp_path: Path, node: FakeNode
 ) -> None:

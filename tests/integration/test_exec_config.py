@@ -27,6 +27,7 @@ def run(folder, *arguments):
 @pytest.mark.parametrize(
     "words", [[*CONFIG, "exec", *FAIL], ["exec", *CONFIG, *FAIL], [*CONFIG, "follow"]]
 )
+@pytest.mark.long
 def test_errors_go_to_the_socket_and_spool_of_the_file(tmp_path, words):
     spool = tmp_path / "spool"
     spool.mkdir(0o700)

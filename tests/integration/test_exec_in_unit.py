@@ -147,6 +147,7 @@ def test_the_command_owns_the_passed_socket_and_the_watchdog(unit):
 
 # Two SIGTERMs may arrive as one, but two real-time signals never do.
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT, signal.SIGRTMIN])
+@pytest.mark.long
 def test_each_stop_reaches_the_command_once(unit, number):
     def kill_from_script(pid, number):
         subprocess.run(["sh", "-c", f"kill -{number} {pid}"], check=True)
@@ -162,6 +163,7 @@ def test_each_stop_reaches_the_command_once(unit, number):
 
 @pytest.mark.parametrize("send", [os.kill, os.killpg])
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGABRT])
+@pytest.mark.long
 def test_exec_ends_by_the_signal_of_systemd_and_leaves_nothing(unit, tmp_path, send, number):
     main = unit("print(0); signal.pause()")
     read_number(main)
@@ -173,6 +175,7 @@ def test_exec_ends_by_the_signal_of_systemd_and_leaves_nothing(unit, tmp_path, s
 
 
 @pytest.mark.parametrize(("status", "is_error"), [(0, False), (143, False), (3, True)])
+@pytest.mark.long
 def test_a_command_that_handles_the_stop_keeps_its_status(unit, tmp_path, status, is_error):
     main = unit(
         f"signal.pthread_sigmask(signal.SIG_BLOCK, [15]); print(0); signal.sigwait([15]); sys.exit({status})"
@@ -183,6 +186,7 @@ def test_a_command_that_handles_the_stop_keeps_its_status(unit, tmp_path, status
 
 
 @pytest.mark.parametrize("number", [signal.SIGSEGV, signal.SIGKILL])
+@pytest.mark.long
 def test_a_crash_is_reported_and_noted_as_systemd_sees_it(unit, tmp_path, number):
     with FakeNode(tmp_path / "ingest.sock") as node, listen(tmp_path / "journal") as journal:
         assert unit(f"signal.raise_signal({number})").wait(SECONDS) == -number

@@ -151,6 +151,7 @@ def test_exception_has_the_same_signature_without_the_library(
     assert own == read
 
 
+@pytest.mark.long
 def test_module_that_runs_as_a_program_has_the_same_signature_without_the_library(
     tmp_path: Path, node: FakeNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -174,6 +175,7 @@ def test_a_program_that_removes_its_own_folder_is_reported(
     assert sign(record).title == "ValueError: x in job"
 
 
+@pytest.mark.long
 def test_a_note_is_read_as_a_part_of_the_message(tmp_path: Path, node: FakeNode) -> None:
     """Python prints both alike. So this exception has two signatures."""
     write_program(tmp_path, "job.py", "error = ValueError('x')\nerror.add_note('more')\nraise error")

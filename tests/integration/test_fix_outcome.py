@@ -27,6 +27,7 @@ async def outcomes_after(node, days, release=None):
     return [words for words in (QUIET, RETURNED) for _ in await said(node, words)]
 
 
+@pytest.mark.long
 async def test_quiet_week_is_told_once_despite_a_lost_answer_and_a_restart(node):
     await merge_fix(node)
     assert await outcomes_after(node, 6.9) == []
@@ -39,6 +40,7 @@ async def test_quiet_week_is_told_once_despite_a_lost_answer_and_a_restart(node)
 
 
 @pytest.mark.parametrize("release", ["2.0", ""])
+@pytest.mark.long
 async def test_return_is_told_once_and_offers_both_commands(node, release):
     await merge_fix(node)
     assert await outcomes_after(node, 2, release) == [RETURNED]
@@ -48,6 +50,7 @@ async def test_return_is_told_once_and_offers_both_commands(node, release):
     assert "`/revert`" in text
 
 
+@pytest.mark.long
 async def test_old_release_that_still_fails_is_neither_a_return_nor_quiet(node):
     await merge_fix(node)
     assert await outcomes_after(node, 5, "1.0") == []
@@ -56,18 +59,21 @@ async def test_old_release_that_still_fails_is_neither_a_return_nor_quiet(node):
     assert await outcomes_after(node, 7.1) == [QUIET]
 
 
+@pytest.mark.long
 async def test_error_may_go_on_after_a_fix_that_needs_a_person(node):
     await merge_fix(node, fix=replace(FIX, fixer="environment-example", closes=False))
     assert await outcomes_after(node, 2, "2.0") == []
     assert await outcomes_after(node, 7.1) == [QUIET]
 
 
+@pytest.mark.long
 async def test_muted_error_returns_in_silence(node):
     await merge_fix(node)
     await node.act("comment", body="/mute")
     assert await outcomes_after(node, 2, "2.0") == []
 
 
+@pytest.mark.long
 async def test_new_filer_without_the_counts_claims_nothing(node):
     await merge_fix(node)
     await node.work()
@@ -76,6 +82,7 @@ async def test_new_filer_without_the_counts_claims_nothing(node):
     assert await outcomes_after(node, 8) == []
 
 
+@pytest.mark.long
 async def test_old_merge_gets_no_comment_but_can_be_reverted(node):
     await merge_fix(node)
     await pass_time(node, 15 * DAY)
@@ -93,6 +100,7 @@ async def test_issue_of_a_person_gets_no_claim_but_can_be_reverted(node):
     assert len(await node.drafts()) == 1
 
 
+@pytest.mark.long
 async def test_reverted_fix_has_no_outcome(node):
     await merge_fix(node)
     await node.act("comment", body="/revert")
@@ -101,6 +109,7 @@ async def test_reverted_fix_has_no_outcome(node):
     assert await node.drafts() == []
 
 
+@pytest.mark.long
 async def test_pull_request_hears_the_outcome_if_the_issue_is_deleted(node):
     await merge_fix(node)
     await node.act("delete", ISSUE, permission="admin")

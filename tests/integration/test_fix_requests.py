@@ -23,6 +23,7 @@ async def node(tmp_path):
         yield made
 
 
+@pytest.mark.long
 async def test_change_of_the_agent_outlasts_an_outage(node):
     await node.world.fault("FLT-03", "POST", "*/pulls", when="before", status=502, times=9)
     await node.work(1)
@@ -32,6 +33,7 @@ async def test_change_of_the_agent_outlasts_an_outage(node):
     assert (node.record().state, len(node.checked)) == ("draft", 1)
 
 
+@pytest.mark.long
 async def test_new_filer_repeats_no_run_within_a_day(node):
     await node.world.fault("FLT-03", "POST", "*/pulls", when="before", status=502, times=9)
     await node.world.person("open")
@@ -42,6 +44,7 @@ async def test_new_filer_repeats_no_run_within_a_day(node):
         assert len(node.checked) == runs
 
 
+@pytest.mark.long
 async def test_daily_limit_stops_the_agent_but_no_fixer(node):
     node.start(cost_per_attempt=0.6, cost_per_day=1)
     await node.work(1)
@@ -55,6 +58,7 @@ async def test_daily_limit_stops_the_agent_but_no_fixer(node):
     assert node.record(2).state == "draft"
 
 
+@pytest.mark.long
 async def test_agent_follows_a_fixer_that_failed_and_alone_gets_the_key(node):
     node.start(checks='{"ACME/shop" = "npm ci && npm test"}')
     node.fix, node.failing = FIX, [FIX.fixer]
@@ -67,6 +71,7 @@ async def test_agent_follows_a_fixer_that_failed_and_alone_gets_the_key(node):
     assert KEY not in repr(agent)
 
 
+@pytest.mark.long
 async def test_missing_key_is_explained_and_costs_no_run(node):
     node.start(key="")
     await node.world.person("open")
@@ -79,6 +84,7 @@ async def test_missing_key_is_explained_and_costs_no_run(node):
     assert len(await node.drafts()) == 1
 
 
+@pytest.mark.long
 async def test_person_overrules_the_confidence_that_an_agent_needs(node):
     node.start(min_confidence=0.7)
     await node.work(1)
@@ -88,6 +94,7 @@ async def test_person_overrules_the_confidence_that_an_agent_needs(node):
 
 
 @pytest.mark.parametrize("action", ["label", "comment"])
+@pytest.mark.long
 async def test_only_a_writer_gets_a_draft_for_any_issue_and_only_one(node, action):
     request = {"labels": ["auto-heal"], "body": "/fix"}
     await node.world.person("open", title="Empty carts crash", body="The mean is wrong.")
@@ -119,12 +126,14 @@ async def test_fixer_gets_the_stack_trace_in_an_issue(node):
     assert node.record("issue-1").fixer == FIX.fixer
 
 
+@pytest.mark.long
 async def test_fixer_gets_a_stack_trace_of_node(node):
     await node.world.person("open", body="```\nTypeError: no cart\n    at total (/app/cart.js:3:9)\n```")
     await node.act("comment", body="/fix")
     assert node.examined[0].exceptions[0].frames[0].file == "/app/cart.js"
 
 
+@pytest.mark.long
 async def test_each_request_without_a_fix_gets_one_reason(node):
     node.start(model="")
     await node.world.person("open")
@@ -135,6 +144,7 @@ async def test_each_request_without_a_fix_gets_one_reason(node):
     assert ["pulls.model" in each for each in await node.answers()] == [True, False, True]
 
 
+@pytest.mark.long
 async def test_label_that_a_filer_set_under_other_settings_asks_for_no_fix(node):
     body = issue_marker(b"k" * 32, SHOP, name(1), 0)
     await node.world.github().perform(CreateIssue(SHOP, "It broke", body, ("Auto-Heal",)))
@@ -146,6 +156,7 @@ async def test_label_that_a_filer_set_under_other_settings_asks_for_no_fix(node)
     assert len(node.checked) == 1
 
 
+@pytest.mark.long
 async def test_requests_share_the_limit_on_pull_requests(node):
     for _ in range(4):
         await node.world.person("open", login="writer", permission="push", labels=["auto-heal"])
@@ -154,6 +165,7 @@ async def test_requests_share_the_limit_on_pull_requests(node):
     assert len(await node.drafts()) == len(node.checked) == 3
 
 
+@pytest.mark.long
 async def test_writer_approves_the_change_that_waits(node):
     node.path = "migrations/1.py"
     await node.world.person("open")
@@ -166,6 +178,7 @@ async def test_writer_approves_the_change_that_waits(node):
     assert (node.record("issue-1").state, len(node.checked)) == ("draft", 1)
 
 
+@pytest.mark.long
 async def test_report_follows_a_fix_until_its_error_comes_back(node):
     node.fix = FIX
     await node.work(1, 2)

@@ -58,6 +58,7 @@ def assert_triggers(fixer: str, program: Files, *command: str) -> None:
 
 
 @pytest.mark.parametrize(("fixer", "code"), PYTHON)
+@pytest.mark.long
 def test_python_triggers_its_fixer_with_the_library_and_with_exec(fixer: str, code: str) -> None:
     installed = f"import aggregator\naggregator.install()\n{code}"
     assert_triggers(fixer, {"main.py": installed}, sys.executable, "main.py")
@@ -66,11 +67,13 @@ def test_python_triggers_its_fixer_with_the_library_and_with_exec(fixer: str, co
 
 @pytest.mark.skipif(not shutil.which("node"), reason="needs Node")
 @pytest.mark.parametrize(("fixer", "name", "code"), NODE)
+@pytest.mark.long
 def test_node_triggers_its_fixer(fixer: str, name: str, code: str) -> None:
     assert_triggers(fixer, {name: code}, *EXEC, "node", name)
 
 
 @pytest.mark.parametrize(("fixer", "shell", "code"), SHELL)
+@pytest.mark.long
 def test_shell_script_triggers_its_fixer(fixer: str, shell: str, code: str) -> None:
     assert_triggers(fixer, {"nightly.sh": code}, *EXEC, shell, "nightly.sh")
 

@@ -105,6 +105,7 @@ def read_results(node):
 
 
 @pytest.mark.parametrize(("seed", "count"), [(1, 500), pytest.param(2, 2_000, marks=pytest.mark.long)])
+@pytest.mark.long
 def test_folded_storm_has_the_results_of_single_records(tmp_path, seed, count):
     log = make_log(seed, count)
     expected = name_each(tmp_path, log)
@@ -123,6 +124,7 @@ def test_folded_storm_has_the_results_of_single_records(tmp_path, seed, count):
         assert f"{sample.message}\n" in log or "the gate refused" in sample.message
 
 
+@pytest.mark.long
 def test_storm_without_a_node_arrives_whole_through_the_spool(tmp_path):
     log = make_log(3, 300)
     expected = name_each(tmp_path, log)
@@ -133,6 +135,7 @@ def test_storm_without_a_node_arrives_whole_through_the_spool(tmp_path):
 
 
 @pytest.mark.parametrize("ending", ["pause", "end", "signal"])
+@pytest.mark.long
 def test_folded_counts_arrive_when_the_log_stops(tmp_path, ending):
     log = "".join(f"ERROR sack {number} burst\n" for number in range(1_000, 1_500))
     with FakeNode(tmp_path / "ingest.sock") as node, start_follow(tmp_path) as process:

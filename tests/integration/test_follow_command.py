@@ -94,6 +94,7 @@ def list_messages(node):
 
 
 @pytest.mark.parametrize("python", [(), ("-S",)], ids=["node", "client"])
+@pytest.mark.long
 def test_dry_run_counts_recent_entries_and_leaves_nothing_behind(machine, node, python):
     machine.log(*TRACE, "ERROR sack 17 burst", "ERROR sack 18 burst", "ERROR bad password=Zq7xZq7x")
     before = set(machine.folder.iterdir())
@@ -106,12 +107,14 @@ def test_dry_run_counts_recent_entries_and_leaves_nothing_behind(machine, node, 
     assert (node.records, set(machine.folder.iterdir())) == ([], before)
 
 
+@pytest.mark.long
 def test_dry_run_learns_the_patterns_of_a_node(machine):
     log = "".join(f"ERROR could not bill the tenant {each}orth this month\n" for each in "bcdfghjklmnp")
     (row,) = read_rows(machine.run("--dry-run", given=log * 2)[0])
     assert row.startswith("24 log Error: could not bill")
 
 
+@pytest.mark.long
 def test_dry_run_of_an_endless_pipe_shows_errors_at_once_and_the_table_at_a_stop(machine):
     with machine.start("--dry-run") as process:
         print("ERROR jam", file=process.stdin, flush=True)
@@ -129,6 +132,7 @@ def test_dry_run_of_an_endless_pipe_shows_errors_at_once_and_the_table_at_a_stop
         (TRACE + ["oats"] * 300, 0),
     ],
 )
+@pytest.mark.long
 def test_log_without_levels_gets_one_notice(machine, node, lines, notices):
     assert machine.run(given="\n".join(lines))[1].count("--match") == notices
 
@@ -146,6 +150,7 @@ def test_match_is_plain_text_and_the_record_does_not_describe_follow(machine, no
     assert "--match needs text" in machine.run("--match", "", status=2)[1]
 
 
+@pytest.mark.long
 def test_journal_is_resumed_without_loss_or_repeat(machine, node):
     position = machine.log("ERROR jam")
     with machine.start("-u", "mill", ENDLESS="1") as process:
@@ -166,6 +171,7 @@ def test_position_stays_if_neither_node_nor_spool_has_the_error(machine):
     assert machine.cursors() == [position]
 
 
+@pytest.mark.long
 def test_lost_position_and_unwritable_directory_are_explained(machine, node):
     machine.log("ERROR jam")
     machine.run("-u", "mill")

@@ -49,6 +49,7 @@ async def test_app_creates_issues_under_its_own_name(world: World, tmp_path: Pat
 
 
 @pytest.mark.parametrize("fault", ["FLT-01", "FLT-02", "FLT-03"])
+@pytest.mark.long
 async def test_write_without_a_token_counts_as_not_sent(
     world: World, tmp_path: Path, fault: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:

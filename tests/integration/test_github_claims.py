@@ -72,6 +72,7 @@ LOST = [("FLT-01", ""), ("FLT-02", ""), ("FLT-03", "before"), ("FLT-03", "after"
 
 
 @pytest.mark.parametrize(("fault", "effect"), LOST)
+@pytest.mark.long
 async def test_claim_with_a_lost_answer_is_unsure_until_it_is_repeated(
     world: World, fault: str, effect: str
 ) -> None:

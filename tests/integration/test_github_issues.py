@@ -169,6 +169,7 @@ async def test_a_list_above_the_limit_contains_the_newest_issues(
     assert sorted(issue.number for issue in listed.issues) == list(range(3, 103))
 
 
+@pytest.mark.long
 async def test_listing_newer_issues_does_not_read_older_ones(world: World) -> None:
     for number in range(250):
         await world.person("open", title=f"question {number}", login="alice")

@@ -222,6 +222,7 @@ async def test_label_can_be_removed_twice(world: World) -> None:
 
 
 @pytest.mark.parametrize("stranger", [{}, {"permission": "read"}], ids=["anybody", "member who reads"])
+@pytest.mark.long
 async def test_pull_request_that_a_stranger_opens_from_our_branch_is_replaced(
     world: World, stranger: dict[str, str]
 ) -> None:
@@ -236,6 +237,7 @@ async def test_pull_request_that_a_stranger_opens_from_our_branch_is_replaced(
     assert record.number == listed.pulls[0].number
 
 
+@pytest.mark.long
 async def test_fix_is_proposed_after_a_persistent_stranger_has_stopped(world: World) -> None:
     process, retry = started(world), RetryState()
     await world.person("open")

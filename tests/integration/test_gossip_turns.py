@@ -26,6 +26,7 @@ def count_from(origin: MeshNode, there: MeshNode) -> int:
     return sum(tally.count for each in pages for tally in read_body(each.body))
 
 
+@pytest.mark.long
 async def test_repeat_waits_for_a_turn_but_a_new_error_and_a_stop_do_not(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -246,6 +246,7 @@ async def test_only_the_user_with_too_many_connections_is_refused(
         assert node.counted("busy") == 1
 
 
+@pytest.mark.long
 async def test_user_is_answered_while_another_one_floods_the_node(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -454,6 +455,7 @@ def test_the_count_of_a_known_error_is_always_checked() -> None:
             find("first", count)
 
 
+@pytest.mark.long
 async def test_a_quiet_connection_is_answered_beside_one_that_never_stops(tmp_path: Path) -> None:
     async with ingesting(tmp_path) as node:
         noisy, quiet = await node.talk(), await node.talk()

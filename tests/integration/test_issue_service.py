@@ -262,6 +262,7 @@ async def test_waiting_repository_does_not_delay_others(node: Node) -> None:
     assert listed == ["acme/b", "acme/a"]
 
 
+@pytest.mark.long
 async def test_other_tasks_run_while_many_errors_are_checked(
     node: Node, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -53,6 +53,7 @@ def stand_in(path, text):
     path.chmod(0o755)
 
 
+@pytest.mark.long
 def test_exec_passes_data_on_and_keeps_none_of_it(shell, node):
     data = random.Random(1).randbytes(2_000_000)
     assert shell(f"{A} exec --severity Critical -- sh -c 'cat; exit 3'", data).stdout == data
@@ -125,6 +126,7 @@ def test_report_keeps_the_end_of_a_long_log(tmp_path, monkeypatch):
         assert report.read_input()["message"] == "the silo is full"
 
 
+@pytest.mark.long
 def test_follow_reports_while_the_log_stays_open(options, node):
     with subprocess.Popen(
         f"exec {A} follow --service mill", stdin=subprocess.PIPE, bufsize=0, **options
@@ -136,6 +138,7 @@ def test_follow_reports_while_the_log_stays_open(options, node):
     assert (record["message"], record["service"]) == ("jam", "mill")
 
 
+@pytest.mark.long
 def test_follow_loses_and_combines_nothing_in_a_burst(shell, node):
     messages = [f"sack {number} burst" for number in range(700)]
     shell(f"{A} follow", "".join(f"ERROR {each}\n" for each in messages).encode())

@@ -114,6 +114,7 @@ async def test_repeated_and_late_pages_count_once_on_both_holders(tmp_path):
         assert alice.pages() == bob.pages()
 
 
+@pytest.mark.long
 async def test_sample_is_wanted_until_both_holders_have_it(tmp_path):
     async with full_nodes(tmp_path) as (_, alice, bob):
         worker = Worker()
@@ -201,6 +202,7 @@ async def test_sync_brings_the_name_and_the_retired_voucher_with_a_page(tmp_path
 
 
 @pytest.mark.parametrize("version", [1, 2])
+@pytest.mark.long
 async def test_earlier_releases_see_no_light_page(tmp_path, version):
     async with full_nodes(tmp_path) as (_, alice, bob):
         worker = Worker()
@@ -216,6 +218,7 @@ async def test_earlier_releases_see_no_light_page(tmp_path, version):
 
 
 @pytest.mark.parametrize("subject", ["worker", KEY.hex()])
+@pytest.mark.long
 async def test_ban_refuses_calls_and_removes_later_windows(tmp_path, subject):
     async with full_nodes(tmp_path) as (fleet, alice, _bob):
         worker, other = Worker(), Worker("other", b"o" * 32)

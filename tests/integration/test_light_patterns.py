@@ -101,6 +101,7 @@ def test_pattern_of_another_service_is_no_news():
     assert Edition([TYPED, LEARNED]).answer(ExcerptRequest(["bank"], held.tag)) is None
 
 
+@pytest.mark.long
 def test_largest_excerpt_is_small_and_has_the_newest_pattern_and_all_mutes():
     draw = random.Random(1)
     patterns = [

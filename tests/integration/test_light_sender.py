@@ -49,6 +49,7 @@ async def stop(sender):
     return trio.current_time() - began
 
 
+@pytest.mark.long
 def test_sender_loads_nothing_of_a_full_node():
     code = "import sys, node.cluster.light.sender; print(*sys.modules)"
     loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
@@ -60,6 +61,7 @@ def test_sender_loads_nothing_of_a_full_node():
 # Timing
 
 
+@pytest.mark.long
 async def test_stream_of_new_errors_arrives_within_five_seconds_in_few_calls(autojump_clock, make_fleet):
     fleet = make_fleet(3)
     async with fleet.running():
@@ -74,6 +76,7 @@ async def test_stream_of_new_errors_arrives_within_five_seconds_in_few_calls(aut
 
 
 @pytest.mark.parametrize(("length", "period"), [(900, 60), (10, 10)])
+@pytest.mark.long
 async def test_repeats_go_once_a_minute_or_window_to_all_nodes_in_turn(
     autojump_clock, make_fleet, length, period
 ):
@@ -100,6 +103,7 @@ async def test_idle_node_calls_every_15_minutes_and_shows_itself_twice_a_day(aut
 
 
 @pytest.mark.parametrize(("fault", "size"), [("down", 24), ("dead", 24), ("frozen", 2), ("stalls", 2)])
+@pytest.mark.long
 async def test_broken_nodes_delay_neither_a_new_error_nor_a_stop(
     autojump_clock, make_fleet, fault, size
 ):

@@ -56,6 +56,7 @@ def counted(counting: CountStore, number: int) -> int:
 
 
 @pytest.mark.parametrize("days", [4, pytest.param(40, marks=pytest.mark.slow)])
+@pytest.mark.long
 async def test_a_long_life_is_exact_and_bounded(tmp_path: Path, days: int) -> None:
     clock = FakeClock()
     sizes: list[int] = []

@@ -53,6 +53,7 @@ def test_a_bug_is_logged_with_its_traceback_and_has_status_70(
     assert "ZeroDivisionError: by nobody" in line
 
 
+@pytest.mark.long
 def test_node_does_not_load_libp2p_before_it_finds_a_fleet() -> None:
     code = "import sys, node.__main__; sys.exit('libp2p' in sys.modules)"
     subprocess.run([sys.executable, "-c", code], check=True)

@@ -29,6 +29,7 @@ def counts(some: MeshNode) -> dict[str, int]:
     return {s: some.counting.ledger.count(s) for s in some.counting.ledger.signatures()}
 
 
+@pytest.mark.long
 async def test_three_nodes_show_the_same_counts(tmp_path: Path) -> None:
     founders = Founders()
     async with AsyncExitStack() as stack:
@@ -42,6 +43,7 @@ async def test_three_nodes_show_the_same_counts(tmp_path: Path) -> None:
             await until(lambda each=each: counts(each) == expected)
 
 
+@pytest.mark.long
 async def test_a_late_node_catches_up_with_counts_and_shared_state(tmp_path: Path) -> None:
     founders = Founders()
     key = FactKey("acme/app", name(1))
@@ -56,6 +58,7 @@ async def test_a_late_node_catches_up_with_counts_and_shared_state(tmp_path: Pat
             await until(lambda: bob.mesh.election.is_synced())
 
 
+@pytest.mark.long
 async def test_only_a_node_that_knows_no_other_one_skips_the_first_sync(tmp_path: Path) -> None:
     founders = Founders()
     async with node(founders, tmp_path / "alice") as alice:
@@ -70,6 +73,7 @@ async def test_only_a_node_that_knows_no_other_one_skips_the_first_sync(tmp_path
         assert not carol.mesh.election.is_synced()
 
 
+@pytest.mark.long
 async def test_a_node_admits_nobody_before_it_has_synced(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -105,6 +109,7 @@ async def test_a_new_member_survives_a_full_disk_at_its_first_start(
                 await until(lambda: alice.state.shared.value(own.kind, own.subject) == own.value)
 
 
+@pytest.mark.long
 async def test_a_stranger_has_no_effect(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(handshake, "CROWD", 1)
     founders, strangers = Founders(), Founders()
@@ -120,6 +125,7 @@ async def test_a_stranger_has_no_effect(tmp_path: Path, monkeypatch: pytest.Monk
         await until(alice.mesh.handshake.is_crowded)
 
 
+@pytest.mark.long
 async def test_a_node_that_lost_its_database_gets_its_own_counts_back(tmp_path: Path) -> None:
     founders = Founders()
     async with node(founders, tmp_path / "alice") as alice:

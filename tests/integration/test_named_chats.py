@@ -200,6 +200,7 @@ def test_retry_after_lengthens_a_pause_up_to_a_limit():
     assert {header: targets.choose_pause(4, header, now=10) for header in cases} == cases
 
 
+@pytest.mark.long
 async def test_a_new_error_does_not_wait_until_the_storm_of_another_team_is_described(server, tmp_path):
     async with machine(tmp_path, server.url) as made:
         shared, rule = made.known.shared, Rule(service="billing", chats=("billing",))

@@ -75,6 +75,7 @@ def test_node_connects_to_the_address_that_a_neighbour_sees(
     assert dialable(announced, remote) == dialled
 
 
+@pytest.mark.long
 async def test_node_without_any_link_forgets_no_address(tmp_path: Path) -> None:
     """A laptop that wakes without a network must find its fleet again, also under a new address of its own."""
     book = AddressBook(tmp_path / "alice.json", ALICE)
@@ -161,6 +162,7 @@ def test_announcements_of_a_stranger_do_not_fill_the_address_book(tmp_path: Path
     assert list(book.peers) == [*invented[:FEW_PEERS], BOB]
 
 
+@pytest.mark.long
 async def test_nodes_find_each_other_by_multicast(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

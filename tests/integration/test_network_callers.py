@@ -106,6 +106,7 @@ async def test_a_caller_cannot_fill_the_memory_during_its_handshake() -> None:
 
 
 @pytest.mark.parametrize("say", [bytes, key_shown], ids=["silent", "with an old invitation"])
+@pytest.mark.long
 async def test_new_member_joins_while_strangers_use_all_connections(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, say: Callable[[], bytes]
 ) -> None:
@@ -142,6 +143,7 @@ async def test_new_member_joins_while_strangers_use_all_connections(
         assert links[0] in alice.peers()
 
 
+@pytest.mark.long
 async def test_member_connects_while_strangers_use_all_connections(tmp_path: Path) -> None:
     """They have an old invitation, so they know the network key. The newest connection displaces the oldest."""
     async with fleet_in(tmp_path) as fleet, AsyncExitStack() as strangers:

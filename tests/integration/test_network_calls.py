@@ -89,6 +89,7 @@ async def test_thirty_callers_are_served_at_once_without_a_free_link_and_leave_n
         assert not callers & {str(each) for each in gc.get_objects() if type(each) is ID}
 
 
+@pytest.mark.long
 async def test_caller_without_a_place_learns_that_the_node_is_busy_and_members_still_link(
     tmp_path, monkeypatch
 ):

@@ -182,6 +182,7 @@ async def test_a_peer_cannot_fill_the_memory_with_what_it_says_about_itself(tmp_
             await mallory.host.new_stream(library_id(alice.peer_id), [ID_PUSH])
 
 
+@pytest.mark.long
 async def test_failed_stack_is_rebuilt_with_the_current_address_and_key(tmp_path: Path) -> None:
     async def explode() -> None:
         raise RuntimeError("forced")
@@ -202,6 +203,7 @@ async def test_failed_stack_is_rebuilt_with_the_current_address_and_key(tmp_path
 
 
 @pytest.mark.parametrize("hosts", [("/ip4/0.0.0.0", "/ip6/::"), ("/ip6/::", "/ip4/0.0.0.0")])
+@pytest.mark.long
 async def test_node_listens_on_one_port_with_ipv4_and_ipv6(
     tmp_path: Path, hosts: tuple[str, str]
 ) -> None:
@@ -217,6 +219,7 @@ async def test_node_listens_on_one_port_with_ipv4_and_ipv6(
             )
 
 
+@pytest.mark.long
 async def test_node_that_cannot_listen_at_its_first_start_says_so(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -231,6 +234,7 @@ async def test_node_that_cannot_listen_at_its_first_start_says_so(
             await fleet.start("alice")
 
 
+@pytest.mark.long
 async def test_peer_can_reconnect_often(tmp_path: Path) -> None:
     async with fleet_in(tmp_path) as fleet, stranger() as mallory:
         # the library accepts 12 connections per peer
@@ -279,6 +283,7 @@ async def forget_in_pubsub(network: Network, other: Network, monkeypatch: pytest
         vars(pubsub.Pubsub)["_handle_dead_peer"](stack_of(network).pubsub, library_id(other.peer_id))
 
 
+@pytest.mark.long
 async def test_a_connected_peer_outside_pubsub_is_repaired(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -314,6 +319,7 @@ async def test_neighbour_with_two_simultaneous_connections_gets_one_stream(
         assert opened == 1
 
 
+@pytest.mark.long
 async def test_broken_stream_on_a_working_link_leaves_no_task(tmp_path: Path) -> None:
     async with fleet_in(tmp_path) as fleet:
         alice, bob = await fleet.pair(announce_every=0.05)
@@ -400,6 +406,7 @@ async def test_refused_peer_is_disconnected(tmp_path: Path) -> None:
         await linked(alice, bob)
 
 
+@pytest.mark.long
 async def test_peer_that_stops_reading_can_be_disconnected(tmp_path: Path) -> None:
     async with fleet_in(tmp_path) as fleet:
         alice = await fleet.start("alice", dials=0)
@@ -452,6 +459,7 @@ async def test_peer_with_recent_messages_is_not_pinged(tmp_path: Path) -> None:
         assert not pinged.skipped
 
 
+@pytest.mark.long
 async def test_peer_that_answers_no_ping_is_disconnected(tmp_path: Path) -> None:
     async def freeze(_stream: object) -> None:
         await trio.sleep_forever()

@@ -72,6 +72,7 @@ async def test_forwarded_message_keeps_the_id_of_its_author(tmp_path: Path) -> N
             assert await carol.messages.receive() == (alice.peer_id, b"by way of bob")
 
 
+@pytest.mark.long
 async def test_restarted_node_is_connected_again_and_can_send(tmp_path: Path) -> None:
     """It sends more than one message per second, so sequence numbers that start with the time would be repeated."""
     async with fleet_in(tmp_path) as fleet:

@@ -1,5 +1,7 @@
 """Full nodes find each other by a DNS name without a peer id."""
 
+import pytest
+
 from node.cluster.network import ask_address, discovery
 from node.cluster.network import test_address as probe
 from node.config.values import NodeAddress, is_seed
@@ -33,6 +35,7 @@ async def test_name_can_be_tested_and_asked(tmp_path):
         assert "different network key" in str(await probe(name, OTHER_PSK, key, PATIENCE))
 
 
+@pytest.mark.long
 async def test_node_links_with_the_machine_that_replaces_its_seed(tmp_path):
     async with fleet_in(tmp_path) as fleet:
         alice = await fleet.start("alice")
@@ -49,6 +52,7 @@ async def test_node_links_with_the_machine_that_replaces_its_seed(tmp_path):
         await linked(bob, carol)
 
 
+@pytest.mark.long
 async def test_name_that_includes_the_node_itself_causes_no_warning_and_leads_to_the_others(tmp_path):
     async with fleet_in(tmp_path) as fleet:
         alice = await fleet.start("alice")
@@ -64,6 +68,7 @@ async def test_name_that_includes_the_node_itself_causes_no_warning_and_leads_to
         await linked(alice, bob)
 
 
+@pytest.mark.long
 async def test_node_notices_another_network_key_behind_a_name(tmp_path):
     async with fleet_in(tmp_path) as fleet:
         alice = await fleet.start("alice", psk=OTHER_PSK)

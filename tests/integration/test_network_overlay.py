@@ -53,6 +53,7 @@ def in_one_piece(fleet: list[Network]) -> bool:
     [(4, {}), pytest.param(19, UNHURRIED, marks=pytest.mark.slow)],
     ids=["five", "twenty"],
 )
+@pytest.mark.long
 async def test_nodes_with_one_crowded_seed_stay_connected_after_its_death(
     tmp_path: Path, others: int, options: dict[str, Any]
 ) -> None:
@@ -74,6 +75,7 @@ async def test_nodes_with_one_crowded_seed_stay_connected_after_its_death(
         assert not fleet.events("network failed")
 
 
+@pytest.mark.long
 async def test_links_are_sometimes_replaced(tmp_path: Path) -> None:
     async with fleet_in(tmp_path) as fleet:
         alice = await fleet.start("alice", dials=0)
@@ -85,6 +87,7 @@ async def test_links_are_sometimes_replaced(tmp_path: Path) -> None:
         await until(lambda: len(restless.peers()) == 1)
 
 
+@pytest.mark.long
 async def test_node_finds_the_fleet_through_its_address_book_without_the_seed(tmp_path: Path) -> None:
     async with fleet_in(tmp_path) as fleet:
         seed = await fleet.start("seed")
@@ -99,6 +102,7 @@ async def test_node_finds_the_fleet_through_its_address_book_without_the_seed(tm
         await linked(alice, await fleet.start("bob", seeds=known))
 
 
+@pytest.mark.long
 async def test_newest_of_two_connections_stays_open(tmp_path: Path) -> None:
     async with fleet_in(tmp_path) as fleet:
         alice = await fleet.start("alice", second_for=0.5)
@@ -115,6 +119,7 @@ async def test_newest_of_two_connections_stays_open(tmp_path: Path) -> None:
         assert not fleet.events("link down")
 
 
+@pytest.mark.long
 async def test_two_machines_with_one_key_are_served_in_turn(tmp_path: Path) -> None:
     """For example after a machine was cloned. Without turns, the second machine would never receive messages."""
     async with fleet_in(tmp_path) as fleet:
@@ -151,6 +156,7 @@ async def test_an_address_that_cannot_be_listened_on_is_refused_with_the_remedy(
             await fleet.make("bob", listen=("/ip4/192.0.2.1/tcp/4001",)).run()
 
 
+@pytest.mark.long
 async def test_node_whose_port_is_taken_still_reaches_its_fleet(tmp_path: Path) -> None:
     async with fleet_in(tmp_path) as fleet:
         alice = await fleet.start("alice")
@@ -160,6 +166,7 @@ async def test_node_whose_port_is_taken_still_reaches_its_fleet(tmp_path: Path) 
         assert taken[0] in bob.trouble
 
 
+@pytest.mark.long
 async def test_an_unreachable_seed_is_logged_once_and_tried_again(tmp_path: Path) -> None:
     async with fleet_in(tmp_path) as fleet:
         await fleet.start("bob", seeds=(f"/ip4/127.0.0.1/tcp/9/p2p/{id_of('alice')}",))
@@ -173,6 +180,7 @@ async def test_an_unreachable_seed_is_logged_once_and_tried_again(tmp_path: Path
         assert len(warnings) == len(set(warnings))
 
 
+@pytest.mark.long
 async def test_node_that_stops_dials_despite_its_pause_whenever_its_link_is_cut(tmp_path: Path) -> None:
     async with fleet_in(tmp_path) as fleet:
         alice = await fleet.start("alice", dials=0)

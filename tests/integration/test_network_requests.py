@@ -119,6 +119,7 @@ async def test_each_failure_has_a_reason_and_the_next_request_works(tmp_path: Pa
         assert "secret detail" in fleet.events("request failed")[0]["reason"]
 
 
+@pytest.mark.long
 async def test_request_fails_with_its_link_and_the_next_one_reaches_the_restarted_peer(
     tmp_path: Path,
 ) -> None:

@@ -64,6 +64,7 @@ async def test_command_receives_the_notification_but_no_token(tmp_path: Path) ->
     assert "TOKEN" not in output
 
 
+@pytest.mark.long
 async def test_a_command_that_hangs_is_killed_with_everything_it_started(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -79,6 +80,7 @@ async def test_a_command_that_hangs_is_killed_with_everything_it_started(
     await until(lambda: not runs(child))
 
 
+@pytest.mark.long
 async def test_a_command_that_the_node_may_not_kill_is_only_reported(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -301,6 +303,7 @@ async def machine(tmp_path: Path, url: str = "", **changes: str) -> AsyncGenerat
         nursery.cancel_scope.cancel()
 
 
+@pytest.mark.long
 async def test_first_event_is_sent_at_once_and_later_ones_together(there: Hook, tmp_path: Path) -> None:
     async with machine(tmp_path, there.url, interval="1s") as made:
         made.came(Reason.CREATED, 1, issue=7)
@@ -313,6 +316,7 @@ async def test_first_event_is_sent_at_once_and_later_ones_together(there: Hook, 
 
 
 @pytest.mark.parametrize(("is_over", "kinds"), [(False, ["failure", "pull"]), (True, ["pull"])])
+@pytest.mark.long
 async def test_a_problem_is_reported_unless_a_later_run_ends_without_it(
     there: Hook, tmp_path: Path, is_over: bool, kinds: list[str]
 ) -> None:
@@ -331,6 +335,7 @@ async def test_a_problem_is_reported_unless_a_later_run_ends_without_it(
     assert sorted(event["kind"] for event in there.got[-1][1]["events"]) == kinds
 
 
+@pytest.mark.long
 async def test_a_new_error_is_reported_with_its_repository(there: Hook, tmp_path: Path) -> None:
     async with machine(tmp_path, there.url, interval="1s") as made:
         made.see(1, 2)
@@ -339,6 +344,7 @@ async def test_a_new_error_is_reported_with_its_repository(there: Hook, tmp_path
     assert (event["kind"], event["repository"]) == ("first", PLACE)
 
 
+@pytest.mark.long
 async def test_new_errors_of_one_user_leave_room_for_those_of_others(
     there: Hook, tmp_path: Path
 ) -> None:
@@ -351,6 +357,7 @@ async def test_new_errors_of_one_user_leave_room_for_those_of_others(
     assert (len(note["events"]), note["omitted"]) == (ROOM_OF_USER + 1, 99 - ROOM_OF_USER)
 
 
+@pytest.mark.long
 async def test_user_with_two_ids_leaves_room_for_the_new_errors_of_others(
     there: Hook, tmp_path: Path
 ) -> None:

@@ -93,6 +93,7 @@ async def test_exception_in_nested_spans_and_in_the_log_counts_once(tmp_path, is
 
 
 @both
+@pytest.mark.long
 async def test_bad_requests_are_refused_with_a_reason(tmp_path, is_json):
     many = encode("logs", [{}] * PARTS, True) if is_json else b"\x0a\x00" * (PARTS + 1)
     async with sdk_port(tmp_path) as (node, http, key):

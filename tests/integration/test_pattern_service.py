@@ -242,6 +242,7 @@ async def test_error_ends_in_one_pattern_at_most_whatever_the_nodes_learn_apart(
     assert [sum(node.rows()) for node in nodes] == [len(messages)] * 2
 
 
+@pytest.mark.long
 async def test_no_errors_of_the_grouping_tests_are_joined_on_one_node():
     lines = [
         json.loads(line)

@@ -89,6 +89,7 @@ async def test_review_has_its_own_inline_comments_and_can_be_dismissed(node):
     assert (await github.perform(ListReviews(SHOP, number)))[0].state == "DISMISSED"
 
 
+@pytest.mark.long
 async def test_ready_pull_request_is_followed_at_no_cost_through_a_conflict(node):
     await node.work(1)
     record = node.record()

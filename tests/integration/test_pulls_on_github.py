@@ -51,6 +51,7 @@ async def test_only_the_newest_run_of_a_workflow_or_check_counts(node):
     assert (node.record().state, await node.answers(2)) == ("ready", [])
 
 
+@pytest.mark.long
 async def test_token_that_cannot_read_checks_says_so_and_stops_no_other_fix(node):
     node.start(await narrow_token(node))
     await node.work(1)
@@ -113,6 +114,7 @@ async def test_commit_of_an_app_is_signed_and_found_again(node):
 
 
 @pytest.mark.parametrize("kind", ["installation", "classic"])
+@pytest.mark.long
 async def test_push_with_a_merge_is_found_again_and_is_one_attempt(node, kind):
     github = node.world.github(await node.world.token(kind=kind))
 
@@ -133,6 +135,7 @@ async def test_push_with_a_merge_is_found_again_and_is_one_attempt(node, kind):
 
 
 @pytest.mark.parametrize("link", [{"source": 2}, {}], ids=["mention", "sidebar"])
+@pytest.mark.long
 async def test_pull_request_of_copilot_is_found_in_the_timeline_and_followed_unchanged(node, link):
     node.start(model="", copilot=SHOP)
     await node.world.person("open")
@@ -152,6 +155,7 @@ async def test_pull_request_of_copilot_is_found_in_the_timeline_and_followed_unc
         assert node.record("issue-1").state == state
 
 
+@pytest.mark.long
 async def test_copilot_reviews_each_pull_request_once(node):
     async def reviewed(**settings):
         node.start(**settings)

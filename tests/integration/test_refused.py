@@ -4,6 +4,7 @@ from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import Any
 
+import pytest
 import trio
 from structlog.testing import capture_logs
 
@@ -11,6 +12,7 @@ from tests.integration.meshes import Founders, node
 from tests.integration.network_fleet import until
 
 
+@pytest.mark.long
 async def test_a_node_with_a_used_up_invitation_logs_the_reason_and_the_remedy(tmp_path: Path) -> None:
     founders = Founders(uses=1)
     with trio.fail_after(120), capture_logs() as logged:

@@ -45,6 +45,7 @@ async def busy(world: World) -> None:
     await world.control("POST", "/clock", advance=2 * DAY)
 
 
+@pytest.mark.long
 async def test_24_new_bugs_cost_at_most_190_requests_and_a_run_with_nothing_new_costs_one(
     world: World,
 ) -> None:
@@ -83,6 +84,7 @@ async def test_a_new_bug_in_a_busy_repository_costs_at_most_14_requests_even_aft
     assert await requests(world) - before == 4  # 373 issues of ours on pages of 100
 
 
+@pytest.mark.long
 async def test_thousands_of_issues_by_strangers_neither_block_filing_nor_cost_many_requests(
     world: World,
 ) -> None:

@@ -38,6 +38,7 @@ async def order(node, number=ISSUE, body="/revert"):
 
 
 @pytest.mark.parametrize(("method", "thread"), [("merge", ISSUE), ("squash", PULL), ("rebase", PULL)])
+@pytest.mark.long
 async def test_revert_takes_back_all_commits_and_keeps_other_work(node, method, thread):
     parent = await merge_fix(node, {"new/test_app.py": "test\n"}, {"old.py": None}, method=method)
     later = await files_of(node, await push(node, {"later.py": "later\n"}))
@@ -49,6 +50,7 @@ async def test_revert_takes_back_all_commits_and_keeps_other_work(node, method, 
     assert draft["labels"] == (await node.world.issues())[PULL - 1]["labels"] != []
 
 
+@pytest.mark.long
 async def test_revert_restores_a_mode(node):
     parent = await push(node, {"run.sh": "true\n"})
     await fail(node)
@@ -61,6 +63,7 @@ async def test_revert_restores_a_mode(node):
     assert await files_of(node, node.record(REVERT).head) == await files_of(node, parent)
 
 
+@pytest.mark.long
 async def test_partial_revert_names_the_file_that_changed_since(node):
     await merge_fix(node, {"old.py": "fixed\n"})
     await push(node, {"old.py": "later work\n"})
@@ -70,6 +73,7 @@ async def test_partial_revert_names_the_file_that_changed_since(node):
     assert "`old.py`: changed since" in draft["body"]
 
 
+@pytest.mark.long
 async def test_each_order_hears_that_only_the_test_could_be_reverted(node):
     await merge_fix(node, {"test_app.py": "test\n"})
     await push(node, {"app.py": "later work\n"})
@@ -89,6 +93,7 @@ async def test_order_without_a_merged_fix_gets_the_reason(node):
 
 
 @pytest.mark.parametrize("thread", [ISSUE, PULL])
+@pytest.mark.long
 async def test_revert_of_a_protected_file_shows_its_diff_and_waits_for_approval(node, thread):
     await merge_fix(node, {"schema.sql": "DROP TABLE orders;\n"})
     request = await order(node, thread)
@@ -101,6 +106,7 @@ async def test_revert_of_a_protected_file_shows_its_diff_and_waits_for_approval(
     assert "#3 proposes" in await order(node, thread, "/approve")
 
 
+@pytest.mark.long
 async def test_revert_waits_for_the_hourly_limit_and_for_the_end_of_a_panic(node):
     await merge_fix(node)
     node.path = ""
@@ -113,6 +119,7 @@ async def test_revert_waits_for_the_hourly_limit_and_for_the_end_of_a_panic(node
         assert node.record(REVERT).state == state
 
 
+@pytest.mark.long
 async def test_revert_waits_for_our_pull_request_with_the_same_file(node):
     await merge_fix(node)
     await node.work(2)
@@ -121,6 +128,7 @@ async def test_revert_waits_for_our_pull_request_with_the_same_file(node):
     assert node.record(REVERT).state == "draft"
 
 
+@pytest.mark.long
 async def test_lost_answer_and_a_restart_give_one_draft(node):
     await merge_fix(node)
     await node.world.fault("FLT-01", "POST", "*/pulls")
@@ -131,6 +139,7 @@ async def test_lost_answer_and_a_restart_give_one_draft(node):
     assert (node.record(REVERT).fixer, node.record(REVERT).files) == ("revert", ("app.py",))
 
 
+@pytest.mark.long
 async def test_refused_push_is_explained_once(node):
     await merge_fix(node)
     await node.act("reopen")
@@ -139,6 +148,7 @@ async def test_refused_push_is_explained_once(node):
     assert len(await said(node, "branch rule")) == 1
 
 
+@pytest.mark.long
 async def test_revert_is_followed_without_the_agent_and_leaves_the_issue_open(node):
     await merge_fix(node)
     await node.act("reopen")
@@ -155,6 +165,7 @@ async def test_revert_is_followed_without_the_agent_and_leaves_the_issue_open(no
     assert [each.fixer for each in count_fixes(node.state.shared)] == [FIX.fixer]
 
 
+@pytest.mark.long
 async def test_merged_revert_reopens_the_issue_once(node):
     await merge_fix(node)
     await order(node, PULL)
@@ -167,6 +178,7 @@ async def test_merged_revert_reopens_the_issue_once(node):
     assert read_outcome(node.state.shared, SHOP, PULL) == "reverted"
 
 
+@pytest.mark.long
 async def test_reverted_fix_comes_again_only_if_a_person_wants_it(node):
     await merge_fix(node)
     await order(node)
@@ -178,6 +190,7 @@ async def test_reverted_fix_comes_again_only_if_a_person_wants_it(node):
     assert (node.record().state, node.record(2).state) == ("draft", "waiting")
 
 
+@pytest.mark.long
 async def test_ci_error_that_returns_after_a_revert_does_not_get_the_fix_again(node):
     await merge_fix(node)
     await order(node)
@@ -229,6 +242,7 @@ async def run(node, results, *others, **more):
         ("green", "outage", "outage", 0),
     ],
 )
+@pytest.mark.long
 async def test_fleet_reverts_only_a_merge_that_surely_broke_a_job(node, parent, merge, later, drafts):
     await run(node, parent, sha=await merge_fix(node))
     await run(node, merge)
@@ -238,6 +252,7 @@ async def test_fleet_reverts_only_a_merge_that_surely_broke_a_job(node, parent, 
     assert len(await node.drafts()) == drafts
 
 
+@pytest.mark.long
 async def test_agent_is_not_paid_for_a_failure_while_its_revert_is_open(node):
     await run(node, "green", sha=await merge_fix(node))
     await run(node, "red red")
@@ -258,6 +273,7 @@ async def test_agent_is_not_paid_for_a_failure_while_its_revert_is_open(node):
     assert node.record(2).state == "draft"
 
 
+@pytest.mark.long
 async def test_fleet_proposes_one_revert_with_its_evidence(node):
     always_red = {"name": "lint", **JOBS["build"]}
     parent = await merge_fix(node, {"old.py": "fixed\n"}, method="rebase")
@@ -280,6 +296,7 @@ async def test_fleet_proposes_one_revert_with_its_evidence(node):
     assert "#4 proposes" in await order(node)
 
 
+@pytest.mark.long
 async def test_fleet_never_reverts_a_revert(node):
     await merge_fix(node)
     await run(node, "green")
@@ -290,6 +307,7 @@ async def test_fleet_never_reverts_a_revert(node):
     assert await node.drafts() == []
 
 
+@pytest.mark.long
 async def test_green_merge_costs_no_requests_after_a_day(node):
     await merge_fix(node)
     await run(node, "green")

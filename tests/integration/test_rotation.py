@@ -33,6 +33,7 @@ def key_of(one: MeshNode) -> str | None:
     return one.mesh.network.stack.swarm.psk if one.mesh.network.stack else None
 
 
+@pytest.mark.long
 async def test_all_members_get_a_new_key_and_use_it_from_the_same_moment(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -77,6 +78,7 @@ async def test_the_command_lists_members_that_have_not_confirmed_and_makes_no_se
         await until(lambda: key_of(alice) == alice.mesh.rotation.keys[0].psk)
 
 
+@pytest.mark.long
 async def test_a_banned_node_does_not_get_the_new_key(tmp_path: Path) -> None:
     founders = Founders()
     with trio.fail_after(180):
@@ -95,6 +97,7 @@ async def test_a_banned_node_does_not_get_the_new_key(tmp_path: Path) -> None:
             assert generation(bob) == 1
 
 
+@pytest.mark.long
 async def test_a_member_cannot_make_a_network_key(tmp_path: Path) -> None:
     founders, mallory = Founders(), Ed25519PrivateKey.generate()
     with trio.fail_after(180):

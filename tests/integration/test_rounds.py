@@ -32,6 +32,7 @@ async def node(bare):
 # Red checks
 
 
+@pytest.mark.long
 async def test_red_checks_get_one_round_with_their_key_lines_and_the_earlier_diff(node):
     await node.fail_checks()
     await node.work()
@@ -49,6 +50,7 @@ async def test_red_checks_get_one_round_with_their_key_lines_and_the_earlier_dif
     assert node.record().state == "draft"
 
 
+@pytest.mark.long
 async def test_rounds_of_people_do_not_use_up_the_automatic_one(node):
     await node.ask("/fix one")
     await node.ask("/fix two")
@@ -57,6 +59,7 @@ async def test_rounds_of_people_do_not_use_up_the_automatic_one(node):
     assert await node.read("cart.py") == "run = 4\n"
 
 
+@pytest.mark.long
 async def test_automatic_round_that_changes_nothing_leaves_the_draft_to_people(node):
     node.writes = {}
     await node.fail_checks()
@@ -66,6 +69,7 @@ async def test_automatic_round_that_changes_nothing_leaves_the_draft_to_people(n
 
 
 @pytest.mark.parametrize(("model", "fixer"), [("openai/gpt-5", "engine"), ("", FIX.fixer)])
+@pytest.mark.long
 async def test_red_draft_of_a_fixer_goes_to_the_agent_or_is_made_again(bare, model, fixer):
     bare.fix = FIX
     bare.start(model=model)
@@ -80,6 +84,7 @@ async def test_red_draft_of_a_fixer_goes_to_the_agent_or_is_made_again(bare, mod
 
 
 @pytest.mark.parametrize("number", [ISSUE, DRAFT])
+@pytest.mark.long
 async def test_only_the_own_words_of_a_writer_reach_the_agent(node, number):
     await node.say("/fix WRONG", number, login="helper", permission="triage")
     await node.world.person(
@@ -96,6 +101,7 @@ async def test_only_the_own_words_of_a_writer_reach_the_agent(node, number):
     assert (len(node.checked), await node.count("Pushed")) == (2, 1)
 
 
+@pytest.mark.long
 async def test_words_reach_the_first_attempt_and_hold_in_later_rounds(bare):
     bare.fix = FIX
     await bare.world.person("open")
@@ -104,6 +110,7 @@ async def test_words_reach_the_first_attempt_and_hold_in_later_rounds(bare):
     assert ["return zero" in each.task for each in bare.checked] == [True, True]
 
 
+@pytest.mark.long
 async def test_review_starts_one_round_with_the_inline_comments_of_its_author(node):
     inline = [{"path": "cart.py", "line": 1, "body": "WRONG"}]
     await node.review("WRONG", comments=inline, login="reader", permission="pull")
@@ -120,6 +127,7 @@ async def test_review_starts_one_round_with_the_inline_comments_of_its_author(no
 
 
 @pytest.mark.parametrize("is_review", [False, True])
+@pytest.mark.long
 async def test_text_that_another_account_has_edited_does_not_count(node, is_review):
     for editor, runs in (("other", 1), ("writer", 2)):
         text = await (node.review if is_review else node.say)("/fix rename it")
@@ -130,6 +138,7 @@ async def test_text_that_another_account_has_edited_does_not_count(node, is_revi
     assert ("edit of other" in node.task, await node.count("others have edited")) == (False, 1)
 
 
+@pytest.mark.long
 async def test_commands_on_the_pull_request_of_a_person_get_no_answer(node):
     number, _ = await node.open_pull("writer", permission="push")
     for command in ("/fix it", "/approve", "/revert"):
@@ -138,6 +147,7 @@ async def test_commands_on_the_pull_request_of_a_person_get_no_answer(node):
     assert (await node.answers(number), len(node.checked)) == ([], 1)
 
 
+@pytest.mark.long
 async def test_failed_round_is_explained_and_fix_alone_repeats_it(node):
     assert "Say what to change" in await node.ask("/fix")
     node.failing = ["engine"]
@@ -151,6 +161,7 @@ async def test_failed_round_is_explained_and_fix_alone_repeats_it(node):
 
 
 @pytest.mark.parametrize("allowed", [False, True])
+@pytest.mark.long
 async def test_variables_of_an_sdk_reach_the_agent_only_with_the_setting(bare, allowed):
     frame = Frame("total", "cart", "cart.py", variables={"street": "9 Wren Lane"})
     bare.sample = replace(bare.sample, exceptions=[ExceptionInfo("ZeroDivisionError", frames=[frame])])
@@ -165,6 +176,7 @@ async def test_variables_of_an_sdk_reach_the_agent_only_with_the_setting(bare, a
 
 
 @pytest.mark.parametrize("moved", [{}, {"new.py": "new\n"}, {"tax.py": "a\nb\nc\nd\nE\n"}])
+@pytest.mark.long
 async def test_round_keeps_the_commits_of_people_and_of_the_base_branch(node, moved):
     theirs = await node.push({"tax.py": "A\nb\nc\nd\ne\n", "README.md": None})
     if moved:
@@ -195,6 +207,7 @@ async def test_second_round_on_a_moved_base_survives_a_rebase(node):
 
 
 @pytest.mark.parametrize("moved", [{}, {"new.py": "new\n"}, {"tax.py": "a\nb\nc\nd\nE\n"}])
+@pytest.mark.long
 async def test_second_attempt_of_a_fixer_survives_a_rebase(bare, moved):
     bare.fix, bare.writes = replace(FIX, changes=()), {"tax.py": "wrong\nb\nc\nd\ne\n"}
     bare.start(model="")
@@ -208,6 +221,7 @@ async def test_second_attempt_of_a_fixer_survives_a_rebase(bare, moved):
     assert (bare.rebase() / "tax.py").read_text() == await bare.read("tax.py") == bare.writes["tax.py"]
 
 
+@pytest.mark.long
 async def test_round_keeps_a_binary_file_of_a_person(node):
     await node.api("PUT", "contents/logo.png", branch=BRANCH, message="Add the logo", content="/9j/")
     await node.push({"new.py": "new\n"}, "main")
@@ -216,6 +230,7 @@ async def test_round_keeps_a_binary_file_of_a_person(node):
 
 
 @pytest.mark.parametrize("has_moved", [False, True])
+@pytest.mark.long
 async def test_round_takes_back_files_of_the_earlier_diff(node, has_moved):
     node.writes = {"extra.py": "x\n"}
     await node.ask("/fix add a file")
@@ -227,12 +242,14 @@ async def test_round_takes_back_files_of_the_earlier_diff(node, has_moved):
     assert node.record().files == ("tax.py",)
 
 
+@pytest.mark.long
 async def test_push_of_a_person_during_a_round_stays_the_head(node):
     node.meanwhile = lambda: node.push({"cart.py": "mine\n"})
     assert "somebody has pushed" in await node.ask("/fix use a loop")
     assert await node.read("cart.py") == "mine\n"
 
 
+@pytest.mark.long
 async def test_draft_that_is_closed_during_a_round_gets_no_commit_and_no_successor(node):
     async def close():
         await node.say("/fix and more")
@@ -249,6 +266,7 @@ async def test_draft_that_is_closed_during_a_round_gets_no_commit_and_no_success
 # Approvals and costs
 
 
+@pytest.mark.long
 async def test_round_waits_for_its_approval_and_new_words_replace_its_change(node):
     for text in ("first", "second"):
         node.writes = {"migrations/1.py": text}
@@ -262,6 +280,7 @@ async def test_round_waits_for_its_approval_and_new_words_replace_its_change(nod
     assert [each.reason for each in node.news] == [Reason.PULL_WAITS] * 2
 
 
+@pytest.mark.long
 async def test_request_waits_for_the_limit_on_cost_and_says_so_once(node):
     node.start(cost_per_day=1)
     await node.ask("/fix use a loop")
@@ -273,6 +292,7 @@ async def test_request_waits_for_the_limit_on_cost_and_says_so_once(node):
 
 
 @pytest.mark.parametrize("is_first", [True, False])
+@pytest.mark.long
 async def test_request_during_a_run_gets_the_next_round(bare, is_first):
     async def interject():
         await bare.say("/fix add a docstring", ISSUE)
@@ -299,6 +319,7 @@ async def test_request_during_a_run_gets_the_next_round(bare, is_first):
         ("GET", "*/tarball/*", "before", Mender.change_filer),
     ],
 )
+@pytest.mark.long
 async def test_round_is_paid_pushed_and_answered_once_whatever_fails(node, method, path, when, restart):
     await node.say("/fix use a loop")
     await node.comments.poll()
@@ -312,6 +333,7 @@ async def test_round_is_paid_pushed_and_answered_once_whatever_fails(node, metho
 
 
 @pytest.mark.parametrize("is_first", [True, False])
+@pytest.mark.long
 async def test_run_that_died_with_its_machine_is_answered_and_not_paid_again(bare, is_first):
     async def die():
         life.cancel()
@@ -333,6 +355,7 @@ async def test_run_that_died_with_its_machine_is_answered_and_not_paid_again(bar
 # New pull requests
 
 
+@pytest.mark.long
 async def test_fix_replaces_a_draft_with_a_conflict_once_the_new_change_passes(node):
     await node.push({"cart.py": "run = None\n"}, "main")
     await node.review("Use a loop.")
@@ -350,6 +373,7 @@ async def test_fix_replaces_a_draft_with_a_conflict_once_the_new_change_passes(n
 
 
 @pytest.mark.parametrize("fix", [None, FIX])
+@pytest.mark.long
 async def test_replacement_goes_on_if_the_answer_to_the_closing_is_lost(bare, fix):
     bare.fix = fix
     await bare.work(1)
@@ -365,6 +389,7 @@ async def test_replacement_goes_on_if_the_answer_to_the_closing_is_lost(bare, fi
 
 @pytest.mark.parametrize("number", [ISSUE, DRAFT])
 @pytest.mark.parametrize("end", ["close", "merge"])
+@pytest.mark.long
 async def test_fix_makes_a_new_draft_after_the_end_of_the_last_one(node, end, number):
     await node.ask("/fix OUTDATED")
     for action in ("ready", end):
@@ -379,6 +404,7 @@ async def test_fix_makes_a_new_draft_after_the_end_of_the_last_one(node, end, nu
     assert (await node.world.issues())[0]["state"] == "open"
 
 
+@pytest.mark.long
 async def test_new_draft_waits_for_the_limit_on_pull_requests_and_says_so(node):
     for number in (2, 3, 4):
         await node.api("PATCH", f"pulls/{number}", state="closed")
@@ -386,6 +412,7 @@ async def test_new_draft_waits_for_the_limit_on_pull_requests_and_says_so(node):
     assert ("3 pull requests an hour" in answer, len(node.checked)) == (True, 3)
 
 
+@pytest.mark.long
 async def test_merged_errors_share_their_conversation(bare):
     await bare.work(2)
     await bare.state.decide("merge", merge_subject(name(1), name(2)), True)
@@ -398,6 +425,7 @@ async def test_merged_errors_share_their_conversation(bare):
 # Polls
 
 
+@pytest.mark.long
 async def test_review_is_noticed_without_a_run_of_issues_while_the_agent_works(node, monkeypatch):
     async def review():
         await node.review("Use a loop.")
@@ -414,6 +442,7 @@ async def test_review_is_noticed_without_a_run_of_issues_while_the_agent_works(n
     assert "Use a loop." in node.task
 
 
+@pytest.mark.long
 async def test_polls_take_turns_and_cost_nothing_while_nothing_changes(bare, monkeypatch):
     async def poll():
         await bare.world.control("DELETE", "/requests")
@@ -433,6 +462,7 @@ async def test_polls_take_turns_and_cost_nothing_while_nothing_changes(bare, mon
 
 
 @pytest.mark.parametrize(("fixer", "check"), [("own-stale", ""), ("executable", "make,test")])
+@pytest.mark.long
 async def test_commands_of_a_team_get_the_python_of_the_project(bare, fixer, check):
     await bare.push({".python-version": "3.9\n"}, "main")
     bare.fix = replace(FIX, fixer=fixer)
@@ -441,6 +471,7 @@ async def test_commands_of_a_team_get_the_python_of_the_project(bare, fixer, che
     assert [each.pythons for each in bare.checked] == [("3.9",)]
 
 
+@pytest.mark.long
 async def test_new_attempt_after_a_merge_gets_the_merged_diff(node):
     await node.act("merge", DRAFT)
     await node.ask("/fix it missed empty carts", ISSUE)

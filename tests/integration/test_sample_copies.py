@@ -153,6 +153,7 @@ def noise(seed, lines):
     return [draw.randbytes(250).hex() for _ in range(lines)]
 
 
+@pytest.mark.long
 async def test_stack_trace_is_found_among_200_machines_although_its_origin_is_gone(new, autojump_clock):
     draw, hosts = random.Random(1), [new() for _ in range(200)]
     for host in hosts:

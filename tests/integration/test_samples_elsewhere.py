@@ -5,6 +5,7 @@ from pathlib import Path
 from typing import Any
 
 import msgspec
+import pytest
 import trio
 import trio.testing
 
@@ -23,6 +24,7 @@ async def has_copy(some: MeshNode, name: str) -> bool:
     return await some.store.read(lambda db: find_sample(db, name)) is not None
 
 
+@pytest.mark.long
 async def test_a_sample_can_be_read_when_its_node_is_gone(tmp_path: Path) -> None:
     founders, record = Founders(), ErrorRecord(type="ValueError", message="too deep")
     with trio.fail_after(180):

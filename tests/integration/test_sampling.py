@@ -4,6 +4,7 @@ from types import SimpleNamespace
 from typing import Any, cast
 
 import msgspec
+import pytest
 
 from aggregator.counts.page import Origin
 from node.ingest import messages
@@ -49,6 +50,7 @@ def test_user_who_always_sends_new_errors_displaces_no_samples_of_others() -> No
     assert QUIET in redact_all(sampler)
 
 
+@pytest.mark.long
 def test_expensive_sample_does_not_delay_the_samples_of_another_user() -> None:
     sampler = new_sampler()
     body = msgspec.msgpack.encode({"message": "m", "logs": ["['--token','x'," + "''," * 660] * 128})

@@ -182,6 +182,7 @@ def test_checkout_that_is_too_large_or_damaged_is_refused(
             read_checkout(archive)
 
 
+@pytest.mark.long
 async def test_check_must_fail_without_the_change_and_pass_with_it(tmp_path: Path) -> None:
     archive = repository(tmp_path, needs__txt="a\n")
     change = Change("needs.txt", b"a\nb\n")
@@ -229,6 +230,7 @@ async def test_files_that_a_command_edits_are_part_of_the_fix(tmp_path: Path) ->
     assert (checked.passed_after, checked.changes) == (True, expected)
 
 
+@pytest.mark.long
 async def test_results_that_cannot_be_proposed_are_refused(tmp_path: Path) -> None:
     archive = repository(tmp_path, a="x")
     environment = {
@@ -385,6 +387,7 @@ async def test_cancelled_check_leaves_no_process(tmp_path: Path) -> None:
     assert not [each for each in together if each.exists()]
 
 
+@pytest.mark.long
 async def test_killed_node_leaves_no_process(tmp_path: Path) -> None:
     word = f"orphan-{os.getpid()}"
     repository(tmp_path)
@@ -411,11 +414,13 @@ trio.run(check, fix, Path("archive.tar.gz"), {}, (), False)
             await trio.sleep(0.02)
 
 
+@pytest.mark.long
 async def test_check_that_hangs_ends_at_the_limit(tmp_path: Path) -> None:
     with pytest.raises(SandboxError, match="took longer than"):
         await run(repository(tmp_path), "sleep 1000000", limits=LIMITS._replace(seconds=1))
 
 
+@pytest.mark.long
 async def test_program_that_forks_without_end_is_stopped_and_gone(tmp_path: Path) -> None:
     word = f"bomb-{os.getpid()}"
     program = f"import os, sys; '{word}'\nwhile True:\n    os.fork()"
@@ -426,6 +431,7 @@ async def test_program_that_forks_without_end_is_stopped_and_gone(tmp_path: Path
     assert not processes(word)
 
 
+@pytest.mark.long
 async def test_programs_that_fill_the_memory_together_are_stopped(tmp_path: Path) -> None:
     """Each of them stays below the limit of one process."""
     word = f"memory-{os.getpid()}"
@@ -450,6 +456,7 @@ async def test_program_cannot_write_outside_or_fill_the_disk(tmp_path: Path, sha
     assert (checked.passed_after, checked.output) == (True, "4")
 
 
+@pytest.mark.long
 async def test_unit_of_systemd_is_used_where_it_listens(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -74,6 +74,7 @@ async def test_search_follows_replaced_and_removed_samples(world):
     assert (await world.found(text="pear"), await world.found(text="plum")) == ([], [(1, 1)])
 
 
+@pytest.mark.long
 async def test_counts_obey_every_filter_while_errors_arrive_and_age(world):
     draw, events = random.Random(1), []
     choices = {

@@ -109,6 +109,7 @@ async def test_envelopes_of_all_sdks_are_counted(tmp_path: Path) -> None:
     ("encoding", "compress"),
     [("gzip", gzip.compress), ("deflate", zlib.compress), ("br", brotli.compress), ("", bytes)],
 )
+@pytest.mark.long
 async def test_bodies_may_be_compressed_and_come_in_chunks(
     tmp_path: Path, encoding: str, compress: Any
 ) -> None:
@@ -301,6 +302,7 @@ async def test_bad_requests_are_refused_with_a_reason(
 @pytest.mark.parametrize(
     ("encoding", "compress"), [("gzip", gzip.compress), ("br", partial(brotli.compress, quality=4))]
 )
+@pytest.mark.long
 async def test_bombs_are_refused_before_they_fill_memory(
     tmp_path: Path, encoding: str, compress: Any
 ) -> None:
@@ -357,6 +359,7 @@ async def test_user_cannot_hide_an_event_by_sending_its_id_first(tmp_path: Path)
         assert list(shop.node.counts().values()) == [1, 1]
 
 
+@pytest.mark.long
 async def test_hundreds_of_workers_can_fail_at_once(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -861,6 +864,7 @@ async def test_flood_of_connections_leaves_the_queue_of_the_kernel_quickly(
 
 
 @pytest.mark.parametrize("ending", ["corrupt", "unreadable", "cut off", "too slow", "displaced"])
+@pytest.mark.long
 async def test_a_failed_request_frees_its_memory_without_the_garbage_collector(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, ending: str
 ) -> None:

@@ -116,6 +116,7 @@ async def test_only_an_error_that_waits_for_its_issue_brings_rows_older_than_a_m
     assert (new.ever(1), new.ever(2)) == (3, 0)
 
 
+@pytest.mark.long
 def test_two_thousand_daily_errors_keep_all_thirty_days():
     history, one = History(), total([("", tally())])
     keys = (DayKey(name(error), "", 0, day) for error in range(2_000) for day in range(70, 100))

@@ -37,6 +37,7 @@ def test_no_installation_has_a_package_that_needs_a_compiler():
     assert not names & {"fastecdsa", "coincurve", "aioquic", "pylsqpack", "miniupnpc"}
 
 
+@pytest.mark.long
 def test_nodes_connect_with_only_the_packages_of_an_installation():
     installed = {"error-aggregator", *map(name_of, select(["node"]))}
     absent = [

@@ -48,6 +48,7 @@ async def follows_ours(world: World, process: Process) -> None:
 
 
 @pytest.mark.parametrize("role", [{}, {"permission": "pull"}], ids=["stranger", "reader"])
+@pytest.mark.long
 async def test_an_older_issue_with_a_copy_of_our_text_and_label_is_ignored(
     world: World, role: dict[str, str]
 ) -> None:

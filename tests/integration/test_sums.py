@@ -128,6 +128,7 @@ def fields(value, names=FIELDS):
 
 
 @pytest.mark.parametrize("seed", range(20))
+@pytest.mark.long
 async def test_sums_equal_a_recount_through_replacement_expiry_clock_jumps_and_restarts(seed):
     story = Story(seed)
     await story.restart()

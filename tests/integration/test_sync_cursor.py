@@ -76,6 +76,7 @@ async def test_digests_repair_a_full_log_and_a_restart(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("seed", range(3))
+@pytest.mark.long
 async def test_nodes_agree_although_answers_get_lost(tmp_path, small_answers, seed):
     draw = random.Random(seed)
 

@@ -33,6 +33,7 @@ EXAMPLES = [
 LINES = "\n".join(map(json.dumps, EXAMPLES))
 
 
+@pytest.mark.long
 async def test_better_model_is_used_and_a_worse_one_is_not(tmp_path):
     home, path = Home(tmp_path), tmp_path / "own.jsonl"
     path.write_text(LINES)

@@ -106,6 +106,7 @@ async def test_mute_for_a_time_ends(filer):
     assert "Muted" not in (await filer.issue())["body"]
 
 
+@pytest.mark.long
 async def test_mute_keeps_its_reason_until_it_ends(filer):
     await filer.say("/mute 2h known vendor problem")
     assert filer.mute["reason"] == "known vendor problem"
@@ -120,6 +121,7 @@ async def test_mute_keeps_its_reason_until_it_ends(filer):
     assert (await filer.issue())["body"].startswith("**5 times")
 
 
+@pytest.mark.long
 async def test_endless_mute_with_a_reason_wins_a_merge(filer):
     await filer.file(2)
     await filer.say("/mute 2h")

@@ -68,6 +68,7 @@ def test_check_that_cannot_run_keeps_the_engine_from_starting(tmp_path):
     assert (tried["fix"], tried["diagnosis"]) == (None, "")
 
 
+@pytest.mark.long
 def test_diagnosis_of_an_engine_that_declines_is_shown_once(tmp_path):
     text = try_engine(tmp_path, REPAIR.splitlines()[-1], AGGREGATOR_PULLS_CHECK="python3,-m,unittest")
     assert text.startswith("No fix")

@@ -73,6 +73,7 @@ def index():
         yield url
 
 
+@pytest.mark.long
 def test_diff_comes_from_the_history_and_applies(tmp_path):
     git(tmp_path, "init")
     for text in ("arrow==0.9\nsix==1.0", "six==1.0"):
@@ -87,6 +88,7 @@ def test_diff_comes_from_the_history_and_applies(tmp_path):
     assert (tmp_path / "requirements.txt").read_text() == "six==1.0\narrow==0.9\n"
 
 
+@pytest.mark.long
 def test_reason_and_wrong_input_are_explained(tmp_path):
     diff, reason = attempt(tmp_path, DEPOT | {"Pipfile": ""}, MISSING)
     assert diff is None

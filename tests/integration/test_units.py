@@ -183,6 +183,7 @@ def test_service_is_not_restarted_after_errors_that_a_restart_cannot_fix():
     assert prevented == str(WRONG_SETTINGS)
 
 
+@pytest.mark.long
 def test_changed_configuration_survives_upgrade_and_removal(installed: Installed, tmp_path: Path):
     config = installed.root / "etc/error-aggregator/config.toml"
     assert config.read_text() == (ROOT / "configs" / "error-aggregator.toml").read_text()

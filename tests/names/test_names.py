@@ -4,8 +4,6 @@ import pytest
 
 from tests.names.fixture import KINDS, ROOT, expected_names, find_names, load
 
-LONG = ("output", "trace", "program")
-
 
 def check_names(kind, step=1):
     numbered = list(enumerate(load(kind), 1))[::step]
@@ -20,16 +18,14 @@ def check_names(kind, step=1):
     assert not changes, "\n".join(["see 'The name of an error' in CONTRIBUTING.md", *changes])
 
 
-@pytest.mark.parametrize(
-    "kind", [pytest.param(kind, marks=[pytest.mark.long] * (kind in LONG)) for kind in KINDS]
-)
+@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.long
 def test_raw_inputs_keep_their_signatures_and_groups(kind):
     check_names(kind)
 
 
-@pytest.mark.parametrize("kind", LONG)
-def test_every_tenth_of_the_slow_inputs_keeps_its_names(kind):
-    check_names(kind, step=10)
+def test_every_tenth_stack_trace_keeps_its_names():
+    check_names("trace", step=10)
 
 
 def test_each_new_name_has_a_reason_and_its_kind_is_in_the_changelog():

@@ -130,6 +130,7 @@ class AcknowledgesBeforeCommit(CountStore):
 
 
 @pytest.mark.parametrize("kind", [MarkFirst, MarkLast, CountsBeforeCommit, AcknowledgesBeforeCommit])
+@pytest.mark.long
 def test_wrong_order_of_commits_makes_counts_inexact(kind: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(node, str(kind.__base__.__name__), kind)
     assert "count" in first_broken(under(1, *KILLED_AT_COMMIT, DISK_FULL))
@@ -167,6 +168,7 @@ def test_without_claims_two_nodes_create_an_issue_each(monkeypatch: pytest.Monke
     assert "two open issues" in first_broken(under(2, PAUSED_AS_HOLDER))
 
 
+@pytest.mark.long
 def test_without_a_takeover_age_a_node_loses_its_claim_while_it_files(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -174,6 +176,7 @@ def test_without_a_takeover_age_a_node_loses_its_claim_while_it_files(
     assert "two open issues" in first_broken(under(2, PAUSED_AS_HOLDER))
 
 
+@pytest.mark.long
 def test_without_a_deadline_a_suspended_node_creates_a_duplicate(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -181,6 +184,7 @@ def test_without_a_deadline_a_suspended_node_creates_a_duplicate(
     assert "two open issues" in first_broken(under(2, fault("sleep", "after CreateClaim", 900.0)))
 
 
+@pytest.mark.long
 def test_without_the_search_for_duplicates_a_duplicate_stays_open(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -217,6 +221,7 @@ def test_repeated_creation_after_a_lost_answer_creates_a_duplicate(
 
 
 @pytest.mark.parametrize("users", [1, 2])
+@pytest.mark.long
 def test_if_every_error_may_exceed_the_cap_too_many_issues_are_created(
     users: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -266,6 +271,7 @@ def test_without_the_latch_a_capped_error_is_forgotten_after_the_lookback(
         a_backlog()
 
 
+@pytest.mark.long
 def test_without_the_first_sync_a_node_files_what_was_muted(monkeypatch: pytest.MonkeyPatch) -> None:
     def at_once(_: FirstSync, _now: float) -> bool:
         return True

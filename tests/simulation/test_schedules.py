@@ -76,6 +76,7 @@ class Fleet:
         )
 
 
+@pytest.mark.long
 def test_fleet_notices_a_dead_machine_and_the_next_filer_carries_on():
     def story(filer, second, worker):
         worker.run_job()
@@ -103,6 +104,7 @@ def test_fleet_notices_a_dead_machine_and_the_next_filer_carries_on():
 
 
 @pytest.mark.parametrize("point", ["after book", "before counts", "before CreateIssue"])
+@pytest.mark.long
 def test_miss_gets_its_issue_and_counts_once_if_the_filer_dies_meanwhile(point):
     def story(filer, second):
         second.run_job()

@@ -65,10 +65,12 @@ def test_a_fleet_keeps_its_promises(seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", range(1, 4))
+@pytest.mark.long
 def test_restarted_node_receives_mutes_before_it_files(seed: int) -> None:
     play(SCENARIOS["settling"](seed))
 
 
+@pytest.mark.long
 def test_suspended_node_receives_mutes_before_it_files() -> None:
     """The only node that may file wakes up just before the tick. It received no messages while it slept."""
     steps = [Step(float(number), "start", name) for number, name in enumerate(("alice", "bob"))]
@@ -81,6 +83,7 @@ def test_suspended_node_receives_mutes_before_it_files() -> None:
     assert stage.github.issues == {}
 
 
+@pytest.mark.long
 def test_node_without_its_disk_receives_all_of_a_large_shared_state_before_it_files(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -129,6 +132,7 @@ def issues_of_error_muted_during_sleep() -> int:
     return len(stage.github.issues)
 
 
+@pytest.mark.long
 def test_suspended_node_syncs_again_before_it_files(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(node, "VirtualNetwork", Dozing)
     monkeypatch.setattr(sync_rules, "QUIET", 0.0)  # so alice asks, whoever has the turn
@@ -137,6 +141,7 @@ def test_suspended_node_syncs_again_before_it_files(monkeypatch: pytest.MonkeyPa
     assert issues_of_error_muted_during_sleep() == 1
 
 
+@pytest.mark.long
 def test_two_machines_with_the_same_key_count_exactly_and_file_once() -> None:
     names = ("alice", "bob", "carol")
     starts = [Step(float(number), "start", name) for number, name in enumerate(names)]
@@ -153,6 +158,7 @@ def test_two_machines_with_the_same_key_count_exactly_and_file_once() -> None:
 
 
 @pytest.mark.parametrize("restarts", [False, True])
+@pytest.mark.long
 def test_temporarily_fast_clock_loses_no_due_error(restarts: bool) -> None:
     world = World(1)
     node = SimNode(world, VirtualGitHub(world, Faults()))
@@ -172,6 +178,7 @@ def test_temporarily_fast_clock_loses_no_due_error(restarts: bool) -> None:
 
 
 @pytest.mark.parametrize("case", failed(), ids=lambda case: case.showed)
+@pytest.mark.long
 def test_plan_that_once_broke_a_promise_keeps_it_now(case: Any) -> None:
     play(case.plan)
 

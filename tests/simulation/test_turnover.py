@@ -17,6 +17,7 @@ def plan_with(*steps):
     return Plan(1, NAMES[:3], 20, (*starts, *steps), trouble=1350.0)
 
 
+@pytest.mark.long
 def test_counts_mutes_and_bans_outlive_all_machines_that_knew_them():
     plan = plan_with(
         Step(100.0, "mute", "alice", amount=2),

@@ -45,6 +45,7 @@ def test_old_arguments_and_statistics_work(tmp_path):
 @pytest.mark.parametrize(
     ("hooks", "types"), [(["asyncio"], ["KeyError"]), (["asyncio", "logging"], ["Error", "KeyError"])]
 )
+@pytest.mark.long
 def test_asyncio_hook_reports_a_failed_task_once(tmp_path, hooks, types):
     with FakeNode(tmp_path / "ingest.sock") as node:
         assert int(run(tmp_path, TASK.format(hooks=hooks)).stdout) == len(types)

@@ -6,6 +6,7 @@ import sys
 import time
 
 import httpx
+import pytest
 
 from node.cli.command import Cli
 from node.cli.init import is_running
@@ -27,6 +28,7 @@ def read_metrics(http):
     return {name.removeprefix("error_aggregator_"): float(value) for name, value in pairs}
 
 
+@pytest.mark.long
 def test_datagram_is_counted_under_the_old_names(tmp_path):
     home, control, datagrams = Home(tmp_path), tmp_path / "c", tmp_path / "d"
     home.config.write_text(f"""

@@ -46,6 +46,7 @@ def first(log, **options):
 
 
 @pytest.mark.parametrize("tool", RECORDED)
+@pytest.mark.long
 def test_first_key_line_is_decisive(tool):
     text, category, *tests = RECORDED[tool]
     output = recorded(tool)
@@ -178,6 +179,7 @@ def test_every_category_has_advice():
     assert set(CATEGORIES) <= set(ADVICE)
 
 
+@pytest.mark.long
 def test_memory_does_not_grow_with_the_log():
     def peak(lines):
         analyzer = Analyzer()

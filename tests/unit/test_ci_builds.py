@@ -18,6 +18,7 @@ def key_line(output):
     return analyze(step("make", output)).key_lines[0].text
 
 
+@pytest.mark.long
 def test_each_reason_of_a_build_is_one_error_with_any_builder_step_and_time():
     names = set()
     for command, output, words in BUILDS:

@@ -20,6 +20,7 @@ def make_log(name):
 
 
 @pytest.mark.parametrize("name", JOBS)
+@pytest.mark.long
 def test_first_key_line_is_decisive(name):
     log, decisive = make_log(name)
     found = analyze(log)

@@ -182,6 +182,7 @@ def test_outage_returns_as_the_same_error_and_makes_no_test_flaky(story):
     assert len(story.errors) == 1
 
 
+@pytest.mark.long
 def test_largest_outage_fits_into_a_decision(story):
     long = {"site": "h" * 200, "event": "e" * 99, "repository": "r" * 140}
     names, log = [f"{n} {'w ' * 50}" for n in range(70)], DOWN.replace("pkg.", "pkg." * 50)

@@ -83,6 +83,7 @@ def test_runs_decide_between_flaky_and_broken(name):
     assert after(*attempts).phase == phase
 
 
+@pytest.mark.long
 def test_reading_runs_again_changes_nothing():
     for seed in range(200):
         draw, attempts = random.Random(seed), []
@@ -107,6 +108,7 @@ def test_flaky_failure_opens_after_three_times_in_a_week_and_closes_after_a_quie
     assert not flaky.end_if_quiet(often, START + 18 * DAY).is_open
 
 
+@pytest.mark.long
 def test_largest_values_fit_into_a_decision():
     long = {"site": "h" * 200, "event": "e" * 99, "name": "ü" * 300, "id": 2**40, "on_default": False}
     jobs = [f"{'é ' * 40} ({number})" for number in range(40)]

@@ -287,6 +287,7 @@ def test_matrix_jobs_with_a_test_in_common_share_an_error(ci):
     assert len(ci.play(failing("test (mac)", b=WRONG), failing("test (linux)", a=WRONG, b=WRONG))) == 1
 
 
+@pytest.mark.long
 def test_hundreds_of_tests_in_any_order_are_one_error_that_fits_into_a_decision(ci):
     draw = random.Random(1)
     for _ in range(3):
@@ -306,6 +307,7 @@ def test_hundreds_of_tests_in_any_order_are_one_error_that_fits_into_a_decision(
     assert ci.error.phase == "fixed"
 
 
+@pytest.mark.long
 def test_reading_the_last_runs_again_changes_no_verdict():
     def verdicts(ci):
         return {group: (each.phase, each.turn, each.count) for group, each in ci.tracker.errors.items()}

@@ -104,6 +104,7 @@ def test_oversized_record_loses_its_least_important_parts(codec: Codec) -> None:
     assert got.context["python"]
 
 
+@pytest.mark.long
 def test_a_chain_with_thousands_of_long_frames_is_still_sent(codec: Codec) -> None:
     names = {"function": "f" * 200, "module": "m" * 200, "file": "é" * 200}
     variables = {f"name {number}": "v" * limits.NAME_CHARS for number in range(limits.VARIABLES)}

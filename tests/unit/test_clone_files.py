@@ -39,6 +39,7 @@ def git(tmp_path):
     return run
 
 
+@pytest.mark.long
 def test_line_ends_are_converted_as_git_does(git):
     attributes = Attributes(RULES)
     for content in (b"a\nb\n", b"a\r\nb\n", b"\0\r\n\n"):

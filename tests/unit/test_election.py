@@ -1,5 +1,6 @@
 """The order of candidates, and the waiting time of each. `tests/integration/test_election.py` tests whole nodes."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -7,6 +8,7 @@ from aggregator.issues.election import ranked
 
 
 @given(st.sets(st.text(min_size=1), min_size=1, max_size=9), st.text())
+@pytest.mark.long
 def test_all_nodes_compute_the_same_order(peers: set[str], repository: str) -> None:
     order = ranked(repository, peers)
     assert set(order) == peers

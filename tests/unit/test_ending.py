@@ -186,6 +186,7 @@ WORDS = st.lists(
 
 
 @given(WORDS, st.integers(-64, 255), LINES)
+@pytest.mark.long
 def test_any_end_of_a_command_can_be_described(arguments: list[str], status: int, lines: list[str]):
     name_program(arguments)
     kind, _ = describe("job", status, lines)

@@ -29,6 +29,7 @@ def test_quick_expression_reads_a_log_of_any_length():
     assert all(expression.search("jam") for _ in range(10_000))
 
 
+@pytest.mark.long
 def test_time_of_other_threads_disables_nothing():
     expression = Expression(r"(a|aa)+$", lambda: 0.0)
     assert not expression.search("a" * 99 + "!")

@@ -128,6 +128,7 @@ def test_name_and_reason_are_the_same_alone_first_and_tenth(layout, why):
 
 @pytest.mark.parametrize("count", [100, 101, 310])
 @pytest.mark.parametrize("layout", ["pytest", "go", "mocha"])
+@pytest.mark.long
 def test_a_hundred_tests_are_listed(layout, count):
     found = analyze(step("make test", write(layout, others(count))))
     assert [each.reason.split()[-1] for each in found.failed_tests] == [*map(str, range(100))]

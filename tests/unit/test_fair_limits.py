@@ -32,6 +32,7 @@ def noisy(errors: int, service: str = "mail") -> Desk:
 
 
 @pytest.mark.parametrize("service", ["mail", ""])
+@pytest.mark.long
 def test_share_holds_across_runs_restarts_and_filers(service: str) -> None:
     alice = noisy(80, service)
     alice.tick()
@@ -48,6 +49,7 @@ def test_share_holds_across_runs_restarts_and_filers(service: str) -> None:
     assert bob.file(99).reason is Reason.CREATED
 
 
+@pytest.mark.long
 def test_one_service_gets_26_issues_a_day_and_none_is_forgotten() -> None:
     desk = noisy(30)
     desk.settle(2 * 86_400)

@@ -32,6 +32,7 @@ def created(desk: Desk) -> int:
     return len(desk.github.issues)
 
 
+@pytest.mark.long
 def test_errors_that_are_not_critical_get_15_issues_per_hour_and_38_per_day() -> None:
     desk = busy(60)
     outcomes = desk.tick()
@@ -101,6 +102,7 @@ def given(
     ("caps", "ordinary", "most"),
     [(Caps(), 15, 20), (Caps(99, 10), 8, 10), (Caps(4, 50), 3, 4), (Caps(3, 50), 3, 3)],
 )
+@pytest.mark.long
 def test_a_quarter_of_each_cap_is_kept_for_critical_errors(caps: Caps, ordinary: int, most: int) -> None:
     desk = busy(60, caps)
     desk.tick()
@@ -194,6 +196,7 @@ def last_call_to_github() -> int:
 
 
 @pytest.mark.parametrize("trouble", TROUBLE, ids=lambda failure: failure.reason.name)
+@pytest.mark.long
 def test_failure_of_any_call_stops_the_run_and_is_shown_as_the_reason(trouble: Failure) -> None:
     for index in range(0, last_call_to_github(), 2):
         desk = busy(3)
@@ -257,6 +260,7 @@ def test_rejected_issue_is_retried_at_the_next_tick_and_delays_no_other() -> Non
     is_filed(desk, 1)
 
 
+@pytest.mark.long
 def test_three_days_without_a_valid_token_lose_no_error() -> None:
     desk = busy(3)
     desk.github.trouble = NotSent(Reason.BAD_CREDENTIALS, "Bad credentials")

@@ -54,6 +54,7 @@ def every_disturbance(calls: list[str]) -> list[tuple[int, str]]:
 
 
 @pytest.mark.parametrize("faults", FAULTS, ids=str)
+@pytest.mark.long
 def test_next_process_files_one_issue_after_any_call_failed(faults: dict[str, float]) -> None:
     for index, kind in every_disturbance(calls_of(one_due())):
         desk = Desk(github(index, **faults))
@@ -68,6 +69,7 @@ def test_next_process_files_one_issue_after_any_call_failed(faults: dict[str, fl
 
 
 @pytest.mark.parametrize("faults", FAULTS, ids=str)
+@pytest.mark.long
 def test_another_node_files_one_issue_after_any_call_failed(faults: dict[str, float]) -> None:
     for index, kind in every_disturbance(calls_of(one_due())):
         alice = Desk(github(index, **faults))
@@ -98,6 +100,7 @@ def creation_lost(seed: int, how: str) -> Desk:
 
 
 @pytest.mark.parametrize("how", ["request", "answer"])
+@pytest.mark.long
 def test_any_call_can_fail_while_a_lost_answer_is_resolved(how: str) -> None:
     recovery = calls_of(creation_lost(1, "request"))
     for index, kind in every_disturbance(recovery):
@@ -293,6 +296,7 @@ def orders(calls: list[int]) -> list[tuple[int, int]]:
     return [(first, second) for first in calls for second in calls if first <= second]
 
 
+@pytest.mark.long
 def test_second_process_between_any_two_calls_causes_no_duplicate() -> None:
     calls = calls_of(one_due())
     for first, second in orders([*range(len(calls) + 1)]):

@@ -1,5 +1,7 @@
 """The gossip budget of a fleet, in virtual time."""
 
+import pytest
+
 from aggregator.cluster.budget import EXTRA_TURNS
 from aggregator.cluster.messages import PageMessage, StateMessage, decode
 from aggregator.cluster.outbox import FLEET_RATE
@@ -24,6 +26,7 @@ def after_turn(peer: str = "alice") -> BusyMachine:
     return machine
 
 
+@pytest.mark.long
 def test_200_busy_machines_keep_to_the_budget_and_send_every_count_within_100_seconds() -> None:
     seconds, versions = 1_200, 0  # with a change of the window
     for number in range(LARGE):

@@ -66,6 +66,7 @@ def expire(ledger: Ledger, history: History, horizon: int, since: int) -> None:
 
 
 @given(st.lists(pages, max_size=12), st.randoms(use_true_random=False))
+@pytest.mark.long
 def test_order_and_repetition_do_not_matter(some: list[Page], shuffler: random.Random) -> None:
     again = [*some, *some]
     shuffler.shuffle(again)
@@ -80,6 +81,7 @@ def test_the_merge_rule_is_a_total_order(a: Page, b: Page, c: Page) -> None:
 
 
 @given(st.lists(pages, min_size=1, max_size=12))
+@pytest.mark.long
 def test_counts_equal_a_scan_of_all_pages(some: list[Page]) -> None:
     ledger = Ledger()
     for page in some:
@@ -98,6 +100,7 @@ def test_counts_equal_a_scan_of_all_pages(some: list[Page]) -> None:
 @given(
     st.lists(pages, max_size=12), st.lists(st.tuples(st.integers(0, 4), st.integers(0, 4)), max_size=6)
 )
+@pytest.mark.long
 def test_each_count_is_in_the_lookback_or_the_history_after_clock_changes(
     some: list[Page], clocks: list[tuple[int, int]]
 ) -> None:
@@ -115,6 +118,7 @@ def test_each_count_is_in_the_lookback_or_the_history_after_clock_changes(
 
 
 @given(st.lists(pages | st.integers(0, 4), max_size=16), st.integers(1, 60))
+@pytest.mark.long
 def test_errors_are_ranked_as_if_all_tallies_were_counted_anew(
     some: list[Page | int], threshold: int
 ) -> None:
@@ -292,6 +296,7 @@ def test_thousands_of_errors_in_one_place_are_not_related() -> None:
 
 
 @pytest.mark.parametrize("names", [0, 5])
+@pytest.mark.long
 def test_estimate_of_the_memory_covers_crafted_errors(names: int) -> None:
     wide = "😀" + "x" * 44
     labels = {f"{number}{wide[:-1]}": 1 for number in range(names)}

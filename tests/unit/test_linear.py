@@ -231,6 +231,7 @@ def test_a_hostile_record_takes_little_time(field: str, piece: str):
 TRACEBACKS = (Path(__file__).parent / "data" / "tracebacks.txt").read_text()
 
 
+@pytest.mark.long
 def test_a_hostile_stack_trace_takes_little_time():
     lines = sorted({re.sub(r"\d+", "1", line) for line in TRACEBACKS.splitlines()})
     for line, following in list(pairwise(lines))[::3]:

@@ -2,6 +2,8 @@
 
 from itertools import product
 
+import pytest
+
 from aggregator.pulls.fix import Checkout
 from aggregator.pulls.fixers import find_fix
 from tests.unit import test_node_package as node
@@ -20,6 +22,7 @@ def test_fixers_survive_values_of_the_wrong_type() -> None:
         find_fix(node.not_required(), Checkout(node.WORKER | {"package.json": text % value}))
 
 
+@pytest.mark.long
 def test_fixers_survive_a_damaged_line_in_any_file() -> None:
     for record, files, *_ in (*python.REPAIRED.values(), *node.REPAIRED.values()):
         for path, text in files.items():

@@ -92,6 +92,7 @@ def test_each_recorded_output_gives_its_reason_through_both_entrances(file):
 
 
 @pytest.mark.parametrize("name", JOBS)
+@pytest.mark.long
 def test_reason_of_a_noisy_command_comes_from_a_decisive_line(name):
     _, text = expand_job(name)
     end = by_command(text.replace("»", "")).partition("\n")[0].rpartition(": ")[2]

@@ -2,6 +2,8 @@
 
 import random
 
+import pytest
+
 from aggregator.pulls.calls import Pull, Pulls
 from aggregator.pulls.fix import Change, Checked
 from aggregator.pulls.propose import why_wrong
@@ -17,6 +19,7 @@ def share_off(right: float, proposals: int) -> float:
     return sum(is_off(draw.random() < right for _ in range(proposals)) for _ in range(RUNS)) / RUNS
 
 
+@pytest.mark.long
 def test_breaker_stops_a_bad_fixer_soon_and_leaves_a_good_one_on() -> None:
     assert share_off(0.9, 100) < 0.05
     assert share_off(0.4, 15) > 0.9

@@ -21,6 +21,7 @@ def functions_in(code: CodeType) -> Iterator[CodeType]:
             yield from functions_in(inner)
 
 
+@pytest.mark.long
 def test_functions_have_their_qualified_names():
     count = 0
     for path in (ROOT / "aggregator").rglob("*.py"):

@@ -309,6 +309,7 @@ def hostile_bundle(text: str) -> Bundle:
 
 @settings(suppress_health_check=[HealthCheck.too_slow], deadline=None)
 @given(records, hostile)
+@pytest.mark.long
 def test_text_of_a_record_has_no_effect_on_github(record: ErrorRecord, text: str):
     body = written(hostile_bundle(text), record)
     assert fences_are_closed(body)
@@ -330,6 +331,7 @@ def test_text_of_a_record_has_no_effect_on_github(record: ErrorRecord, text: str
         ["{type}: {message} in {function}", "[Auto-Generated] {type}: {message}", "{service}"]
     ),
 )
+@pytest.mark.long
 def test_title_is_one_short_line_without_effects(record: ErrorRecord, text: str, template: str):
     title = render.title(hostile_bundle(text), record, msgspec.structs.replace(SETTINGS, title=template))
     assert 0 < len(title) <= render.TITLE_CHARS

@@ -95,6 +95,7 @@ def test_both_paths_count_sample_refuse_and_answer_alike(make_batcher, monkeypat
     assert not ordinary.repeats.heads_of(1)
 
 
+@pytest.mark.long
 def test_a_storm_with_values_is_counted_sampled_and_refused_as_if_each_record_were_signed(
     make_batcher, monkeypatch
 ):

@@ -300,6 +300,7 @@ json_values = st.recursive(
 
 
 @given(st.dictionaries(st.sampled_from(FIELDS), json_values), hostile)
+@pytest.mark.long
 def test_any_event_becomes_a_record_with_a_signature_or_is_refused(event: Any, message: str) -> None:
     try:
         record = read_event({"message": message, **event})

@@ -71,6 +71,7 @@ def put(shared: SharedState, some: list[Any]) -> list[bool]:
 
 
 @given(entries, st.randoms(use_true_random=False))
+@pytest.mark.long
 def test_the_order_and_number_of_messages_do_not_matter(some: list[Any], order: random.Random) -> None:
     one, other = SharedState(), SharedState()
     put(one, some)
@@ -85,6 +86,7 @@ def test_the_order_and_number_of_messages_do_not_matter(some: list[Any], order: 
 
 
 @given(entries)
+@pytest.mark.long
 def test_put_returns_whether_anything_changed(some: list[Any]) -> None:
     shared = SharedState()
     for each in some:

@@ -111,6 +111,7 @@ def pages_of(side: Side) -> set[bytes]:
 
 
 @given(some_pages, some_pages)
+@pytest.mark.long
 def test_after_each_pulled_once_both_have_the_same_pages(left: list[Page], right: list[Page]) -> None:
     a, b = Side(), Side()
     a.take(left)
@@ -122,6 +123,7 @@ def test_after_each_pulled_once_both_have_the_same_pages(left: list[Page], right
 
 
 @given(some_entries, some_entries)
+@pytest.mark.long
 def test_after_each_pulled_once_both_have_the_same_state(left: object, right: object) -> None:
     a, b = Side(), Side()
     a.enter(left)  # pyright: ignore[reportArgumentType]  # hypothesis does not tell what it drew

@@ -17,6 +17,7 @@ from tests.unit.people import FLEET, LENGTH, NOW, asking, invitation, member, ne
 
 
 @pytest.mark.usefixtures("autojump_clock")
+@pytest.mark.long
 async def test_members_that_do_not_tell_their_depth_rank_as_usual_ones() -> None:
     async def ask(address: str, _protocol: str, _question: bytes) -> bytes:
         if address == "old":

@@ -94,6 +94,7 @@ def test_interleaved_logs_give_the_errors_of_each_source(name, step):
 
 
 @pytest.mark.parametrize("name", [name for name in WRAPPERS if name not in ("jenkins", "a plain time")])
+@pytest.mark.long
 def test_a_command_has_the_same_reason_in_each_wrapper_that_is_more_than_a_time(name):
     def explain(lines):
         reason, trace, _ = read_failure(lines)

@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Iterable
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
@@ -72,6 +73,7 @@ def storm(count: int = 10_000, start: int = 0, **changes: object) -> list[Seen]:
 
 
 @given(st.lists(st.lists(st.tuples(st.integers(1, 200), st.integers(1, 9)), max_size=80), max_size=5))
+@pytest.mark.long
 def test_pages_add_up_to_all_occurrences(batches: list[list[tuple[int, int]]]) -> None:
     pages, expected = Pages(), Counter[str]()
     for batch in batches:
@@ -122,6 +124,7 @@ def test_storm_leaves_space_for_other_users_and_for_known_and_critical_errors() 
     assert pages.places()[0, "crawler"] == before[0, "crawler"] + 40
 
 
+@pytest.mark.long
 def test_long_storm_gets_less_space_in_each_window() -> None:
     pages = Pages()
     taken: list[int] = []
@@ -167,6 +170,7 @@ def test_long_storm_of_critical_errors_leaves_space_for_the_known_errors_of_anot
         assert pages.places(now)[8, ""] == 100
 
 
+@pytest.mark.long
 def test_storms_of_two_users_leave_space_to_a_third() -> None:
     pages, usual = Pages(), storm(300, user=8)
     for window in range(8):
@@ -177,6 +181,7 @@ def test_storms_of_two_users_leave_space_to_a_third() -> None:
         assert pages.places(now)[8, ""] == 500
 
 
+@pytest.mark.long
 def test_storms_of_two_users_take_no_space_from_critical_errors() -> None:
     pages = Pages()
     for window in range(15):
@@ -196,6 +201,7 @@ def test_storms_of_two_users_leave_space_to_a_user_who_has_many_errors_already()
     assert pages.places()[8, ""] == 1_150
 
 
+@pytest.mark.long
 def test_storm_of_a_day_on_twenty_machines_fits_into_memory_and_leaves_space_for_others() -> None:
     """One writer stands for each of the machines."""
     pages, ledger = Pages(), Ledger()

@@ -65,6 +65,7 @@ def test_old_issue_closes_when_the_next_run_is_green(name, release):
 
 @pytest.mark.parametrize("name", [each for each in STORIES if each != FEWER])
 @pytest.mark.parametrize("release", RELEASES)
+@pytest.mark.long
 def test_old_issue_gets_no_twin_when_it_fails_again_and_then_closes(name, release):
     project = upgraded(name, release)
     for _ in range(3):  # so often that a flaky failure reopens, too

@@ -117,6 +117,7 @@ def test_rulings_become_valid_decisions(old):
     assert all(map(is_valid_decision, decisions))
 
 
+@pytest.mark.long
 def test_a_kill_at_any_statement_leaves_the_old_or_the_new_database(old, tmp_path):
     content, before = old.read_bytes(), dump(old)
     open_writer(old).close()

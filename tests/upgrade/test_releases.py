@@ -90,10 +90,8 @@ def check_part(old, new):
         assert new == old
 
 
-@pytest.mark.parametrize(
-    "release",
-    [pytest.param(each, marks=[pytest.mark.long] * (each != "0065cf7")) for each in RELEASES],
-)
+@pytest.mark.parametrize("release", RELEASES)
+@pytest.mark.long
 def test_an_upgraded_fleet_keeps_everything_and_files_nothing_twice(release, tmp_path):
     before = unpack(release, tmp_path)
     with ExitStack() as stack:

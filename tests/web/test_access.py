@@ -67,6 +67,7 @@ def form_of(operator, action, *numbers):
     return {"form": token, "action": action, "error": [name(number) for number in numbers]}
 
 
+@pytest.mark.long
 def test_secret_moves_from_the_address_into_a_cookie(printed, operator):
     answer = operator.get(printed["address"] + "&sort=new")
     assert answer.headers["location"] == "/?sort=new"
@@ -107,6 +108,7 @@ def test_only_an_operator_on_our_own_page_can_change_something(node, printed, op
     assert node.control.actions() == before
 
 
+@pytest.mark.long
 def test_forms_change_exactly_the_errors_that_they_name(node, operator):
     def submit(*form):
         answer = operator.post(
@@ -200,6 +202,7 @@ def make_certificate(directory):
     return str(path)
 
 
+@pytest.mark.long
 def test_page_over_tls_explains_a_stopped_node_and_then_an_empty_one(tmp_path):
     node, pem = DaemonProcess(tmp_path), make_certificate(tmp_path)
     with (
@@ -213,6 +216,7 @@ def test_page_over_tls_explains_a_stopped_node_and_then_an_empty_one(tmp_path):
             eventually(lambda: "aggregator report" in client.get("/").text, "the page says how to begin")
 
 
+@pytest.mark.long
 def test_service_behind_a_proxy_keeps_its_secrets_and_does_not_print_them(node, printed):
     with ExitStack() as stack:
         port = reserve(stack)
@@ -248,6 +252,7 @@ def test_wrong_options_name_their_remedy(node, operator):
             web(Cli(node.config, environment=node.environment), **options)
 
 
+@pytest.mark.long
 async def test_official_mcp_client_lists_the_tools_and_reads_an_error(node):
     program, *arguments = command(node, "mcp")
     async with Agent(

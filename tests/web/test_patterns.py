@@ -70,6 +70,7 @@ def test_learned_pattern_is_one_error_with_its_values_everywhere(node):
     assert [(each.kind, each.machine) for each in node.control.show(name).decisions] == [("pattern", "")]
 
 
+@pytest.mark.long
 def test_pattern_is_tried_added_and_split(node):
     node.report("login", "{} cannot log in", NAMES[:3])
     like = ("merge", "--like", "* cannot log in")

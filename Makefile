@@ -6,9 +6,8 @@ STAMP := $(VENV)/.installed
 FRAMEWORKS := $(VENV)/compatibility/.installed
 REQUIREMENTS := tests/compatibility/requirements
 QUIET := --quiet --disable-pip-version-check
-# Each worker runs one file at a time. Quick tests mostly wait, so two share a core; long ones need a core each.
-WORKERS = 4
-TEST_WORKERS ?= $(WORKERS)
+# Each worker runs one file at a time. Tests often wait, so there are more workers than cores.
+TEST_WORKERS ?= 4
 TESTS = not slow and not long
 PREFIX ?= /usr/local
 DESTDIR ?=
@@ -30,6 +29,7 @@ help: ## list the targets
 demo: $(STAMP) ## show with three local nodes that each bug gets exactly one issue (about two minutes)
 	@$(BIN)/python -m tests.demo $(DEMO_ARGS)
 
+unit: TEST_WORKERS = 2
 unit: $(STAMP) ## run only the unit tests
 	@$(BIN)/python -m pytest -n $(TEST_WORKERS) -m '$(TESTS)' tests/unit $(TEST_ARGS)
 
@@ -39,17 +39,15 @@ web-demo: $(STAMP) ## show the web page with a small fleet and four weeks of err
 screenshot: $(STAMP) ## renew the README's picture of the web page (needs Chromium, and the font Inter)
 	@$(BIN)/python -m tests.web --screenshot docs/web.png
 
-test: style ## check style and types, and run the quick tests (about 13 minutes on two cores)
-	@$(MAKE) --no-print-directory --jobs 2 --keep-going types pytest TESTS='$(TESTS)' TEST_WORKERS=$(TEST_WORKERS)
+test: pytest ## run the quick tests (about 3 minutes on two cores)
 
-# Some tests run make themselves, and must not inherit the options above.
+# Some tests run make themselves, and must not inherit the options of test-all.
 pytest: $(STAMP)
 	@sh tools/check_namespaces.sh
 	@MAKEFLAGS= PYTHONDONTWRITEBYTECODE= $(BIN)/python -m pytest -n $(TEST_WORKERS) --dist loadfile --no-loadscope-reorder -m '$(TESTS)' $(TEST_ARGS)
 
-unit test-all: WORKERS = 2
-test-all: TESTS = not slow
-test-all: test ## the same with the demo and the long scenarios, as CI runs it (about 40 minutes)
+test-all: style ## check style and types, and run the long tests too, as CI does (about 20 minutes)
+	@$(MAKE) --no-print-directory --jobs 2 --keep-going types pytest TESTS='not slow'
 
 faults: $(STAMP) ## kill, freeze and disconnect real nodes (under an hour): make faults FAULTS=kill,partition LOG=rounds.jsonl
 	@sh tools/check_namespaces.sh

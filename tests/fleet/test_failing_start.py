@@ -268,6 +268,7 @@ def test_node_that_cannot_start_prints_one_line_with_place_and_remedy(
     assert not any("level=critical" in line for line in done.log)
 
 
+@pytest.mark.long
 def test_refused_files_stay_unchanged(ended: dict[str, tuple[Path, Ended]]) -> None:
     newer, _ = ended["of another version"]
     with closing(sqlite3.connect(newer / "state" / "state.db")) as connection:

@@ -33,9 +33,11 @@ def suggest(files: Mapping[str, str], record: ErrorRecord | None = None, python:
     wanted = Wanted(path, read_facts(record) if record else None, python)
     runs = rank_runs(files, wanted)
     safe = [each for each in runs if not each.has_services]
-    scripts = [each.run.write_script() for each in safe[:1]]
-    if not find_job_with_services(files):
-        scripts += guess_checks(files, path)
+    if find_job_with_services(files):
+        safe, guesses = [each for each in safe if not each.is_doubtful], ()
+    else:
+        guesses = guess_checks(files, path)
+    scripts = [*(each.run.write_script() for each in safe[:1]), *guesses]
     usable = [each for each in dict.fromkeys(scripts) if len(each) <= SCRIPT_CHARS and "\0" not in each]
     return Suggestion(tuple(usable[:CHECKS]), _choose_pythons(files, runs, wanted))
 
@@ -51,7 +53,7 @@ def why_unsafe(files: Mapping[str, str], repository: str) -> str:
         return ""
     path, key = (code_span(brief(each)) for each in found)
     return (
-        f"the job {key} in {path} needs `services:`, and its tests could use this machine's own database or cache. "
+        f"the job {key} in {path} needs services, and its tests could use this machine's own database or cache. "
         "Give the coding agent a check that needs no service: "
         f"`aggregator config set pulls.checks.{repository or 'OWNER/REPOSITORY'} 'COMMAND'`"
     )

@@ -192,7 +192,7 @@ async def test_tests_that_need_services_wait_for_a_check_of_the_operator(node):
     node.start(check="")
     await node.work(1)
     (answer,) = await node.answers()
-    assert "the job `test` in `.github/workflows/ci.yml` needs `services:`" in answer
+    assert "the job `test` in `.github/workflows/ci.yml` needs services" in answer
     assert f"pulls.checks.{SHOP}" in answer
     assert node.checked == []
     node.start()

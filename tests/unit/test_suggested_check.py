@@ -142,6 +142,25 @@ def test_nothing_is_guessed_if_the_tests_need_services(command):
     assert suggest(project(test=job(command, services=REDIS), lint=job("ruff check ."))).scripts == ()
 
 
+@pytest.mark.parametrize(
+    "start",
+    [
+        "docker compose -f ci.yml up -d",
+        "docker run -d -p 6379:6379 redis:7",
+        "sudo systemctl start postgresql.service",
+        {"uses": "acme/setup-redis@v1"},
+    ],
+)
+def test_step_that_starts_a_server_counts_as_a_service(start):
+    assert suggest(project(test=job(start, "pytest"))).scripts == ()
+    assert suggest(project(test=job("pip install redis", "pytest"))).scripts
+
+
+def test_linter_does_not_replace_the_tests_that_need_services():
+    files = project(test=job("pytest", services=REDIS), lint=job("make check"))
+    assert suggest(files | {"Makefile": "check:\n\truff check .\n"}).scripts == ()
+
+
 def test_part_that_raised_the_error_is_tested():
     files = project(web=job("cd web && npm ci && npm test"), api=job("cd api && pytest"))
     files |= dict.fromkeys(

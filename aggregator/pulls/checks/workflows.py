@@ -6,7 +6,7 @@ from itertools import islice
 from typing import Any, NamedTuple
 
 from aggregator.ci.facts import JobFacts
-from aggregator.ci.workflows import ParsedWorkflow, Unsuitable, is_workflow
+from aggregator.ci.workflows import ParsedWorkflow, Unsuitable, as_list, as_map, is_workflow
 from aggregator.pulls.checks.commands import SHIPPING, is_vague
 from aggregator.pulls.checks.expressions import Values, expand, list_rows, may_run
 from aggregator.pulls.checks.job import JobRun
@@ -17,6 +17,11 @@ _OTHER_SYSTEM = re.compile(r"(?i)windows|macos")
 _UNUSUAL = re.compile(
     r"(?i)e2e|end.to.end|integration|browser|playwright|cypress|bench|nightly|downstream|smoke|fuzz|gpu|wheel"
     r"|pypy|graal|-dev\b|3\.\d+t\b|\bdocs?\b|lint"
+)
+_SERVERS = "redis|valkey|postgres|mysql|mariadb|mongo|rabbitmq|memcached|elasticsearch"
+_SERVICE_ACTION = re.compile(f"(?i){_SERVERS}|compose-action")
+_SERVICE_COMMAND = re.compile(
+    rf"\bdocker[ -]compose\b.{{0,200}} up\b|\b(?:docker run|systemctl start|sudo service) .{{0,200}}(?:{_SERVERS})"
 )
 
 
@@ -33,7 +38,8 @@ class Candidate(NamedTuple):
     job: tuple[str, str]  # the path of the workflow, and the key
     has_failed: bool
     drawbacks: tuple[bool, ...]  # the gravest first
-    has_services: bool = False  # GitHub starts containers for the job, such as a database
+    has_services: bool = False  # the job starts a server for its tests, such as a database
+    is_doubtful: bool = False  # it may run no test at all, like `make check` in a job called `lint`
 
 
 def rank_runs(files: Mapping[str, str], wanted: Wanted) -> list[Candidate]:
@@ -54,16 +60,24 @@ def rank_runs(files: Mapping[str, str], wanted: Wanted) -> list[Candidate]:
 
 def find_job_with_services(files: Mapping[str, str]) -> tuple[str, str] | None:
     """The path and the key of the first one. Its tests may hide in a script, so its steps do not matter."""
-    paths = sorted(path for path in files if is_workflow(path) and "services" in files[path])
+    paths = sorted(filter(is_workflow, files))
     for path in paths[:_WORKFLOWS]:
         try:
             jobs = ParsedWorkflow(files[path]).jobs
         except Unsuitable:
             continue
         for key, job in jobs.items():
-            if job.get("services"):
+            if _has_services(job):
                 return path, key
     return None
+
+
+def _has_services(job: Mapping[str, Any]) -> bool:
+    """A check leaves out the steps that start a server, so they count like `services:`."""
+    return bool(job.get("services")) or any(
+        _SERVICE_ACTION.search(str(step.get("uses"))) or _SERVICE_COMMAND.search(str(step.get("run")))
+        for step in map(as_map, as_list(job.get("steps")))
+    )
 
 
 def _read_workflow(path: str, files: Mapping[str, str], wanted: Wanted) -> Iterator[Candidate]:
@@ -92,15 +106,17 @@ def _read_workflow(path: str, files: Mapping[str, str], wanted: Wanted) -> Itera
                 run.add_tests_of(other)
             tests = [line for line in run.lines if line.is_test]
             if tests and (has_failed or _fits_language(run, wanted.path)):
+                are_vague = all(is_vague(line.command) for line in tests)
+                is_doubtful = are_vague and not has_failed and bool(_UNUSUAL.search(name))
                 drawbacks = (
                     not any(wanted.path.startswith(line.folder) for line in tests),
-                    all(is_vague(line.command) for line in tests),
+                    are_vague,
                     bool(_UNUSUAL.search(name)) or is_shipping or not is_regular,
                     "container" in job,
                     not any(line.folder and wanted.path.startswith(line.folder) for line in tests),
                     "test" not in name.removeprefix(path).lower(),
                 )
-                yield Candidate(run, (path, key), has_failed, drawbacks, bool(job.get("services")))
+                yield Candidate(run, (path, key), has_failed, drawbacks, _has_services(job), is_doubtful)
 
 
 def _find_failure(workflow: ParsedWorkflow, path: str, facts: JobFacts | None) -> tuple[str, int]:

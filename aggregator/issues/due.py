@@ -83,6 +83,7 @@ __all__ = [
     "known_brief",
     "known_outline",
     "known_total",
+    "machines_of",  # noqa: F822  # pyright: ignore[reportUnsupportedDunderAll]
     "related_to",
     "signatures_of",
     "sketch",

@@ -11,6 +11,8 @@ from typing import Any
 
 import msgspec
 
+from aggregator.ci.workflows import FILE_CHARS as FILE_CHARS
+from aggregator.ci.workflows import VALUES as VALUES
 from aggregator.ci.workflows import (
     Keys,
     ParsedWorkflow,

@@ -101,9 +101,14 @@ class Machine(FleetNode):
     def sees(self, other, state="here"):
         return any((row.peer, row.state) == (other.peer, state) for row in self.control.peers())
 
+    def has_synced_with(self, other):
+        return any(row.peer == other.peer and row.lag is not None for row in self.control.peers())
+
     def wait_linked(self, other):
+        """Also waits for sync. A node whose first neighbour leaves earlier admits nobody for two minutes."""
         wait_for(lambda: self.sees(other) and other.peer in self.control.status().peers)
         wait_for(lambda: other.sees(self) and self.peer in other.control.status().peers)
+        wait_for(lambda: self.has_synced_with(other) and other.has_synced_with(self))
 
     def warnings(self):
         return " ".join(self.control.status().warnings)

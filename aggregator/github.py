@@ -40,7 +40,7 @@ from aggregator.counts.tally import Total
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.state import Fact, FactKey
-from aggregator.upgrade import former_event, upgrade_claim
+from aggregator.upgrade.formats import former_event, upgrade_claim
 
 Kind = Literal["issue", "pull"]  # what a claim gives the right to create
 State = Literal["creating", "released", "filed"]

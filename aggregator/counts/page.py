@@ -15,7 +15,7 @@ from msgspec.structs import astuple
 
 from aggregator.counts.tally import Tally
 from aggregator.text import UNREADABLE, brief
-from aggregator.upgrade import upgrade_tallies
+from aggregator.upgrade.formats import upgrade_tallies
 
 TALLIES = 64  # in one page
 BODY_BYTES = 128 * 1024

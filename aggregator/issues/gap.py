@@ -3,7 +3,7 @@
 import re
 
 from aggregator.github import hidden_lines
-from aggregator.upgrade import FORMER_NO_TRACE
+from aggregator.upgrade.formats import FORMER_NO_TRACE
 
 NO_TRACE = "No machine that saw this error could send a stack trace."
 SENTENCES = (NO_TRACE, *FORMER_NO_TRACE)

@@ -65,7 +65,7 @@ from aggregator.text import (
     plural,
     word,
 )
-from aggregator.upgrade import upgrade_status
+from aggregator.upgrade.formats import upgrade_status
 
 BODY_CHARS = 65_536  # of an issue or a comment: GitHub takes no more
 NAMES = 3  # of machines, services or releases in the line; further ones are counted

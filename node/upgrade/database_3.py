@@ -15,7 +15,7 @@ from msgspec.msgpack import decode, encode
 from aggregator.counts.tally import counted_name
 from aggregator.state import Decision, Fact, FactKey, SharedState, issue_subject, joined
 from aggregator.text import UNREADABLE
-from aggregator.upgrade import USER, split_by_service
+from aggregator.upgrade.formats import USER, split_by_service
 
 log = structlog.get_logger("upgrade")
 

@@ -7,7 +7,7 @@ from aggregator.github import EditIssue, ListIssues, ReadIssue, ReadSample
 from aggregator.issues.gap import NO_TRACE, shorten_body
 from aggregator.issues.render import BODY_CHARS
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
-from aggregator.upgrade import FORMER_NO_TRACE
+from aggregator.upgrade.formats import FORMER_NO_TRACE
 from tests.simulation.github import Stored
 from tests.unit.desk import LOCAL, Desk, github
 from tests.unit.factories import name

@@ -23,12 +23,9 @@ LAYERS = (
 )
 # These only keep released import paths working. They belong to no layer, because the product never imports them.
 FORMER = {
-    "aggregator.ci.issue",
-    "aggregator.ci.report",
-    "aggregator.ci.text",
-    "aggregator.issues.phases",
-    "aggregator.patterns.plan",
-    "aggregator.schedules.issue",
+    "aggregator.upgrade.ci_issue",
+    "aggregator.upgrade.clues",
+    "aggregator.upgrade.phases",
     "aggregator.upgrade.functions",
     "node.upgrade.functions",
 }
@@ -110,7 +107,7 @@ def domain() -> list[str]:
 
 def test_domain_uses_no_io_clock_or_event_loop() -> None:
     for name in domain():
-        allowed = PURE | {"importlib"} if name == "aggregator/upgrade/names.py" else PURE
+        allowed = PURE | {"importlib", "sys"} if name == "aggregator/upgrade/names.py" else PURE
         assert not [each for each in modules(name) if not within(each, allowed)], name
 
 

@@ -28,3 +28,7 @@ Reading order:
 - `gap`: the place of a missing stack trace; `late_trace` fills it
 - `advice`: the switches of a program that give better reports
 """
+
+from aggregator.upgrade.names import serve_old_paths
+
+serve_old_paths()

@@ -2,3 +2,7 @@
 
 Reading order: `statement`, `words`, `book`, `learning`, `members` and `aggregator.issues.pattern_plan` (the decisions).
 """
+
+from aggregator.upgrade.names import serve_old_paths
+
+serve_old_paths()

@@ -1,6 +1,6 @@
 """What to do about each cause of an error in a running program."""
 
-from aggregator.pulls.rules import Category
+from aggregator.output.categories import Category
 
 ADVICE: dict[Category, str] = {
     "dependency_missing": "Add the package to the project's dependencies, and install them again.",

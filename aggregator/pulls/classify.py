@@ -11,7 +11,7 @@ from itertools import combinations, pairwise
 
 import msgspec
 
-from aggregator.pulls.rules import CATEGORIES, Category, match_rule, normalize
+from aggregator.output.categories import CATEGORIES, Category, match_rule, normalize
 from aggregator.records.record import ErrorRecord
 
 START_CHARS, END_CHARS = 1_000, 3_000  # of a text; the middle is left out

@@ -10,12 +10,12 @@ from msgspec.structs import replace
 from aggregator.github import SaveDecision
 from aggregator.issues.knowledge import Knowledge, all_totals, signatures_of
 from aggregator.issues.releases import find_spans
+from aggregator.output.categories import Category
 from aggregator.pulls import restraint
 from aggregator.pulls.classify import Model, classify
 from aggregator.pulls.figures import CauseRow, FixerRow, FixReport
 from aggregator.pulls.requests import TITLE_BYTES, read_request
 from aggregator.pulls.reverted import is_revert
-from aggregator.pulls.rules import Category
 from aggregator.state import PullRecord, SharedState, canonical
 from aggregator.state.fixes import MergedFix
 from aggregator.steps import Slowly

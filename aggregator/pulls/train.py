@@ -12,8 +12,8 @@ from zlib import crc32
 
 import msgspec
 
+from aggregator.output.categories import CATEGORIES, Category, match_rule
 from aggregator.pulls.classify import Model, classify, cut, weigh, words_of
-from aggregator.pulls.rules import CATEGORIES, Category, match_rule
 
 FEWEST, MOST = 4, 10_000  # different examples
 HELD_BACK = 4  # one of so many

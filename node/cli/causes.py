@@ -8,9 +8,9 @@ from typing import Any
 
 import msgspec
 
+from aggregator.output.categories import CATEGORIES
 from aggregator.pulls.classify import text_of
 from aggregator.pulls.figures import FixReport
-from aggregator.pulls.rules import CATEGORIES
 from aggregator.pulls.train import MOST, Example, Training, train
 from aggregator.records.record import BadRecord, decode
 from aggregator.redact import redact_text

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import msgspec
 
+from aggregator.output.categories import CATEGORIES
 from aggregator.pulls.classify import Model
-from aggregator.pulls.rules import CATEGORIES
 from aggregator.text import UNREADABLE
 from node.config import SetupError
 

@@ -26,8 +26,8 @@ from zlib import crc32
 
 import msgspec
 
+from aggregator.output.categories import CATEGORIES, Category
 from aggregator.pulls.classify import Cause, Model, classify, cut, words_of
-from aggregator.pulls.rules import CATEGORIES, Category
 
 TEXTS = Path(__file__).with_name("texts.jsonl")
 SOURCES = Path(__file__).with_name("sources.jsonl")

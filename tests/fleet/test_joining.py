@@ -16,7 +16,7 @@ from node.cli.init import init
 from node.cli.invite import invite
 from node.cli.join import join
 from node.cli.operate import ban, rotate_key
-from node.cli.queries import machines
+from node.cli.status import machines
 from node.cluster import fleet_file
 from tests.fleet.founding import reserve
 from tests.fleet.harness import DaemonProcess

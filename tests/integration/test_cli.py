@@ -16,10 +16,10 @@ from aggregator.counts.history import DAY
 from aggregator.counts.tally import Tally
 from aggregator.reason import Reason
 from node.api.schemas import Status, Summary
+from node.api.words import issues_text
 from node.cli.app import find, make_parser
 from node.cli.init import Made, made_text
 from node.cli.operate import summary_text
-from node.cli.queries import issues_text
 from node.config.load import SYSTEM_FILE
 from tests.integration.run_cli import Home, verbs
 from tests.integration.test_control import serving

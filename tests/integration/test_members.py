@@ -19,7 +19,7 @@ from aggregator.text import rfc3339
 from node.api.fleet import MemberList
 from node.api.schemas import PeerRow
 from node.cli.operate import ban, rotate_key
-from node.cli.queries import leader, machines
+from node.cli.status import leader, machines
 from node.cluster.attendance import Attendance
 from node.cluster.service import Election
 from node.identity import IdentityError

@@ -13,9 +13,10 @@ from aggregator.records.record import ErrorRecord
 from aggregator.state import Fact, FactKey, IssueState
 from node.api.queries import Queries
 from node.api.schemas import Detail, ErrorFilter, ErrorRow
+from node.api.words import problems_in
 from node.cli import tables
 from node.cli.command import format_json
-from node.cli.queries import detail_text, errors_table, problems_in
+from node.cli.errors import detail_text, errors_table
 from node.cli.settings import set_setting, show_settings
 from tests.integration.command_line import CommandLine
 from tests.integration.view import NOW, WINDOW, some_view

@@ -5,8 +5,8 @@ from collections import Counter
 import msgspec
 import pytest
 
+from aggregator.output.categories import CATEGORIES
 from aggregator.pulls.classify import Model, classify, text_of
-from aggregator.pulls.rules import CATEGORIES
 from aggregator.records.record import decode
 from node.jobs.pulls import load_model
 from tests.causes.__main__ import HELD_OUT, MODEL, learn, measure, read_texts

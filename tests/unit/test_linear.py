@@ -16,8 +16,7 @@ from aggregator import limits
 from aggregator.issues import render
 from aggregator.pulls.fix import Checkout, find_needed_modules
 from aggregator.pulls.fixers import find_fix
-from aggregator.records.parse_traceback import parse_traceback
-from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
+from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, parse_traceback
 from aggregator.records.sample import redact_in_steps
 from aggregator.records.sentry import read_event
 from aggregator.records.severity import severity_of

@@ -11,8 +11,8 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from aggregator import limits
-from aggregator.records.parse_traceback import LATER_LINES, parse_traceback
-from aggregator.records.record import ErrorRecord, decode, encode
+from aggregator.output.traces import LATER_LINES
+from aggregator.records.record import ErrorRecord, decode, encode, parse_traceback
 from aggregator.signature import sign
 
 TEXT = (Path(__file__).parent / "data" / "tracebacks.txt").read_text()

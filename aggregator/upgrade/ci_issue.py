@@ -5,9 +5,9 @@ from aggregator.issues.kinds.ci import FLAKY as FLAKY
 from aggregator.issues.kinds.ci import is_quiet_repeat as is_quiet_repeat
 from aggregator.issues.kinds.ci import should_be_open as should_be_open
 from aggregator.issues.listing import Work
-from aggregator.issues.phases import CiIssue
 from aggregator.reason import Reason
 from aggregator.state.ci import CiError
+from aggregator.upgrade.phases import CiIssue
 
 
 def is_current(issue: Issue, error: CiError) -> bool:

@@ -1,3 +1,0 @@
-"""The released name of `aggregator.issues.ci_text`."""
-
-from aggregator.issues.ci_text import *  # noqa: F403

@@ -18,13 +18,13 @@ from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
 from aggregator.github import Issue, ListIssues, ReadClaim, ReadIssue, Steps, ask, try_ask
 from aggregator.issues import ci_text as text
-from aggregator.issues.content import Bundle
-from aggregator.issues.create import find_or_create
-from aggregator.issues.filed import Filed
+from aggregator.issues.creating.create import find_or_create
 from aggregator.issues.knowledge import Knowledge, Policy
+from aggregator.issues.life.filed import Filed
+from aggregator.issues.life.update import SOON, update_issue
 from aggregator.issues.listing import IssueList, Work, read_own_issue
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome, RetryState
-from aggregator.issues.update import SOON, update_issue
+from aggregator.issues.text.content import Bundle
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.signature import sign

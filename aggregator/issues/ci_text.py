@@ -16,10 +16,12 @@ from aggregator.ci.flaky import IN_A_ROW
 from aggregator.ci.record import TESTS, bare_test, failed_job_of, key_line_of
 from aggregator.ci.runs import JOB_CHARS, TAGS, short_hash
 from aggregator.github import Issue, issue_marker
-from aggregator.issues import ci_outage_text, render
+from aggregator.issues import ci_outage_text
 from aggregator.issues.bundles import Bundle
 from aggregator.issues.ci_body import ADVICE_END, read_key_line, replace_parts
-from aggregator.issues.render import (
+from aggregator.issues.task import FilingSettings
+from aggregator.issues.text import render
+from aggregator.issues.text.render import (
     BODY_CHARS,
     ERROR_BYTES,
     LOG_BYTES,
@@ -28,7 +30,6 @@ from aggregator.issues.render import (
     short,
     with_line,
 )
-from aggregator.issues.task import FilingSettings
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_strictly
 from aggregator.signature import sign

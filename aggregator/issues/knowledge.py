@@ -11,8 +11,8 @@ from aggregator.counts.history import DAY, History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.summary import Brief
 from aggregator.counts.tally import OTHER, ServiceFilter, Total, combine
-from aggregator.issues.periods import total_after, total_during
-from aggregator.issues.releases import earliest_release, find_spans
+from aggregator.issues.due.periods import total_after, total_during
+from aggregator.issues.life.releases import earliest_release, find_spans
 from aggregator.state import (
     FactKey,
     IssueState,

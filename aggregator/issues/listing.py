@@ -35,11 +35,11 @@ from aggregator.github import (
     read_issue_marker,
     try_ask,
 )
-from aggregator.issues.allowance import DAY, Created, why_no_room
-from aggregator.issues.allowance import HOUR as HOUR
-from aggregator.issues.endings import Progress
-from aggregator.issues.filed import Filed
-from aggregator.issues.returns import find_progress
+from aggregator.issues.due.allowance import DAY, Created, why_no_room
+from aggregator.issues.due.allowance import HOUR as HOUR
+from aggregator.issues.life.endings import Progress
+from aggregator.issues.life.filed import Filed
+from aggregator.issues.life.returns import find_progress
 from aggregator.issues.task import FilingSettings, FilingTask, RetryState
 from aggregator.reason import Reason
 from aggregator.state import Fact, FactKey, IssueState, canonical

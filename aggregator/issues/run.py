@@ -13,17 +13,17 @@ from msgspec.structs import replace
 from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
 from aggregator.github import Failure, ListIssues, NotSent, Rejected, Steps, ask
-from aggregator.issues.additions import again_if_unfinished, continue_additions
-from aggregator.issues.create import find_or_create, record_found
-from aggregator.issues.filed import Filed
+from aggregator.issues.creating.additions import again_if_unfinished, continue_additions
+from aggregator.issues.creating.create import find_or_create, record_found
 from aggregator.issues.kinds import kind_of
 from aggregator.issues.knowledge import Knowledge, Policy
-from aggregator.issues.late_trace import add_traces
+from aggregator.issues.life.filed import Filed
+from aggregator.issues.life.review import find_filed, review
+from aggregator.issues.life.update import SOON, update_known
 from aggregator.issues.listing import DAY, IssueList, Work, close_duplicates, with_numbers, with_triagers
-from aggregator.issues.pattern_issue import release_declined, reopen_oldest, show_patterns
-from aggregator.issues.review import find_filed, review
+from aggregator.issues.patterns.pattern_issue import release_declined, reopen_oldest, show_patterns
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome, RetryState
-from aggregator.issues.update import SOON, update_known
+from aggregator.issues.text.late_trace import add_traces
 from aggregator.reason import Reason
 from aggregator.state import SharedState
 

@@ -3,7 +3,7 @@
 import re
 from typing import Literal
 
-from aggregator.issues.render import MUTE_CHARS
+from aggregator.issues.text.render import MUTE_CHARS
 from aggregator.notify.events import FIRST, Event, Notification
 from aggregator.text import how_often
 

@@ -22,11 +22,11 @@ from aggregator.counts.facets import Facet
 from aggregator.counts.history import DAY
 from aggregator.counts.tally import ServiceFilter
 from aggregator.counts.writer import OVERFLOW
-from aggregator.issues.content import machines_of
-from aggregator.issues.election import LASTING, ranked
+from aggregator.issues.creating.election import LASTING, ranked
 from aggregator.issues.knowledge import Knowledge, first_release, known_total
-from aggregator.issues.rules import facets_of
+from aggregator.issues.rules.counting import facets_of
 from aggregator.issues.task import Outcome
+from aggregator.issues.text.content import machines_of
 from aggregator.notify.new_errors import FRESH as FRESH
 from aggregator.notify.new_errors import NewErrors as NewErrors
 from aggregator.reason import Reason

@@ -4,10 +4,10 @@ from collections.abc import Collection, Iterable
 
 from aggregator.counts.facets import Facet
 from aggregator.counts.writer import OVERFLOW
+from aggregator.issues.due.periods import TOGETHER
 from aggregator.issues.knowledge import Knowledge, possible_facets, signatures_of
-from aggregator.issues.outages import FEWEST
-from aggregator.issues.periods import TOGETHER
-from aggregator.issues.rules import facets_of
+from aggregator.issues.outages.finding import FEWEST
+from aggregator.issues.rules.counting import facets_of
 from aggregator.schedules.entries import is_job
 from aggregator.state import canonical, joined
 from aggregator.state.lookups import rules_of

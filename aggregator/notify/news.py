@@ -9,8 +9,8 @@ from typing import NamedTuple
 
 import msgspec
 
-from aggregator.issues.due import Verdict, judge
-from aggregator.issues.filed import find_closing
+from aggregator.issues.due.periods import TOGETHER
+from aggregator.issues.due.verdict import Verdict, judge
 from aggregator.issues.kinds import find_kind
 from aggregator.issues.knowledge import (
     Knowledge,
@@ -20,9 +20,9 @@ from aggregator.issues.knowledge import (
     known_total,
     services_of,
 )
-from aggregator.issues.periods import TOGETHER
-from aggregator.issues.returns import ending_of, judge_progress, select_returning
-from aggregator.issues.triage import find_log, find_resolution
+from aggregator.issues.life.filed import find_closing
+from aggregator.issues.life.returns import ending_of, judge_progress, select_returning
+from aggregator.issues.triage.lookups import find_log, find_resolution
 from aggregator.notify.environments import Arrival
 from aggregator.notify.events import FIRST, REGRESSION, SERVICES, Event, harmless
 from aggregator.notify.misses import SILENCED, choose_kind

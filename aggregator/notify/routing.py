@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from aggregator.cluster.messages import Presence
-from aggregator.issues.election import ranked
+from aggregator.issues.creating.election import ranked
 from aggregator.state.rules import DEFAULT_CHAT
 
 COMMAND, WEBHOOK, CHAT = GENERAL = ("command", "webhook", "chat")

@@ -13,8 +13,8 @@ from msgspec.structs import replace
 
 from aggregator.github import ListComments, ReadIssue, SaveDecision, Steps, ask, has_event, try_ask
 from aggregator.issues.listing import comment_once
-from aggregator.issues.orders import Change
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome
+from aggregator.issues.triage.orders import Change
 from aggregator.pulls.calls import Head
 from aggregator.pulls.fix import Checked, Checkout, Command, Fix
 from aggregator.pulls.fixers.engine import ENGINE

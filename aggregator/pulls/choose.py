@@ -6,9 +6,9 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from aggregator.issues.content import bundle
 from aggregator.issues.knowledge import Knowledge, Policy, known_brief, services_of
 from aggregator.issues.task import FilingTask
+from aggregator.issues.text.content import bundle
 from aggregator.pulls import copilot, restraint
 from aggregator.pulls.calls import Pulls
 from aggregator.pulls.requests import bundle_of, issue_of, read_request, requested_groups

@@ -8,8 +8,8 @@ from msgspec.structs import replace
 
 from aggregator.github import ReadIssue, Rejected, SaveDecision, Steps, ask
 from aggregator.issues.listing import comment_once
-from aggregator.issues.orders import Change
 from aggregator.issues.task import FilingSettings
+from aggregator.issues.triage.orders import Change
 from aggregator.pulls.calls import ListReviews
 from aggregator.pulls.readiness import find_change_requests
 from aggregator.pulls.restraint import OPEN, records

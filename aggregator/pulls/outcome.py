@@ -15,15 +15,15 @@ from aggregator.ci.runs import JOB_CHARS
 from aggregator.ci.shared import find_error
 from aggregator.counts.history import KEPT_DAYS
 from aggregator.github import Steps
-from aggregator.issues.due import judge
-from aggregator.issues.endings import Ending, Evidence, judge_return, last_seen
-from aggregator.issues.filed import find_closing
+from aggregator.issues.due.verdict import judge
 from aggregator.issues.kinds import find_kind
 from aggregator.issues.kinds.interface import Subject
 from aggregator.issues.knowledge import Knowledge, Policy, signatures_of
+from aggregator.issues.life.endings import Ending, Evidence, judge_return, last_seen
+from aggregator.issues.life.filed import find_closing
+from aggregator.issues.life.releases import failed_before
+from aggregator.issues.life.returns import select_returning
 from aggregator.issues.listing import DAY
-from aggregator.issues.releases import failed_before
-from aggregator.issues.returns import select_returning
 from aggregator.issues.task import FilingSettings
 from aggregator.pulls.merges import Merge
 from aggregator.pulls.report import MERGED

@@ -1,8 +1,8 @@
 """From a checked fix to its draft pull request: claim, commit, create, record.
 
-The claim is won as for an issue (see `aggregator/issues/create.py`), so only one process proposes. All steps after it
-may be repeated: the same fix makes the same commit, and GitHub refuses a second open pull request for a branch. So if
-an answer is lost, the next run finds the pull request, or does all of it again.
+The claim is won as for an issue (see `aggregator/issues/creating/create.py`), so only one process proposes. All steps
+after it may be repeated: the same fix makes the same commit, and GitHub refuses a second open pull request for a
+branch. So if an answer is lost, the next run finds the pull request, or does all of it again.
 """
 
 import re
@@ -22,7 +22,7 @@ from aggregator.github import (
     Steps,
     ask,
 )
-from aggregator.issues.create import claim_for, is_filed, put_into_claim, win
+from aggregator.issues.creating.create import claim_for, is_filed, put_into_claim, win
 from aggregator.issues.listing import comment_once, read_open
 from aggregator.issues.task import FilingSettings, FilingTask, RetryState
 from aggregator.pulls.approval import ask_approval, hash_change

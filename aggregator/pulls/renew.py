@@ -6,8 +6,8 @@ import msgspec
 from msgspec.structs import replace
 
 from aggregator.github import EditIssue, Issue, ReadIssue, SaveOrder, Steps, ask, try_ask
-from aggregator.issues.orders import Change
 from aggregator.issues.task import FilingSettings
+from aggregator.issues.triage.orders import Change
 from aggregator.pulls import budget, rounds
 from aggregator.pulls.calls import ReadPull
 from aggregator.pulls.conversation import (

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from aggregator.github import SaveDecision
 from aggregator.issues.knowledge import Knowledge, all_totals, signatures_of
-from aggregator.issues.releases import find_spans
+from aggregator.issues.life.releases import find_spans
 from aggregator.output.categories import Category
 from aggregator.pulls import restraint
 from aggregator.pulls.classify import Model, classify

@@ -12,13 +12,13 @@ import msgspec
 from aggregator.ci.shared import find_error
 from aggregator.counts.tally import Total
 from aggregator.github import Issue, ReadRights, Rights, SaveOrder, Steps, ask, has_marker, try_ask
-from aggregator.issues.comments import Command, Order, find_groups
-from aggregator.issues.consent import FIX_LABEL, is_fix_label
-from aggregator.issues.content import Bundle
+from aggregator.issues.creating.consent import FIX_LABEL, is_fix_label
 from aggregator.issues.knowledge import filed_number
-from aggregator.issues.orders import Change, read_issue_name
-from aggregator.issues.render import MUTE_CHARS
 from aggregator.issues.task import FilingSettings
+from aggregator.issues.text.content import Bundle
+from aggregator.issues.text.render import MUTE_CHARS
+from aggregator.issues.triage.comments import Command, Order, find_groups
+from aggregator.issues.triage.orders import Change, read_issue_name
 from aggregator.pulls.approval import approve_by_comment
 from aggregator.pulls.calls import IssueEvent, ListLabelled, ReadPull, ReadTimeline
 from aggregator.pulls.conversation import find_record, group_of_pull, is_recorded, note_request

@@ -6,8 +6,8 @@ import msgspec
 from msgspec.structs import replace
 
 from aggregator.github import SaveDecision, Steps, ask, try_ask
-from aggregator.issues.comments import Order
-from aggregator.issues.orders import Change
+from aggregator.issues.triage.comments import Order
+from aggregator.issues.triage.orders import Change
 from aggregator.pulls import rounds
 from aggregator.pulls.calls import ReadPull
 from aggregator.pulls.merges import Merge, list_merges

@@ -1,4 +1,4 @@
-"""Which outage covers an error. `aggregator.issues.outages` makes these decisions.
+"""Which outage covers an error. `aggregator.issues.outages.finding` makes these decisions.
 
 An outage is named after its cause, and that name stands wherever the name of a group does: in facts, decisions, claims
 and markers. So all outages of one cause share an issue.

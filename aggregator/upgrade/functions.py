@@ -13,9 +13,9 @@ from aggregator.counts.summaries import discard as discard
 from aggregator.counts.tally import ServiceFilter, Tally, Total
 from aggregator.counts.trend import Part, measure_rise, parts_of
 from aggregator.github import Steps, ask
-from aggregator.issues import content
 from aggregator.issues.knowledge import Knowledge
 from aggregator.issues.task import FilingSettings
+from aggregator.issues.text import content
 from aggregator.pulls import follow
 from aggregator.pulls.calls import HIDDEN, MarkReady, Pull, ReadChecks, RemoveLabel
 from aggregator.pulls.follow import Followed, OpenPull

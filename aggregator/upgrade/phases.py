@@ -3,8 +3,8 @@
 from aggregator.github import Issue, Steps
 from aggregator.issues.bundles import Bundle
 from aggregator.issues.kinds import ci, job, phased
+from aggregator.issues.life.turns import follow_plan
 from aggregator.issues.listing import Work
-from aggregator.issues.turns import follow_plan
 from aggregator.reason import Reason
 
 

@@ -5,8 +5,8 @@ from collections import Counter
 
 from aggregator import limits
 from aggregator.counts.tally import Total
+from aggregator.issues.due.thresholds import find_thresholds, is_ruled, threshold_for
 from aggregator.issues.knowledge import Knowledge, Policy, known_total, signatures_of
-from aggregator.issues.thresholds import find_thresholds, is_ruled, threshold_for
 from aggregator.reason import Reason
 from aggregator.steps import Slowly
 from node.api.error_index import ErrorIndex, OwnErrors

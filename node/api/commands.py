@@ -19,8 +19,8 @@ from typing import Any
 
 from aggregator.cluster.membership import BAN_KIND
 from aggregator.counts.tally import counted_name
-from aggregator.issues.due import Verdict
-from aggregator.issues.orders import Change, describe_end, merge_groups, mute_groups, mute_until
+from aggregator.issues.due.verdict import Verdict
+from aggregator.issues.triage.orders import Change, describe_end, merge_groups, mute_groups, mute_until
 from aggregator.pulls.approval import approve_error
 from aggregator.pulls.fixers import FIXERS
 from aggregator.pulls.fixers.own import find_own_fixer

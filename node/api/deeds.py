@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator
 import msgspec
 from msgspec.structs import replace
 
-from aggregator.issues.triage import describe_closing
+from aggregator.issues.triage.lookups import describe_closing
 from aggregator.state import SharedState, canonical, issue_subject, machine_name
 from aggregator.state.closing import Closing
 from aggregator.state.triage import Deed, IssueLog, find_commands, make_deed, name_person

@@ -12,7 +12,7 @@ from aggregator.cluster.light.members import read_proof
 from aggregator.cluster.membership import NEVER
 from aggregator.counts.page import FUTURE
 from aggregator.counts.tally import counted_name
-from aggregator.issues import erasing
+from aggregator.issues.triage import erasing
 from aggregator.state import machine_name
 from aggregator.state.erasures import ERASE, milliseconds, scopes_of
 from aggregator.state.lookups import erasures_of

@@ -10,10 +10,10 @@ from aggregator import limits
 from aggregator.counts.summary import Brief
 from aggregator.counts.tally import Total
 from aggregator.counts.writer import OVERFLOW_NAME
-from aggregator.issues import schedule
-from aggregator.issues.due import Verdict, judge, threshold_for
+from aggregator.issues.due import schedule
+from aggregator.issues.due.verdict import Verdict, judge, threshold_for
 from aggregator.issues.knowledge import Policy, filed_number, find_issue, services_of
-from aggregator.issues.orders import groups_of_issue, read_issue_name
+from aggregator.issues.triage.orders import groups_of_issue, read_issue_name
 from aggregator.reason import Reason
 from aggregator.schedules.entries import is_job
 from aggregator.state import FactKey, canonical, generation_of, is_stopped, issue_subject, joined

@@ -17,13 +17,13 @@ from aggregator.counts.catalog import Entry, entry_of
 from aggregator.counts.history import DAY
 from aggregator.counts.summary import Brief
 from aggregator.counts.trend import UNNAMED, Bins, Part, Scope, most_frequent, parts_of
-from aggregator.issues.content import related_to
-from aggregator.issues.due import Verdict
-from aggregator.issues.filed import is_closed
+from aggregator.issues.due.thresholds import Threshold, find_thresholds, is_ruled
+from aggregator.issues.due.verdict import Verdict
 from aggregator.issues.knowledge import known_brief, known_total, signatures_of
-from aggregator.issues.rule_matches import find_rules
-from aggregator.issues.thresholds import Threshold, find_thresholds, is_ruled
-from aggregator.issues.triage import find_assignees, find_log
+from aggregator.issues.life.filed import is_closed
+from aggregator.issues.rules.matches import find_rules
+from aggregator.issues.text.content import related_to
+from aggregator.issues.triage.lookups import find_assignees, find_log
 from aggregator.reason import Reason
 from aggregator.records.record import BadRecord, ErrorRecord, decode
 from aggregator.redact import redact_value

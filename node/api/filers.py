@@ -12,7 +12,7 @@ import msgspec
 import trio
 
 from aggregator.github import STOP
-from aggregator.issues.election import LASTING
+from aggregator.issues.creating.election import LASTING
 from aggregator.issues.knowledge import Policy
 from aggregator.issues.task import Caps, Outcome
 from aggregator.reason import Reason

@@ -2,7 +2,7 @@
 
 Another node may see it differently: a peer that is away here may be there elsewhere. If two nodes see different
 candidates, each may name another leader for a while. That is harmless, because the claim decides. The rules of the
-election are in `aggregator/issues/election.py`.
+election are in `aggregator/issues/creating/election.py`.
 """
 
 import heapq

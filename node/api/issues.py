@@ -7,14 +7,14 @@ from msgspec.structs import replace
 
 from aggregator import limits
 from aggregator.counts.tally import Total
-from aggregator.issues import render
-from aggregator.issues.allowance import Created, why_no_room
-from aggregator.issues.compose import compose
-from aggregator.issues.content import bundle
-from aggregator.issues.due import Verdict
+from aggregator.issues.creating.compose import compose
+from aggregator.issues.due.allowance import Created, why_no_room
+from aggregator.issues.due.schedule import Waiting, canonical_names, in_turns, waiting
+from aggregator.issues.due.verdict import Verdict
 from aggregator.issues.knowledge import known_outline, known_total, services_of
-from aggregator.issues.schedule import Waiting, canonical_names, in_turns, waiting
 from aggregator.issues.task import FilingSettings
+from aggregator.issues.text import render
+from aggregator.issues.text.content import bundle
 from aggregator.pulls.approval import why_waiting
 from aggregator.pulls.figures import FixReport
 from aggregator.pulls.report import make_report, proven_causes

@@ -6,7 +6,7 @@ import structlog
 from msgspec.structs import replace
 
 from aggregator.cluster.light.trouble import BUSY
-from aggregator.issues.orders import read_issue_name
+from aggregator.issues.triage.orders import read_issue_name
 from aggregator.text import plural, rfc3339
 from node.api.error_index import OwnErrors, UnknownNameError
 from node.api.errors import ErrorList

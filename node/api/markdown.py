@@ -3,8 +3,8 @@
 import msgspec
 
 from aggregator import limits
-from aggregator.issues.advice import advise
-from aggregator.issues.orders import reason_of
+from aggregator.issues.text.advice import advise
+from aggregator.issues.triage.orders import reason_of
 from aggregator.records.record import ErrorRecord
 from aggregator.records.traceback_text import request_and_task, trace
 from aggregator.records.variables import withhold_variables

@@ -1,8 +1,8 @@
 """`merge --like`, and `split`, which undoes any merge."""
 
 from aggregator.issues.knowledge import filed_number
-from aggregator.issues.orders import groups_of_issue, read_issue_name
-from aggregator.issues.pattern_plan import Plan
+from aggregator.issues.patterns.pattern_plan import Plan
+from aggregator.issues.triage.orders import groups_of_issue, read_issue_name
 from aggregator.patterns.members import split_groups
 from aggregator.patterns.words import BadPattern
 from aggregator.state import SharedState, canonical, generation_of, issue_subject, joined

@@ -6,9 +6,9 @@ until the counts of its error, a decision about it, or the settings change.
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from aggregator.issues.due import find_repositories
+from aggregator.issues.due.verdict import find_repositories
 from aggregator.issues.knowledge import signatures_of
-from aggregator.issues.returns import Progress, is_resolved, judge_progress
+from aggregator.issues.life.returns import Progress, is_resolved, judge_progress
 from aggregator.reason import Reason
 from aggregator.state import Decision, canonical
 from aggregator.state.shared import Entry

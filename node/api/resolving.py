@@ -3,10 +3,10 @@
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from aggregator.issues.filed import is_closed
 from aggregator.issues.kinds import find_kind
-from aggregator.issues.orders import Change
-from aggregator.issues.resolve import make_order
+from aggregator.issues.life.filed import is_closed
+from aggregator.issues.triage.orders import Change
+from aggregator.issues.triage.resolve import make_order
 from aggregator.reason import Reason
 from aggregator.state import is_stopped, machine_name
 from aggregator.state.triage import Deed, as_value

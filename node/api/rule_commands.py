@@ -4,8 +4,8 @@ from itertools import islice
 
 import msgspec
 
-from aggregator.issues.rule_input import BadRule, read_rule
-from aggregator.issues.rule_matches import find_matches
+from aggregator.issues.rules.matches import find_matches
+from aggregator.issues.rules.reading import BadRule, read_rule
 from aggregator.state.lookups import rules_of
 from aggregator.state.rules import PREFIX, RULES, Rule
 from node.api.error_index import UnknownNameError

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from aggregator.counts.writer import OVERFLOW_NAME
-from aggregator.issues.due import Verdict
+from aggregator.issues.due.verdict import Verdict
 from aggregator.notify.routing import destination_of
 from aggregator.pulls.restraint import records, why_off, why_rest
 from aggregator.reason import Reason

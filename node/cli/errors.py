@@ -194,7 +194,7 @@ def show(cli: Cli, name: str, markdown: bool = False) -> Answer:
 def detail_text(detail: Detail) -> str:
     import msgspec
 
-    from aggregator.issues.advice import advise
+    from aggregator.issues.text.advice import advise
     from aggregator.records.record import ErrorRecord
     from aggregator.records.traceback_text import request_and_task, trace
 

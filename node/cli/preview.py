@@ -20,9 +20,9 @@ from aggregator import limits
 from aggregator.counts.affected import bit_of, pack
 from aggregator.counts.facets import Facet
 from aggregator.counts.tally import Total, counted_name
-from aggregator.issues import render
-from aggregator.issues.content import Bundle
 from aggregator.issues.task import FilingSettings
+from aggregator.issues.text import render
+from aggregator.issues.text.content import Bundle
 from aggregator.patterns.statement import read_statement
 from aggregator.reason import Reason
 from aggregator.records.record import BadRecord, ErrorRecord, decode

@@ -20,7 +20,7 @@ from aggregator.cluster.invitation import NetworkKey
 from aggregator.cluster.messages import Presence
 from aggregator.cluster.presence import FirstSync, pulse_of
 from aggregator.cluster.replica import LocalNode, Replica
-from aggregator.issues.election import ranked
+from aggregator.issues.creating.election import ranked
 from aggregator.notify.routing import Offer
 from aggregator.reason import Reason
 from node.cluster import direct, history, key_rotation, sample_fetcher, samples, sync, voucher

@@ -40,11 +40,11 @@ from aggregator.github import (
     ReadRights,
     Rejected,
 )
-from aggregator.issues.changes import ListChangedIssues
-from aggregator.issues.comments import ListNewComments
-from aggregator.issues.election import Troubles
-from aggregator.issues.source import ReadTree
+from aggregator.issues.creating.election import Troubles
+from aggregator.issues.life.changes import ListChangedIssues
 from aggregator.issues.task import Outcome
+from aggregator.issues.text.source import ReadTree
+from aggregator.issues.triage.comments import ListNewComments
 from aggregator.pulls.calls import (
     AddLabels,
     AssignCopilot,

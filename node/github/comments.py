@@ -7,7 +7,7 @@ import msgspec
 from github import Github
 
 from aggregator.github import Rejected
-from aggregator.issues.comments import ListNewComments, NewComment, NewComments
+from aggregator.issues.triage.comments import ListNewComments, NewComment, NewComments
 from aggregator.pulls.words import ReadEditors, ReadRemark, Remark
 from node.github.client import PER_PAGE, get
 from node.github.errors import about_issue

@@ -31,10 +31,10 @@ from aggregator.github import (
     ReadIssue,
     Rejected,
 )
-from aggregator.issues.changes import ChangedIssues, ListChangedIssues
-from aggregator.issues.gap import shorten_body
-from aggregator.issues.review import CHANGED
+from aggregator.issues.life.changes import ChangedIssues, ListChangedIssues
+from aggregator.issues.life.review import CHANGED
 from aggregator.issues.task import OWN_LABEL
+from aggregator.issues.text.gap import shorten_body
 from aggregator.pulls.calls import AddLabels, UnassignCopilot
 from node.github.client import PER_PAGE, GitHubClient, get, send
 from node.github.errors import LONGEST_WAIT, Moved, about_issue, about_moved_issue, date_of, says

@@ -19,7 +19,7 @@ from github import Github
 from github.Repository import Repository
 
 from aggregator.github import ReadRights, Rejected, Rights
-from aggregator.issues.source import Tree
+from aggregator.issues.text.source import Tree
 from aggregator.reason import Reason
 from node.clock import Clock
 from node.github.client import GitHubClient, Lane, get

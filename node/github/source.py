@@ -3,7 +3,7 @@
 import msgspec
 from github import Github
 
-from aggregator.issues.source import ReadTree, Tree
+from aggregator.issues.text.source import ReadTree, Tree
 from aggregator.pulls.calls import ReadHead
 from node.github.client import get
 from node.github.pulls import read_head

@@ -9,9 +9,9 @@ import structlog
 import trio
 
 from aggregator.github import Failure
-from aggregator.issues.changes import LastLook
-from aggregator.issues.filed import is_closed
 from aggregator.issues.knowledge import Knowledge, find_issue
+from aggregator.issues.life.changes import LastLook
+from aggregator.issues.life.filed import is_closed
 from aggregator.state import canonical
 from aggregator.state.outages import outage_of
 from aggregator.steps import Slowly

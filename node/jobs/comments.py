@@ -7,7 +7,7 @@ import structlog
 import trio
 
 from aggregator.github import Failure
-from aggregator.issues.comments import COMMANDS, Command, Position, obey_comments
+from aggregator.issues.triage.comments import COMMANDS, Command, Position, obey_comments
 from aggregator.pulls.requests import LabelPosition, may_write, obey_labels, pull_commands
 from aggregator.pulls.revert import reaches_revert, revert
 from aggregator.state import SharedState

@@ -24,13 +24,13 @@ import trio
 from aggregator.cluster.presence import pulse_of
 from aggregator.counts.catalog import chunks
 from aggregator.counts.tally import Total
-from aggregator.issues.changes import LastLook, ListChangedIssues, review_changes
-from aggregator.issues.filed import Filed
+from aggregator.issues.due.schedule import Place, Schedule, Tick, canonical_names, end_mutes, next_run
 from aggregator.issues.knowledge import Knowledge, find_issue
-from aggregator.issues.orders import expired_mutes
+from aggregator.issues.life.changes import LastLook, ListChangedIssues, review_changes
+from aggregator.issues.life.filed import Filed
 from aggregator.issues.run import FilingRun, run
-from aggregator.issues.schedule import Place, Schedule, Tick, canonical_names, end_mutes, next_run
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome, RetryState
+from aggregator.issues.triage.orders import expired_mutes
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.state import canonical, is_stopped

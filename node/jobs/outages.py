@@ -10,9 +10,9 @@ import msgspec
 import trio
 
 from aggregator.counts.tally import Total
-from aggregator.issues.compose import narrow_to_outage
+from aggregator.issues.creating.compose import narrow_to_outage
 from aggregator.issues.knowledge import Knowledge, total_of_member
-from aggregator.issues.outages import Outages
+from aggregator.issues.outages.finding import Outages
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_strictly
 from aggregator.signature.cause import find_cause

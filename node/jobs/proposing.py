@@ -10,9 +10,9 @@ from collections.abc import Callable, Sequence
 import structlog
 
 from aggregator.github import Issue, Rejected
-from aggregator.issues.due import judge
+from aggregator.issues.due.schedule import Place
+from aggregator.issues.due.verdict import judge
 from aggregator.issues.listing import DAY, read_open
-from aggregator.issues.schedule import Place
 from aggregator.issues.task import FilingTask, Outcome, RetryState
 from aggregator.pulls import copilot
 from aggregator.pulls.calls import Pulls, RemoveLabel

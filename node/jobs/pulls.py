@@ -12,8 +12,8 @@ import structlog
 import trio
 
 from aggregator.github import Failure, Rejected
+from aggregator.issues.due.schedule import Place
 from aggregator.issues.knowledge import Knowledge
-from aggregator.issues.schedule import Place
 from aggregator.issues.task import Outcome
 from aggregator.pulls import restraint
 from aggregator.pulls.calls import PULLS_OFF, Pulls

@@ -6,10 +6,10 @@ import structlog
 import trio
 
 from aggregator.github import Failure
-from aggregator.issues.closings import Case
-from aggregator.issues.filed import Filed
 from aggregator.issues.knowledge import Knowledge, filed_number
-from aggregator.issues.resolve import find_waiting, obey_order
+from aggregator.issues.life.closings import Case
+from aggregator.issues.life.filed import Filed
+from aggregator.issues.triage.resolve import find_waiting, obey_order
 from aggregator.state import Decision, canonical
 from aggregator.state.shared import Entry
 from aggregator.steps import Slowly

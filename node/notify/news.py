@@ -12,11 +12,11 @@ import structlog
 from msgspec.structs import replace
 
 from aggregator.counts.tally import ServiceFilter
-from aggregator.issues.election import ranked
+from aggregator.issues.creating.election import ranked
 from aggregator.issues.knowledge import Knowledge
-from aggregator.issues.returns import select_returning
+from aggregator.issues.life.returns import select_returning
 from aggregator.issues.task import Outcome
-from aggregator.issues.triage import find_log
+from aggregator.issues.triage.lookups import find_log
 from aggregator.notify.environments import Arrival, FurtherEnvironments
 from aggregator.notify.events import Event, describe
 from aggregator.notify.news import (

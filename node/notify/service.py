@@ -13,9 +13,9 @@ import structlog
 import trio
 
 from aggregator.counts.facets import Facet
-from aggregator.issues.due import judge
+from aggregator.issues.due.verdict import judge
 from aggregator.issues.knowledge import Knowledge, known_total
-from aggregator.issues.rules import counted_in, facets_of, without_excluded
+from aggregator.issues.rules.counting import counted_in, facets_of, without_excluded
 from aggregator.issues.task import Outcome
 from aggregator.notify import (
     PULL,

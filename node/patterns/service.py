@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from aggregator.counts.tally import counted_name
 from aggregator.issues.knowledge import Knowledge
-from aggregator.issues.pattern_plan import Plan, plan_pattern
+from aggregator.issues.patterns.pattern_plan import Plan, plan_pattern
 from aggregator.patterns import members
 from aggregator.patterns.book import PatternBook
 from aggregator.patterns.index import STATEMENTS, StatementIndex

@@ -11,7 +11,7 @@ from starlette.requests import Request
 
 from aggregator import limits
 from aggregator.counts.history import KEPT_DAYS
-from aggregator.issues.advice import advise
+from aggregator.issues.text.advice import advise
 from aggregator.records.languages import language_of
 from aggregator.records.record import ErrorRecord
 from aggregator.records.traceback_text import request_and_task

@@ -5,7 +5,7 @@ from collections.abc import Callable
 import msgspec
 import pytest
 
-from aggregator.issues.render import IssueStatus, status_line
+from aggregator.issues.text.render import IssueStatus, status_line
 from node.api.schemas import ErrorRow, IssueRef
 from tests.demo.cast import Bug
 from tests.demo.hub import Issue

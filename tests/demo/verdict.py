@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from aggregator.issues.render import IssueStatus, read_status
+from aggregator.issues.text.render import IssueStatus, read_status
 from aggregator.text import plural
 from node.api.schemas import ErrorRow
 from tests.demo.cast import Bug

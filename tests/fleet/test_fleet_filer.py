@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 import trio
 
-from aggregator.issues.election import ranked
+from aggregator.issues.creating.election import ranked
 from tests.fleet.fleet import PATIENCE, TAKING_OVER, Fleet, fleet, name, until
 from tests.fleet.founding import Founded
 from tests.fleet.harness import NO_TICKS

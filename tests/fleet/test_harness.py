@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from aggregator.issues.schedule import next_run
+from aggregator.issues.due.schedule import next_run
 from tests.fleet.harness import DAY, DaemonProcess, interval_without_ticks
 
 

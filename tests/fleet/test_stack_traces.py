@@ -6,7 +6,7 @@ from contextlib import closing
 import pytest
 import trio
 
-from aggregator.issues.gap import NO_TRACE
+from aggregator.issues.text.gap import NO_TRACE
 from tests.fleet.fleet import PATIENCE, fleet, name, until
 from tests.sender import error
 

@@ -2,7 +2,7 @@
 
 from aggregator import github as marker
 from aggregator.github import Claim, read_claim
-from aggregator.issues.render import IssueStatus, read_status, replace_status, status_line
+from aggregator.issues.text.render import IssueStatus, read_status, replace_status, status_line
 from tests.unit.test_render import BUNDLE
 
 KEY = b"k" * 32

@@ -7,7 +7,7 @@ from typing import Any
 
 from aggregator.counts.tally import Total
 from aggregator.github import Call, Compute, Elapsed, ReadSample, SaveFact
-from aggregator.issues.due import Bundle
+from aggregator.issues.due.verdict import Bundle
 from aggregator.issues.run import FilingRun, run
 from aggregator.issues.task import Caps, FilingSettings, FilingTask, Outcome, RetryState
 from aggregator.records.record import ErrorRecord

@@ -7,7 +7,7 @@ import pytest
 from aggregator.counts.history import DAY, History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.page import Page, PageKey, write_body
-from aggregator.issues.due import Knowledge
+from aggregator.issues.due.verdict import Knowledge
 from aggregator.state import Fact, FactKey, IssueState, SharedState
 from node.config import load
 from node.config.live import LiveSettings

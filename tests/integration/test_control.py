@@ -13,9 +13,9 @@ import msgspec
 import pytest
 import trio
 
-from aggregator.issues import schedule
-from aggregator.issues.due import Knowledge, Policy, Verdict, judge
-from aggregator.issues.election import LONGEST
+from aggregator.issues.creating.election import LONGEST
+from aggregator.issues.due import schedule
+from aggregator.issues.due.verdict import Knowledge, Policy, Verdict, judge
 from aggregator.issues.task import Outcome
 from aggregator.reason import Reason
 from aggregator.state import Fact, FactKey, IssueState, issue_subject
@@ -300,7 +300,7 @@ async def test_event_loop_runs_while_a_sample_is_redacted_for_an_operator(
     def redact_record(_: object) -> dict[str, str]:
         return {"message": redact_slowly()}
 
-    monkeypatch.setattr("aggregator.issues.render.body", redact_slowly)
+    monkeypatch.setattr("aggregator.issues.text.render.body", redact_slowly)
     monkeypatch.setattr("node.api.errors.redact_value", redact_record)
     async with serving(some_view(tmp_path), tmp_path / "c.sock") as client:
         assert (await ask(client.preview, name(2))).body == "text"

@@ -10,8 +10,8 @@ import trio.testing
 
 from aggregator.ci.calls import ListRuns, ListWorkflows
 from aggregator.github import CreateIssue, NotSent
-from aggregator.issues.changes import ListChangedIssues
-from aggregator.issues.comments import ListNewComments
+from aggregator.issues.life.changes import ListChangedIssues
+from aggregator.issues.triage.comments import ListNewComments
 from aggregator.pulls.calls import ListPulls, ReadChecks, ReadHead
 from node.github.access import GitHub
 from node.github.client import RETRIES, Lane

@@ -16,9 +16,9 @@ from aggregator.counts.ledger import Ledger
 from aggregator.counts.page import Page, PageKey, write_body
 from aggregator.counts.tally import total
 from aggregator.github import Call, ListIssues, NotSent
-from aggregator.issues import render
-from aggregator.issues.due import Knowledge
-from aggregator.issues.election import LONGEST
+from aggregator.issues.creating.election import LONGEST
+from aggregator.issues.due.verdict import Knowledge
+from aggregator.issues.text import render
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord, decode
 from aggregator.state import Fact, FactKey, IssueState, issue_subject

@@ -13,7 +13,7 @@ from aggregator.cluster.invitation import NetworkKey, make_key
 from aggregator.cluster.membership import Member, sign_ban
 from aggregator.cluster.messages import Presence
 from aggregator.cluster.presence import FirstSync
-from aggregator.issues.election import ranked
+from aggregator.issues.creating.election import ranked
 from aggregator.reason import Reason
 from aggregator.text import rfc3339
 from node.api.fleet import MemberList

@@ -17,7 +17,7 @@ from structlog.testing import capture_logs
 from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.page import Page, PageKey, write_body
-from aggregator.issues.due import Knowledge
+from aggregator.issues.due.verdict import Knowledge
 from aggregator.issues.task import Outcome
 from aggregator.notify import AGREEMENT, Event, notification
 from aggregator.reason import Reason

@@ -10,7 +10,7 @@ import pytest
 import trio
 from msgspec.structs import replace
 
-from aggregator.issues.orders import mute_groups
+from aggregator.issues.triage.orders import mute_groups
 from aggregator.output.stream import LogReader
 from aggregator.patterns.members import split_groups
 from aggregator.records.record import ErrorRecord, decode

@@ -10,7 +10,7 @@ import trio
 from msgspec.structs import replace
 
 from aggregator.github import Call, Unsure
-from aggregator.issues.due import bundle
+from aggregator.issues.due.verdict import bundle
 from aggregator.issues.task import Outcome
 from aggregator.pulls.calls import CreatePull, Head, PushCommit, ReadHead, branch_of
 from aggregator.pulls.fix import Change, Checked, Checkout, Fix

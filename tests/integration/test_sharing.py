@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from aggregator.issues import render
-from aggregator.issues.due import Knowledge, Policy, bundle
+from aggregator.issues.due.verdict import Knowledge, Policy, bundle
 from aggregator.issues.task import FilingSettings
+from aggregator.issues.text import render
 from aggregator.records.record import decode
 from aggregator.state import SharedState
 from aggregator.steps import finish

@@ -13,9 +13,9 @@ from aggregator.counts.page import newer, read_body
 from aggregator.counts.sums import machine_id
 from aggregator.counts.tally import add, total
 from aggregator.counts.trend import Scope
-from aggregator.issues.due import Policy, bundle, judge
-from aggregator.issues.periods import total_after
-from aggregator.issues.releases import count_since, find_spans
+from aggregator.issues.due.periods import total_after
+from aggregator.issues.due.verdict import Policy, bundle, judge
+from aggregator.issues.life.releases import count_since, find_spans
 from aggregator.state.closing import Closing
 from aggregator.steps import finish
 from node.store import StoreError

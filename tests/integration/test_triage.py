@@ -5,10 +5,10 @@ import pytest
 from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.page import Page, PageKey, write_body
-from aggregator.issues.changes import ListChangedIssues
-from aggregator.issues.due import Knowledge, judge
-from aggregator.issues.filed import is_closed
-from aggregator.issues.source import find_path
+from aggregator.issues.due.verdict import Knowledge, judge
+from aggregator.issues.life.changes import ListChangedIssues
+from aggregator.issues.life.filed import is_closed
+from aggregator.issues.text.source import find_path
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.state import joined

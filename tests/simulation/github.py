@@ -39,7 +39,7 @@ from aggregator.github import (
     Rights,
     Unsure,
 )
-from aggregator.issues.source import ReadTree, Tree
+from aggregator.issues.text.source import ReadTree, Tree
 from aggregator.pulls.calls import AddLabels, CreatePull, MarkReady, PushCommit, RemoveLabel
 from aggregator.reason import Reason
 from tests.simulation.world import World

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from aggregator.cluster.membership import sign_ban
 from aggregator.github import Call, Failure, NotSent, ReadRights, Unsure
-from aggregator.issues.due import Knowledge
+from aggregator.issues.due.verdict import Knowledge
 from aggregator.issues.task import Outcome
 from aggregator.reason import Reason
 from node.app import TICK_DELAY

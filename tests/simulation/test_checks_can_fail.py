@@ -16,9 +16,10 @@ from aggregator.cluster.presence import FirstSync
 from aggregator.counts.page import Page, read_body
 from aggregator.counts.tally import Seen
 from aggregator.github import Claim, Steps, Unsure, ask
-from aggregator.issues import create, run
+from aggregator.issues import run
+from aggregator.issues.creating import create
+from aggregator.issues.due.schedule import Schedule
 from aggregator.issues.listing import IssueList
-from aggregator.issues.schedule import Schedule
 from aggregator.issues.task import FilingSettings
 from aggregator.state import SharedState
 from node.config.live import settings_of

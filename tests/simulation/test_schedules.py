@@ -5,7 +5,7 @@ from unittest.mock import MagicMock
 
 import pytest
 
-from aggregator.issues.election import ranked
+from aggregator.issues.creating.election import ranked
 from aggregator.schedules.entries import read_job
 from aggregator.schedules.misses import group_of
 from aggregator.state.check_ins import CheckIn

@@ -27,11 +27,11 @@ from aggregator.github import (
     Steps,
     Unsure,
 )
-from aggregator.issues.due import Knowledge, Policy
-from aggregator.issues.filed import Filed
-from aggregator.issues.outages import Outages
+from aggregator.issues.due.schedule import Schedule, next_run, unsettled
+from aggregator.issues.due.verdict import Knowledge, Policy
+from aggregator.issues.life.filed import Filed
+from aggregator.issues.outages.finding import Outages
 from aggregator.issues.run import FilingRun, run
-from aggregator.issues.schedule import Schedule, next_run, unsettled
 from aggregator.issues.task import FilingSettings, Outcome, RetryState
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord

@@ -19,7 +19,7 @@ from aggregator.github import (
     Steps,
     ask,
 )
-from aggregator.issues.due import Bundle
+from aggregator.issues.due.verdict import Bundle
 from aggregator.issues.task import FilingTask, RetryState
 from aggregator.pulls.calls import (
     AddLabels,

@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 from aggregator.counts.page import Page, PageKey, write_body
 from aggregator.counts.tally import Total, total
 from aggregator.counts.writer import OVERFLOW
-from aggregator.issues.due import Policy, bundle, threshold_for
-from aggregator.issues.schedule import Tick, filing_tasks, next_run, unsettled
+from aggregator.issues.due.schedule import Tick, filing_tasks, next_run, unsettled
+from aggregator.issues.due.verdict import Policy, bundle, threshold_for
 from aggregator.issues.task import FilingTask, Outcome
 from aggregator.reason import Reason
 from aggregator.state import IssueState, merge_subject

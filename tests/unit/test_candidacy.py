@@ -2,7 +2,7 @@
 
 import pytest
 
-from aggregator.issues.election import LONGEST, SHORTEST, Troubles
+from aggregator.issues.creating.election import LONGEST, SHORTEST, Troubles
 from aggregator.issues.task import Outcome
 from aggregator.reason import Reason
 

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from aggregator.ci.advice import ADVICE
 from aggregator.issues import ci_text as text
-from aggregator.issues import render
+from aggregator.issues.text import render
 from aggregator.state.ci import CiError, Position
 from node.cli.ci_analyze import describe
 from tests.unit.ci_logs import RUN, analyze, record_of, step

@@ -3,13 +3,13 @@
 import pytest
 from msgspec.structs import replace
 
-from aggregator.issues.closings import stale_labels
-from aggregator.issues.filed import is_closed
-from aggregator.issues.orders import FOREVER, mute_until
-from aggregator.issues.render import read_status
-from aggregator.issues.review import POLLED
+from aggregator.issues.life.closings import stale_labels
+from aggregator.issues.life.filed import is_closed
+from aggregator.issues.life.review import POLLED
 from aggregator.issues.task import OWN_LABEL, Caps
-from aggregator.issues.triage import find_assignees
+from aggregator.issues.text.render import read_status
+from aggregator.issues.triage.lookups import find_assignees
+from aggregator.issues.triage.orders import FOREVER, mute_until
 from aggregator.notify import new_error
 from aggregator.reason import Reason
 from aggregator.state import issue_subject, merge_subject

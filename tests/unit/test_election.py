@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from aggregator.issues.election import ranked
+from aggregator.issues.creating.election import ranked
 
 
 @given(st.sets(st.text(min_size=1), min_size=1, max_size=9), st.text())

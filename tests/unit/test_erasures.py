@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import msgspec
 
-from aggregator.issues import erasing
+from aggregator.issues.triage import erasing
 from aggregator.patterns.members import record_pattern, split_groups
 from aggregator.records.stamp import DAY_MS, date_lines, select_lines
 from aggregator.state import Fact, FactKey, IssueState, SharedState

@@ -4,7 +4,7 @@ import json
 
 from aggregator import limits
 from aggregator.client.excerpt import Excerpts
-from aggregator.issues.render import LOG_BYTES
+from aggregator.issues.text.render import LOG_BYTES
 from aggregator.output.stream import LogReader
 from aggregator.redact import make_private
 

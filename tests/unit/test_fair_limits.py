@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from aggregator.github import CreateIssue
-from aggregator.issues.schedule import Waiting, in_turns
+from aggregator.issues.due.schedule import Waiting, in_turns
 from aggregator.issues.task import Caps, Outcome
 from aggregator.pulls.choose import choose
 from aggregator.reason import Reason

@@ -7,8 +7,8 @@ import msgspec
 import pytest
 
 from aggregator.github import CreateClaim, CreateIssue, Failure, NotSent, Rejected
-from aggregator.issues.due import Policy
-from aggregator.issues.schedule import filing_tasks
+from aggregator.issues.due.schedule import filing_tasks
+from aggregator.issues.due.verdict import Policy
 from aggregator.issues.task import Caps, FilingTask
 from aggregator.reason import Reason
 from aggregator.steps import Slowly
@@ -95,7 +95,7 @@ def given(
         made = yield from filing_tasks(*arguments)
         return {repository: change(some) for repository, some in made.items()}
 
-    monkeypatch.setattr("aggregator.issues.schedule.filing_tasks", changed)
+    monkeypatch.setattr("aggregator.issues.due.schedule.filing_tasks", changed)
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from aggregator.github import Comment, EditIssue, ReadIssue, event_marker, has_event
-from aggregator.issues.render import read_status
+from aggregator.issues.text.render import read_status
 from aggregator.reason import Reason
 from tests.unit.desk import LOCAL, Desk, Event, Killed, github, is_filed
 from tests.unit.factories import name

@@ -3,8 +3,8 @@
 import pytest
 
 from aggregator.github import has_event, issue_marker
-from aggregator.issues.due import Policy
-from aggregator.issues.render import read_status
+from aggregator.issues.due.verdict import Policy
+from aggregator.issues.text.render import read_status
 from aggregator.reason import Reason
 from aggregator.state import merge_subject
 from tests.simulation.checks import KEY

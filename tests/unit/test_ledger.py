@@ -14,7 +14,7 @@ from aggregator.counts.ledger import RELATED, Ledger
 from aggregator.counts.page import Origin, Page, PageKey, newer, read_body, write_body
 from aggregator.counts.sums import machine_id
 from aggregator.counts.tally import OTHER, STEP, Total, total
-from aggregator.issues.due import Knowledge, all_totals
+from aggregator.issues.due.verdict import Knowledge, all_totals
 from aggregator.state import SharedState
 from aggregator.steps import finish
 from tests.unit.factories import ALICE, BOB, CAROL, name, tally

@@ -13,7 +13,7 @@ import msgspec
 import pytest
 
 from aggregator import limits
-from aggregator.issues import render
+from aggregator.issues.text import render
 from aggregator.pulls.fix import Checkout, find_needed_modules
 from aggregator.pulls.fixers import find_fix
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, parse_traceback

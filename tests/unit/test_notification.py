@@ -13,7 +13,7 @@ from aggregator.counts.ledger import Ledger
 from aggregator.counts.page import Origin, Page, PageKey, write_body
 from aggregator.counts.tally import Tally
 from aggregator.counts.writer import OVERFLOW
-from aggregator.issues.due import Knowledge
+from aggregator.issues.due.verdict import Knowledge
 from aggregator.issues.task import Outcome
 from aggregator.notify.events import (
     AGREEMENT,

@@ -3,7 +3,7 @@
 import pytest
 
 from aggregator.github import read_issue_marker
-from aggregator.issues.due import Policy, find_issue, judge
+from aggregator.issues.due.verdict import Policy, find_issue, judge
 from aggregator.reason import Reason
 from aggregator.state import merge_subject
 from aggregator.state.outages import cover_of, members_of, outage_of

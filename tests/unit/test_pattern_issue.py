@@ -3,8 +3,8 @@
 from msgspec.structs import replace
 
 from aggregator.github import EditIssue
-from aggregator.issues.filed import is_closed
-from aggregator.issues.pattern_text import read_shown_pattern, write_pattern_line
+from aggregator.issues.life.filed import is_closed
+from aggregator.issues.patterns.pattern_text import read_shown_pattern, write_pattern_line
 from aggregator.notify.events import NewErrors
 from aggregator.patterns.members import record_pattern, split_groups
 from aggregator.reason import Reason

@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from aggregator.issues import render
+from aggregator.issues.text import render
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.redact import redact_public, redact_text, redact_value
 from aggregator.signature import sign

@@ -6,7 +6,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from aggregator.issues import render
+from aggregator.issues.text import render
 from tests.unit.test_render import BUNDLE, RECORD, SETTINGS
 
 PRESETS = sorted((Path(__file__).parents[2] / "configs" / "presets").glob("*.toml"))

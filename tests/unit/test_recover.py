@@ -4,8 +4,8 @@ import pytest
 
 from aggregator.counts.tally import total
 from aggregator.github import Claim, Issue, ListNewer, ReadIssue, Rejected, issue_marker
-from aggregator.issues.create import find_newer
-from aggregator.issues.due import Bundle
+from aggregator.issues.creating.create import find_newer
+from aggregator.issues.due.verdict import Bundle
 from aggregator.issues.task import FilingSettings, FilingTask
 from aggregator.reason import Reason
 from tests.unit.factories import name, tally

@@ -7,12 +7,12 @@ import pytest
 
 from aggregator.cluster.replica import DECISION_BYTES
 from aggregator.github import Failure, read_issue_marker
-from aggregator.issues.closings import Case
-from aggregator.issues.filed import Filed
 from aggregator.issues.knowledge import filed_number
-from aggregator.issues.orders import merge_groups
-from aggregator.issues.resolve import find_waiting, make_order, obey_order
-from aggregator.issues.returns import find_progress
+from aggregator.issues.life.closings import Case
+from aggregator.issues.life.filed import Filed
+from aggregator.issues.life.returns import find_progress
+from aggregator.issues.triage.orders import merge_groups
+from aggregator.issues.triage.resolve import find_waiting, make_order, obey_order
 from aggregator.reason import Reason
 from aggregator.state import SharedState
 from aggregator.state.ci import CiError, Occurrence, Position

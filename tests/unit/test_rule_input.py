@@ -8,10 +8,10 @@ import pytest
 from aggregator.cluster.replica import DECISION_BYTES
 from aggregator.counts.facets import Facet
 from aggregator.counts.tally import counted_name
-from aggregator.issues import rule_matches
-from aggregator.issues.rule_input import RULE_BYTES, BadRule, read_rule
-from aggregator.issues.rule_matches import find_matches
-from aggregator.issues.rules import facets_of
+from aggregator.issues.rules import matches as rule_matches
+from aggregator.issues.rules.counting import facets_of
+from aggregator.issues.rules.matches import find_matches
+from aggregator.issues.rules.reading import RULE_BYTES, BadRule, read_rule
 from aggregator.redact import REDACTED
 from aggregator.signature.title import make_title
 from aggregator.state import Decision, is_valid_decision, merge_subject

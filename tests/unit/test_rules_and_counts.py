@@ -6,7 +6,7 @@ from fnmatch import fnmatchcase
 import pytest
 
 from aggregator.counts.facets import Facet
-from aggregator.issues.due import judge
+from aggregator.issues.due.verdict import judge
 from aggregator.reason import Reason
 from aggregator.state import merge_subject
 from aggregator.state.outages import all_outages

@@ -2,8 +2,8 @@
 
 import pytest
 
-from aggregator.issues.due import Policy, judge
-from aggregator.issues.schedule import Tick, filing_tasks, newly_due
+from aggregator.issues.due.schedule import Tick, filing_tasks, newly_due
+from aggregator.issues.due.verdict import Policy, judge
 from aggregator.issues.task import Caps, FilingTask
 from aggregator.reason import Reason
 from aggregator.state import Fact, FactKey, IssueState
@@ -161,7 +161,7 @@ def test_updates_of_one_user_do_not_delay_the_new_issue_of_another() -> None:
 
 
 def test_user_with_a_full_backlog_does_not_block_others(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("aggregator.issues.schedule.WAITING", 5)
+    monkeypatch.setattr("aggregator.issues.due.schedule.WAITING", 5)
     desk = Desk(github())
 
     def waiting() -> int:
@@ -182,7 +182,7 @@ def test_user_with_a_full_backlog_does_not_block_others(monkeypatch: pytest.Monk
 def test_muted_or_forgotten_error_frees_its_place_in_the_queue(
     monkeypatch: pytest.MonkeyPatch, kind: str, value: object
 ) -> None:
-    monkeypatch.setattr("aggregator.issues.schedule.WAITING", 5)
+    monkeypatch.setattr("aggregator.issues.due.schedule.WAITING", 5)
     desk = routed()
     for number in range(100, 105):
         desk.see(number, service="api")
@@ -197,7 +197,7 @@ def test_muted_or_forgotten_error_frees_its_place_in_the_queue(
 def test_errors_that_two_users_share_do_not_make_the_backlog_endless(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("aggregator.issues.schedule.WAITING", 5)
+    monkeypatch.setattr("aggregator.issues.due.schedule.WAITING", 5)
     desk = Desk(github())
     for number in range(100, 105):
         desk.see(number, user=NEIGHBOUR)
@@ -212,7 +212,7 @@ def test_errors_that_two_users_share_do_not_make_the_backlog_endless(
 def test_waiting_errors_whose_counts_are_gone_do_not_block_others(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("aggregator.issues.schedule.WAITING", 20)
+    monkeypatch.setattr("aggregator.issues.due.schedule.WAITING", 20)
     desk = routed()
     for number in range(100, 120):
         desk.known.shared.put_fact(FactKey(API, name(number)), Fact(IssueState.PENDING, 1.0))
@@ -221,7 +221,7 @@ def test_waiting_errors_whose_counts_are_gone_do_not_block_others(
 
 
 def test_user_cannot_hand_a_backlog_over_to_a_second_id(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("aggregator.issues.schedule.WAITING", 5)
+    monkeypatch.setattr("aggregator.issues.due.schedule.WAITING", 5)
     desk = Desk(github())
     for number in range(100, 105):
         desk.see(number, user=NEIGHBOUR)

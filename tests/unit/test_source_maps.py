@@ -2,7 +2,7 @@
 
 import pytest
 
-from aggregator.issues.advice import advise
+from aggregator.issues.text.advice import advise
 from aggregator.records.record import ErrorRecord, complete
 from aggregator.records.sentry import read_event
 from aggregator.signature import sign

@@ -5,8 +5,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from aggregator.counts.affected import pack
-from aggregator.issues.due import Bundle
-from aggregator.issues.render import (
+from aggregator.issues.due.verdict import Bundle
+from aggregator.issues.text.render import (
     BODY_CHARS,
     IssueStatus,
     enumerated,

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from aggregator.issues.comments import read_mute
+from aggregator.issues.triage.comments import read_mute
 from aggregator.text import clock_time, rfc3339
 from aggregator.times import (
     DAY,

@@ -5,7 +5,7 @@ from itertools import product
 
 import pytest
 
-from aggregator.issues.comments import read_mute
+from aggregator.issues.triage.comments import read_mute
 from aggregator.times import DAY, BadTimeError, seconds_since, seconds_until
 from node.cli.init import parse_window
 from node.config.values import Duration

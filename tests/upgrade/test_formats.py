@@ -12,7 +12,7 @@ from aggregator.cluster.membership import vouch
 from aggregator.counts.page import BadPage, read_body
 from aggregator.github import event_marker, has_event, hidden_lines, read_claim, read_issue_marker
 from aggregator.issues.listing import event_of
-from aggregator.issues.render import read_status, replace_status
+from aggregator.issues.text.render import read_status, replace_status
 from aggregator.upgrade.formats import split_by_service
 from node import config
 from node.cluster import fleet_file, join

@@ -22,13 +22,14 @@ from aggregator.ci.record import is_superseded
 from aggregator.ci.shared import total_of
 from aggregator.counts.tally import ServiceFilter, Total
 from aggregator.github import Compute, Issue, Steps, ask
-from aggregator.issues import ci_text, render
+from aggregator.issues import ci_text
 from aggregator.issues.bundles import Bundle
 from aggregator.issues.kinds.interface import IssuePlan, Remark
 from aggregator.issues.kinds.phased import PhasedIssue
 from aggregator.issues.knowledge import Knowledge
-from aggregator.issues.outage_text import SHORT_NAME
+from aggregator.issues.outages.outage_text import SHORT_NAME
 from aggregator.issues.task import FilingSettings
+from aggregator.issues.text import render
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.signature import sign

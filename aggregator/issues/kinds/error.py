@@ -9,9 +9,9 @@ from msgspec.structs import replace
 
 from aggregator.counts.tally import ServiceFilter, Total
 from aggregator.github import Issue, ReadSample, Steps, ask
-from aggregator.issues import render
 from aggregator.issues.bundles import Bundle
-from aggregator.issues.endings import Ending, Evidence, Progress, judge_return, last_seen
+from aggregator.issues.due.periods import total_after
+from aggregator.issues.due.thresholds import Threshold, find_thresholds, is_ruled
 from aggregator.issues.kinds.interface import IssueKind, IssuePlan, Subject
 from aggregator.issues.knowledge import (
     Knowledge,
@@ -21,20 +21,20 @@ from aggregator.issues.knowledge import (
     first_release,
     signatures_of,
 )
-from aggregator.issues.periods import total_after
-from aggregator.issues.recurrence import (
+from aggregator.issues.life.endings import Ending, Evidence, Progress, judge_return, last_seen
+from aggregator.issues.life.recurrence import (
     is_outdated,
     plan_reopening,
     plan_update,
     plan_waiting,
     why_closed,
 )
-from aggregator.issues.related import related_to
-from aggregator.issues.releases import Span, find_spans
-from aggregator.issues.rules import without_excluded
-from aggregator.issues.source import link_source
+from aggregator.issues.life.releases import Span, find_spans
+from aggregator.issues.rules.counting import without_excluded
 from aggregator.issues.task import FilingSettings
-from aggregator.issues.thresholds import Threshold, find_thresholds, is_ruled
+from aggregator.issues.text import render
+from aggregator.issues.text.related import related_to
+from aggregator.issues.text.source import link_source
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.state import SharedState, generation_of, issue_subject, joined, read_pull

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, NamedTuple, Protocol
 from aggregator.counts.tally import ServiceFilter, Total
 from aggregator.github import Issue, Steps
 from aggregator.issues.bundles import Bundle
-from aggregator.issues.endings import Ending, Evidence, Progress
 from aggregator.issues.knowledge import Knowledge, Policy
+from aggregator.issues.life.endings import Ending, Evidence, Progress
 from aggregator.issues.task import FilingSettings
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord

@@ -9,13 +9,13 @@ from msgspec.structs import replace
 
 from aggregator.counts.tally import ServiceFilter, Total
 from aggregator.github import Issue, Steps
-from aggregator.issues import job_text
 from aggregator.issues.bundles import Bundle
+from aggregator.issues.due.thresholds import Threshold
 from aggregator.issues.kinds.interface import IssuePlan, Remark, Subject
 from aggregator.issues.kinds.phased import PhasedIssue
 from aggregator.issues.knowledge import Knowledge, Policy
 from aggregator.issues.task import FilingSettings
-from aggregator.issues.thresholds import Threshold
+from aggregator.issues.text import job_text
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.schedules.misses import total_of_miss

@@ -5,7 +5,6 @@ from msgspec.structs import replace
 from aggregator.counts.tally import ServiceFilter, Total
 from aggregator.github import Steps
 from aggregator.issues.bundles import Bundle
-from aggregator.issues.endings import Evidence
 from aggregator.issues.kinds.error import ErrorIssue
 from aggregator.issues.kinds.interface import Subject
 from aggregator.issues.knowledge import (
@@ -16,9 +15,10 @@ from aggregator.issues.knowledge import (
     known_total,
     total_of_member,
 )
-from aggregator.issues.outage_text import LISTED
-from aggregator.issues.paths import read_paths
-from aggregator.issues.rules import without_excluded
+from aggregator.issues.life.endings import Evidence
+from aggregator.issues.outages.outage_text import LISTED
+from aggregator.issues.rules.counting import without_excluded
+from aggregator.issues.text.paths import read_paths
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.state import canonical

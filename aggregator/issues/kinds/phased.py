@@ -10,9 +10,9 @@ from abc import abstractmethod
 from typing import TYPE_CHECKING
 
 from aggregator.github import Issue, Steps
-from aggregator.issues.endings import Ending, Progress
 from aggregator.issues.kinds.error import ErrorIssue
 from aggregator.issues.kinds.interface import IssuePlan, Remark, Subject
+from aggregator.issues.life.endings import Ending, Progress
 from aggregator.reason import Reason
 from aggregator.state.closing import Closing
 from aggregator.steps import Slowly

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple, cast
 from aggregator.ci.facts import read_facts
 from aggregator.ci.record import failed_job_of, key_line_of
 from aggregator.github import Issue
-from aggregator.issues.render import LOG_LINES
+from aggregator.issues.text.render import LOG_LINES
 from aggregator.pulls.comparison import TEST_PATH
 from aggregator.pulls.failed_job import describe_job
 from aggregator.pulls.fix import Command, Fix, Reported, show

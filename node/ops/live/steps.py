@@ -24,7 +24,7 @@ from aggregator.github import (
     ReadIssue,
     Rejected,
 )
-from aggregator.issues.comments import ListNewComments
+from aggregator.issues.triage.comments import ListNewComments
 from aggregator.pulls.calls import CreatePull, ListPulls, PushCommit, ReadHead, ReadPull
 from aggregator.pulls.fix import Change
 from aggregator.reason import Reason

@@ -1,0 +1,57 @@
+"""Puts a new issue together: reads its samples, and gives it a title that no other issue has.
+
+Counts do not know callers, so only samples tell errors apart that were raised in one place. All this happens before the
+claim, because other nodes may answer slowly, and signing and redacting a crafted sample take up to a second.
+"""
+
+from collections.abc import Container
+from functools import partial
+
+from aggregator.counts.tally import Total
+from aggregator.github import Compute, CreateIssue, Steps, ask
+from aggregator.issues.bundles import Bundle
+from aggregator.issues.kinds import kind_of, make_kind
+from aggregator.issues.kinds.outage import narrow_to_outage as narrow_to_outage
+from aggregator.issues.outages.outage_text import SHORT_NAME
+from aggregator.issues.task import FilingSettings
+from aggregator.issues.text import render
+from aggregator.issues.text.paths import PATIENCE as PATIENCE
+from aggregator.issues.text.paths import find_path, read_paths
+from aggregator.records.record import ErrorRecord
+from aggregator.redact import redact_public
+
+
+def compose(
+    bundle: Bundle,
+    settings: FilingSettings,
+    now: float,
+    taken: Container[str] = (),
+    *,
+    linked: bool = False,
+) -> Steps[CreateIssue]:
+    """`taken`: the titles of other issues. `linked`: with a link to the source; only that asks GitHub."""
+    kind = kind_of(bundle)
+    sample = yield from kind.read_sample(bundle.group, bundle.total)
+    bundle = yield from kind.look_up(bundle, sample if linked and settings.stack_trace else None)
+    title = yield from ask(Compute(partial(render.title, bundle, sample, settings)))
+    if title in taken:
+        title = yield from tell_apart(title, bundle, sample, taken)
+    body = yield from ask(Compute(partial(kind.write_body, bundle, sample, settings, now)))
+    return CreateIssue(bundle.repository, title, body, kind.choose_labels(bundle, settings))
+
+
+def read_sample_of(group: str, total: Total) -> Steps[ErrorRecord | None]:
+    return make_kind(group).read_sample(group, total)
+
+
+def tell_apart(
+    title: str, bundle: Bundle, sample: ErrorRecord | None, taken: Container[str]
+) -> Steps[str]:
+    """The title with the innermost caller that the errors of the same title lack, or else with the error's name."""
+    namesakes = [each.example for each in bundle.related if each.title == bundle.total.title]
+    others = set[str]().union(*(yield from read_paths(filter(None, namesakes))))
+    callers = (yield from ask(Compute(partial(find_path, sample))))[1:] if others else []
+    endings = [f", called by {redact_public(name)}" for name in callers if name not in others]
+    endings += [f" ({bundle.group[:SHORT_NAME]})", f" ({bundle.group})"]
+    titles = [render.with_ending(title, ending) for ending in endings]
+    return next((each for each in titles if each not in taken), titles[-1])

@@ -1,0 +1,203 @@
+"""Decides which errors are due.
+
+Each repository is judged by itself, from the services that are routed to it and from nothing else. So an error that
+occurs in services of two repositories gets an issue in each, and nobody can move it from one to the other.
+
+A group is due when its occurrences within the lookback reach its threshold. From then on the shared state holds it as
+pending. It stays due until it is filed, muted or dropped, even after all its counts have left the lookback. A refiled
+group is due however rarely it occurs. If all counts have left the lookback, those of the history are used.
+
+Rules may exclude occurrences, or give them another threshold (see `thresholds`).
+
+An error that ended its program counts its history, too, because a job may run only once a week. An error that an outage
+covers is not due. The outage is, under a name of its own (see `outages`).
+"""
+
+from collections import ChainMap
+from typing import NamedTuple
+
+from aggregator.counts.writer import OVERFLOW
+from aggregator.issues.due.thresholds import threshold_for
+from aggregator.issues.kinds import find_kind
+from aggregator.issues.kinds.interface import Subject
+from aggregator.issues.knowledge import (
+    Knowledge,
+    Member,
+    Policy,
+    all_totals,
+    count_by_window,
+    filed_number,
+    find_issue,
+    find_members,
+    first_release,
+    known_brief,
+    known_outline,
+    known_total,
+    signatures_of,
+)
+from aggregator.issues.life.returns import is_resolved, is_return_excluded
+from aggregator.issues.rules.counting import without_excluded
+from aggregator.issues.text.content import (
+    MACHINES,
+    RELATED,
+    SAMPLES,
+    Bundle,
+    Related,
+    bundle,
+    related_to,
+    sketch,
+)
+from aggregator.reason import Reason
+from aggregator.state import (
+    IssueState,
+    generation_of,
+    is_muted,
+    issue_subject,
+    joined,
+)
+from aggregator.state.lookups import first_name
+from aggregator.state.outages import outage_of
+from aggregator.steps import Slowly
+from aggregator.upgrade.names import serve_old_names
+
+# Programs also import the names of `content` and `knowledge` from here.
+__all__ = [
+    "IMPORTANT",
+    "MACHINES",
+    "RELATED",
+    "SAMPLES",
+    "Bundle",
+    "Knowledge",
+    "Member",
+    "Policy",
+    "Related",
+    "Verdict",
+    "all_totals",
+    "bundle",
+    "count_by_window",
+    "filed_number",
+    "find_issue",
+    "find_members",
+    "first_release",
+    "judge",
+    "known_brief",
+    "known_outline",
+    "known_total",
+    "machines_of",  # noqa: F822  # pyright: ignore[reportUnsupportedDunderAll]
+    "related_to",
+    "signatures_of",
+    "sketch",
+    "threshold_for",
+]
+
+
+class Verdict(NamedTuple):
+    """The decision about one group in one repository, and its reason."""
+
+    state: str  # new, due, waiting, filed, covered, muted, refused
+    reason: Reason
+    repository: str = ""
+    # Unix seconds: when it became due; None: the shared state does not hold it as pending
+    since: float | None = None
+
+
+# what matters most about a group that has several verdicts
+IMPORTANT = ("due", "filed", "covered", "refused", "muted", "new")
+
+
+def judge(group: str, known: Knowledge, policy: Policy) -> Slowly[list[Verdict]]:
+    """The verdicts about a canonical group, one for each repository, the most important first. At least one."""
+    if group.startswith(OVERFLOW):
+        return [Verdict("new", Reason.OVERFLOW)]
+    verdicts: list[Verdict] = []
+    signatures = signatures_of(group, known)
+    services = known.ledger.all_services(signatures)
+    for repository, since in find_repositories(group, services, known, policy).items():
+        yield
+        state, reason = yield from _judge_in(repository, group, signatures, since, known, policy)
+        verdicts.append(Verdict(state, reason, repository, since))
+    if len(verdicts) == 1:
+        return verdicts
+    return sorted(verdicts, key=lambda verdict: (IMPORTANT.index(verdict.state), verdict.repository))
+
+
+def find_repositories(
+    group: str, services: set[str], known: Knowledge, policy: Policy
+) -> dict[str, float | None]:
+    """The repositories that a canonical group is about, each with the moment at which it became due there.
+
+    These are the repositories that its services are routed to, and those that have an issue about it. If this node has
+    no route for a service, another node may have one: then the shared state tells the repository. If all services have
+    a route, an error that waits elsewhere was routed otherwise before: it waits here now.
+    """
+    routed = {policy.repository_of(service) for service in services} or {policy.repository}
+    filed: set[str] = set()
+    waiting: dict[str, float] = {}
+    for each in joined(known.shared, group):
+        for key, fact in known.shared.facts_about(each):
+            repository = key.repository
+            if key.generation != generation_of(known.shared, each, repository):
+                continue
+            if fact.state is IssueState.FILED:
+                filed.add(repository)
+            else:
+                waiting[repository] = min(fact.since, waiting.get(repository, fact.since))
+    if routed.issuperset(filed) and routed.issuperset(waiting):
+        return {place: waiting.get(place) for place in routed}
+    names = {first_name(known.shared, place) for place in filed & routed}
+    filed -= {place for place in filed - routed if first_name(known.shared, place) in names}  # renamed
+    elsewhere = (filed | waiting.keys()) - routed
+    if "" in routed:
+        places = (routed - {""} if elsewhere else routed) | elsewhere
+        return {place: waiting.get(place) for place in places}
+    moved = min((waiting[place] for place in elsewhere & waiting.keys()), default=None)
+    return {place: waiting.get(place, moved) for place in routed | filed}
+
+
+def _judge_in(
+    repository: str,
+    group: str,
+    signatures: tuple[str, ...],
+    since: float | None,
+    known: Knowledge,
+    policy: Policy,
+) -> Slowly[tuple[str, Reason]]:
+    """State and reason in one repository."""
+    ledger, _, shared = known
+    services = policy.routed_to(repository)
+    never = shared.value("suppress", issue_subject(group, repository))
+    if never:
+        return "refused", Reason[never] if never in Reason.__members__ else Reason.DROPPED
+    if mute := shared.value("mute", group):
+        # the history counts too, or a mute that has ended would begin again
+        has_name = mute["until"] in ("release", "environment")
+        counts = services if mute["until"] == "environment" else without_excluded(shared, services)
+        totals = (yield from all_totals(signatures, known, counts)) if has_name else []
+        releases = ChainMap(*(dict(each.releases) for each in totals))
+        environments = ChainMap(*(dict(each.environments) for each in totals))
+        rates = count_by_window(signatures, ledger, counts).values() if mute["until"] == "rate" else ()
+        busiest = max(rates, default=0)
+        if is_muted(shared, group, busiest, releases, environments):
+            return "muted", Reason.MUTED
+    if filed_number(group, repository, shared):
+        return "filed", Reason.UP_TO_DATE
+    refiled = generation_of(shared, group, repository) > 0
+    is_covered = bool(outage_of(shared, group)) and not refiled
+    if not is_covered and (yield from is_resolved(group, repository, known, policy)):
+        return "refused", Reason.RESOLVED
+    if (
+        not is_covered
+        and not refiled
+        and (yield from is_return_excluded(group, repository, known, policy))
+    ):
+        return "new", Reason.EXCLUDED
+    if is_covered:
+        return "covered", Reason.OUTAGE
+    subject = Subject(group, repository, known, services)
+    reason = yield from find_kind(shared, group).judge_due(subject, policy, was_due=since is not None)
+    if reason is Reason.DUE:
+        return ("due", reason) if repository else ("refused", Reason.NO_ROUTE)
+    return "refused" if reason is Reason.DROPPED else "new", reason
+
+
+__getattr__ = serve_old_names(__name__, "machines_of")

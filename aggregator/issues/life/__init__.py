@@ -1,0 +1,7 @@
+"""The life of an issue after its creation. Begin with `returns`, then `update`.
+
+- Every node judges whether an error is open, resolved or back: `returns`, with `endings` and `releases`.
+- The filer learns what people did: `review` in each run, `changes` between runs. `closings` and `stale` say what a
+  closing means, and `filed` knows the issues by number.
+- The filer edits, closes and reopens: `update` asks for a plan, `recurrence` makes it, and `turns` carries it out.
+"""

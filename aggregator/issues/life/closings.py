@@ -1,0 +1,240 @@
+"""What the closing of an issue means.
+
+| the issue was closed | meaning |
+|---|---|
+| by the filer, because a person resolved the error | fixed |
+| by an app, or with a label such as `stale` | automatic: nobody has decided anything |
+| as not planned, by a person with triage access | declined |
+| as a duplicate | that of its original |
+| as a duplicate of an issue that a stranger has closed, or that is gone | fixed |
+| by us as a duplicate, but an operator has split the two errors since | fixed |
+| in any other way | fixed |
+"""
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+import msgspec
+
+from aggregator.github import (
+    DuplicateOf,
+    Issue,
+    ReadIssue,
+    ReadReopening,
+    ReadRights,
+    SaveDecision,
+    Steps,
+    ask,
+    try_ask,
+)
+from aggregator.issues.life.filed import Filed
+from aggregator.issues.life.releases import count_before, failed_before
+from aggregator.issues.life.returns import Progress, find_progress
+from aggregator.issues.life.stale import stale_labels
+from aggregator.issues.listing import Work, event_of, has_comment, read_own_issue
+from aggregator.issues.task import FilingSettings
+from aggregator.issues.triage.lookups import describe_closing, find_log
+from aggregator.reason import Reason
+from aggregator.state import joined
+from aggregator.state.closing import Closing, Meaning
+from aggregator.state.triage import KEPT, Deed, IssueLog, as_value
+
+STEPS = 5  # the node follows this many links from a duplicate to its original
+
+
+class Case(NamedTuple):
+    """A group and its issue."""
+
+    group: str
+    number: int  # under which it was filed
+    settings: FilingSettings
+    filed: Filed
+    settled: set[str]  # see `RetryState.settled_events`
+
+
+def case_of(work: Work) -> Case:
+    task, retry, settings, listed = work
+    return Case(task.group, task.number, settings, listed.filed, retry.settled_events)
+
+
+class Standing(NamedTuple):
+    """The issue that stands for an error, after duplicates were followed."""
+
+    issue: Issue
+    closing: Closing | None = None  # None: it is open
+
+
+def read_standing(case: Case, issue: Issue) -> Steps[Standing | None]:
+    """Judge an issue that was just read, and record its closing. None: its original cannot be found."""
+    original = (yield from find_original(case, issue)) if is_duplicate(issue) else issue
+    if original is None:
+        return None
+    if original.open:
+        yield from note_reopening(case, original)
+        return Standing(original)
+    if read_own_issue(case.settings, original):
+        issue = original
+    at = int(max(issue.closed_at, original.closed_at))
+    recorded = case.filed.closing(case.group)
+    if is_recorded(recorded, original, at):
+        return Standing(issue, recorded)
+    # A stranger can reopen and close an own issue again and again, so that it was always closed a moment ago.
+    is_persons = original is not issue and not is_automatic(original)
+    if is_persons and not (yield from may_triage(case, original, original.closed_by)):
+        original, at = issue, int(issue.closed_at)
+        if is_recorded(recorded, original, at):
+            return Standing(issue, recorded)
+    return Standing(issue, (yield from record_closing(case, original, at)))
+
+
+def record_closing(case: Case, issue: Issue, at: int, order: int = 0) -> Steps[Closing]:
+    """`order`: the `at` of the `Resolution` that the closing carries out."""
+    filed = case.filed
+    meaning = "fixed" if order else (yield from find_meaning(case, issue))
+    earlier = filed.closing(case.group)
+    if earlier and earlier.order > order and is_recorded(earlier, issue, at):
+        return earlier  # the order was carried out meanwhile
+    spans = filed.spans(case.group, at)
+    closing = Closing(
+        number=case.number,
+        issue=address_of(issue),
+        at=at,
+        reason=issue.state_reason,
+        meaning=meaning,
+        releases=failed_before(spans, order / 1000 or at, filed.window) if meaning == "fixed" else (),
+        counted=count_before(spans, at, filed.window),
+        by=issue.closed_by,
+        stale=bool(stale_labels(issue)),
+        order=order,
+    )
+    if filed.is_main(case.group, case.number):
+        if earlier and earlier.at != at:  # no node saw it open in between
+            yield from save_log(case, Progress(), [describe_closing(earlier)])
+        yield from ask(SaveDecision("closing", filed.subject(case.group), msgspec.to_builtins(closing)))
+    return closing
+
+
+def note_reopening(case: Case, issue: Issue) -> Steps[None]:
+    """The issue is open. If a closing is recorded, ask GitHub who has ended it."""
+    if closing := case.filed.closing(case.group):
+        found = yield from try_ask(ReadReopening(issue.repository, issue.number))
+        if case.filed.closing(case.group) == closing:  # else it was closed again meanwhile
+            yield from record_reopening(case, *(found or (closing.at, "")))
+
+
+def record_reopening(case: Case, at: float, by: str | None = None) -> Steps[None]:
+    """Move the closing into the log. `at`: Unix seconds. `by`: a login; None: the filer, because of a return."""
+    if closing := case.filed.closing(case.group):
+        deeds = [closed := describe_closing(closing)]
+        if closing.number == case.number:  # else it was refiled
+            action = "return" if by is None else "reopen"
+            deeds.append(
+                Deed(max(int(at * 1000), closed.at + 1), action, by or "", detail=closed.detail)
+            )
+        log = find_log(case.filed.shared, case.group, case.filed.repository)
+        yield from save_log(case, progress_of(case), [] if closed in log.deeds else deeds)
+        yield from forget_closing(case.filed, case.group)
+
+
+def save_log(case: Case, progress: Progress, deeds: Sequence[Deed] = (), obeyed: int = 0) -> Steps[None]:
+    filed = case.filed
+    old = find_log(filed.shared, case.group, filed.repository)
+    log = IssueLog(
+        number=case.number,
+        obeyed=max(obeyed, old.obeyed),
+        returned=round(progress.closed_at * 1000) if progress.state == "returned" else 0,
+        regression=progress.is_regression,
+        deeds=tuple(dict.fromkeys([*old.deeds, *deeds]))[-KEPT:],
+    )
+    yield from ask(SaveDecision("issue-log", filed.subject(case.group), as_value(log)))
+
+
+def progress_of(case: Case) -> Progress:
+    filed, grace = case.filed, case.settings.closing_grace
+    return find_progress(case.group, filed.repository, filed.known, filed.policy, grace, filed.window)
+
+
+def forget_closing(filed: Filed, group: str) -> Steps[None]:
+    if filed.closing(group):
+        yield from ask(SaveDecision("closing", filed.subject(group), None))
+
+
+def find_meaning(case: Case, issue: Issue) -> Steps[Meaning]:
+    if is_automatic(issue):
+        return "automatic"
+    if issue.state_reason != "not_planned":
+        return "fixed"
+    filed = case.filed
+    if filed.suppressed(case.group) == Reason.NOT_PLANNED.name and not filed.closing(case.group):
+        return "declined"  # an older node has checked the rights, and the person may have left since
+    return "declined" if (yield from may_triage(case, issue, issue.closed_by)) else "fixed"
+
+
+def may_triage(case: Case, issue: Issue, login: str) -> Steps[bool]:
+    """If the issue was moved, GitHub may not tell the rights in its new repository. Those in ours count, too."""
+    for repository in dict.fromkeys((case.filed.repository, issue.repository)):
+        if (yield from ask(ReadRights(repository, login))).triage:
+            return True
+    return False
+
+
+def is_recorded(closing: Closing | None, issue: Issue, at: float) -> bool:
+    found = address_of(issue), int(at), issue.state_reason
+    return closing is not None and (closing.issue, closing.at, closing.reason) == found
+
+
+def address_of(issue: Issue) -> str:
+    return f"{issue.repository}#{issue.number}"
+
+
+def is_automatic(issue: Issue) -> bool:
+    return not is_duplicate(issue) and (is_app(issue.closed_by) or bool(stale_labels(issue)))
+
+
+def is_app(login: str) -> bool:
+    return login.endswith("[bot]")
+
+
+# Duplicates
+
+
+def is_duplicate(issue: Issue) -> bool:
+    return not issue.open and issue.state_reason == "duplicate"
+
+
+def find_original(case: Case, issue: Issue) -> Steps[Issue | None]:
+    """The end of the chain of duplicates; `issue` itself if the chain does not count; None if it has no end."""
+    original = issue
+    for step in range(STEPS):
+        number = yield from ask(DuplicateOf(original.repository, original.number))
+        if number is None:
+            break
+        found = (yield from try_ask(ReadIssue(original.repository, number))) if number else None
+        if found is None or (step == 0 and (yield from was_split(case, issue, found))):
+            return issue
+        original = found
+        if not is_duplicate(original):
+            return original
+        # Its author can make it a duplicate of any issue, even after a maintainer has closed it.
+        is_ours = read_own_issue(case.settings, original)
+        if not is_ours and not (yield from may_triage(case, original, original.author)):
+            return issue
+    return None
+
+
+def was_split(case: Case, issue: Issue, original: Issue) -> Steps[bool]:
+    """Whether this fleet closed `issue` because two errors were merged, and they are not merged any more.
+
+    If a person closed it, this process looks only once, because strangers can make the list of comments long.
+    """
+    other = read_own_issue(case.settings, original)
+    if other and other.group in joined(case.filed.shared, case.group):
+        return False
+    event = event_of(issue.number, original.number)
+    by_person = f"not-{event}-{int(issue.closed_at)}"
+    if by_person in case.settled:
+        return False
+    by_us = yield from has_comment(case.settings, issue, event)
+    if not by_us:
+        case.settled.add(by_person)
+    return by_us

@@ -1,0 +1,165 @@
+"""Plans for the issue of an error or outage that was seen again.
+
+| the issue is | plan |
+|---|---|
+| open, ours | update its first line for news (see `render.lacks_news`), when the count gains a digit, and once a day |
+| closed as fixed (see `returns`) | reopen it if a new release fails, or if an old one still fails after a week |
+| closed automatically | reopen it at the next occurrence |
+
+Everything that follows a closing happens once for each closing. Comments carry the closing time in their event, and the
+first line counts the reopenings. After `flap_limit` of them a person decides. Automatic closings do not count.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from aggregator.github import Issue, has_marker, read_issue_marker
+from aggregator.issues.kinds.interface import IssuePlan, Remark
+from aggregator.issues.life.endings import (
+    Ending,
+    Evidence,
+    Progress,
+    ending_of,
+    judge_return,
+    promises_end,
+)
+from aggregator.issues.life.releases import Span, count_since
+from aggregator.issues.life.stale import stale_labels
+from aggregator.issues.text import render
+from aggregator.issues.text.render import (
+    needs_update,
+    read_status,
+    replace_status,
+    status_line,
+    status_of,
+)
+from aggregator.issues.triage.lookups import find_resolution
+from aggregator.reason import Reason
+from aggregator.state.closing import Closing
+
+if TYPE_CHECKING:
+    from aggregator.issues.listing import Work
+
+
+def plan_update(work: Work, issue: Issue) -> IssuePlan:
+    task = work.task
+    old = read_status(issue.body)
+    new = status_of(task.bundle, task.now, old)
+    if not work.owns(issue) or not is_outdated(work, issue):
+        return plan_waiting(work, issue)
+    body = replace_status(issue.body, status_line(task.bundle, new))
+    if body == issue.body:  # a person's words left no room for the line
+        return IssuePlan(Reason.UP_TO_DATE)
+    return IssuePlan(Reason.UPDATED, body=body)
+
+
+def plan_waiting(work: Work, issue: Issue) -> IssuePlan:
+    """Nothing to do now. An update that waits for its hour is looked at again at every tick until it is made."""
+    task = work.task
+    has_other_key = has_marker(issue.body) and not read_issue_marker(
+        work.settings.marker_key, issue.body
+    )
+    if has_other_key and issue.number == task.number:
+        return IssuePlan(Reason.OTHER_MARKER_KEY)
+    due = needs_update(read_status(issue.body), status_of(task.bundle, task.now), 0.0)
+    later = due and work.owns(issue)
+    again = work.settings.update_interval if later else 0.0
+    return IssuePlan(Reason.UP_TO_DATE, again=again)
+
+
+def is_outdated(work: Work, issue: Issue) -> bool:
+    task, old = work.task, read_status(issue.body)
+    if old is None or needs_update(old, status_of(task.bundle, task.now), work.settings.update_interval):
+        return True
+    progress = work.find_progress()
+    return render.lacks_news(
+        old, task.bundle, progress.closed_at if progress.state == "returned" else 0.0
+    )
+
+
+# The issue was closed
+
+
+def why_closed(work: Work, issue: Issue, closing: Closing) -> Reason | None:
+    """Why the issue stays closed; None: the error is back."""
+    if work.find_progress().reason is Reason.RESOLVING:
+        return Reason.CLOSED_QUIET
+    progress = judge_closing(work, with_labels(closing, issue))
+    if progress.state == "returned":
+        return None
+    # older nodes read outcomes, too, and know only these two reasons
+    return Reason.OLD_RELEASE if progress.reason is Reason.OLD_RELEASE else Reason.CLOSED_QUIET
+
+
+def is_fix(work: Work, issue: Issue, closing: Closing) -> bool:
+    """Whether the closing promised that what occurs now has ended."""
+    return promises_end(find_ending(work, with_labels(closing, issue)), evidence_of(work))
+
+
+def is_regression(work: Work, closing: Closing) -> bool:
+    return judge_closing(work, replace(closing, meaning="fixed")).is_regression
+
+
+def judge_closing(work: Work, closing: Closing) -> Progress:
+    grace, window = work.settings.closing_grace, work.listed.filed.window
+    return judge_return(find_ending(work, closing), evidence_of(work), grace, window)
+
+
+def with_labels(closing: Closing, issue: Issue) -> Closing:
+    """An older filer has not recorded them."""
+    return replace(closing, stale=bool(stale_labels(issue)))
+
+
+def find_ending(work: Work, closing: Closing) -> Ending:
+    task = work.task
+    return ending_of(closing, find_resolution(work.listed.filed.shared, task.group, task.repository))
+
+
+def evidence_of(work: Work) -> Evidence:
+    bundle = work.task.bundle
+    spans = [] if bundle.outage_since else spans_of(work)
+    return Evidence(bundle.total.last, spans, bundle.unfixed, bundle.outage_since)
+
+
+def spans_of(work: Work, *moments: float) -> list[Span]:
+    """The counts may have expired since the task was made. Then its total must do."""
+    total = work.task.bundle.total
+    return work.listed.filed.spans(work.task.group, *moments) or [
+        Span(min(total.users, default=0), total)
+    ]
+
+
+def plan_reopening(work: Work, issue: Issue, closing: Closing) -> IssuePlan:
+    """Reopen the issue, but after a fix not more often than `flap_limit`."""
+    task, _, settings, listed = work
+    event = f"{issue.number}-{int(issue.closed_at)}"
+    old, was_fixed = read_status(issue.body), is_fix(work, issue, closing)
+    reopened = old.reopened if old else 0
+    since = count_since(spans_of(work, closing.at), closing, listed.filed.window)
+    since = since._replace(is_exact=since.is_exact and not task.bundle.total.at_least)
+    counts = render.recurrence(since, task.bundle.total.last, task.now)
+    if was_fixed and reopened >= settings.flap_limit:
+        text = (
+            f"This issue was already reopened {reopened} times, so it stays closed. "
+            f"The error occurred again: {counts}.\n\nReopen the issue if the error still needs a fix."
+        )
+        return IssuePlan(Reason.FLAPPING, remark=Remark(f"flapping-{event}", text))
+    if task.bundle.outage_since > closing.at:
+        text = f"This outage occurred again after the issue was closed: {counts}."
+    elif not was_fixed:
+        text = f"This error occurred again after the issue was closed automatically: {counts}."
+    elif is_regression(work, closing):
+        text = f"This error occurred again after the issue was closed: {counts}."
+    else:
+        text = (
+            f"A week after this issue was closed, an old release still fails: {counts}.\n\n"
+            "Perhaps the fix was not deployed."
+        )
+    body = None  # the text of an issue that is not about this group is left alone
+    if work.owns(issue):
+        status = replace(status_of(task.bundle, task.now, old), reopened=reopened + was_fixed)
+        body = replace_status(issue.body, status_line(task.bundle, status))
+    return IssuePlan(Reason.REOPENED, open=True, body=body, remark=Remark(f"recurred-{event}", text))

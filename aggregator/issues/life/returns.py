@@ -1,0 +1,151 @@
+"""Whether an error is open, resolved or back. Every node answers from its present counts, as the filer will.
+
+| it was | and returns with |
+|---|---|
+| resolved without an issue, or closed automatically | its next occurrence |
+| closed as fixed | a new release after the grace, or an old one after a week |
+| resolved with an issue | the same, or at once with a release that had not failed before |
+| declined | nothing |
+| an outage | the next outage, or any occurrence after the grace |
+| a CI failure or a late job | a later run that fails, or the next miss |
+
+An error that has not occurred since needs no disk.
+"""
+
+from aggregator.counts.facets import Excluding
+from aggregator.counts.tally import ServiceFilter
+from aggregator.issues.kinds import find_kind
+from aggregator.issues.kinds.interface import Subject
+from aggregator.issues.knowledge import (
+    Knowledge,
+    Policy,
+    filed_number,
+    known_brief,
+    signatures_of,
+)
+from aggregator.issues.life.endings import (
+    Ending,
+    Evidence,
+    Progress,
+    end_unchanged,
+    ending_of,
+    last_seen,
+    promises_end,
+)
+from aggregator.issues.life.endings import judge_return as judge_return
+from aggregator.issues.life.filed import find_closing
+from aggregator.issues.life.releases import (
+    is_after,
+)
+from aggregator.issues.rules.counting import counted_in, facets_of
+from aggregator.issues.triage.lookups import find_log, find_resolution
+from aggregator.reason import Reason
+from aggregator.state import SharedState, issue_subject
+from aggregator.state.lookups import rules_of
+from aggregator.steps import Slowly, finish
+
+
+def find_progress(
+    group: str, repository: str, known: Knowledge, policy: Policy, grace: float, window: int
+) -> Progress:
+    """The progress of a canonical group. For an error that an outage covers, ask about the outage. Mutes are ignored.
+
+    `grace`: `filing.closing_grace`. `window`: the length of one. Both are seconds.
+    """
+    return finish(judge_progress(group, repository, known, policy, grace, window))
+
+
+def judge_progress(
+    group: str, repository: str, known: Knowledge, policy: Policy, grace: float, window: int
+) -> Slowly[Progress]:
+    """`find_progress` in small steps, because an outage may have thousands of errors."""
+    shared = known.shared
+    number = filed_number(group, repository, shared)
+    never = shared.value("suppress", issue_subject(group, repository))
+    closing = find_closing(shared, group, repository) if number else None
+    if closing and (closing.number != number or never == Reason.GONE.name):
+        closing = None
+    if never == Reason.NOT_PLANNED.name or (closing and closing.meaning == "declined"):
+        return Progress("resolved", Reason.NOT_PLANNED, closing.at if closing else 0.0, number=number)
+
+    def judge(ending: Ending, has_issue: bool) -> Slowly[Progress]:
+        kind, counts = find_kind(shared, group), select_returning(group, repository, shared, policy)
+        subject = Subject(group, repository, known, counts)
+        if has_issue:
+            progress = yield from kind.judge_ending(subject, ending, grace, window)
+        else:
+            evidence = yield from kind.find_evidence(subject, ending.at)
+            progress = _judge_unfiled(ending, end_unchanged(ending, evidence) if number else evidence)
+        if isinstance(counts, Excluding) and (
+            yield from _is_kept_closed(progress, group, known, counts)
+        ):
+            progress = Progress("resolved", Reason.CLOSED_EXCLUDED, ending.at)
+        return progress._replace(number=number)
+
+    order, log = find_resolution(shared, group, repository), find_log(shared, group, repository)
+    if order and order.at > log.obeyed:
+        if order.undo:
+            return Progress(number=number)
+        progress = yield from judge(
+            Ending(None, order), repository.lower() in order.issues and not never
+        )
+        if progress.state == "resolved":
+            return progress._replace(reason=Reason.RESOLVING) if number and not never else progress
+        if closing is None:
+            return progress._replace(reason=Reason.RETURNED)
+        if closing.at < progress.closed_at:
+            return progress
+    if closing:
+        return (yield from judge(ending_of(closing, order), has_issue=True))
+    if log.returned and log.number == number:
+        was_reopened = bool(log.deeds) and log.deeds[-1].at >= log.returned
+        reason = Reason.REOPENED if was_reopened else Reason.RETURNED
+        return Progress("returned", reason, log.returned / 1000, log.regression, number)
+    return Progress(number=number)
+
+
+def select_returning(group: str, repository: str, shared: SharedState, policy: Policy) -> ServiceFilter:
+    """Excluded occurrences reopen no issue. But they do bring an error without one back to the list."""
+    if filed_number(group, repository, shared) or not find_kind(shared, group).has_own_counts:
+        return counted_in(repository, shared, policy)
+    return policy.routed_to(repository)
+
+
+def is_resolved(group: str, repository: str, known: Knowledge, policy: Policy) -> Slowly[bool]:
+    """Whether a canonical group without an issue was resolved, and has not returned."""
+    if not known.shared.value("resolve", group):
+        return False
+    progress = yield from judge_progress(group, repository, known, policy, grace=0.0, window=1)
+    return progress.state == "resolved"
+
+
+def is_return_excluded(group: str, repository: str, known: Knowledge, policy: Policy) -> Slowly[bool]:
+    """Whether rules exclude all occurrences since a canonical group without an issue was resolved."""
+    shared = known.shared
+    if not shared.value("resolve", group) or not rules_of(shared).may_exclude:
+        return False
+    order = find_resolution(shared, group, repository)
+    if not order or order.undo or order.at <= find_log(shared, group, repository).obeyed:
+        return False
+    ending, counts = Ending(None, order), counted_in(repository, shared, policy)
+    subject = Subject(group, repository, known, counts)
+    evidence = yield from find_kind(shared, group).find_evidence(subject, ending.at)
+    return end_unchanged(ending, evidence).last <= ending.at
+
+
+def _is_kept_closed(progress: Progress, group: str, known: Knowledge, counts: Excluding) -> Slowly[bool]:
+    """Whether the error has occurred since its closing, but only where rules exclude it."""
+    if progress.reason is Reason.REOPENING:  # the phase of a workflow or job knows no rules
+        has_counts = yield from known_brief(group, known, counts.services)
+        return bool(has_counts) and not (yield from known_brief(group, known, counts))
+    last = last_seen(signatures_of(group, known), known)
+    if progress.reason is not Reason.CLOSED_QUIET or not is_after(last, progress.closed_at):
+        return False
+    later = yield from facets_of(group, known, counts.services, progress.closed_at)
+    return any(map(counts.excludes, later))
+
+
+def _judge_unfiled(ending: Ending, evidence: Evidence) -> Progress:
+    if evidence.last > ending.at:
+        return Progress("returned", Reason.RETURNED, ending.at, promises_end(ending, evidence))
+    return Progress("resolved", Reason.RESOLVED, ending.at)

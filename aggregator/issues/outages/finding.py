@@ -1,0 +1,181 @@
+"""Finds outages, so that thirty callers of a broken database get one issue.
+
+A merge would be wrong here: it is permanent, and tomorrow one of these callers may have a bug of its own. So each error
+keeps its name and its counts, and a decision says that an outage *covers* it. Then only the outage is due.
+
+| when | then |
+|---|---|
+| five unmuted errors without an issue occur with one cause within a quarter of an hour | an outage begins |
+| a further error occurs with that cause | it joins |
+| fewer than half of its errors occurred in the last hour | it ends; its errors stay covered |
+| one of them reaches its threshold after the end | it leaves, and gets an issue of its own |
+| five occur together again | the next outage begins, and uses the same issue |
+
+Every node decides this from the counts that it has. Nodes may disagree about members and times for a while. That makes
+no second issue, because the claim is named after the cause alone. No error waits to see whether an outage follows.
+Occurrences that a rule excludes take no part.
+"""
+
+from collections import Counter
+from collections.abc import Iterable, Mapping
+from functools import cache
+
+import msgspec
+from msgspec.structs import replace
+
+from aggregator.counts.facets import select_sums
+from aggregator.issues.due.periods import TOGETHER, total_after
+from aggregator.issues.due.thresholds import find_thresholds
+from aggregator.issues.due.verdict import judge, threshold_for
+from aggregator.issues.knowledge import Knowledge, Policy, signatures_of
+from aggregator.issues.rules.counting import without_excluded
+from aggregator.reason import Reason
+from aggregator.state import Decision, canonical, generation_of
+from aggregator.state.outages import PREFIX, Cover, all_outages, cover_of, members_of
+from aggregator.steps import Slowly
+
+FEWEST = 5  # errors of an outage
+MOST = 5_000  # errors of one cause, because decisions are never deleted; further ones are on their own
+QUIET = 3_600  # seconds
+
+Covers = dict[str, Cover]  # by group
+
+
+class Outages:
+    """Each method returns decisions of the node `peer`. Commit them before the next call."""
+
+    def __init__(self, known: Knowledge, policy: Policy, peer: str) -> None:
+        self._known, self._policy, self._peer = known, policy, peer
+
+    def cover(self, causes: Iterable[str] | None = None) -> Slowly[list[Decision]]:
+        """Begin outages, and let further errors join. None: look at all causes."""
+        ledger, _, shared = self._known
+        if causes is None:
+            earlier = (name.removeprefix(PREFIX) for name in all_outages(shared))
+            causes = ledger.common_causes(FEWEST).union(earlier)
+        covers: Covers = {}
+        for cause in sorted(causes):
+            yield
+            covers |= yield from self._cover(cause, covers)
+        return self._decide(covers)
+
+    def end(self, now: float) -> Slowly[list[Decision]]:
+        """End the outages that have calmed down."""
+        find_moments = cache(self._find_moments)  # the members of a pattern have the same ones
+        covers: Covers = {}
+        for members in all_outages(self._known.shared).values():
+            last: dict[str, int] = {}
+            for group, cover in members.items():
+                yield
+                if not cover.until:
+                    whole = canonical(self._known.shared, group)
+                    last[group] = max(find_moments(whole, cover.cause), default=cover.since)
+            if 2 * sum(moment > now - QUIET for moment in last.values()) < len(last):
+                for group, moment in last.items():
+                    covers[group] = replace(members[group], until=int(now), last=moment)
+        return self._decide(covers)
+
+    def release(self) -> Slowly[list[Decision]]:
+        """Let the errors leave that have reached their threshold since the end of their outage."""
+        is_back: dict[tuple[str, int], bool] = {}
+        covers: Covers = {}
+        for members in all_outages(self._known.shared).values():
+            for group, cover in members.items():
+                yield
+                if not cover.until or cover.left:
+                    continue
+                key = canonical(self._known.shared, group), cover.until
+                if key not in is_back:
+                    is_back[key] = yield from self._is_back(*key)
+                if is_back[key]:
+                    covers[group] = replace(cover, left=True)
+        return self._decide(covers)
+
+    def _cover(self, cause: str, taken: Covers) -> Slowly[Covers]:
+        members = members_of(self._known.shared, PREFIX + cause)
+        groups = self._known.ledger.groups_caused_by(cause)
+        if not members and len(groups) < FEWEST:
+            return {}
+        free = yield from self._find_free(groups - taken.keys(), cause)
+        ended = max(members.values(), key=lambda cover: cover.until, default=Cover(cause, 0))
+        later = {group: [at for at in moments if at > ended.until] for group, moments in free.items()}
+        lasting = [cover.since for cover in members.values() if not cover.until]
+        since = min(lasting) if lasting else find_beginning(later)
+        covers: Covers = {}
+        for group, moments in free.items():
+            yield
+            missed = [at for at in moments if ended.since <= at <= ended.until]
+            if since is not None and any(at >= since - TOGETHER for at in later[group]):
+                covers[group] = Cover(cause, since)
+            elif missed and not cover_of(self._known.shared, group):  # its counts arrived late
+                covers[group] = Cover(cause, ended.since, ended.until, max(missed))
+        for group in sorted(covers.keys() - members.keys())[max(MOST - len(members), 0) :]:
+            del covers[group]
+        return covers
+
+    def _find_free(self, groups: set[str], cause: str) -> Slowly[dict[str, list[int]]]:
+        """Those of the groups that an outage may take, with the moments at which they had this cause."""
+        shared = self._known.shared
+        free: dict[str, list[int]] = {}
+        for group in sorted({canonical(shared, each) for each in groups}):
+            yield
+            cover = cover_of(shared, group)
+            if (cover and not cover.until) or not (yield from self._lacks_issue(group)):
+                continue
+            settled = max(shared.value("forget", group) or 0, cover.until if cover else 0)
+            free[group] = [at for at in self._find_moments(group, cause) if at > settled]
+        return free
+
+    def _lacks_issue(self, group: str) -> Slowly[bool]:
+        """False also if people have decided that it gets no issue, or one of its own."""
+        unfiled = (Reason.BELOW_THRESHOLD, Reason.DUE, Reason.NO_ROUTE, Reason.DROPPED, Reason.OUTAGE)
+        verdicts = yield from judge(group, self._known, self._policy)
+        return any(
+            each.reason in unfiled and not generation_of(self._known.shared, group, each.repository)
+            for each in verdicts
+        )
+
+    def _find_moments(self, group: str, cause: str) -> list[int]:
+        """Unix seconds: the first and last occurrence with this cause in each window."""
+        ledger, counts = self._known.ledger, without_excluded(self._known.shared)
+        return [
+            int(moment)
+            for signature in signatures_of(group, self._known)
+            for each in select_sums(ledger.sums(signature, ledger.windows_of(signature)), counts)
+            if each.cause == cause
+            for moment in (each.first, each.last)
+        ]
+
+    def _is_back(self, group: str, until: int) -> Slowly[bool]:
+        ledger, history, _ = self._known
+        signatures = signatures_of(group, self._known)
+        for each in (yield from find_thresholds(signatures, self._known, self._policy, ever=True)):
+            total = yield from total_after(until, signatures, ledger, history, each.counts)
+            if total and not total.ended and until < ledger.since:
+                total = yield from ledger.total(signatures, each.counts)
+            # the severity that it had during the outage does not count
+            if total and total.count >= (
+                each.needed if each.is_from_rule else threshold_for(total, self._policy)
+            ):
+                return True
+        return False
+
+    def _decide(self, covers: Covers) -> list[Decision]:
+        return [
+            self._known.shared.decide("outage", group, msgspec.to_builtins(cover), self._peer)
+            for group, cover in sorted(covers.items())
+        ]
+
+
+def find_beginning(moments: Mapping[str, list[int]]) -> int | None:
+    """The first moment from which five of these groups occur within a quarter of an hour."""
+    timeline = sorted({(at, group) for group, some in moments.items() for at in some})
+    inside, start = Counter[str](), 0
+    for at, group in timeline:
+        inside[group] += 1
+        while at - timeline[start][0] > TOGETHER:
+            inside -= Counter([timeline[start][1]])
+            start += 1
+        if len(inside) >= FEWEST:
+            return timeline[start][0]
+    return None

@@ -1,0 +1,8 @@
+"""Rules choose issues, assignees and chats. `aggregator/state/rules.py` defines one.
+
+Begin with `counting`, which applies them to counts. `reading` checks a typed rule, and `matches` finds its errors.
+"""
+
+from aggregator.upgrade.names import serve_old_names
+
+__getattr__ = serve_old_names(__name__)

@@ -1,0 +1,77 @@
+"""The text of an issue about a missed run. Only its status line is written again."""
+
+import re
+from datetime import UTC, datetime
+
+from aggregator.github import issue_marker
+from aggregator.issues.bundles import Bundle
+from aggregator.issues.task import FilingSettings
+from aggregator.issues.text.render import MUTE_CHARS, with_line
+from aggregator.redact import redact_public
+from aggregator.schedules.plans import describe_plan
+from aggregator.state.jobs import ScheduledJob
+from aggregator.text import code_span
+
+_SHOWN = re.compile(r"<!-- error-aggregator-job turn=(\d{1,15}) -->")
+
+
+def body(bundle: Bundle, job: ScheduledJob, settings: FilingSettings) -> str:
+    name = bundle.group[:MUTE_CHARS]
+    facts = {"Job": job.name, "Service": job.service, "Environment": job.environment}
+    parts = [
+        # A new issue is open. If the job is back already, that turn is still to be made.
+        _status_line(job, job.turn if job.is_late else 1),
+        "\n".join(f"- {label}: {_code(text)}" for label, text in facts.items() if text),
+        "Check that its machine and the node there are running, that cron or its timer still starts it, "
+        "and that no run hangs.",
+        "---\nerror-aggregator created this issue, and closes it when the next run ends.\n"
+        f"If the job no longer exists, run `aggregator jobs remove {name}`. "
+        f"To mute this error, close the issue as not planned, or run `aggregator mute {name}`. "
+        + issue_marker(settings.marker_key, bundle.repository, bundle.group, bundle.generation),
+    ]
+    return "\n\n".join(parts)
+
+
+def read_turn(body: str) -> int | None:
+    shown = _SHOWN.search(body)
+    return int(shown[1]) if shown else None
+
+
+def with_status(body: str, job: ScheduledJob) -> str:
+    return with_line(body, _SHOWN, _status_line(job, job.turn))
+
+
+def _status_line(job: ScheduledJob, turn: int) -> str:
+    return f"{describe_state(job)} <!-- error-aggregator-job turn={turn} -->"
+
+
+def describe_state(job: ScheduledJob) -> str:
+    name, miss, last = _code(job.name), job.miss, _describe_run(job)
+    if job.is_late:
+        return (
+            f"**Late:** {name} was expected at {_time(miss.expected)}, and no run had ended by "
+            f"{_time(miss.deadline)}. Its schedule is {_code(describe_plan(job.plan))}. {last}"
+        )
+    missed = f" It had missed the run of {_time(miss.expected)}." if miss.expected else ""
+    if job.is_watched:
+        return f"**Back:** {name} runs again. {last}{missed}"
+    return f"**Removed:** {name} is no longer watched. {last}{missed}"
+
+
+def _describe_run(job: ScheduledJob) -> str:
+    run = job.run
+    if not run.ended:
+        return f"A run started at {_time(job.started)}, but none has ended."
+    where = f" on {_code(run.machine)}" if run.machine else ""
+    return (
+        f"Its last run {'succeeded' if run.result == 'ok' else 'failed'} at {_time(run.ended)}{where}."
+    )
+
+
+def _time(seconds: int) -> str:
+    moment = datetime.fromtimestamp(seconds, UTC)
+    return f"{moment.day} {moment:%b %Y %H:%M} UTC"
+
+
+def _code(text: str) -> str:
+    return code_span(redact_public(text))

@@ -1,0 +1,95 @@
+"""Adds the stack trace to an issue that was filed without one, also if its error is quiet.
+
+Its `gap` is filled only while it has the words that the fleet wrote. All other text stays. The list of issues shows
+the gap, so GitHub gets no request until a sample is found.
+"""
+
+import re
+from collections.abc import Mapping
+from functools import partial
+
+from aggregator.github import Compute, EditIssue, Elapsed, Failure, Issue, ReadIssue, Steps, ask, try_ask
+from aggregator.issues.creating.compose import PATIENCE, read_sample_of
+from aggregator.issues.life.filed import Filed, FiledIssue
+from aggregator.issues.life.review import draw, may_edit
+from aggregator.issues.task import FilingSettings
+from aggregator.issues.text import render
+from aggregator.issues.text.gap import find_gap
+from aggregator.issues.text.source import link_source
+from aggregator.records.record import ErrorRecord
+from aggregator.records.variables import withhold_variables
+from aggregator.state import canonical
+
+SOUGHT = 20  # issues for which a run seeks a sample; the others follow in later runs
+
+
+def add_traces(
+    filed: Filed, issues: Mapping[FiledIssue, Issue], settings: FilingSettings, now: float
+) -> Steps[None]:
+    """Raises nothing: the next run does what has failed."""
+    lacking = [each for each, issue in issues.items() if lacks_trace(filed, each, issue, settings)]
+    if not lacking:
+        return
+    end = (yield from ask(Elapsed())) + PATIENCE
+    for each in draw(lacking, SOUGHT, now):
+        try:
+            yield from add_trace(filed, each, issues[each], settings)
+        except Failure as failure:
+            if failure.stops:
+                return
+        if (yield from ask(Elapsed())) > end:
+            return
+
+
+def lacks_trace(filed: Filed, known: FiledIssue, issue: Issue, settings: FilingSettings) -> bool:
+    """Whether the issue has a gap that the fleet may fill."""
+    if not issue.open or not find_gap(issue.body) or not may_edit(filed, issue, settings):
+        return False
+    group = canonical(filed.shared, known.group)
+    is_muted = filed.shared.value("mute", group) or filed.suppressed(group)
+    return not is_muted and filed.is_main(group, known.number) and filed.has_counts(group)
+
+
+def add_trace(filed: Filed, known: FiledIssue, listed: Issue, settings: FilingSettings) -> Steps[None]:
+    group = canonical(filed.shared, known.group)
+    total = filed.total(group)
+    if total is None or not find_unedited_gap(listed, total.title):
+        return
+    sample = yield from read_sample_of(group, total)
+    if sample is None:
+        return
+    sample = withhold_variables(sample, allowed=settings.variables)
+    source = (yield from link_source(filed.repository, sample)) if settings.stack_trace else ""
+    issue = yield from try_ask(ReadIssue(filed.repository, known.number))  # the list may lag
+    if issue is None or not lacks_trace(filed, known, issue, settings):
+        return
+    if body := (
+        yield from ask(
+            Compute(partial(fill_gap, issue, total.title, sample, settings.stack_trace, source))
+        )
+    ):
+        yield from try_ask(EditIssue(issue.repository, issue.number, body=body))
+
+
+def fill_gap(issue: Issue, title: str, sample: ErrorRecord, stack_trace: bool, source: str) -> str:
+    """The new body, with as many sections as GitHub's limit allows. Empty if the issue must stay as it is."""
+    gap = find_unedited_gap(issue, title)
+    parts = render.describe_sample(sample, stack_trace, source)
+    while gap and parts:
+        body = issue.body[: gap.start()] + "\n\n".join(parts) + issue.body[gap.end() :]
+        if len(body) <= render.BODY_CHARS:
+            return body
+        parts.pop()
+    return ""
+
+
+def find_unedited_gap(issue: Issue, title: str) -> re.Match[str] | None:
+    """`title`: of the error. A merge or a growing outage changes it, but the issue's title has the former one."""
+    gap, today = find_gap(issue.body), find_gap(render.describe_gap(title))
+    written = (title, issue.title, today["code"] if today else title)
+    return gap if gap and _letters(gap["code"]) in map(_letters, written) else None
+
+
+def _letters(text: str) -> str:
+    """Titles, bodies and earlier releases differ in how they make punctuation inert."""
+    return "".join(filter(str.isalnum, text))

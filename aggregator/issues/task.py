@@ -98,7 +98,7 @@ class FilingTask(msgspec.Struct, frozen=True):
     holder: str = ""  # login by which this fleet created the issue, according to its claim
     kind: "Kind" = "issue"  # what this task creates
     request: int = 0  # how often people have asked for this pull request
-    round: int = 0  # of a pull request: see `aggregator.pulls.rounds`
+    round: int = 0  # of a pull request: see `aggregator.pulls.proposing.recurring`
 
     @property
     def repository(self) -> str:

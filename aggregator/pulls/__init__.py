@@ -1,4 +1,8 @@
-"""From a bug to a draft pull request: find the cause, change files, check the change, propose it, and follow it."""
+"""Fixes: from a bug to a checked draft pull request. The core does not import this folder.
+
+Begin with `fix`. One of the `fixers` makes it, `checks` judge it, and `proposing` and `following` take it to GitHub
+with `calls`. `failed_job` translates a failure of CI for them.
+"""
 
 from aggregator.upgrade.names import serve_old_paths
 

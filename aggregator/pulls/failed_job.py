@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from aggregator.ci.facts import JobFacts
 from aggregator.ci.record import key_line_of
 from aggregator.output.categories import CATEGORIES, match_rule
-from aggregator.pulls.classify import Cause
-from aggregator.pulls.restraint import why_manual
+from aggregator.pulls.causes.classify import Cause
+from aggregator.pulls.proposing.restraint import why_manual
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, parse_traceback
 
 _WORKSPACE = re.compile(r"^(?:(?:file://)?(?:[/~].*?)?/_{0,2}w(?:ork)?/([^/]+)/\1/|\./)")

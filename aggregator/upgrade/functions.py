@@ -16,12 +16,12 @@ from aggregator.github import Steps, ask
 from aggregator.issues.knowledge import Knowledge
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.text import content
-from aggregator.pulls import follow
 from aggregator.pulls.calls import HIDDEN, MarkReady, Pull, ReadChecks, RemoveLabel
-from aggregator.pulls.follow import Followed, OpenPull
-from aggregator.pulls.propose import MANUAL
-from aggregator.pulls.readiness import judge_checks
-from aggregator.pulls.standing import UNKNOWN
+from aggregator.pulls.following import follow
+from aggregator.pulls.following.follow import Followed, OpenPull
+from aggregator.pulls.following.readiness import judge_checks
+from aggregator.pulls.following.standing import UNKNOWN
+from aggregator.pulls.proposing.propose import MANUAL
 from aggregator.steps import finish
 from aggregator.times import is_bare_number, read_duration
 

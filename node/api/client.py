@@ -10,7 +10,7 @@ from urllib.parse import quote, unquote, urlencode
 
 import msgspec
 
-from aggregator.pulls.figures import FixReport
+from aggregator.pulls.causes.figures import FixReport
 from aggregator.text import brief
 from node.api.ci_schemas import CiHealth
 from node.api.erase_schemas import Erased, EraseRequest

@@ -21,12 +21,12 @@ from aggregator.cluster.membership import BAN_KIND
 from aggregator.counts.tally import counted_name
 from aggregator.issues.due.verdict import Verdict
 from aggregator.issues.triage.orders import Change, describe_end, merge_groups, mute_groups, mute_until
-from aggregator.pulls.approval import approve_error
+from aggregator.pulls.comments.approval import approve_error
+from aggregator.pulls.comments.requests import find_requests
 from aggregator.pulls.fixers import FIXERS
-from aggregator.pulls.fixers.own import find_own_fixer
-from aggregator.pulls.fixers.workflow import WORKFLOW_FIXERS
-from aggregator.pulls.requests import find_requests
-from aggregator.pulls.restraint import records
+from aggregator.pulls.fixers.ci.own import find_own_fixer
+from aggregator.pulls.fixers.ci.workflow import WORKFLOW_FIXERS
+from aggregator.pulls.proposing.restraint import records
 from aggregator.reason import Reason
 from aggregator.state import (
     generation_of,

@@ -15,13 +15,13 @@ from aggregator.issues.knowledge import known_outline, known_total, services_of
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.text import render
 from aggregator.issues.text.content import bundle
-from aggregator.pulls.approval import why_waiting
-from aggregator.pulls.figures import FixReport
-from aggregator.pulls.report import make_report, proven_causes
-from aggregator.pulls.requests import read_request
-from aggregator.pulls.restraint import records
-from aggregator.pulls.reverted import read_outcome
-from aggregator.pulls.standing import read_standing, standing_of
+from aggregator.pulls.causes.figures import FixReport
+from aggregator.pulls.causes.report import make_report, proven_causes
+from aggregator.pulls.comments.approval import why_waiting
+from aggregator.pulls.comments.requests import read_request
+from aggregator.pulls.following.standing import read_standing, standing_of
+from aggregator.pulls.proposing.restraint import records
+from aggregator.pulls.reverts.reverted import read_outcome
 from aggregator.state import Fact, FactKey
 from aggregator.state.lookups import first_name
 from aggregator.state.outages import with_covered

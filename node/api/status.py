@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from aggregator.counts.writer import OVERFLOW_NAME
 from aggregator.issues.due.verdict import Verdict
 from aggregator.notify.routing import destination_of
-from aggregator.pulls.restraint import records, why_off, why_rest
+from aggregator.pulls.proposing.restraint import records, why_off, why_rest
 from aggregator.reason import Reason
 from aggregator.redact import redact_command
 from aggregator.state import is_stopped

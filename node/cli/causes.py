@@ -9,9 +9,9 @@ from typing import Any
 import msgspec
 
 from aggregator.output.categories import CATEGORIES
-from aggregator.pulls.classify import text_of
-from aggregator.pulls.figures import FixReport
-from aggregator.pulls.train import MOST, Example, Training, train
+from aggregator.pulls.causes.classify import text_of
+from aggregator.pulls.causes.figures import FixReport
+from aggregator.pulls.causes.train import MOST, Example, Training, train
 from aggregator.records.record import BadRecord, decode
 from aggregator.redact import redact_text
 from aggregator.text import UNREADABLE, plural
@@ -76,7 +76,7 @@ def train_model(cli: Cli, custom: str = "") -> Answer:
             raise
         proven = []
         print("The node is not reachable, so merged fixes are left out.", file=sys.stderr)
-    data = resources.files("aggregator.pulls").joinpath("common.json").read_bytes()
+    data = resources.files("aggregator.pulls.causes").joinpath("common.json").read_bytes()
     common, directory = msgspec.json.decode(data, type=list[Example]), cli.places.directory
     become_owner(directory)
     try:

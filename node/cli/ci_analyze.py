@@ -14,7 +14,7 @@ from aggregator.ci.advice import split_advice
 from aggregator.ci.analyze import CHUNK, Analysis, Analyzer
 from aggregator.ci.patterns import Matcher
 from aggregator.pulls.fix import show
-from aggregator.pulls.fixers.own import choose_fixer, name_fixer
+from aggregator.pulls.fixers.ci.own import choose_fixer, name_fixer
 from aggregator.redact import redact_lines, redact_text
 from aggregator.text import escape_controls
 from node.cli.ci_address import read_address

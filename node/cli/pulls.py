@@ -13,10 +13,10 @@ from itertools import zip_longest
 import msgspec
 
 from aggregator.output.categories import Category
-from aggregator.pulls.advice import ADVICE
-from aggregator.pulls.classify import Model, classify, text_of
-from aggregator.pulls.propose import CHECKING
-from aggregator.pulls.requests import name_for_people
+from aggregator.pulls.causes.advice import ADVICE
+from aggregator.pulls.causes.classify import Model, classify, text_of
+from aggregator.pulls.comments.requests import name_for_people
+from aggregator.pulls.proposing.propose import CHECKING
 from aggregator.records.record import BadRecord, decode
 from aggregator.redact import redact_text
 from node.api.schemas import Panic, PullRow

@@ -17,13 +17,13 @@ import trio
 
 from aggregator.ci.facts import read_facts
 from aggregator.github import Failure
-from aggregator.pulls import diff as diffs
 from aggregator.pulls.calls import Head, ReadHead
+from aggregator.pulls.checks.judge import why_doubt, why_wrong
+from aggregator.pulls.files import diff as diffs
 from aggregator.pulls.fix import Checked, Comparison, Fix, show
 from aggregator.pulls.fixers.engine import ENGINE, Evidence
-from aggregator.pulls.judge import why_doubt, why_wrong
-from aggregator.pulls.propose import NO_SAMPLE
-from aggregator.pulls.restraint import why_ask
+from aggregator.pulls.proposing.propose import NO_SAMPLE
+from aggregator.pulls.proposing.restraint import why_ask
 from aggregator.records.record import BadRecord, ErrorRecord, decode, parse_traceback
 from aggregator.redact import redact_text
 from aggregator.text import escape_controls, restore

@@ -7,8 +7,8 @@ from typing import Any
 
 from aggregator.github import Call, Rejected
 from aggregator.pulls.fix import Change
-from aggregator.pulls.revision import Branch, ReadBranch
-from aggregator.pulls.words import ReadEditors, ReadRemark
+from aggregator.pulls.rounds.revision import Branch, ReadBranch
+from aggregator.pulls.rounds.words import ReadEditors, ReadRemark
 from aggregator.reason import Reason
 from node.github.client import get
 from node.github.comments import read_editors, read_remark

@@ -13,7 +13,7 @@ import msgspec
 
 from aggregator.github import Rejected
 from aggregator.pulls.calls import HIDDEN, CommitCheck, CommitChecks, ListChecks, ReadChecks
-from aggregator.pulls.readiness import choose_run
+from aggregator.pulls.following.readiness import choose_run
 from aggregator.reason import Reason
 from aggregator.upgrade.names import serve_old_names
 from node.github.conditional import poll_list

@@ -8,7 +8,7 @@ from github import Github
 
 from aggregator.github import Rejected
 from aggregator.issues.triage.comments import ListNewComments, NewComment, NewComments
-from aggregator.pulls.words import ReadEditors, ReadRemark, Remark
+from aggregator.pulls.rounds.words import ReadEditors, ReadRemark, Remark
 from node.github.client import PER_PAGE, get
 from node.github.errors import about_issue
 from node.github.issues import COMMENT_CHARS, read_page

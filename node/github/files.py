@@ -22,8 +22,9 @@ from github import Github, UnknownObjectException
 from msgspec.structs import replace
 
 from aggregator.github import NotSent, Rejected
-from aggregator.pulls.attributes import ATTRIBUTES, Attributes, is_attributes
 from aggregator.pulls.calls import PushCommit
+from aggregator.pulls.files.attributes import ATTRIBUTES, Attributes, is_attributes
+from aggregator.pulls.files.tags import write_tag_header
 from aggregator.pulls.fix import (
     COMMITS,
     Change,
@@ -33,7 +34,6 @@ from aggregator.pulls.fix import (
     is_about_packages,
     is_for_development,
 )
-from aggregator.pulls.tags import write_tag_header
 from aggregator.reason import Reason
 from aggregator.upgrade.names import serve_old_names
 from node.github.client import get

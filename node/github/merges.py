@@ -7,7 +7,7 @@ from typing import Any
 from github import Github
 
 from aggregator.github import Call, Rejected
-from aggregator.pulls.merges import (
+from aggregator.pulls.following.merges import (
     GitCommit,
     ListPullCommits,
     ListTreeFiles,

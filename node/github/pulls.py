@@ -42,7 +42,7 @@ from aggregator.pulls.calls import (
     RequestReview,
     UnassignCopilot,
 )
-from aggregator.pulls.propose import FIXER
+from aggregator.pulls.proposing.propose import FIXER
 from aggregator.reason import Reason
 from node.github.claims import AUTHOR
 from node.github.client import PER_PAGE, TIMEOUT, get, send

@@ -11,14 +11,14 @@ from aggregator.ci.analyze import Analyzer
 from aggregator.github import NotSent, Rejected, Steps
 from aggregator.issues.knowledge import Knowledge
 from aggregator.issues.task import Outcome, RetryState
-from aggregator.pulls.approval import find_news, read_shown
-from aggregator.pulls.breakage import find_breakage
 from aggregator.pulls.calls import Pulls
-from aggregator.pulls.merges import Merge, list_merges, note_commit
-from aggregator.pulls.outcome import NEWS_AGE, ReturnRules, judge_outcome, tell_outcome
-from aggregator.pulls.revert import revert_breakage
-from aggregator.pulls.reverted import revert_group
-from aggregator.pulls.take_back import RevertAttempt, take_back
+from aggregator.pulls.comments.approval import find_news, read_shown
+from aggregator.pulls.following.merges import Merge, list_merges, note_commit
+from aggregator.pulls.following.outcome import NEWS_AGE, ReturnRules, judge_outcome, tell_outcome
+from aggregator.pulls.reverts.breakage import find_breakage
+from aggregator.pulls.reverts.revert import revert_breakage
+from aggregator.pulls.reverts.reverted import revert_group
+from aggregator.pulls.reverts.take_back import RevertAttempt, take_back
 from aggregator.reason import Reason
 from node.clock import run_in_slices
 from node.config import ConfigError

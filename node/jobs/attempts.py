@@ -8,15 +8,16 @@ from msgspec.structs import replace
 
 from aggregator.github import Issue, NotSent, ReadSample
 from aggregator.issues.task import FilingTask
-from aggregator.pulls import broken_check, budget, restraint
-from aggregator.pulls.approval import find_asked, make_proposal
-from aggregator.pulls.choose import why_paused
+from aggregator.pulls.checks import broken_check
+from aggregator.pulls.checks.judge import CANNOT_RUN
+from aggregator.pulls.comments.approval import find_asked, make_proposal
+from aggregator.pulls.comments.requests import read_errors, read_request
 from aggregator.pulls.fix import Fix, hash_blob
 from aggregator.pulls.fixers.engine import ENGINE, Evidence
-from aggregator.pulls.judge import CANNOT_RUN
-from aggregator.pulls.merges import why_reverting
-from aggregator.pulls.propose import CHECKING, NO_SAMPLE, WHY_BYTES, Proposal, hold_back, save
-from aggregator.pulls.requests import read_errors, read_request
+from aggregator.pulls.following.merges import why_reverting
+from aggregator.pulls.proposing import budget, restraint
+from aggregator.pulls.proposing.choose import why_paused
+from aggregator.pulls.proposing.propose import CHECKING, NO_SAMPLE, WHY_BYTES, Proposal, hold_back, save
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_public

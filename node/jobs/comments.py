@@ -8,8 +8,8 @@ import trio
 
 from aggregator.github import Failure
 from aggregator.issues.triage.comments import COMMANDS, Command, Position, obey_comments
-from aggregator.pulls.requests import LabelPosition, may_write, obey_labels, pull_commands
-from aggregator.pulls.revert import reaches_revert, revert
+from aggregator.pulls.comments.requests import LabelPosition, may_write, obey_labels, pull_commands
+from aggregator.pulls.reverts.revert import reaches_revert, revert
 from aggregator.state import SharedState
 from node.context import Context
 from node.jobs.issues import IssueService

@@ -10,16 +10,16 @@ from msgspec.structs import replace
 
 from aggregator.ci.facts import read_facts
 from aggregator.github import Issue
-from aggregator.pulls import restraint
 from aggregator.pulls.calls import Head
-from aggregator.pulls.classify import classify, text_of
+from aggregator.pulls.causes.classify import classify, text_of
+from aggregator.pulls.checks.suggest import Suggestion, suggest, why_unsafe
 from aggregator.pulls.failed_job import why_no_agent, why_no_fix
 from aggregator.pulls.fix import Checked, Checkout, Command, Fix, NoFix, OldFile, script
 from aggregator.pulls.fixers import choose_history, find_importers
+from aggregator.pulls.fixers.ci.own import OWN
 from aggregator.pulls.fixers.engine import ENGINE, Evidence, engine_fix
-from aggregator.pulls.fixers.own import OWN
-from aggregator.pulls.propose import NO_FIXER, UNFIT, why_wrong
-from aggregator.pulls.suggest import Suggestion, suggest, why_unsafe
+from aggregator.pulls.proposing import restraint
+from aggregator.pulls.proposing.propose import NO_FIXER, UNFIT, why_wrong
 from aggregator.records.record import ErrorRecord
 from aggregator.records.variables import withhold_variables
 from node.config import SetupError

@@ -6,15 +6,15 @@ import structlog
 from msgspec.structs import replace
 
 from aggregator.github import EditIssue, Rejected
-from aggregator.pulls import copilot, restraint
 from aggregator.pulls.calls import ListPulls, Pulls, ReadPull
-from aggregator.pulls.conversation import read_conversation, record_reviews
-from aggregator.pulls.follow import OpenPull, follow, give_up, known_releases
-from aggregator.pulls.propose import save
-from aggregator.pulls.recover import find_lost
-from aggregator.pulls.report import note_merge
-from aggregator.pulls.reverted import is_revert
-from aggregator.pulls.standing import read_standing
+from aggregator.pulls.causes.report import note_merge
+from aggregator.pulls.following.follow import OpenPull, follow, give_up, known_releases
+from aggregator.pulls.following.standing import read_standing
+from aggregator.pulls.proposing import copilot, restraint
+from aggregator.pulls.proposing.propose import save
+from aggregator.pulls.proposing.recover import find_lost
+from aggregator.pulls.reverts.reverted import is_revert
+from aggregator.pulls.rounds.conversation import read_conversation, record_reviews
 from aggregator.reason import Reason
 from aggregator.state import PullRecord
 from node.clock import run_in_slices

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from aggregator.ci.facts import read_facts
 from aggregator.pulls.fix import Checkout, Fix, Fixer, NoFix
 from aggregator.pulls.fixers import search_fix
-from aggregator.pulls.fixers.own import find_own_fix
+from aggregator.pulls.fixers.ci.own import find_own_fix
 from aggregator.records.record import ErrorRecord
 from node.config.load import ConfigError, Loaded
 from node.config.patterns import find_patterns_file, load_matchers

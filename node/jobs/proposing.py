@@ -14,11 +14,11 @@ from aggregator.issues.due.schedule import Place
 from aggregator.issues.due.verdict import judge
 from aggregator.issues.listing import DAY, read_open
 from aggregator.issues.task import FilingTask, Outcome, RetryState
-from aggregator.pulls import copilot
 from aggregator.pulls.calls import Pulls, RemoveLabel
-from aggregator.pulls.choose import OUTAGE, choose, count_room, due_groups, why_paused
-from aggregator.pulls.conversation import answer, group_requests, list_earlier, reply
-from aggregator.pulls.propose import (
+from aggregator.pulls.comments.renew import NO_ROOM
+from aggregator.pulls.proposing import copilot
+from aggregator.pulls.proposing.choose import OUTAGE, choose, count_room, due_groups, why_paused
+from aggregator.pulls.proposing.propose import (
     MANUAL,
     NO_FIXER,
     UNFIT,
@@ -29,10 +29,10 @@ from aggregator.pulls.propose import (
     save,
     settle,
 )
-from aggregator.pulls.renew import NO_ROOM
-from aggregator.pulls.revision import Briefing, read_merged_diff
-from aggregator.pulls.rounds import awaits_run
-from aggregator.pulls.words import read_words
+from aggregator.pulls.proposing.recurring import awaits_run
+from aggregator.pulls.rounds.conversation import answer, group_requests, list_earlier, reply
+from aggregator.pulls.rounds.revision import Briefing, read_merged_diff
+from aggregator.pulls.rounds.words import read_words
 from aggregator.reason import Reason
 from aggregator.state import (
     PullRecord,

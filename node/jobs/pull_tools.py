@@ -11,10 +11,10 @@ import trio
 from aggregator.github import Call, NotSent, Steps
 from aggregator.issues.knowledge import Knowledge
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome
-from aggregator.pulls import approval
 from aggregator.pulls.calls import Head, ReadHead
-from aggregator.pulls.choose import make_task
-from aggregator.pulls.follow import OpenPull
+from aggregator.pulls.comments import approval
+from aggregator.pulls.following.follow import OpenPull
+from aggregator.pulls.proposing.choose import make_task
 from aggregator.reason import Reason
 from aggregator.state import PullRecord, issue_subject, read_pull
 from node.clock import run_in_slices

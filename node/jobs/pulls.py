@@ -15,14 +15,14 @@ from aggregator.github import Failure, Rejected
 from aggregator.issues.due.schedule import Place
 from aggregator.issues.knowledge import Knowledge
 from aggregator.issues.task import Outcome
-from aggregator.pulls import restraint
 from aggregator.pulls.calls import PULLS_OFF, Pulls
-from aggregator.pulls.conversation import is_new_request, list_requests
-from aggregator.pulls.dialogue import find_due
-from aggregator.pulls.renew import admit_requests, answer_taken
-from aggregator.pulls.report import note_return
-from aggregator.pulls.reviews import request_reviews
-from aggregator.pulls.rounds import begin_rounds, find_broken
+from aggregator.pulls.causes.report import note_return
+from aggregator.pulls.comments.renew import admit_requests, answer_taken
+from aggregator.pulls.following.reviews import request_reviews
+from aggregator.pulls.proposing import restraint
+from aggregator.pulls.proposing.recurring import begin_rounds, find_broken
+from aggregator.pulls.rounds.conversation import is_new_request, list_requests
+from aggregator.pulls.rounds.dialogue import find_due
 from aggregator.reason import Reason
 from aggregator.state import (
     Decision,

@@ -1,4 +1,4 @@
-"""Further rounds on open pull requests. `aggregator/pulls/dialogue.py` explains how they survive a restart."""
+"""Further rounds on open pull requests. `aggregator/pulls/rounds/dialogue.py` explains how they survive a restart."""
 
 import structlog
 import trio
@@ -7,19 +7,20 @@ from msgspec.structs import replace
 from aggregator.ci.analyze import Analyzer
 from aggregator.github import EditIssue, NotSent, ReadIssue, Rejected, try_ask
 from aggregator.issues.task import FilingTask
-from aggregator.pulls import approval, budget
 from aggregator.pulls.calls import Head, ListPulls, Pull, ReadPull
-from aggregator.pulls.choose import count_room
-from aggregator.pulls.conversation import answer, mark_answered, tell
-from aggregator.pulls.dialogue import HAS_CONFLICT, MOVED, NO_AGENT, NO_FACTS, Dialogue
+from aggregator.pulls.comments import approval
+from aggregator.pulls.comments.renew import LOST, NO_ROOM, describe_end, open_issue, renew, save_renewal
 from aggregator.pulls.fix import Checked
 from aggregator.pulls.fixers.engine import ENGINE
-from aggregator.pulls.follow import give_up, try_again, update
-from aggregator.pulls.propose import Proposal, hold_back, limit_paths
-from aggregator.pulls.renew import LOST, NO_ROOM, describe_end, open_issue, renew, save_renewal
-from aggregator.pulls.restraint import OPEN
-from aggregator.pulls.reverted import NO_ROUND, is_revert
-from aggregator.pulls.revision import (
+from aggregator.pulls.following.follow import give_up, try_again, update
+from aggregator.pulls.proposing import budget
+from aggregator.pulls.proposing.choose import count_room
+from aggregator.pulls.proposing.propose import Proposal, hold_back, limit_paths
+from aggregator.pulls.proposing.restraint import OPEN
+from aggregator.pulls.reverts.reverted import NO_ROUND, is_revert
+from aggregator.pulls.rounds.conversation import answer, mark_answered, tell
+from aggregator.pulls.rounds.dialogue import HAS_CONFLICT, MOVED, NO_AGENT, NO_FACTS, Dialogue
+from aggregator.pulls.rounds.revision import (
     Branch,
     Briefing,
     ReadBranch,
@@ -28,7 +29,7 @@ from aggregator.pulls.revision import (
     describe_push,
     why_no_commit,
 )
-from aggregator.pulls.words import read_words
+from aggregator.pulls.rounds.words import read_words
 from aggregator.reason import Reason
 from aggregator.redact import redact_public
 from aggregator.state.conversation import Round

@@ -15,7 +15,7 @@ from aggregator.issues.listing import DAY
 from aggregator.issues.task import FilingTask
 from aggregator.pulls.calls import Head
 from aggregator.pulls.fix import Checked, Command, Fix
-from aggregator.pulls.proposal import Proposal
+from aggregator.pulls.proposing.proposal import Proposal
 from aggregator.signature.s1 import digest
 from aggregator.state import SharedState
 from aggregator.state.erasures import scopes_of

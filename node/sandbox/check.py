@@ -16,6 +16,9 @@ import trio
 from msgspec.structs import replace
 
 from aggregator.ci.workflows import is_workflow
+from aggregator.pulls.checks.loading import Fit, describe_load, find_error, judge_fit
+from aggregator.pulls.files.locks import clean_lock
+from aggregator.pulls.files.workflow_file import diff_workflows
 from aggregator.pulls.fix import (
     NOT_TEXT,
     TAG_HEADER,
@@ -30,9 +33,6 @@ from aggregator.pulls.fix import (
     is_about_packages,
 )
 from aggregator.pulls.fixers.engine import ENGINE
-from aggregator.pulls.loading import Fit, describe_load, find_error, judge_fit
-from aggregator.pulls.locks import clean_lock
-from aggregator.pulls.workflow_file import diff_workflows
 from aggregator.redact import REDACTED, redact_lines, redact_value
 from aggregator.upgrade.names import serve_old_names
 from node.sandbox.connection import MAX_ANSWER, MIB, Connection, is_safe

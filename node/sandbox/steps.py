@@ -6,7 +6,7 @@ from functools import partial
 import trio
 from msgspec.structs import replace
 
-from aggregator.pulls.comparison import (
+from aggregator.pulls.checks.comparison import (
     CheckRun,
     alters_lines,
     compare_failures,
@@ -15,10 +15,10 @@ from aggregator.pulls.comparison import (
     is_proven,
     why_cannot_run,
 )
+from aggregator.pulls.files.scratch import find_scratch
 from aggregator.pulls.fix import Change, Checked, Checkout, Command, Fix
+from aggregator.pulls.fixers.ci.own import OWN
 from aggregator.pulls.fixers.engine import complete_task
-from aggregator.pulls.fixers.own import OWN
-from aggregator.pulls.scratch import find_scratch
 from node.sandbox.connection import Connection
 from node.sandbox.start import SandboxError
 

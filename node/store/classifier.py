@@ -9,7 +9,7 @@ from pathlib import Path
 import msgspec
 
 from aggregator.output.categories import CATEGORIES
-from aggregator.pulls.classify import Model
+from aggregator.pulls.causes.classify import Model
 from aggregator.text import UNREADABLE
 from node.config import SetupError
 
@@ -19,7 +19,7 @@ FILE = "classifier.json"
 def load_model(directory: Path | None = None) -> Model:
     """A user who may not enter `directory` gets the installed model. Raises `SetupError` and `OSError`."""
     if directory is None or not os.path.isfile(directory / FILE):
-        return _decode(resources.files("aggregator.pulls").joinpath("model.json").read_bytes())
+        return _decode(resources.files("aggregator.pulls.causes").joinpath("model.json").read_bytes())
     try:
         return _decode((directory / FILE).read_bytes())
     except (*UNREADABLE, ValueError):

@@ -8,8 +8,8 @@ from pathlib import Path
 from queue import SimpleQueue
 from typing import TYPE_CHECKING, Any
 
-from aggregator.pulls import diff
 from aggregator.pulls.calls import PushCommit
+from aggregator.pulls.files import diff
 from aggregator.pulls.fix import Change, Checkout
 from aggregator.state import machine_name
 from aggregator.times import SECONDS, read_amount

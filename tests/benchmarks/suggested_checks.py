@@ -15,9 +15,9 @@ from pathlib import Path
 import trio
 from msgspec.structs import replace
 
+from aggregator.pulls.checks.judge import why_wrong
 from aggregator.pulls.fixers import search_fix
 from aggregator.pulls.fixers.engine import Evidence
-from aggregator.pulls.judge import why_wrong
 from aggregator.records.record import ErrorRecord
 from node import sandbox
 from node.cli.try_fix import open_folder

@@ -1,4 +1,4 @@
-"""Learn the model of `aggregator.pulls.classify`: python -m tests.causes
+"""Learn the model of `aggregator.pulls.causes.classify`: python -m tests.causes
 
 All texts are model-labelled, and `NOTICES.md` credits their sources. The classifier learns from three files:
 
@@ -27,14 +27,14 @@ from zlib import crc32
 import msgspec
 
 from aggregator.output.categories import CATEGORIES, Category
-from aggregator.pulls.classify import Cause, Model, classify, cut, words_of
+from aggregator.pulls.causes.classify import Cause, Model, classify, cut, words_of
 
 TEXTS = Path(__file__).with_name("texts.jsonl")
 SOURCES = Path(__file__).with_name("sources.jsonl")
 WRITTEN = Path(__file__).with_name("written.txt")
 HELD_OUT = Path(__file__).with_name("held_out.jsonl")
 BLIND = Path(__file__).with_name("blind.jsonl")
-MODEL = Path(__file__).parents[2] / "aggregator" / "pulls" / "model.json"
+MODEL = Path(__file__).parents[2] / "aggregator" / "pulls" / "causes" / "model.json"
 COMMON = MODEL.with_name("common.json")  # for `pulls train`: every third example that we wrote
 PARTS = 5  # for cross-validation
 PROJECTS = 2  # a word that fewer projects print is left out

@@ -8,7 +8,7 @@ from aggregator.counts.ledger import Ledger
 from aggregator.counts.page import Page, PageKey, write_body
 from aggregator.issues.due.verdict import Knowledge
 from aggregator.pulls.fix import Change, Checked
-from aggregator.pulls.restraint import records
+from aggregator.pulls.proposing.restraint import records
 from aggregator.records.record import ErrorRecord
 from node import sandbox
 from node.clock import SystemClock

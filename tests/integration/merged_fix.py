@@ -2,7 +2,7 @@
 
 from aggregator.counts.page import Page, PageKey, write_body
 from aggregator.pulls.calls import branch_of
-from aggregator.pulls.merges import ListTreeFiles
+from aggregator.pulls.following.merges import ListTreeFiles
 from tests.integration.github_world import SHOP
 from tests.unit.factories import ALICE, name, tally
 from tests.unit.pull_desk import FIX

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from aggregator.pulls.fix import Command
 from aggregator.pulls.fixers.engine import engine_fix
-from aggregator.pulls.propose import Proposal, body, why_wrong
+from aggregator.pulls.proposing.propose import Proposal, body, why_wrong
 from tests.docs.commands import ROOT, blocks
 from tests.integration.projects import changed_files, check_fix
 from tests.unit.pull_desk import PullDesk, PullGitHub

@@ -5,7 +5,7 @@ import pytest
 from aggregator.github import CreateIssue, issue_marker
 from aggregator.issues.listing import DAY
 from aggregator.issues.task import Outcome
-from aggregator.pulls.report import make_report, proven_causes
+from aggregator.pulls.causes.report import make_report, proven_causes
 from aggregator.reason import Reason
 from aggregator.steps import finish
 from node.ops.doctor.github import check_pulls

@@ -28,7 +28,7 @@ from aggregator.pulls.calls import (
     branch_of,
 )
 from aggregator.pulls.fix import Change
-from aggregator.pulls.propose import Proposal, settle
+from aggregator.pulls.proposing.propose import Proposal, settle
 from aggregator.reason import Reason
 from aggregator.state import PullRecord, SharedState, read_pull
 from node.github import pulls

@@ -2,8 +2,8 @@
 
 import pytest
 
+from aggregator.pulls.checks.loading import load_python
 from aggregator.pulls.fix import Change, Fix, script, use_environment
-from aggregator.pulls.loading import load_python
 from tests.integration.projects import INDEX, check_fix
 from tests.integration.test_try_fix import MISSING, attempt, git, write
 

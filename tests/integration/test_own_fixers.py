@@ -6,8 +6,8 @@ import pytest
 
 from aggregator.ci.patterns import read_patterns
 from aggregator.pulls.fix import Checkout, NoFix
-from aggregator.pulls.fixers.own import name_fixer
-from aggregator.pulls.propose import FIXER
+from aggregator.pulls.fixers.ci.own import name_fixer
+from aggregator.pulls.proposing.propose import FIXER
 from aggregator.records.record import ErrorRecord
 from node.cli.ci_analyze import analyze
 from node.cli.command import Cli

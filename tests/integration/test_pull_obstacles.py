@@ -1,6 +1,6 @@
 """`pulls list` and the issue show what keeps an error from its pull request."""
 
-from aggregator.pulls.propose import CHECKING
+from aggregator.pulls.proposing.propose import CHECKING
 from tests.integration import test_pull_service
 from tests.integration.test_pull_service import Trouble
 

@@ -14,7 +14,7 @@ from aggregator.issues.due.verdict import bundle
 from aggregator.issues.task import Outcome
 from aggregator.pulls.calls import CreatePull, Head, PushCommit, ReadHead, branch_of
 from aggregator.pulls.fix import Change, Checked, Checkout, Fix
-from aggregator.pulls.propose import MANUAL
+from aggregator.pulls.proposing.propose import MANUAL
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.state import PullRecord, issue_subject, merge_subject, read_pull

@@ -3,7 +3,7 @@
 import pytest
 
 from aggregator.pulls.calls import ListChecks, ListReviews, ReadHead
-from aggregator.pulls.standing import read_standing
+from aggregator.pulls.following.standing import read_standing
 from aggregator.reason import Reason
 from tests.integration.github_world import SHOP
 from tests.integration.mender import mending

@@ -4,10 +4,10 @@ import pytest
 
 from aggregator.issues.listing import DAY, HOUR
 from aggregator.pulls.calls import PushCommit, branch_of
+from aggregator.pulls.causes.report import count_fixes
+from aggregator.pulls.comments.requests import find_requests
 from aggregator.pulls.fix import Change
-from aggregator.pulls.report import count_fixes
-from aggregator.pulls.requests import find_requests
-from aggregator.pulls.reverted import read_aftermath, read_outcome
+from aggregator.pulls.reverts.reverted import read_aftermath, read_outcome
 from aggregator.reason import Reason
 from tests.integration.github_world import SHOP
 from tests.integration.mender import mending

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
+from aggregator.pulls.checks.judge import why_wrong
 from aggregator.pulls.fix import Comparison, use_environment
-from aggregator.pulls.judge import why_wrong
 from tests.integration.projects import check_fix
 from tests.integration.test_engine import PROVE, REPAIR
 from tests.integration.test_workplace import RED, plan

@@ -7,10 +7,10 @@ import tarfile
 import pytest
 from msgspec.structs import replace
 
+from aggregator.pulls.checks.judge import why_doubt, why_wrong
 from aggregator.pulls.fix import TAG_HEADER, Change, Comparison, Fix, script
 from aggregator.pulls.fixers.engine import engine_fix
-from aggregator.pulls.judge import why_doubt, why_wrong
-from aggregator.pulls.proposal import body
+from aggregator.pulls.proposing.proposal import body
 from node import sandbox
 from node.sandbox.start import PARTS
 from tests.integration.projects import INDEX, changed_files, check_fix

@@ -46,9 +46,9 @@ from aggregator.pulls.calls import (
     UnassignCopilot,
 )
 from aggregator.pulls.fix import Change, Checked, Fix
-from aggregator.pulls.follow import Followed, OpenPull, follow
-from aggregator.pulls.propose import Proposal, settle
-from aggregator.pulls.standing import read_standing
+from aggregator.pulls.following.follow import Followed, OpenPull, follow
+from aggregator.pulls.following.standing import read_standing
+from aggregator.pulls.proposing.propose import Proposal, settle
 from aggregator.reason import Reason
 from aggregator.state import PullRecord, issue_subject, read_pull
 from aggregator.state.standing import Standing

@@ -5,11 +5,11 @@ import pytest
 from aggregator.ci.record import FailedJob, JobFailure
 from aggregator.ci.tracker import Examined, Found
 from aggregator.github import Compute
-from aggregator.pulls.breakage import find_causes
 from aggregator.pulls.fix import Change, NoFix
-from aggregator.pulls.merges import GitCommit, ListPullCommits, ReadBlob, TreeFile, find_parent
-from aggregator.pulls.outcome import QUIET, RETURNED, WEEK, judge_runs
-from aggregator.pulls.undo import (
+from aggregator.pulls.following.merges import GitCommit, ListPullCommits, ReadBlob, TreeFile, find_parent
+from aggregator.pulls.following.outcome import QUIET, RETURNED, WEEK, judge_runs
+from aggregator.pulls.reverts.breakage import find_causes
+from aggregator.pulls.reverts.undo import (
     BINARY,
     CHANGED,
     EXECUTABLE,

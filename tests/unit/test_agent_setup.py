@@ -2,7 +2,7 @@
 
 import pytest
 
-from aggregator.pulls.suggest import suggest_check
+from aggregator.pulls.checks.suggest import suggest_check
 from node.config import SetupError
 from node.config.models import find_models
 from node.config.schema import Pulls

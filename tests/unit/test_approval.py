@@ -3,10 +3,10 @@
 import pytest
 from msgspec.structs import replace
 
-from aggregator.pulls.approval import approve_error, ask_approval, why_waiting, withdraw
+from aggregator.pulls.comments.approval import approve_error, ask_approval, why_waiting, withdraw
+from aggregator.pulls.comments.shown_diff import show_changes
 from aggregator.pulls.fix import Change, Checkout, Comparison
-from aggregator.pulls.propose import hold_back
-from aggregator.pulls.shown_diff import show_changes
+from aggregator.pulls.proposing.propose import hold_back
 from aggregator.state import issue_subject
 from tests.unit.factories import name
 from tests.unit.pull_desk import CHECKED, FIX, PullDesk, PullGitHub

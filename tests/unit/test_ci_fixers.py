@@ -5,11 +5,11 @@ from msgspec.structs import replace
 
 from aggregator.ci.facts import read_facts
 from aggregator.pulls.failed_job import why_no_agent
+from aggregator.pulls.files.workflow_file import diff_workflows
 from aggregator.pulls.fix import Change, Checkout, show
 from aggregator.pulls.fixers import find_fix
 from aggregator.pulls.fixers.engine import describe
-from aggregator.pulls.propose import body
-from aggregator.pulls.workflow_file import diff_workflows
+from aggregator.pulls.proposing.propose import body
 from node.sandbox.workflows import why_invalid
 from tests.unit.ci_logs import WORKFLOW, failed_job
 from tests.unit.pull_desk import PullDesk, PullGitHub

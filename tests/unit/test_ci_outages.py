@@ -10,7 +10,7 @@ from aggregator.ci.outages import OutageFilter, end_if_over
 from aggregator.ci.runs import Job, Run
 from aggregator.ci.tracker import Tracker
 from aggregator.cluster.replica import DECISION_BYTES
-from aggregator.pulls.rounds import is_fixable
+from aggregator.pulls.proposing.recurring import is_fixable
 from aggregator.state import Decision, SharedState
 from aggregator.state.ci import CiError
 from tests.fleet.workflows import failing, job_log

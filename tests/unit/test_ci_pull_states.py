@@ -6,9 +6,9 @@ from msgspec.structs import replace
 
 from aggregator.github import SaveDecision, ask
 from aggregator.pulls.calls import Pulls
-from aggregator.pulls.choose import due_groups
-from aggregator.pulls.propose import hold_back, save
-from aggregator.pulls.rounds import awaits_run
+from aggregator.pulls.proposing.choose import due_groups
+from aggregator.pulls.proposing.propose import hold_back, save
+from aggregator.pulls.proposing.recurring import awaits_run
 from aggregator.state import PullRecord
 from aggregator.state.ci import CiError, Position
 from tests.unit.factories import name

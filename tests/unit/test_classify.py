@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from aggregator.output.categories import CATEGORIES
-from aggregator.pulls.classify import Model, classify, text_of
+from aggregator.pulls.causes.classify import Model, classify, text_of
 from aggregator.records.record import decode
 from node.jobs.pulls import load_model
 from tests.causes.__main__ import HELD_OUT, MODEL, learn, measure, read_texts
@@ -35,7 +35,7 @@ def test_model_is_small():
 
 @pytest.mark.slow
 def test_rules_take_linear_time():
-    for module in ("aggregator.output.categories", "aggregator.pulls.classify"):
+    for module in ("aggregator.output.categories", "aggregator.pulls.causes.classify"):
         for name, pattern in expressions_of(module).items():
             for text in hostile_texts(pattern, SIZE):
                 assert is_linear(pattern, text), f"{name} with {text[:40]!r}"

@@ -7,10 +7,10 @@ from itertools import product
 
 import pytest
 
-from aggregator.pulls.attributes import Attributes
-from aggregator.pulls.diff import write_diff
+from aggregator.pulls.files.attributes import Attributes
+from aggregator.pulls.files.diff import write_diff
+from aggregator.pulls.files.tags import write_tag_header
 from aggregator.pulls.fix import TAG_HEADER, Change, hash_blob
-from aggregator.pulls.tags import write_tag_header
 from node.sandbox import read_checkout
 from node.sandbox.folder import pack_folder
 

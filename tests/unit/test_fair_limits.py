@@ -8,7 +8,7 @@ import pytest
 from aggregator.github import CreateIssue
 from aggregator.issues.due.schedule import Waiting, in_turns
 from aggregator.issues.task import Caps, Outcome
-from aggregator.pulls.choose import choose
+from aggregator.pulls.proposing.choose import choose
 from aggregator.reason import Reason
 from aggregator.steps import finish
 from node.api.filers import View, _check, _for_older_nodes, _gather

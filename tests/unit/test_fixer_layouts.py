@@ -2,11 +2,11 @@
 
 import pytest
 
+from aggregator.pulls.checks.loading import Fit, judge_fit
+from aggregator.pulls.files.locks import clean_lock
+from aggregator.pulls.files.sources import find_imports
 from aggregator.pulls.fix import NOT_TEXT, Checked, Checkout, Load, NoFix, OldFile, show
 from aggregator.pulls.fixers import choose_history, search_fix
-from aggregator.pulls.loading import Fit, judge_fit
-from aggregator.pulls.locks import clean_lock
-from aggregator.pulls.sources import find_imports
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 
 MAIN, SITE = "/srv/depot/jobs.py", "/venv/lib/python3.12/site-packages"

@@ -6,9 +6,9 @@ from msgspec.structs import replace
 
 from aggregator.issues.listing import DAY
 from aggregator.pulls.calls import CommitCheck, Review
-from aggregator.pulls.follow import ATTEMPTS, give_up, judge_checks, resume, try_again
-from aggregator.pulls.propose import MANUAL, save
-from aggregator.pulls.standing import limit_names, standing_of, with_checks
+from aggregator.pulls.following.follow import ATTEMPTS, give_up, judge_checks, resume, try_again
+from aggregator.pulls.following.standing import limit_names, standing_of, with_checks
+from aggregator.pulls.proposing.propose import MANUAL, save
 from aggregator.state import PullRecord
 from aggregator.state.standing import Standing
 from tests.unit.desk import Desk

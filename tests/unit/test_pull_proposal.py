@@ -7,11 +7,11 @@ import pytest
 from msgspec.structs import replace
 
 from aggregator.github import Failure
-from aggregator.pulls.approval import make_proposal
+from aggregator.pulls.comments.approval import make_proposal
 from aggregator.pulls.fix import Change, Checkout, show
 from aggregator.pulls.fixers.engine import ENGINE
 from aggregator.pulls.fixers.environment_example import add_to_environment_example
-from aggregator.pulls.propose import MANUAL, body, commit_of, title
+from aggregator.pulls.proposing.propose import MANUAL, body, commit_of, title
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.state import PullRecord, issue_subject
 from tests.unit.desk import Killed

@@ -6,8 +6,8 @@ import pytest
 
 from aggregator.pulls.calls import Pull, Pulls
 from aggregator.pulls.fix import Change, Checked
-from aggregator.pulls.propose import why_wrong
-from aggregator.pulls.restraint import is_off, room, why_ask, why_off, why_wait
+from aggregator.pulls.proposing.propose import why_wrong
+from aggregator.pulls.proposing.restraint import is_off, room, why_ask, why_off, why_wait
 from aggregator.state import SharedState
 
 RUNS = 20_000

@@ -8,8 +8,8 @@ import pytest
 
 from aggregator.pulls.fix import Checkout, Fix, show
 from aggregator.pulls.fixers import find_fix
-from aggregator.pulls.fixers.distributions import DISTRIBUTIONS
-from aggregator.pulls.fixers.python_manifest import choose_specifier
+from aggregator.pulls.fixers.python.distributions import DISTRIBUTIONS
+from aggregator.pulls.fixers.python.manifest import choose_specifier
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 
 Files = dict[str, str]

@@ -6,7 +6,7 @@ from itertools import permutations
 
 import pytest
 
-from aggregator.pulls.rounds import is_fixable
+from aggregator.pulls.proposing.recurring import is_fixable
 from aggregator.schedules import check_schedule, combine
 from aggregator.schedules.entries import decide_job, new_job, read_job, with_check_in, without_watch
 from aggregator.schedules.misses import choose_judge, find_miss, find_problem, group_of, record_of

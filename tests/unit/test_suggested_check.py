@@ -6,8 +6,8 @@ import subprocess
 import pytest
 
 from aggregator.pulls.checks.expressions import UNKNOWN, expand
+from aggregator.pulls.checks.suggest import suggest, suggest_check
 from aggregator.pulls.checks.workflows import Wanted, rank_runs
-from aggregator.pulls.suggest import suggest, suggest_check
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 
 PATH = ".github/workflows/main.yml"

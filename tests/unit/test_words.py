@@ -3,7 +3,7 @@
 import pytest
 
 from aggregator.github import ReadRights, Rights
-from aggregator.pulls.words import ReadEditors, ReadRemark, Remark, Words, own_words, read_words
+from aggregator.pulls.rounds.words import ReadEditors, ReadRemark, Remark, Words, own_words, read_words
 from aggregator.state.conversation import RoundRequest
 
 

@@ -1,1 +1,6 @@
-"""The script that installs a project and runs its tests: from its workflows, or guessed from its files."""
+"""The check of a fix: what runs in the sandbox, and what its result means.
+
+- Begin with `suggest`. It derives a script from a `job` of the project's `workflows`, or makes a `guess`.
+- `judge` decides from the `comparison` of tests, or from `loading` the file that crashed.
+- `broken_check` remembers a check that cannot run.
+"""

@@ -10,7 +10,7 @@ from typing import Any
 from aggregator.ci.workflows import as_list, as_map
 from aggregator.pulls.checks.tools import prepare_tools, read_versions
 from aggregator.pulls.fix import folders_above, is_for_development
-from aggregator.pulls.fixers.python_manifest import Unreadable, dig, read_ini
+from aggregator.pulls.fixers.python.manifest import Unreadable, dig, read_ini
 from aggregator.text import UNREADABLE
 
 FOR_TESTS = ("test", "tests", "testing", "dev")  # names of extras and groups

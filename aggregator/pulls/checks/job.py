@@ -11,7 +11,7 @@ from aggregator.pulls.checks.commands import ASSIGNMENT, Purpose, adapt, find_pu
 from aggregator.pulls.checks.expressions import UNKNOWN, Values, expand, flatten, may_run
 from aggregator.pulls.checks.tools import MANAGERS, NODE_MANAGERS, prepare_tools, read_versions
 from aggregator.pulls.fix import join_path
-from aggregator.pulls.fixers.python_manifest import dig
+from aggregator.pulls.fixers.python.manifest import dig
 
 _STEPS, _COMMAND_CHARS = 100, 1000
 _RUNNER = {

@@ -7,19 +7,19 @@ from aggregator.ci.facts import read_facts
 from aggregator.ci.workflows import is_workflow
 from aggregator.pulls.failed_job import find_program_errors
 from aggregator.pulls.fix import Checkout, Fix, Fixer, NoFix
-from aggregator.pulls.fixers.code_style import repair_style
+from aggregator.pulls.fixers.ci.code_style import repair_style
+from aggregator.pulls.fixers.ci.removed_step import restore_step
+from aggregator.pulls.fixers.ci.runner_needs import find_missing
+from aggregator.pulls.fixers.ci.workflow import repair_workflow
 from aggregator.pulls.fixers.environment_example import add_to_environment_example
 from aggregator.pulls.fixers.executable import make_executable
 from aggregator.pulls.fixers.node_package import add_node_package, find_node_importer, find_node_lists
-from aggregator.pulls.fixers.python_package import (
+from aggregator.pulls.fixers.python.package import (
     add_python_package,
     find_python_importer,
     find_python_lists,
 )
-from aggregator.pulls.fixers.removed_step import restore_step
-from aggregator.pulls.fixers.runner_needs import find_missing
-from aggregator.pulls.fixers.version_limit import limit_version
-from aggregator.pulls.fixers.workflow import repair_workflow
+from aggregator.pulls.fixers.python.version_limit import limit_version
 from aggregator.pulls.fixers.yaml_tabs import replace_yaml_tabs
 from aggregator.records.record import ErrorRecord
 

@@ -12,7 +12,7 @@ from aggregator.ci.facts import read_facts
 from aggregator.ci.record import failed_job_of, key_line_of
 from aggregator.github import Issue
 from aggregator.issues.text.render import LOG_LINES
-from aggregator.pulls.comparison import TEST_PATH
+from aggregator.pulls.checks.comparison import TEST_PATH
 from aggregator.pulls.failed_job import describe_job
 from aggregator.pulls.fix import Command, Fix, Reported, show
 from aggregator.records.record import ErrorRecord

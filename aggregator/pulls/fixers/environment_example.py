@@ -3,9 +3,9 @@
 import re
 from collections.abc import Mapping
 
+from aggregator.pulls.files.sources import is_run
 from aggregator.pulls.fix import Checkout, Fix, NoFix, find_files, find_raising_file, folders_above
 from aggregator.pulls.fixers.insert import insert_line
-from aggregator.pulls.sources import is_run
 from aggregator.records.record import ErrorRecord
 from aggregator.text import join_with_and
 

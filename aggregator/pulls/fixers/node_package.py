@@ -10,6 +10,8 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
+from aggregator.pulls.checks.loading import load_node
+from aggregator.pulls.files.sources import require_running
 from aggregator.pulls.fix import (
     Checkout,
     Fix,
@@ -28,9 +30,7 @@ from aggregator.pulls.fixers.insert import insert_item
 from aggregator.pulls.fixers.node_lock import LOCKS, OTHER_LOCKS, install_for_production
 from aggregator.pulls.fixers.node_lock import plan_installation as plan_installation
 from aggregator.pulls.fixers.node_names import VERSIONS
-from aggregator.pulls.fixers.python_manifest import BOM, choose_specifier
-from aggregator.pulls.loading import load_node
-from aggregator.pulls.sources import require_running
+from aggregator.pulls.fixers.python.manifest import BOM, choose_specifier
 from aggregator.records.record import ErrorRecord
 from aggregator.text import UNREADABLE, join_with_and
 

@@ -3,8 +3,8 @@
 from msgspec.structs import replace
 
 from aggregator.issues.listing import DAY
-from aggregator.pulls import broken_check
-from aggregator.pulls.judge import CANNOT_RUN
+from aggregator.pulls.checks import broken_check
+from aggregator.pulls.checks.judge import CANNOT_RUN
 from aggregator.state import SharedState, is_stopped, machine_name
 from node.api.ci import find_ci_problems
 from node.api.fleet_health import examine_filers

@@ -1,0 +1,4 @@
+"""The kind of cause of an error. Begin with `classify`, whose model `train` makes.
+
+`advice` says what to do. `report` and its `figures` answer `pulls analyze`.
+"""

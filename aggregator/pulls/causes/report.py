@@ -1,0 +1,130 @@
+"""The causes of errors over time, and how well each fixer does."""
+
+from collections import Counter
+from collections.abc import Mapping
+from statistics import median
+
+import msgspec
+from msgspec.structs import replace
+
+from aggregator.github import SaveDecision
+from aggregator.issues.knowledge import Knowledge, all_totals, signatures_of
+from aggregator.issues.life.releases import find_spans
+from aggregator.output.categories import Category
+from aggregator.pulls.causes.classify import Model, classify
+from aggregator.pulls.causes.figures import CauseRow, FixerRow, FixReport
+from aggregator.pulls.comments.requests import TITLE_BYTES, read_request
+from aggregator.pulls.proposing import restraint
+from aggregator.pulls.reverts.reverted import is_revert
+from aggregator.state import PullRecord, SharedState, canonical
+from aggregator.state.fixes import MergedFix
+from aggregator.steps import Slowly
+from aggregator.text import rfc3339, truncate
+
+MERGED = ("merged", "merged-changed")
+# A merged fix of these fixers proves the cause. That of a coding agent does not say what it was.
+PROVEN: Mapping[str, Category] = {
+    "python-package": "dependency_missing",
+    "node-package": "dependency_missing",
+    "environment-example": "environment_variable",
+    "executable": "permission_denied",
+    "yaml-tabs": "yaml_syntax",
+}
+
+
+def note_merge(
+    group: str, repository: str, record: PullRecord, at: float, known: Knowledge
+) -> Slowly[SaveDecision]:
+    totals = yield from all_totals(signatures_of(group, known), known)
+    request = read_request(known.shared, group, repository)
+    since = min((total.first for total in totals), default=request.at if request else 0)
+    title = truncate(totals[0].title, TITLE_BYTES) if totals else ""
+    fix = MergedFix(group, record.fixer, title, record.checks == "green", int(since), int(at))
+    return SaveDecision("merged", f"{record.number} {repository.lower()}", msgspec.to_builtins(fix))
+
+
+def note_return(shared: SharedState, group: str, repository: str) -> list[SaveDecision]:
+    """An error has reopened its issue, so its merged fixes did not last."""
+    return [
+        SaveDecision("merged", subject, msgspec.to_builtins(replace(fix, came_back=True)))
+        for subject, fix in merged_fixes(shared).items()
+        if canonical(shared, fix.group) == group
+        and subject.endswith(f" {repository.lower()}")
+        and not fix.came_back
+    ]
+
+
+def merged_fixes(shared: SharedState) -> dict[str, MergedFix]:
+    """By `number repository`. Version 0.1.0 recorded no times. A revert is no fix."""
+    found = {
+        subject: MergedFix(group, record.fixer, "", record.checks == "green", 0, 0)
+        for subject, (group, record) in _proposed(shared).items()
+        if record.state in MERGED
+    }
+    noted = (
+        each for each in shared.decisions("merged") if each.value and not is_revert(each.value["group"])
+    )
+    return found | {each.subject: msgspec.convert(each.value, MergedFix) for each in noted}
+
+
+def _proposed(shared: SharedState) -> dict[str, tuple[str, PullRecord]]:
+    records = ((subject.split(" "), record) for subject, record in restraint.records(shared).items())
+    return {
+        f"{each.number} {place}": (group, each)
+        for (group, place), each in records
+        if each.number and not is_revert(group)
+    }
+
+
+def make_report(known: Knowledge, model: Model) -> Slowly[FixReport]:
+    return FixReport((yield from count_causes(known, model)), count_fixes(known.shared))
+
+
+def proven_causes(shared: SharedState) -> dict[str, Category]:
+    """By the title of the error."""
+    lasting = (fix for fix in merged_fixes(shared).values() if fix.title and not fix.came_back)
+    return {fix.title: PROVEN[fix.fixer] for fix in lasting if fix.fixer in PROVEN}
+
+
+def count_causes(known: Knowledge, model: Model) -> Slowly[list[CauseRow]]:
+    """An error counts in each month in which it occurred. Of expired errors, only those with a merged fix are known."""
+    titles, months = dict[str, str](), dict[str, Counter[str]]()
+    for group in {
+        canonical(known.shared, each) for each in (*known.ledger.groups(), *known.history.groups())
+    }:
+        yield
+        for _, counts in find_spans(signatures_of(group, known), known.ledger, known.history):
+            titles[group] = counts.title or titles.get(group, "")
+            months.setdefault(group, Counter())[_month(counts.first)] += counts.count
+    for fix in merged_fixes(known.shared).values():
+        if fix.title:
+            group = canonical(known.shared, fix.group)
+            titles.setdefault(group, fix.title)
+            months.setdefault(group, Counter()).setdefault(_month(fix.since), 0)
+    proven = proven_causes(known.shared)
+    errors, occurrences = Counter[tuple[str, str]](), Counter[tuple[str, str]]()
+    for group, title in titles.items():
+        yield
+        cause = proven.get(title) or classify(title, model).category
+        for month, count in months[group].items():
+            errors[month, cause] += 1
+            occurrences[month, cause] += count
+    return [CauseRow(*key, errors[key], occurrences[key]) for key in sorted(errors)]
+
+
+def _month(moment: float) -> str:
+    return rfc3339(moment)[:7]
+
+
+def count_fixes(shared: SharedState) -> list[FixerRow]:
+    merged = merged_fixes(shared)
+    others = [record for subject, (_, record) in _proposed(shared).items() if subject not in merged]
+    rows = list[FixerRow]()
+    for fixer in sorted({each.fixer for each in (*merged.values(), *others)}):
+        own = [fix for fix in merged.values() if fix.fixer == fixer]
+        green = [fix.green for fix in own]
+        green += [each.checks == "green" for each in others if each.fixer == fixer]
+        times = [max(fix.at - fix.since, 0) for fix in own if fix.at and fix.since]
+        came_back, seconds = sum(fix.came_back for fix in own), median(times) if times else None
+        rows.append(FixerRow(fixer or "unknown", len(green), sum(green), len(own), came_back, seconds))
+    return rows

@@ -1,0 +1,76 @@
+"""The check and the Python for a project whose operator has set none.
+
+The sandbox starts no `services:`, and it can reach this machine's ports. Tests that expect a database on `localhost`
+would use the real one, and might empty it. So such a job never becomes a check. Its repository gets no guessed check
+either, because a guess runs all tests.
+"""
+
+from collections.abc import Mapping
+from typing import NamedTuple
+
+from aggregator.ci.facts import read_facts
+from aggregator.pulls.checks.guess import find_folder, guess_checks
+from aggregator.pulls.checks.workflows import Candidate, Wanted, find_job_with_services, rank_runs
+from aggregator.pulls.fix import find_files
+from aggregator.pulls.fixers.python.manifest import Unreadable
+from aggregator.pulls.fixers.python.project import find_project_pythons
+from aggregator.records.record import ErrorRecord
+from aggregator.text import brief, code_span
+
+CHECKS = 3  # each one may take minutes to fail
+SCRIPT_CHARS = 8_000
+
+
+class Suggestion(NamedTuple):
+    scripts: tuple[str, ...]  # for the shell, the best first; none if the files do not tell
+    pythons: tuple[str, ...]  # the best first; none if the project names none
+
+
+def suggest(files: Mapping[str, str], record: ErrorRecord | None = None, python: str = "") -> Suggestion:
+    """The lines of the workflow, then guesses. `python`: a version that the machine has. Call it in a thread."""
+    frames = record.exceptions[0].frames if record and record.exceptions else []
+    path = next(filter(None, find_files((each.file for each in reversed(frames)), files)), "")
+    wanted = Wanted(path, read_facts(record) if record else None, python)
+    runs = rank_runs(files, wanted)
+    safe = [each for each in runs if not each.has_services]
+    if find_job_with_services(files):
+        safe, guesses = [each for each in safe if not each.is_doubtful], ()
+    else:
+        guesses = guess_checks(files, path)
+    scripts = [*(each.run.write_script() for each in safe[:1]), *guesses]
+    usable = [each for each in dict.fromkeys(scripts) if len(each) <= SCRIPT_CHARS and "\0" not in each]
+    return Suggestion(tuple(usable[:CHECKS]), _choose_pythons(files, runs, wanted))
+
+
+def suggest_check(files: Mapping[str, str]) -> str:
+    """A script for the shell; empty if the files do not tell."""
+    return next(iter(suggest(files).scripts), "")
+
+
+def why_unsafe(files: Mapping[str, str], repository: str) -> str:
+    """Why the node guesses no check; empty if it may. Call it in a thread."""
+    if not (found := find_job_with_services(files)):
+        return ""
+    path, key = (code_span(brief(each)) for each in found)
+    return (
+        f"the job {key} in {path} needs services, and its tests could use this machine's own database or cache. "
+        "Give the coding agent a check that needs no service: "
+        f"`aggregator config set pulls.checks.{repository or 'OWNER/REPOSITORY'} 'COMMAND'`"
+    )
+
+
+def _choose_pythons(files: Mapping[str, str], runs: list[Candidate], wanted: Wanted) -> tuple[str, ...]:
+    """Those that the project allows, and first those that its job tests."""
+    if not any(name.endswith(".py") for name in files):
+        return ()
+    try:
+        allowed, _ = find_project_pythons(find_folder(files, wanted.path), files)
+    except Unreadable:
+        allowed = ()
+    failed = runs[0].run.pythons if runs and runs[0].has_failed else []
+    runs = [each for each in runs if not each.has_services] or runs
+    tested = [version for each in runs if each.job == runs[0].job for version in each.run.pythons]
+    tested = [version for version in tested if version in allowed or not allowed]
+    return tuple(
+        dict.fromkeys([*failed, *tested, *sorted(allowed, key=lambda each: each != wanted.python)])
+    )

@@ -1,0 +1,167 @@
+"""The requests of people for a fix or a further round: who has asked, for which pull request, and the answers."""
+
+from collections.abc import Iterable, Sequence
+from typing import Any
+
+import msgspec
+from msgspec.structs import replace
+
+from aggregator.github import ReadIssue, Rejected, SaveDecision, Steps, ask
+from aggregator.issues.listing import comment_once
+from aggregator.issues.task import FilingSettings
+from aggregator.issues.triage.orders import Change
+from aggregator.pulls.calls import ListReviews
+from aggregator.pulls.following.readiness import find_change_requests
+from aggregator.pulls.proposing.recurring import read_round
+from aggregator.pulls.proposing.restraint import OPEN, records
+from aggregator.state import (
+    Decision,
+    PullRecord,
+    SharedState,
+    canonical,
+    issue_subject,
+    joined,
+    read_pull,
+)
+from aggregator.state.conversation import Conversation, RoundRequest
+from aggregator.state.kinds import is_valid_decision
+
+KIND = "round-request"
+AT_ONCE = 10  # requests in one round; further ones get the next round
+REMEMBERED = 10  # earlier requests that the agent gets, and earlier pull requests that take commands
+
+
+def find_record(shared: SharedState, group: str, repository: str) -> tuple[str, PullRecord]:
+    """Errors that were merged share one pull request. Returns the group that has it, too."""
+    found = [
+        (each, read_pull(shared.value("pull", issue_subject(each, repository))) or PullRecord("none"))
+        for each in (group, *sorted(joined(shared, group)))
+    ]
+    return max(found, key=lambda each: (each[1].state in OPEN, each[1].number > 0))
+
+
+def group_of_pull(shared: SharedState, repository: str, number: int) -> str:
+    """Empty: the pull request is not ours."""
+    for group, record in records(shared, repository).items():
+        if record.number == number:
+            return canonical(shared, group)
+    for decision in shared.decisions("conversation"):
+        group, _, place = decision.subject.partition(" ")
+        if place == repository.lower() and number in read_conversation(shared, group, place).earlier:
+            return canonical(shared, group)
+    merged = shared.value("merged", f"{number} {repository.lower()}")
+    return canonical(shared, merged["group"]) if merged else ""
+
+
+def read_conversation(shared: SharedState, group: str, repository: str, number: int = 0) -> Conversation:
+    """With a `number`, it is about that pull request."""
+    value: Any = shared.value("conversation", issue_subject(group, repository)) or {}
+    found = msgspec.convert(value, Conversation)
+    if number in (0, found.number):
+        return found
+    return Conversation(number, found.rounds, earlier=found.earlier)
+
+
+def note_conversation(group: str, repository: str, conversation: Conversation) -> Change:
+    return "conversation", issue_subject(group, repository), msgspec.to_builtins(conversation)
+
+
+# Requests
+
+
+def list_requests(shared: SharedState, repository: str, group: str = "") -> list[RoundRequest]:
+    """The oldest first. Without a `group`: those of all groups."""
+    groups = joined(shared, group) if group else None
+    found = (
+        msgspec.convert(each.value, RoundRequest)
+        for each in shared.decisions(KIND)
+        if each.value and each.subject.endswith(f" {repository.lower()}")
+        if groups is None or each.value["group"] in groups
+    )
+    return sorted(found, key=lambda each: (each.at, each.id))
+
+
+def group_requests(shared: SharedState, repository: str, state: str) -> dict[str, list[RoundRequest]]:
+    found = dict[str, list[RoundRequest]]()
+    for each in list_requests(shared, repository):
+        if each.state == state:
+            found.setdefault(canonical(shared, each.group), []).append(each)
+    return found
+
+
+def list_earlier(shared: SharedState, repository: str, group: str) -> list[RoundRequest]:
+    """The requests that are no longer new, and whose words hold for the present fix."""
+    series = read_round(shared, group, repository).number
+    requests = list_requests(shared, repository, group)
+    return [each for each in requests if each.state != "new" and each.series == series][-REMEMBERED:]
+
+
+def is_new_request(decision: Decision) -> bool:
+    if decision.kind != KIND or not decision.value or not is_valid_decision(decision):
+        return False
+    return msgspec.convert(decision.value, RoundRequest).state == "new"
+
+
+def is_recorded(shared: SharedState, repository: str, request: RoundRequest) -> bool:
+    return shared.value(KIND, issue_subject(request.name, repository)) is not None
+
+
+def note_request(repository: str, request: RoundRequest, **changes: Any) -> Change:
+    value = msgspec.to_builtins(replace(request, **changes))
+    return KIND, issue_subject(request.name, repository), value
+
+
+def record_reviews(shared: SharedState, repository: str, group: str, number: int) -> Steps[None]:
+    """A review that requests changes becomes a request once, unless its author has approved since."""
+    reviews = yield from ask(ListReviews(repository, number, with_comments=False))
+    for last in (yield from find_change_requests(repository, reviews)):
+        for review in reversed([each for each in reviews if each.author == last.author]):
+            if review.state in ("APPROVED", "DISMISSED"):
+                break
+            request = RoundRequest(group, review.id, number, review.author, int(review.at), number, True)
+            if review.requests_changes and not is_recorded(shared, repository, request):
+                yield from ask(SaveDecision(*note_request(repository, request)))
+
+
+# Answers
+
+
+def tell(repository: str, number: int, event: str, text: str, settings: FilingSettings) -> Steps[None]:
+    """Comment once, also on a closed issue. One that takes no comment does not hold up the conversation."""
+    try:
+        issue = yield from ask(ReadIssue(repository, number))
+        if issue and issue.repository == repository:
+            yield from comment_once(settings, issue, f"{event}-{number}", text, set())
+    except Rejected as failure:
+        if failure.stops:
+            raise
+
+
+def reply(
+    repository: str, requests: Iterable[RoundRequest], event: str, text: str, settings: FilingSettings
+) -> Steps[None]:
+    """One comment in each issue or pull request that has one of the requests."""
+    for number, last in {each.number: each for each in requests}.items():
+        yield from tell(repository, number, f"round-{event}-{last.name}", text, settings)
+
+
+def mark_answered(
+    shared: SharedState, repository: str, group: str, requests: Iterable[RoundRequest]
+) -> Steps[None]:
+    series = read_round(shared, group, repository).number
+    for each in requests:
+        yield from ask(SaveDecision(*note_request(repository, each, state="answered", series=series)))
+
+
+def answer(
+    shared: SharedState,
+    repository: str,
+    requests: Sequence[RoundRequest],
+    text: str,
+    settings: FilingSettings,
+) -> Steps[None]:
+    """The last word on some requests of one group."""
+    if requests:
+        yield from reply(repository, requests, "end", text, settings)
+        group, _ = find_record(shared, canonical(shared, requests[0].group), repository)
+        yield from mark_answered(shared, repository, group, requests)

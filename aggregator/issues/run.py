@@ -15,7 +15,7 @@ from aggregator.counts.ledger import Ledger
 from aggregator.github import Failure, ListIssues, NotSent, Rejected, Steps, ask
 from aggregator.issues.creating.additions import again_if_unfinished, continue_additions
 from aggregator.issues.creating.create import find_or_create, record_found
-from aggregator.issues.kinds import kind_of
+from aggregator.issues.kinds.choice import kind_of
 from aggregator.issues.knowledge import Knowledge, Policy
 from aggregator.issues.life.filed import Filed
 from aggregator.issues.life.review import find_filed, review

@@ -11,7 +11,7 @@ import msgspec
 
 from aggregator.issues.due.periods import TOGETHER
 from aggregator.issues.due.verdict import Verdict, judge
-from aggregator.issues.kinds import find_kind
+from aggregator.issues.kinds.choice import find_kind
 from aggregator.issues.knowledge import (
     Knowledge,
     Policy,

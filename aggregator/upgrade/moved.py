@@ -23,6 +23,7 @@ MOVED: dict[str, list[str]] = {
     "issues.filed": ["issues.life.filed"],
     "issues.gap": ["issues.text.gap"],
     "issues.job_text": ["issues.text.job_text"],
+    "issues.kinds": ["issues.kinds.choice"],
     "issues.late_trace": ["issues.text.late_trace"],
     "issues.mute_note": ["issues.text.mute_note"],
     "issues.orders": ["issues.triage.orders"],

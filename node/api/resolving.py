@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from aggregator.issues.kinds import find_kind
+from aggregator.issues.kinds.choice import find_kind
 from aggregator.issues.life.filed import is_closed
 from aggregator.issues.triage.orders import Change
 from aggregator.issues.triage.resolve import make_order

@@ -10,7 +10,7 @@ from functools import partial
 from aggregator.counts.tally import Total
 from aggregator.github import Compute, CreateIssue, Steps, ask
 from aggregator.issues.bundles import Bundle
-from aggregator.issues.kinds import kind_of, make_kind
+from aggregator.issues.kinds.choice import kind_of, make_kind
 from aggregator.issues.kinds.outage import narrow_to_outage as narrow_to_outage
 from aggregator.issues.outages.outage_text import SHORT_NAME
 from aggregator.issues.task import FilingSettings

@@ -22,7 +22,7 @@ from aggregator.counts.tally import Total
 from aggregator.github import STOP
 from aggregator.issues.due.allowance import CRITICAL
 from aggregator.issues.due.verdict import Verdict, judge
-from aggregator.issues.kinds import find_kind, kind_of
+from aggregator.issues.kinds.choice import find_kind, kind_of
 from aggregator.issues.knowledge import Knowledge, Policy, filed_number, known_brief, signatures_of
 from aggregator.issues.task import FilingTask, Outcome
 from aggregator.issues.text.content import Bundle, bundle, sketch

@@ -18,7 +18,7 @@ from typing import NamedTuple
 
 from aggregator.counts.writer import OVERFLOW
 from aggregator.issues.due.thresholds import threshold_for
-from aggregator.issues.kinds import find_kind
+from aggregator.issues.kinds.choice import find_kind
 from aggregator.issues.kinds.interface import Subject
 from aggregator.issues.knowledge import (
     Knowledge,

@@ -1,40 +1,13 @@
-"""The kinds of issue. Each answers the three questions of `interface`; `due`, `compose` and `update` ask them.
+"""The kinds of issue. Begin with the three questions of `interface`. `choice` finds the kind that answers them.
 
 | kind | is due | says | should be open |
 |---|---|---|---|
 | `error` | at its threshold | counts and stack trace | until a person closes it, and when it returns |
 | `outage` | while an error relies on it | its cause and its errors | likewise, and at the next outage |
-| `ci` | at its threshold, by default 1 | key line, excerpt and commits | while it is broken or often flaky |
+| in `aggregator/ci` | by default at once | key line, excerpt and commits | while it is broken or often flaky |
 | `job` | at the first miss | schedule and last run | while the job is late |
 """
 
-from aggregator.ci.shared import find_error
-from aggregator.issues.bundles import Bundle
-from aggregator.issues.kinds.ci import CiIssue
-from aggregator.issues.kinds.error import ErrorIssue
-from aggregator.issues.kinds.interface import IssueKind
-from aggregator.issues.kinds.job import JobIssue
-from aggregator.issues.kinds.outage import OutageIssue
-from aggregator.schedules.entries import find_job
-from aggregator.state import SharedState, joined
-from aggregator.state.ci import CiError
-from aggregator.state.jobs import ScheduledJob
-from aggregator.state.outages import is_outage
+from aggregator.upgrade.names import serve_old_names
 
-
-def make_kind(group: str, ci: CiError | None = None, job: ScheduledJob | None = None) -> IssueKind:
-    if ci:
-        return CiIssue(ci)
-    if job:
-        return JobIssue(job)
-    return OutageIssue() if is_outage(group) else ErrorIssue()
-
-
-def find_kind(shared: SharedState, group: str) -> IssueKind:
-    """The kind of a canonical group now. Merged groups of different kinds are an ordinary error."""
-    return make_kind(group, find_error(shared, joined(shared, group)), find_job(shared, group))
-
-
-def kind_of(bundle: Bundle) -> IssueKind:
-    """The kind with the state that it had when the bundle was collected."""
-    return make_kind(bundle.group, bundle.ci, bundle.job)
+__getattr__ = serve_old_names(__name__)

@@ -14,7 +14,7 @@ An error that has not occurred since needs no disk.
 
 from aggregator.counts.facets import Excluding
 from aggregator.counts.tally import ServiceFilter
-from aggregator.issues.kinds import find_kind
+from aggregator.issues.kinds.choice import find_kind
 from aggregator.issues.kinds.interface import Subject
 from aggregator.issues.knowledge import (
     Knowledge,

@@ -24,7 +24,7 @@ from aggregator.github import (
     Steps,
     ask,
 )
-from aggregator.issues.kinds import kind_of
+from aggregator.issues.kinds.choice import kind_of
 from aggregator.issues.kinds.interface import IssuePlan
 from aggregator.issues.life import recurrence
 from aggregator.issues.life.closings import (

@@ -28,7 +28,7 @@ from aggregator.github import (
 )
 from aggregator.issues.bundles import Bundle
 from aggregator.issues.creating.compose import read_sample_of
-from aggregator.issues.kinds import kind_of
+from aggregator.issues.kinds.choice import kind_of
 from aggregator.issues.kinds.interface import IssuePlan, Remark
 from aggregator.issues.life.closings import Case, find_meaning, is_duplicate, note_reopening
 from aggregator.issues.life.filed import Filed, FiledIssue

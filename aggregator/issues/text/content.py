@@ -9,7 +9,7 @@ from aggregator.counts.tally import ServiceFilter, Total
 from aggregator.issues.bundles import Bundle
 from aggregator.issues.bundles import Related as Related
 from aggregator.issues.due.periods import JOB_LOOKBACK
-from aggregator.issues.kinds import find_kind
+from aggregator.issues.kinds.choice import find_kind
 from aggregator.issues.knowledge import (
     Knowledge,
     Policy,

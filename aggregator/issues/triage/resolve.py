@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from aggregator.counts.facets import select_sums
 from aggregator.github import Issue, ReadIssue, Rejected, SaveDecision, Steps, ask
-from aggregator.issues.kinds import find_kind
+from aggregator.issues.kinds.choice import find_kind
 from aggregator.issues.kinds.interface import IssuePlan
 from aggregator.issues.knowledge import Knowledge, filed_number, signatures_of
 from aggregator.issues.life.closings import (

@@ -16,7 +16,7 @@ from aggregator.ci.shared import find_error
 from aggregator.counts.history import KEPT_DAYS
 from aggregator.github import Steps
 from aggregator.issues.due.verdict import judge
-from aggregator.issues.kinds import find_kind
+from aggregator.issues.kinds.choice import find_kind
 from aggregator.issues.kinds.interface import Subject
 from aggregator.issues.knowledge import Knowledge, Policy, signatures_of
 from aggregator.issues.life.endings import Ending, Evidence, judge_return, last_seen

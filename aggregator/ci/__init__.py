@@ -1,4 +1,8 @@
-"""A failed run of GitHub Actions becomes an error: the reason in its log, flaky or broken, and health."""
+"""A failed run of GitHub Actions becomes an error. The core does not import this folder.
+
+Begin with `runs`. They pass through `watching`, `logs`, `states` and `issues`. `calls` asks GitHub, `workflows`
+reads workflow files, and `template` writes the one for `ci report`.
+"""
 
 from aggregator.upgrade.names import serve_old_paths
 

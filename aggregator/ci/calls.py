@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import NamedTuple
 
-from aggregator.ci.analyze import Analysis, Analyzer
+from aggregator.ci.logs.analyze import Analysis, Analyzer
 from aggregator.ci.runs import Job, Run
 from aggregator.github import Call
 

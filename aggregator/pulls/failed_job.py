@@ -3,8 +3,8 @@
 import re
 from collections.abc import Iterator
 
-from aggregator.ci.facts import JobFacts
-from aggregator.ci.record import key_line_of
+from aggregator.ci.logs.facts import JobFacts
+from aggregator.ci.logs.record import key_line_of
 from aggregator.output.categories import CATEGORIES, match_rule
 from aggregator.pulls.causes.classify import Cause
 from aggregator.pulls.proposing.restraint import why_manual

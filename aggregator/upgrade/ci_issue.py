@@ -1,9 +1,9 @@
-"""Released names of what is in `aggregator.issues.kinds.ci`."""
+"""Released names of what is in `aggregator.ci.issues.kind`."""
 
+from aggregator.ci.issues.kind import FLAKY as FLAKY
+from aggregator.ci.issues.kind import is_quiet_repeat as is_quiet_repeat
+from aggregator.ci.issues.kind import should_be_open as should_be_open
 from aggregator.github import Issue, Steps
-from aggregator.issues.kinds.ci import FLAKY as FLAKY
-from aggregator.issues.kinds.ci import is_quiet_repeat as is_quiet_repeat
-from aggregator.issues.kinds.ci import should_be_open as should_be_open
 from aggregator.issues.listing import Work
 from aggregator.reason import Reason
 from aggregator.state.ci import CiError

@@ -1,8 +1,9 @@
 """Released names of what is in `aggregator.issues.kinds`."""
 
+from aggregator.ci.issues import kind as ci
 from aggregator.github import Issue, Steps
 from aggregator.issues.bundles import Bundle
-from aggregator.issues.kinds import ci, job, phased
+from aggregator.issues.kinds import job, phased
 from aggregator.issues.life.turns import follow_plan
 from aggregator.issues.listing import Work
 from aggregator.reason import Reason

@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 import msgspec
 
-from aggregator.ci.health import health_of, with_broken
-from aggregator.ci.shared import read_errors, read_summaries, service_of
+from aggregator.ci.states.health import health_of, with_broken
+from aggregator.ci.states.shared import read_errors, read_summaries, service_of
 from aggregator.reason import Reason
 from aggregator.state import machine_name
 from aggregator.state.ci import Summary

@@ -10,9 +10,9 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from aggregator.ci.advice import split_advice
-from aggregator.ci.analyze import CHUNK, Analysis, Analyzer
-from aggregator.ci.patterns import Matcher
+from aggregator.ci.logs.advice import split_advice
+from aggregator.ci.logs.analyze import CHUNK, Analysis, Analyzer
+from aggregator.ci.logs.patterns import Matcher
 from aggregator.pulls.fix import show
 from aggregator.pulls.fixers.ci.own import choose_fixer, name_fixer
 from aggregator.redact import redact_lines, redact_text

@@ -10,14 +10,14 @@ import structlog
 import trio
 from msgspec.structs import replace
 
-from aggregator.ci.analyze import Analysis, Analyzer
 from aggregator.ci.calls import ListJobs, ListWorkflows, NewAnalyzer, ReadRun
-from aggregator.ci.failures import describe_run, read_attempt, read_log
+from aggregator.ci.issues.report import Report, marker_key_of
+from aggregator.ci.issues.text import WITHOUT_FLEET
+from aggregator.ci.logs.analyze import Analysis, Analyzer
+from aggregator.ci.logs.failures import describe_run, read_attempt, read_log
 from aggregator.ci.runs import RED, Run
-from aggregator.ci.tags import Tags
+from aggregator.ci.watching.tags import Tags
 from aggregator.github import Call, Compute, Elapsed, Failure, ReadSample, SaveDecision, SaveFact
-from aggregator.issues.ci_report import Report, marker_key_of
-from aggregator.issues.ci_text import WITHOUT_FLEET
 from aggregator.issues.task import Outcome
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord

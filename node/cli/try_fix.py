@@ -15,7 +15,7 @@ import msgspec
 import structlog
 import trio
 
-from aggregator.ci.facts import read_facts
+from aggregator.ci.logs.facts import read_facts
 from aggregator.github import Failure
 from aggregator.pulls.calls import Head, ReadHead
 from aggregator.pulls.checks.judge import why_doubt, why_wrong

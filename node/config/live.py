@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from aggregator.ci.runs import Scope
-from aggregator.ci.shared import service_of
+from aggregator.ci.states.shared import service_of
 from aggregator.counts.tally import counted_name
 from aggregator.issues.knowledge import Policy
 from aggregator.issues.task import Caps, FilingSettings

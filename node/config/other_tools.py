@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, cast
 
-from aggregator.ci.patterns import Pattern, read_pattern
+from aggregator.ci.logs.patterns import Pattern, read_pattern
 from node.config.edit import check
 from node.config.load import ConfigError
 from node.config.patterns import read_small_file

@@ -4,7 +4,7 @@ import time
 from collections.abc import Iterable
 from pathlib import Path
 
-from aggregator.ci.patterns import Matcher, Pattern, read_named_patterns
+from aggregator.ci.logs.patterns import Matcher, Pattern, read_named_patterns
 from node.config.load import ConfigError, Loaded
 from node.config.typed import decode_file
 

@@ -13,7 +13,6 @@ import trio
 from github import Github
 from github.Repository import Repository
 
-from aggregator.ci.analyze import Analysis, Analyzer
 from aggregator.ci.calls import (
     AnalyzeLog,
     ListAnnotations,
@@ -25,6 +24,7 @@ from aggregator.ci.calls import (
     ReadWorkflow,
     RunPage,
 )
+from aggregator.ci.logs.analyze import Analysis, Analyzer
 from aggregator.ci.runs import RED, Job, Run, Step
 from aggregator.github import Call, NotSent, Rejected
 from aggregator.reason import Reason

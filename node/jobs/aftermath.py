@@ -7,7 +7,7 @@ from typing import TypeVar
 
 import structlog
 
-from aggregator.ci.analyze import Analyzer
+from aggregator.ci.logs.analyze import Analyzer
 from aggregator.github import NotSent, Rejected, Steps
 from aggregator.issues.knowledge import Knowledge
 from aggregator.issues.task import Outcome, RetryState

@@ -14,11 +14,11 @@ import structlog
 import trio
 
 from aggregator import limits
-from aggregator.ci.analyze import Analyzer
-from aggregator.ci.health import describe_fall
-from aggregator.ci.patterns import Matcher
-from aggregator.ci.shared import CURSOR, SEVERITY, service_of
-from aggregator.ci.watch import Watch, slowdown
+from aggregator.ci.logs.analyze import Analyzer
+from aggregator.ci.logs.patterns import Matcher
+from aggregator.ci.states.health import describe_fall
+from aggregator.ci.states.shared import CURSOR, SEVERITY, service_of
+from aggregator.ci.watching.watch import Watch, slowdown
 from aggregator.counts.facets import Facet
 from aggregator.github import Failure
 from aggregator.notify.events import WORKFLOW, Event, with_facets

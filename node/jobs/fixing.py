@@ -8,7 +8,7 @@ from typing import NamedTuple
 import trio
 from msgspec.structs import replace
 
-from aggregator.ci.facts import read_facts
+from aggregator.ci.logs.facts import read_facts
 from aggregator.github import Issue
 from aggregator.pulls.calls import Head
 from aggregator.pulls.causes.classify import classify, text_of

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from aggregator.ci.facts import read_facts
+from aggregator.ci.logs.facts import read_facts
 from aggregator.pulls.fix import Checkout, Fix, Fixer, NoFix
 from aggregator.pulls.fixers import search_fix
 from aggregator.pulls.fixers.ci.own import find_own_fix

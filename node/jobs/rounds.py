@@ -4,7 +4,7 @@ import structlog
 import trio
 from msgspec.structs import replace
 
-from aggregator.ci.analyze import Analyzer
+from aggregator.ci.logs.analyze import Analyzer
 from aggregator.github import EditIssue, NotSent, ReadIssue, Rejected, try_ask
 from aggregator.issues.task import FilingTask
 from aggregator.pulls.calls import Head, ListPulls, Pull, ReadPull

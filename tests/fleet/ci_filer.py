@@ -6,10 +6,10 @@ from pathlib import Path
 
 import trio
 
-from aggregator.ci.analyze import Analyzer
-from aggregator.ci.record import failed_job_of
+from aggregator.ci.logs.analyze import Analyzer
+from aggregator.ci.logs.record import failed_job_of
 from aggregator.ci.runs import Scope
-from aggregator.ci.watch import Watch
+from aggregator.ci.watching.watch import Watch
 from aggregator.state import SharedState
 from node.cli.ci_run import perform
 from node.clock import SystemClock

@@ -2,7 +2,7 @@
 
 import pytest
 
-from aggregator.ci.watch import SWEEP_EVERY
+from aggregator.ci.watching.watch import SWEEP_EVERY
 from node.github import actions
 from tests.fleet.ci_filer import Filer, jobs_of, red_workflows
 from tests.fleet.workflows import Workflows, failing, job_log
@@ -80,7 +80,7 @@ def test_busy_branch_costs_one_request(ci, shop):
 
 def test_error_of_tags_that_an_earlier_release_took_for_branches_ends(ci, shop, monkeypatch):
     with monkeypatch.context() as earlier:
-        earlier.setattr("aggregator.ci.tags.Tags._recall", lambda *_: False)
+        earlier.setattr("aggregator.ci.watching.tags.Tags._recall", lambda *_: False)
         ci.red(tag="v1.0")
         ci.red(tag="v1.1")
         shared = Filer(shop, branches=["v*"]).shared
@@ -176,8 +176,8 @@ def test_error_of_a_tag_ends_with_its_workflow_file(ci, shop, monkeypatch):
 
 
 def test_more_waiting_runs_than_the_cursor_holds_do_not_hide_a_later_failure(ci, shop, monkeypatch):
-    monkeypatch.setattr("aggregator.ci.watch.UNFINISHED", 1)
-    monkeypatch.setattr("aggregator.ci.watch.AT_ONCE", 2)
+    monkeypatch.setattr("aggregator.ci.watching.watch.UNFINISHED", 1)
+    monkeypatch.setattr("aggregator.ci.watching.watch.AT_ONCE", 2)
     filer = Filer(shop)
     ci.run(None, status="waiting", jobs=[job("unit", "success"), job("deploy", None)], times=5)
     ci.red()

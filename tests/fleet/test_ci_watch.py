@@ -3,9 +3,9 @@
 import pytest
 from msgspec.structs import replace
 
-from aggregator.ci.watch import SWEEP_EVERY
+from aggregator.ci.issues.text import why_closed
+from aggregator.ci.watching.watch import SWEEP_EVERY
 from aggregator.github import NotSent
-from aggregator.issues.ci_text import why_closed
 from node.github import actions
 from node.github.actions import LOG_PAUSES
 from tests.fleet.ci_filer import Filer, jobs_of, red_workflows

@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from aggregator import limits
-from aggregator.ci.analyze import Analyzer
+from aggregator.ci.logs.analyze import Analyzer
 from aggregator.client.ending import describe
 from aggregator.output.entries import remove_data
 from aggregator.output.failure import read_failure, read_mixed

@@ -1,6 +1,6 @@
 """All commands count errors alike, and `bundle` names the threshold that holds one back."""
 
-from aggregator.ci.shared import service_of
+from aggregator.ci.states.shared import service_of
 from aggregator.state.lookups import merge_subject
 from node.api.census import count_listed
 from node.api.error_index import ErrorIndex

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from aggregator.ci.patterns import read_patterns
+from aggregator.ci.logs.patterns import read_patterns
 from aggregator.pulls.fix import Checkout, NoFix
 from aggregator.pulls.fixers.ci.own import name_fixer
 from aggregator.pulls.proposing.propose import FIXER

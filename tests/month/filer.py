@@ -3,10 +3,10 @@
 import msgspec
 
 from aggregator import limits
-from aggregator.ci.analyze import Analyzer
+from aggregator.ci.logs.analyze import Analyzer
 from aggregator.ci.runs import Scope
-from aggregator.ci.shared import CURSOR, WORKFLOW, service_of
-from aggregator.ci.watch import Watch
+from aggregator.ci.states.shared import CURSOR, WORKFLOW, service_of
+from aggregator.ci.watching.watch import Watch
 from aggregator.github import ReadSample
 from aggregator.records.sample import redact_in_steps
 from aggregator.signature import sign

@@ -83,7 +83,7 @@ def pytest_addoption(parser):
 
 
 def pytest_configure():
-    from aggregator.ci.analyze import Analyzer
+    from aggregator.ci.logs.analyze import Analyzer
     from aggregator.output import failure, log_line, traces
     from aggregator.output.stream import LogReader
     from aggregator.records import sentry

@@ -2,8 +2,8 @@
 
 import pytest
 
-from aggregator.ci.record import FailedJob, JobFailure
-from aggregator.ci.tracker import Examined, Found
+from aggregator.ci.logs.record import FailedJob, JobFailure
+from aggregator.ci.states.tracker import Examined, Found
 from aggregator.github import Compute
 from aggregator.pulls.fix import Change, NoFix
 from aggregator.pulls.following.merges import GitCommit, ListPullCommits, ReadBlob, TreeFile, find_parent

@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from aggregator.ci.advice import ADVICE
-from aggregator.ci.analyze import Analyzer
-from aggregator.ci.patterns import read_patterns
+from aggregator.ci.logs.advice import ADVICE
+from aggregator.ci.logs.analyze import Analyzer
+from aggregator.ci.logs.patterns import read_patterns
 from aggregator.output.categories import CATEGORIES
 from tests.unit.ci_logs import analyze, step
 

@@ -3,10 +3,10 @@
 import pytest
 from msgspec.structs import replace
 
-from aggregator.ci.failures import describe_job
-from aggregator.ci.owners import Owners
-from aggregator.ci.record import name_failure
+from aggregator.ci.logs.failures import describe_job
+from aggregator.ci.logs.record import name_failure
 from aggregator.ci.runs import Job
+from aggregator.ci.states.owners import Owners
 from aggregator.signature import sign
 from aggregator.state.ci import CiError
 from tests.names.entrances import RUN

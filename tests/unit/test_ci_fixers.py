@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from aggregator.ci.facts import read_facts
+from aggregator.ci.logs.facts import read_facts
 from aggregator.pulls.failed_job import why_no_agent
 from aggregator.pulls.files.workflow_file import diff_workflows
 from aggregator.pulls.fix import Change, Checkout, show

@@ -4,7 +4,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from aggregator.ci.record import FailedJob, JobFailure, is_superseded, make_records
+from aggregator.ci.logs.record import FailedJob, JobFailure, is_superseded, make_records
 from aggregator.github import AddComment, EditIssue, RemoveLabel
 from aggregator.notify.events import Dedup, filing_event
 from aggregator.records.sample import redact_in_steps

@@ -3,11 +3,11 @@
 import pytest
 from msgspec.structs import replace
 
-from aggregator.ci.analyze import Analyzer
 from aggregator.ci.calls import AnalyzeLog, ListJobs, ListRuns, ListWorkflows, ReadRun, RunPage
-from aggregator.ci.listing import FULL_EVERY, SWEEP_EVERY
+from aggregator.ci.logs.analyze import Analyzer
 from aggregator.ci.runs import Job, Run, Scope
-from aggregator.ci.watch import Watch
+from aggregator.ci.watching.listing import FULL_EVERY, SWEEP_EVERY
+from aggregator.ci.watching.watch import Watch
 from aggregator.counts.history import DAY
 from aggregator.github import Compute, NotSent
 from aggregator.reason import Reason

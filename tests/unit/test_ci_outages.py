@@ -4,11 +4,11 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from aggregator.ci.analyze import Analyzer
 from aggregator.ci.calls import AnalyzeLog, ListAnnotations, ListJobs
-from aggregator.ci.outages import OutageFilter, end_if_over
+from aggregator.ci.logs.analyze import Analyzer
 from aggregator.ci.runs import Job, Run
-from aggregator.ci.tracker import Tracker
+from aggregator.ci.states.outages import OutageFilter, end_if_over
+from aggregator.ci.states.tracker import Tracker
 from aggregator.cluster.replica import DECISION_BYTES
 from aggregator.pulls.proposing.recurring import is_fixable
 from aggregator.state import Decision, SharedState

@@ -3,9 +3,9 @@
 
 import pytest
 
-from aggregator.ci.analyze import Analyzer
-from aggregator.ci.failures import describe_job
-from aggregator.ci.outside import BILLING, RUNNERS, find_outside
+from aggregator.ci.logs.analyze import Analyzer
+from aggregator.ci.logs.failures import describe_job
+from aggregator.ci.logs.outside import BILLING, RUNNERS, find_outside
 from aggregator.ci.runs import Job, Run
 from tests.fleet.workflows import job_log
 

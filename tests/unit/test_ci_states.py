@@ -7,13 +7,13 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from aggregator.ci import flaky, health
-from aggregator.ci.analyze import Analyzer
-from aggregator.ci.facts import read_facts
-from aggregator.ci.failures import Attempt, describe_job, find_failures
-from aggregator.ci.record import make_records
+from aggregator.ci.logs.analyze import Analyzer
+from aggregator.ci.logs.facts import read_facts
+from aggregator.ci.logs.failures import Attempt, describe_job, find_failures
+from aggregator.ci.logs.record import make_records
 from aggregator.ci.runs import Job, Run, Scope
-from aggregator.ci.watch import COUNTED_IN_CURSOR, UNFINISHED, slowdown
+from aggregator.ci.states import flaky, health
+from aggregator.ci.watching.watch import COUNTED_IN_CURSOR, UNFINISHED, slowdown
 from aggregator.cluster.replica import DECISION_BYTES
 from aggregator.records.sample import redact_in_steps
 from aggregator.signature import sign

@@ -6,8 +6,8 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
-from aggregator.ci.advice import ADVICE
-from aggregator.issues import ci_text as text
+from aggregator.ci.issues import text
+from aggregator.ci.logs.advice import ADVICE
 from aggregator.issues.text import render
 from aggregator.state.ci import CiError, Position
 from node.cli.ci_analyze import describe

@@ -6,11 +6,11 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from aggregator.ci import flaky, health
-from aggregator.ci.analyze import Analyzer
 from aggregator.ci.calls import AnalyzeLog, ListJobs
+from aggregator.ci.logs.analyze import Analyzer
 from aggregator.ci.runs import Job, Step
-from aggregator.ci.tracker import Tracker
+from aggregator.ci.states import flaky, health
+from aggregator.ci.states.tracker import Tracker
 from aggregator.cluster.replica import DECISION_BYTES
 from aggregator.github import Compute
 from aggregator.signature import sign

@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from aggregator.ci.expression import Expression
+from aggregator.ci.logs.expression import Expression
 
 
 @pytest.mark.parametrize("cpu_time", [None, time.thread_time])

@@ -38,7 +38,7 @@ MODULES = modules_of(
     "aggregator.text",
     "aggregator.records",
     "aggregator.output",
-    "aggregator.ci.outside",
+    "aggregator.ci.logs.outside",
     "aggregator.client.ending",
     "aggregator.client.python_names",
 )

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from aggregator.ci.patterns import Pattern
+from aggregator.ci.logs.patterns import Pattern
 from aggregator.output.failure import read_failure, read_mixed
 from aggregator.output.lines import LineSplitter
 from tests.unit.ci_logs import JOBS, analyze, expand_job, step

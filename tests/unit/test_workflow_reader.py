@@ -2,7 +2,7 @@
 
 import pytest
 
-from aggregator.ci.failures import read_job_settings, read_time_limits
+from aggregator.ci.logs.failures import read_job_settings, read_time_limits
 
 PLAIN = "jobs:\n  unit:\n    timeout-minutes: 5\n  nightly:\n    continue-on-error: true\n"
 

@@ -4,10 +4,10 @@ from typing import NamedTuple
 
 import msgspec
 
+from aggregator.ci.issues.report import Report, marker_key_of
+from aggregator.ci.issues.text import WITHOUT_FLEET
 from aggregator.ci.runs import Scope
 from aggregator.github import Claim, Comment, Issue
-from aggregator.issues.ci_report import Report, marker_key_of
-from aggregator.issues.ci_text import WITHOUT_FLEET
 from aggregator.records.record import ErrorRecord
 from aggregator.state import Decision, Fact, FactKey
 from tests.month.actions import REPOSITORY, PlannedJob, PlannedStep, VirtualActions

@@ -1,8 +1,8 @@
 """The list of the kinds, and which one a group has."""
 
-from aggregator.ci.shared import find_error
+from aggregator.ci.issues.kind import CiIssue
+from aggregator.ci.states.shared import find_error
 from aggregator.issues.bundles import Bundle
-from aggregator.issues.kinds.ci import CiIssue
 from aggregator.issues.kinds.error import ErrorIssue
 from aggregator.issues.kinds.interface import IssueKind
 from aggregator.issues.kinds.job import JobIssue

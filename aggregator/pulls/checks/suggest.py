@@ -8,7 +8,7 @@ either, because a guess runs all tests.
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from aggregator.ci.facts import read_facts
+from aggregator.ci.logs.facts import read_facts
 from aggregator.pulls.checks.guess import find_folder, guess_checks
 from aggregator.pulls.checks.workflows import Candidate, Wanted, find_job_with_services, rank_runs
 from aggregator.pulls.fix import find_files

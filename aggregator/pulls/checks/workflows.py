@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping
 from itertools import islice
 from typing import Any, NamedTuple
 
-from aggregator.ci.facts import JobFacts
+from aggregator.ci.logs.facts import JobFacts
 from aggregator.ci.workflows import ParsedWorkflow, Unsuitable, as_list, as_map, is_workflow
 from aggregator.pulls.checks.commands import SHIPPING, is_vague
 from aggregator.pulls.checks.expressions import Values, expand, list_rows, may_run

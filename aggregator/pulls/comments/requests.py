@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 
 import msgspec
 
-from aggregator.ci.shared import find_error
+from aggregator.ci.states.shared import find_error
 from aggregator.counts.tally import Total
 from aggregator.github import Issue, ReadRights, Rights, SaveOrder, Steps, ask, has_marker, try_ask
 from aggregator.issues.creating.consent import FIX_LABEL, is_fix_label

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping
 from itertools import product
 
-from aggregator.ci.facts import read_facts
+from aggregator.ci.logs.facts import read_facts
 from aggregator.ci.workflows import is_workflow
 from aggregator.pulls.failed_job import find_program_errors
 from aggregator.pulls.fix import Checkout, Fix, Fixer, NoFix

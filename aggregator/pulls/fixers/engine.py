@@ -8,8 +8,8 @@ import re
 from collections.abc import Sequence
 from typing import Any, NamedTuple, cast
 
-from aggregator.ci.facts import read_facts
-from aggregator.ci.record import failed_job_of, key_line_of
+from aggregator.ci.logs.facts import read_facts
+from aggregator.ci.logs.record import failed_job_of, key_line_of
 from aggregator.github import Issue
 from aggregator.issues.text.render import LOG_LINES
 from aggregator.pulls.checks.comparison import TEST_PATH

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from aggregator.ci.shared import find_error
+from aggregator.ci.states.shared import find_error
 from aggregator.github import Call, Issue, ReadIssue, Steps, ask, try_ask
 from aggregator.issues.knowledge import filed_number
 from aggregator.issues.listing import comment_once

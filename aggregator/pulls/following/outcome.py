@@ -12,7 +12,7 @@ from collections.abc import Collection
 from typing import NamedTuple
 
 from aggregator.ci.runs import JOB_CHARS
-from aggregator.ci.shared import find_error
+from aggregator.ci.states.shared import find_error
 from aggregator.counts.history import KEPT_DAYS
 from aggregator.github import Steps
 from aggregator.issues.due.verdict import judge

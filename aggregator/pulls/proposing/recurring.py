@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping
 
 import msgspec
 
-from aggregator.ci.shared import find_error
+from aggregator.ci.states.shared import find_error
 from aggregator.github import SaveDecision, Steps, ask
 from aggregator.pulls.calls import Pulls
 from aggregator.pulls.proposing.restraint import records

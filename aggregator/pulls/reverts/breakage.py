@@ -9,8 +9,8 @@ from typing import NamedTuple
 
 from aggregator.ci.calls import ListJobs, ListRuns, NewAnalyzer, ReadRun
 from aggregator.ci.runs import COMMIT_CHARS, RED, Run, Scope
-from aggregator.ci.shared import read_errors
-from aggregator.ci.tracker import Examined, Tracker
+from aggregator.ci.states.shared import read_errors
+from aggregator.ci.states.tracker import Examined, Tracker
 from aggregator.github import Steps, ask
 from aggregator.issues.listing import DAY
 from aggregator.pulls.calls import ListChecks

@@ -3,7 +3,7 @@
 from typing import NamedTuple
 
 from aggregator.ci.calls import ListJobs, NewAnalyzer, ReadRun
-from aggregator.ci.failures import read_log
+from aggregator.ci.logs.failures import read_log
 from aggregator.github import Rejected, Steps, ask
 from aggregator.pulls.calls import CommitCheck, ListChecks
 

@@ -7,8 +7,8 @@ from pathlib import Path
 import trio
 from msgspec.structs import replace
 
-from aggregator.ci.analyze import Analyzer
 from aggregator.ci.calls import AnalyzeLog, ListJobs, ListRuns, ReadRun
+from aggregator.ci.logs.analyze import Analyzer
 from aggregator.ci.runs import RED, Run
 from aggregator.github import (
     AddComment,

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from shlex import join
 from typing import NamedTuple
 
-from aggregator.ci.facts import read_facts
+from aggregator.ci.logs.facts import read_facts
 from aggregator.pulls.fix import (
     Checkout,
     Command,

@@ -6,9 +6,9 @@ A record can only select one of them. None of its text becomes part of a command
 import re
 from collections.abc import Sequence
 
-from aggregator.ci.advice import ADVICE
-from aggregator.ci.facts import read_facts
-from aggregator.ci.patterns import Matcher
+from aggregator.ci.logs.advice import ADVICE
+from aggregator.ci.logs.facts import read_facts
+from aggregator.ci.logs.patterns import Matcher
 from aggregator.pulls.fix import Fix, show
 from aggregator.pulls.proposing.restraint import records
 from aggregator.records.record import ErrorRecord

@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable, Iterator, Mapping
 from typing import NamedTuple
 
-from aggregator.ci.facts import JobFacts
+from aggregator.ci.logs.facts import JobFacts
 from aggregator.ci.workflows import Unsuitable, as_map, is_workflow
 from aggregator.pulls.files.workflow_file import WorkflowFile
 from aggregator.pulls.fix import Checkout, Fix

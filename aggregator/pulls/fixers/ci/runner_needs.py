@@ -4,7 +4,7 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from aggregator.ci.facts import JobFacts
+from aggregator.ci.logs.facts import JobFacts
 from aggregator.pulls.fixers.python.distributions import DISTRIBUTIONS
 
 

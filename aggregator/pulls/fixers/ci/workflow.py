@@ -5,7 +5,7 @@ from collections.abc import Callable, Mapping
 from fnmatch import fnmatch
 from typing import Any, NamedTuple
 
-from aggregator.ci.facts import JobFacts
+from aggregator.ci.logs.facts import JobFacts
 from aggregator.ci.workflows import Unsuitable, as_map, is_workflow
 from aggregator.pulls.files.workflow_file import WorkflowFile
 from aggregator.pulls.fix import Checkout, Fix

@@ -8,7 +8,7 @@ import re
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from aggregator.ci.record import JobFailure
+from aggregator.ci.logs.record import JobFailure
 from aggregator.redact import redact_text
 from aggregator.signature.cause import NO_CONNECTION, find_address
 

@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Sequence
 
-from aggregator.ci.failures import Attempt, is_copy
+from aggregator.ci.logs.failures import Attempt, is_copy
 from aggregator.ci.runs import JOB_CHARS, STEM_CHARS, TAGS, Job, Run, short_hash
 from aggregator.state.ci import Position, Spot
 

@@ -11,14 +11,14 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from aggregator.ci.advice import split_advice
-from aggregator.ci.flaky import IN_A_ROW
-from aggregator.ci.record import TESTS, bare_test, failed_job_of, key_line_of
+from aggregator.ci.issues import outage_text as ci_outage_text
+from aggregator.ci.issues.body import ADVICE_END, read_key_line, replace_parts
+from aggregator.ci.logs.advice import split_advice
+from aggregator.ci.logs.record import TESTS, bare_test, failed_job_of, key_line_of
 from aggregator.ci.runs import JOB_CHARS, TAGS, short_hash
+from aggregator.ci.states.flaky import IN_A_ROW
 from aggregator.github import Issue, issue_marker
-from aggregator.issues import ci_outage_text
 from aggregator.issues.bundles import Bundle
-from aggregator.issues.ci_body import ADVICE_END, read_key_line, replace_parts
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.text import render
 from aggregator.issues.text.render import (

@@ -8,9 +8,9 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from aggregator.ci.flaky import WEEK
 from aggregator.ci.runs import MANUAL_EVENTS, Run
-from aggregator.ci.tracker import Examined, Tracker
+from aggregator.ci.states.flaky import WEEK
+from aggregator.ci.states.tracker import Examined, Tracker
 from aggregator.github import Steps
 
 CANCELLED = 3  # newest cancelled runs of a workflow and event that are looked into

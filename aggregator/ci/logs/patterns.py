@@ -8,7 +8,7 @@ from typing import Annotated, Any, cast
 
 import msgspec
 
-from aggregator.ci.expression import Expression
+from aggregator.ci.logs.expression import Expression
 
 EXAMPLES = {"command": '["make", "generate"]', "check": '["make", "check-generated"]'}
 SHELL_WORDS = frozenset({"&&", "||", "|", ">", ">>", "2>&1"})

@@ -9,12 +9,12 @@ from functools import lru_cache
 
 from msgspec.structs import replace
 
-from aggregator.ci.flaky import EVENT_BYTES
-from aggregator.ci.health import mark_flaky
-from aggregator.ci.outside import BILLING, RUNNERS, Outside
-from aggregator.ci.record import fingerprint_of
+from aggregator.ci.logs.outside import BILLING, RUNNERS, Outside
+from aggregator.ci.logs.record import fingerprint_of
 from aggregator.ci.runs import COMMIT_CHARS, EDITING_EVENTS, Run
-from aggregator.ci.tracker import Examined, Found, Tracker
+from aggregator.ci.states.flaky import EVENT_BYTES
+from aggregator.ci.states.health import mark_flaky
+from aggregator.ci.states.tracker import Examined, Found, Tracker
 from aggregator.counts.tally import clip
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_public

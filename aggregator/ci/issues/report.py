@@ -10,14 +10,14 @@ from collections.abc import Mapping
 from msgspec.structs import replace
 
 from aggregator.ci.calls import ListRuns, NewAnalyzer, ReadRun
+from aggregator.ci.issues import text
 from aggregator.ci.runs import Run
-from aggregator.ci.shared import total_of
-from aggregator.ci.tags import Tags
-from aggregator.ci.tracker import Examined, Tracker, read_later_green
+from aggregator.ci.states.shared import total_of
+from aggregator.ci.states.tracker import Examined, Tracker, read_later_green
+from aggregator.ci.watching.tags import Tags
 from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
 from aggregator.github import Issue, ListIssues, ReadClaim, ReadIssue, Steps, ask, try_ask
-from aggregator.issues import ci_text as text
 from aggregator.issues.creating.create import find_or_create
 from aggregator.issues.knowledge import Knowledge, Policy
 from aggregator.issues.life.filed import Filed

@@ -13,11 +13,9 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from aggregator import limits
-from aggregator.ci import flaky
-from aggregator.ci.advice import ADVICE
-from aggregator.ci.analyze import KEY_LINES, FailedTest
-from aggregator.ci.passes import stem_of
-from aggregator.ci.record import (
+from aggregator.ci.logs.advice import ADVICE
+from aggregator.ci.logs.analyze import KEY_LINES, FailedTest
+from aggregator.ci.logs.record import (
     TESTS,
     JobFailure,
     bare_test,
@@ -28,6 +26,8 @@ from aggregator.ci.record import (
     name_failure,
 )
 from aggregator.ci.runs import Run, short_hash
+from aggregator.ci.states import flaky
+from aggregator.ci.states.passes import stem_of
 from aggregator.output.headings import NO_TEST
 from aggregator.records.record import ErrorRecord
 from aggregator.signature import sign

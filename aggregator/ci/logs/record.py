@@ -11,9 +11,9 @@ from typing import Literal, NamedTuple
 import msgspec
 
 from aggregator import limits
-from aggregator.ci.analyze import FailedTest
+from aggregator.ci.logs.analyze import FailedTest
 from aggregator.ci.runs import short_hash, without_matrix
-from aggregator.ci.shared import SEVERITY, service_of
+from aggregator.ci.states.shared import SEVERITY, service_of
 from aggregator.output.docker import find_failed_command
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_for_signature, redact_text

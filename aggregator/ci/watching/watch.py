@@ -6,20 +6,20 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from aggregator.ci import flaky
 from aggregator.ci.calls import ListWorkflows, NewAnalyzer, ReadRun
-from aggregator.ci.listing import BY_ID as BY_ID
-from aggregator.ci.listing import FULL_AGE, PAGES, Listed, Listing, fills_summaries
-from aggregator.ci.listing import SWEEP_EVERY as SWEEP_EVERY
-from aggregator.ci.outages import OutageFilter, end_if_over
-from aggregator.ci.present import CANCELLED as CANCELLED
-from aggregator.ci.present import examine_present
-from aggregator.ci.record import is_superseded
+from aggregator.ci.logs.record import is_superseded
 from aggregator.ci.runs import MANUAL_EVENTS, RED, TAGS, Run, Scope, workflow_key
-from aggregator.ci.shared import CURSOR, ERROR, WORKFLOW, read_cursor, read_errors, read_summaries
-from aggregator.ci.tags import Tags, has_failed_on_line, move_to_line
-from aggregator.ci.tracker import Examined, Found, Tracker
-from aggregator.ci.unfinished import Look, Unfinished
+from aggregator.ci.states import flaky
+from aggregator.ci.states.outages import OutageFilter, end_if_over
+from aggregator.ci.states.shared import CURSOR, ERROR, WORKFLOW, read_cursor, read_errors, read_summaries
+from aggregator.ci.states.tracker import Examined, Found, Tracker
+from aggregator.ci.watching.listing import BY_ID as BY_ID
+from aggregator.ci.watching.listing import FULL_AGE, PAGES, Listed, Listing, fills_summaries
+from aggregator.ci.watching.listing import SWEEP_EVERY as SWEEP_EVERY
+from aggregator.ci.watching.present import CANCELLED as CANCELLED
+from aggregator.ci.watching.present import examine_present
+from aggregator.ci.watching.tags import Tags, has_failed_on_line, move_to_line
+from aggregator.ci.watching.unfinished import Look, Unfinished
 from aggregator.github import Failure, Steps, ask
 from aggregator.records.record import ErrorRecord
 from aggregator.state import SharedState

@@ -1,4 +1,4 @@
-"""A cause of failed CI jobs. Its issue opens and closes as its phase changes (see `aggregator.ci.flaky`).
+"""A cause of failed CI jobs. Its issue opens and closes as its phase changes (see `aggregator.ci.states.flaky`).
 
 An issue that a person closed stays closed, until a run that began later fails.
 
@@ -18,11 +18,11 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from aggregator.ci.record import is_superseded
-from aggregator.ci.shared import total_of
+from aggregator.ci.issues import text as ci_text
+from aggregator.ci.logs.record import is_superseded
+from aggregator.ci.states.shared import total_of
 from aggregator.counts.tally import ServiceFilter, Total
 from aggregator.github import Compute, Issue, Steps, ask
-from aggregator.issues import ci_text
 from aggregator.issues.bundles import Bundle
 from aggregator.issues.kinds.interface import IssuePlan, Remark
 from aggregator.issues.kinds.phased import PhasedIssue

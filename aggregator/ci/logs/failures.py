@@ -12,9 +12,9 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from aggregator import limits
-from aggregator.ci.analyze import Analysis
 from aggregator.ci.calls import AnalyzeLog, ListAnnotations, ListJobs, NewAnalyzer, ReadWorkflow
-from aggregator.ci.record import TESTS, FailedJob, JobFailure
+from aggregator.ci.logs.analyze import Analysis
+from aggregator.ci.logs.record import TESTS, FailedJob, JobFailure
 from aggregator.ci.runs import RED, Job, Run, without_matrix
 from aggregator.ci.workflows import ParsedWorkflow, Unsuitable
 from aggregator.github import Compute, Steps, ask

@@ -11,7 +11,7 @@ from functools import partial
 from msgspec.structs import replace
 
 from aggregator.ci.calls import ListJobs, NewAnalyzer, ReadWorkflow
-from aggregator.ci.failures import (
+from aggregator.ci.logs.failures import (
     GATE_SECONDS,
     STOPPING,
     Attempt,
@@ -21,7 +21,7 @@ from aggregator.ci.failures import (
     read_job_settings,
     speaks_of_other_jobs,
 )
-from aggregator.ci.record import JobFailure
+from aggregator.ci.logs.record import JobFailure
 from aggregator.ci.runs import RED, Job, Run, without_matrix
 from aggregator.github import Compute, Steps, ask
 

@@ -12,8 +12,8 @@ from typing import Any
 
 import msgspec
 
-from aggregator.ci.advice import ADVICE, choose_advice
-from aggregator.ci.patterns import Matcher, Pattern
+from aggregator.ci.logs.advice import ADVICE, choose_advice
+from aggregator.ci.logs.patterns import Matcher, Pattern
 from aggregator.output import forms
 from aggregator.output.categories import match_rule
 from aggregator.output.clue import Clue

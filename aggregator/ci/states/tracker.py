@@ -4,15 +4,15 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import partial, reduce
 from typing import NamedTuple
 
-from aggregator.ci import flaky, health
 from aggregator.ci.calls import NewAnalyzer
-from aggregator.ci.failures import Attempt, read_attempt
-from aggregator.ci.outside import Outside, find_outside
-from aggregator.ci.owners import Owners
-from aggregator.ci.passes import is_over, spot_of
-from aggregator.ci.record import JobFailure
+from aggregator.ci.logs.failures import Attempt, read_attempt
+from aggregator.ci.logs.outside import Outside, find_outside
+from aggregator.ci.logs.record import JobFailure
 from aggregator.ci.runs import Job, Run
-from aggregator.ci.verdict import judge
+from aggregator.ci.states import flaky, health
+from aggregator.ci.states.owners import Owners
+from aggregator.ci.states.passes import is_over, spot_of
+from aggregator.ci.states.verdict import judge
 from aggregator.github import Compute, Steps, ask
 from aggregator.records.record import ErrorRecord
 from aggregator.state.ci import CiError, Summary

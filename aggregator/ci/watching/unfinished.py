@@ -8,8 +8,8 @@ from collections.abc import Collection
 from typing import NamedTuple
 
 from aggregator.ci.calls import ListJobs
-from aggregator.ci.flaky import WEEK
 from aggregator.ci.runs import Run
+from aggregator.ci.states.flaky import WEEK
 from aggregator.github import Steps, ask
 
 PATIENCE = 30 * 60  # seconds for which running jobs are awaited, since a whole matrix is grouped best

@@ -42,8 +42,8 @@ from node.api.schemas import (
 from node.clock import run_in_slices
 from node.config import places
 from node.config.live import settings_of
+from node.pulls.classifier import load_model
 from node.store import StoreError
-from node.store.classifier import load_model
 from node.store.store import read_audit_log
 
 ACTIONS = {"due": "create", "waiting": "create", "filed": "update"}  # on GitHub, by state

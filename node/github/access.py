@@ -68,24 +68,13 @@ from aggregator.reason import Reason
 from node.clock import Clock
 from node.config import Config, ConfigError
 from node.config.live import LiveSettings
-from node.github import (
-    actions,
-    branches,
-    checks,
-    claims,
-    comments,
-    issues,
-    merges,
-    pulls,
-    reviews,
-    source,
-    timeline,
-)
+from node.github import actions, claims, comments, issues, source, timeline
 from node.github.client import GitHubClient, GitHubStatistics, get, send
 from node.github.errors import Elsewhere, says
-from node.github.files import read_date, read_history
 from node.github.repository import FACTS_AGE, RepositoryFacts, Session, read_rights
 from node.github.token import App, GitHubToken, TokenError, find_token
+from node.pulls.github import branches, checks, merges, pulls, reviews
+from node.pulls.github.files import read_date, read_history
 
 log = structlog.get_logger("github")
 

@@ -13,7 +13,7 @@ from node.github.client import PER_PAGE, get
 from node.github.errors import about_issue
 from node.github.issues import COMMENT_CHARS, read_page
 from node.github.repository import Session
-from node.github.reviews import WireAuthor
+from node.pulls.github.reviews import WireAuthor
 
 # without `since`, because an ETag belongs to one address
 NEWEST_FIRST = {"sort": "created", "direction": "desc", "per_page": str(PER_PAGE)}

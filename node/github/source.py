@@ -6,8 +6,8 @@ from github import Github
 from aggregator.issues.text.source import ReadTree, Tree
 from aggregator.pulls.calls import ReadHead
 from node.github.client import get
-from node.github.pulls import read_head
 from node.github.repository import Session
+from node.pulls.github.pulls import read_head
 
 TREE_AGE = 300.0  # seconds: the issues of one run share an answer
 

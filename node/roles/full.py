@@ -40,8 +40,6 @@ from node.jobs.ci import CiService
 from node.jobs.comments import CommentService
 from node.jobs.issues import IssueService, OtherNodes
 from node.jobs.misses import MissService, Outlets
-from node.jobs.own_fixers import with_own_fixers
-from node.jobs.pulls import PullService, Workshop
 from node.jobs.schedules import ScheduleService
 from node.notify import Notifier
 from node.notify.news import NewsWatcher
@@ -49,6 +47,8 @@ from node.ops.doctor.filing import TOKEN_TOPIC, answer_token_check
 from node.ops.doctor.running import examine_node
 from node.patterns.service import PatternService
 from node.ports import serve_control, serve_sentry
+from node.pulls.tasks.own_fixers import with_own_fixers
+from node.pulls.tasks.service import PullService, Workshop
 from node.store import Store, StoreError
 from node.store.counts import CountStore
 from node.store.eraser import Eraser

@@ -16,9 +16,9 @@ from aggregator.times import SECONDS, read_amount
 from aggregator.times import is_bare_number as is_bare_number
 from node.config import edit
 from node.config.values import SPELLINGS, to_toml
-from node.github.checks import WireWorkflowRun
-from node.github.files import prepare_changes
 from node.github.repository import Session
+from node.pulls.github.checks import WireWorkflowRun
+from node.pulls.github.files import prepare_changes
 from node.sandbox import agent as untyped_agent
 from node.sandbox import runner, start
 from node.sandbox.agent import Meter, Model

@@ -20,9 +20,9 @@ from aggregator.pulls.fixers import search_fix
 from aggregator.pulls.fixers.engine import Evidence
 from aggregator.records.record import ErrorRecord
 from node import sandbox
-from node.cli.try_fix import open_folder
 from node.config.schema import Pulls
-from node.jobs.fixing import Fixing, Workshop
+from node.pulls.cli.try_fix import open_folder
+from node.pulls.tasks.fixing import Fixing, Workshop
 from tests.integration.projects import INDEX
 
 # Each package was chosen before its first run. No rule was changed for idna, or for those of the second list.

@@ -5,9 +5,9 @@ import time
 import pytest
 
 from aggregator.pulls.fixers.engine import engine_fix
-from node.config.models import LanguageModel
 from node.config.values import Secret
-from node.jobs.agent import agent_command, agent_variables
+from node.pulls.agent.models import LanguageModel
+from node.pulls.agent.setup import agent_command, agent_variables
 from tests.integration.projects import INDEX, check_fix
 from tests.integration.test_engine import EXPLAIN, FINISH, KEY, PROJECT, PROVE, REPAIR, serve_model
 from tests.unit.test_engine_fix import RECORD

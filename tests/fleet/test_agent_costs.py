@@ -11,11 +11,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from node.config.models import LanguageModel
-from node.config.priced_models import PRICED
 from node.config.schema import SETTINGS
 from node.config.values import Secret
-from node.jobs.agent import agent_command, agent_variables
+from node.pulls.agent.models import LanguageModel
+from node.pulls.agent.priced_models import PRICED
+from node.pulls.agent.setup import agent_command, agent_variables
 
 pytestmark = pytest.mark.long
 

@@ -18,7 +18,7 @@ from node.context import Context
 from node.github.access import GitHubAccess
 from node.jobs.comments import CommentService
 from node.jobs.issues import IssueService, OtherNodes
-from node.jobs.pulls import PullService, Workshop
+from node.pulls.tasks.service import PullService, Workshop
 from node.store import open_store
 from node.store.state import open_state
 from tests.integration.github_world import SHOP, github_world

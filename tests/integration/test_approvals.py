@@ -7,7 +7,7 @@ import pytest
 from aggregator.issues.listing import DAY
 from aggregator.reason import Reason
 from aggregator.state.erasures import EVERYTHING, milliseconds, scope_of_error
-from node.jobs import stored_changes
+from node.pulls.tasks import stored_changes
 from tests.integration.mender import KEY, mending
 from tests.unit.factories import name
 from tests.unit.pull_desk import FIX

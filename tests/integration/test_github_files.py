@@ -9,7 +9,7 @@ from aggregator.github import Rejected
 from aggregator.pulls.calls import PushCommit, ReadHead
 from aggregator.pulls.fix import TAG_HEADER, Change, hash_blob
 from node.github.client import send
-from node.github.files import check_base, list_tree
+from node.pulls.github.files import check_base, list_tree
 from node.sandbox import read_checkout
 from tests.integration.github_world import SHOP, github_world
 

@@ -31,9 +31,9 @@ from aggregator.pulls.fix import Change
 from aggregator.pulls.proposing.propose import Proposal, settle
 from aggregator.reason import Reason
 from aggregator.state import PullRecord, SharedState, read_pull
-from node.github import pulls
 from node.github.access import GitHub
 from node.jobs.issues import drive
+from node.pulls.github import pulls
 from tests.integration.filing_process import Process, started
 from tests.integration.github_world import SHOP, World, github_world
 from tests.unit.factories import name

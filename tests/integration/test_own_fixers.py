@@ -14,7 +14,7 @@ from node.cli.command import Cli
 from node.cli.config_import import import_settings
 from node.config import ConfigError, load
 from node.config.fleet import require_shared
-from node.jobs.own_fixers import with_own_fixers
+from node.pulls.tasks.own_fixers import with_own_fixers
 from tests.integration.run_cli import Home
 
 TABLE = "[stale]\npattern = '(\\w+) is out of date'\n"

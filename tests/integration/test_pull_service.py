@@ -21,7 +21,7 @@ from aggregator.state import PullRecord, issue_subject, merge_subject, read_pull
 from aggregator.steps import finish
 from node.config import load
 from node.context import Context
-from node.jobs.pulls import PullService, Workshop
+from node.pulls.tasks.service import PullService, Workshop
 from node.store import open_store
 from node.store.state import open_state
 from tests.integration.test_issue_service import PLACE, Node, SettableClock

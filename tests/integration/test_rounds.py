@@ -8,7 +8,8 @@ from aggregator.issues.listing import DAY
 from aggregator.reason import Reason
 from aggregator.records.record import ExceptionInfo, Frame
 from aggregator.state import merge_subject
-from node.jobs import following, pulls
+from node.pulls.tasks import following
+from node.pulls.tasks import service as pulls
 from tests.integration.mender import Mender, mending
 from tests.integration.network_fleet import until
 from tests.integration.talker import BRANCH, DRAFT, ISSUE, SECRET, Talker

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from node.cli.causes import read_examples
 from node.cli.command import Usage
+from node.pulls.cli.causes import read_examples
 from tests.causes.__main__ import COMMON
 from tests.integration.run_cli import Home
 

@@ -4,8 +4,8 @@ import pytest
 
 from aggregator.pulls.checks.suggest import suggest_check
 from node.config import SetupError
-from node.config.models import find_models
 from node.config.schema import Pulls
+from node.pulls.agent.models import find_models
 
 
 def test_key_goes_only_to_its_provider(tmp_path):

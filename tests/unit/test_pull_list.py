@@ -6,7 +6,7 @@ import pytest
 
 from node.api.schemas import PullRow
 from node.cli.command import Usage
-from node.cli.pulls import listed, panic
+from node.pulls.cli.pulls import listed, panic
 
 
 def test_whole_reason_fits_into_80_columns(monkeypatch: pytest.MonkeyPatch) -> None:

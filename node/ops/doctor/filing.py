@@ -13,9 +13,9 @@ from node.api.services import Services
 from node.api.words import why
 from node.config import Places
 from node.config.schema import Pulls
-from node.jobs.agent import hash_settings
 from node.ops.doctor.case import PROBLEM, make_case, problem, unknown
 from node.ops.doctor.github import check_token
+from node.pulls.agent.setup import hash_settings
 
 TOKEN_TOPIC = "token"  # noqa: S105  # the name of a request
 DEADLINE = 10.0  # seconds for a filer to ask GitHub

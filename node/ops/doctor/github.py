@@ -6,12 +6,12 @@ from node.api.schemas import Finding
 from node.config import SetupError
 from node.config.fleet import FLEET
 from node.config.live import policy_of, watched_by
-from node.config.models import find_models
-from node.config.priced_models import PRICED
 from node.github.access import GitHub
 from node.github.errors import LIMIT_WAIT
 from node.github.repository import RepositoryFacts
 from node.ops.doctor.case import OK, Case, advice, ok, problem, unknown
+from node.pulls.agent.models import find_models
+from node.pulls.agent.priced_models import PRICED
 
 LOG_IN = (
     "run `gh auth login` as the node's user, set GITHUB_TOKEN in the node's environment, or, under systemd, set "

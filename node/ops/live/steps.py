@@ -29,8 +29,8 @@ from aggregator.pulls.calls import CreatePull, ListPulls, PushCommit, ReadHead, 
 from aggregator.pulls.fix import Change
 from aggregator.reason import Reason
 from aggregator.text import plural
-from node.github.files import MODES, compare_archive, list_tree
 from node.ops.live.scratch import ISSUE, LABEL, Mismatch, Scratch, Skip, Step, expect
+from node.pulls.github.files import MODES, compare_archive, list_tree
 
 TEXT = "`aggregator doctor --live` wrote this to test GitHub. You can ignore it."
 RUN_PAGES = 5

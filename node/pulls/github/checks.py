@@ -16,8 +16,8 @@ from aggregator.pulls.calls import HIDDEN, CommitCheck, CommitChecks, ListChecks
 from aggregator.pulls.following.readiness import choose_run
 from aggregator.reason import Reason
 from aggregator.upgrade.names import serve_old_names
-from node.github.conditional import poll_list
 from node.github.repository import Session
+from node.pulls.github.conditional import poll_list
 
 T = TypeVar("T")
 

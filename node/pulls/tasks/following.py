@@ -18,7 +18,7 @@ from aggregator.pulls.rounds.conversation import read_conversation, record_revie
 from aggregator.reason import Reason
 from aggregator.state import PullRecord
 from node.clock import run_in_slices
-from node.jobs.pull_tools import PullTools
+from node.pulls.tasks.pull_tools import PullTools
 
 PER_POLL = 5  # pull requests of a repository; they take turns
 

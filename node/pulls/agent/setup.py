@@ -5,13 +5,13 @@ from importlib import resources
 
 from aggregator.pulls.fix import Command
 from aggregator.signature.s1 import digest
-from node.config.models import LanguageModel
 from node.config.schema import Pulls
+from node.pulls.agent.models import LanguageModel
 
 AGENT = "mini-swe-agent==2.4.6"
 # Without the packages for its benchmarks and its user interface, which are large.
 # LiteLLM has the table of prices, from which a newer version drops retired models.
-# When you raise it, a test shows what changes in `node/config/priced_models.py`.
+# When you raise it, a test shows what changes in `node/pulls/agent/priced_models.py`.
 PACKAGES = "litellm==1.115.1 jinja2 platformdirs pydantic python-dotenv pyyaml requests rich tenacity"
 # `python3` is the project's Python, which may be too old for the agent.
 _START = f"""\

@@ -18,8 +18,8 @@ from aggregator.pulls.following.merges import (
 from aggregator.reason import Reason
 from node.github.client import PER_PAGE, get
 from node.github.errors import about_issue
-from node.github.files import list_tree
 from node.github.repository import Session
+from node.pulls.github.files import list_tree
 
 FOLDER = "040000"  # mode
 

@@ -19,7 +19,7 @@ from node.api.client import Unreachable
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Usage, become_owner
 from node.cli.tables import table
 from node.config.typed import decode_file
-from node.store.classifier import load_model, save_model
+from node.pulls.classifier import load_model, save_model
 
 MONTHS = 6  # that fit into 80 columns
 FILE_BYTES = 16 * 2**20

@@ -39,9 +39,9 @@ from aggregator.state import (
 )
 from aggregator.text import brief
 from node.clock import run_in_slices
-from node.jobs.attempts import NoProposal
-from node.jobs.fixing import Files
-from node.jobs.pull_tools import PullTools
+from node.pulls.tasks.attempts import NoProposal
+from node.pulls.tasks.fixing import Files
+from node.pulls.tasks.pull_tools import PullTools
 
 # The issue is open after a run with this outcome.
 OPEN = frozenset({Reason.CREATED, Reason.FOUND, Reason.UPDATED, Reason.UP_TO_DATE, Reason.REOPENED})

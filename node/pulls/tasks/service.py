@@ -30,15 +30,15 @@ from aggregator.state import (
 )
 from node.config import SetupError
 from node.context import Context
-from node.jobs.aftermath import MergeFollower
-from node.jobs.fixing import Workshop
-from node.jobs.following import Follower
 from node.jobs.issues import IssueService
-from node.jobs.proposing import Proposer
-from node.jobs.pull_tools import PullTools
-from node.jobs.rounds import RoundRunner
+from node.pulls.classifier import load_model as load_model
+from node.pulls.tasks.aftermath import MergeFollower
+from node.pulls.tasks.fixing import Workshop
+from node.pulls.tasks.following import Follower
+from node.pulls.tasks.proposing import Proposer
+from node.pulls.tasks.pull_tools import PullTools
+from node.pulls.tasks.rounds import RoundRunner
 from node.store import StoreError
-from node.store.classifier import load_model as load_model
 
 EVERY = 30.0  # seconds between two polls
 RETRY = 300.0  # seconds before a poll wakes requests that wait, for example after an outage

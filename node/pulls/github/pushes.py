@@ -19,10 +19,10 @@ from aggregator.text import rfc3339
 from node.github.claims import AUTHOR, create_object
 from node.github.client import get, send
 from node.github.errors import says, text_of
-from node.github.files import prepare_changes
 from node.github.repository import Session
 from node.github.token import TokenKind
-from node.github.trees import find_changed, find_fork, read_tree
+from node.pulls.github.files import prepare_changes
+from node.pulls.github.trees import find_changed, find_fork, read_tree
 
 EXECUTABLE, FILE = "100755", "100644"
 MERGE_MESSAGE = "Merge the base branch"

@@ -35,8 +35,8 @@ from node.cli.role import require_full_node
 from node.clock import SystemClock
 from node.config import SetupError
 from node.config.live import LiveSettings, policy_of
-from node.jobs.fixing import Files, Fixing, Workshop
-from node.jobs.own_fixers import with_own_fixers
+from node.pulls.tasks.fixing import Files, Fixing, Workshop
+from node.pulls.tasks.own_fixers import with_own_fixers
 from node.sandbox.check import read_contents
 from node.sandbox.folder import pack_folder, read_date, read_history
 

@@ -36,9 +36,9 @@ from aggregator.state.conversation import Round
 from aggregator.text import prose
 from node.config import ConfigError
 from node.config.patterns import find_patterns_file, load_matchers
-from node.jobs.attempts import NoProposal
-from node.jobs.fixing import Files
-from node.jobs.pull_tools import PullTools
+from node.pulls.tasks.attempts import NoProposal
+from node.pulls.tasks.fixing import Files
+from node.pulls.tasks.pull_tools import PullTools
 
 REPLACED = (
     "This pull request was closed because of its conflict, and a new draft replaces it. "

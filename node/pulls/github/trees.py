@@ -1,8 +1,8 @@
 """Compares the files of commits."""
 
 from node.github.client import get
-from node.github.files import TreeEntry, list_tree
 from node.github.repository import Session
+from node.pulls.github.files import TreeEntry, list_tree
 
 FOLDER = "040000"
 

@@ -8,10 +8,10 @@ import msgspec
 
 from aggregator.github import Call
 from aggregator.pulls.calls import InlineComment, ListChecks, ListReviews, ReadConflict, Review
-from node.github.checks import list_checks
-from node.github.conditional import poll_list
-from node.github.pulls import read_conflict
 from node.github.repository import Session
+from node.pulls.github.checks import list_checks
+from node.pulls.github.conditional import poll_list
+from node.pulls.github.pulls import read_conflict
 
 BODY_CHARS = 8_000  # of a review or comment that are kept
 

@@ -12,10 +12,10 @@ from aggregator.pulls.rounds.words import ReadEditors, ReadRemark
 from aggregator.reason import Reason
 from node.github.client import get
 from node.github.comments import read_editors, read_remark
-from node.github.files import FETCHED_BYTES, FILE_BYTES, MODES
-from node.github.pushes import EXECUTABLE
 from node.github.repository import Session
-from node.github.trees import Tree, find_changed, find_fork, read_tree
+from node.pulls.github.files import FETCHED_BYTES, FILE_BYTES, MODES
+from node.pulls.github.pushes import EXECUTABLE
+from node.pulls.github.trees import Tree, find_changed, find_fork, read_tree
 
 MOST_FILES = 50  # each takes two requests
 

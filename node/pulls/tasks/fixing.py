@@ -23,10 +23,10 @@ from aggregator.pulls.proposing.propose import NO_FIXER, UNFIT, why_wrong
 from aggregator.records.record import ErrorRecord
 from aggregator.records.variables import withhold_variables
 from node.config import SetupError
-from node.config.models import find_models
 from node.config.schema import Pulls
-from node.jobs.agent import agent_command, agent_variables
-from node.store.classifier import load_model
+from node.pulls.agent.models import find_models
+from node.pulls.agent.setup import agent_command, agent_variables
+from node.pulls.classifier import load_model
 
 ReadHistory = Callable[[str], Awaitable[tuple[OldFile, ...]]]  # the earlier texts of a path
 ReadDate = Callable[[str], Awaitable[float]]  # Unix seconds of the last commit of a path

@@ -46,13 +46,13 @@ from aggregator.pulls.proposing.propose import FIXER
 from aggregator.reason import Reason
 from node.github.claims import AUTHOR
 from node.github.client import PER_PAGE, TIMEOUT, get, send
-from node.github.conditional import poll_page
 from node.github.errors import about_issue, says
-from node.github.files import restore_archive
 from node.github.issues import NEWEST_FIRST, WireUser, change_part
-from node.github.pushes import MERGE_MESSAGE
-from node.github.pushes import push_commit as push_commit
 from node.github.repository import RepositoryFacts, Session, read_rights
+from node.pulls.github.conditional import poll_page
+from node.pulls.github.files import restore_archive
+from node.pulls.github.pushes import MERGE_MESSAGE
+from node.pulls.github.pushes import push_commit as push_commit
 
 T = TypeVar("T")
 

@@ -45,7 +45,7 @@ class Classified(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 def classify_lines(cli: Cli, words: Sequence[str] = ()) -> Iterator[Answer]:
     """The cause of the error in `words`, or else of each line in standard input."""
-    from node.store.classifier import load_model  # slow to import, and the other commands do without
+    from node.pulls.classifier import load_model  # slow to import, and the other commands do without
 
     try:
         model = load_model(cli.for_writing().places.directory)  # the settings file need not exist

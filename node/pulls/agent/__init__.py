@@ -1,0 +1,1 @@
+"""The coding agent. Begin with its `setup`; `models` and `priced_models` know its language models."""

@@ -1,0 +1,1 @@
+"""Carries out the calls of fixes on GitHub. Begin with `handlers`, which lists them."""

@@ -12,7 +12,6 @@ import msgspec
 
 from aggregator.pulls.causes.figures import FixReport
 from aggregator.text import brief
-from node.api.ci_schemas import CiHealth
 from node.api.erase_schemas import Erased, EraseRequest
 from node.api.job_schemas import JobList, JobRemoval, JobRow
 from node.api.pattern_schemas import MatchRequest, PatternMerge, PatternRequest, PatternRow
@@ -51,6 +50,7 @@ from node.api.schemas import (
     Status,
     Summary,
 )
+from node.ci.schemas import CiHealth
 
 T = TypeVar("T")
 

@@ -29,8 +29,8 @@ from node.config.values import to_toml
 from node.context import Context
 
 if TYPE_CHECKING:
+    from node.ci.service import CiService
     from node.cluster.service import Cluster
-    from node.jobs.ci import CiService
     from node.jobs.issues import IssueService
 
 TOPIC = "view"

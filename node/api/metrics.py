@@ -241,7 +241,7 @@ class Metrics(CommonMetrics):
         self._add_workflows(add)
 
     def _add_workflows(self, add: Add) -> None:
-        from node.api.ci import read_health  # a light node does without
+        from node.ci.api import read_health  # a light node does without
 
         for row in read_health(self._services).workflows:
             values = {

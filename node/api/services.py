@@ -12,12 +12,12 @@ from node.context import Context
 if TYPE_CHECKING:
     from node.api.filers import Filers
     from node.api.progress import ProgressIndex
+    from node.ci.service import CiService
     from node.cluster.light.sender import LightSender
     from node.cluster.service import Cluster
     from node.cluster.unattended import Joiner
     from node.ingest.sentry import SentryReceiver
     from node.ingest.service import IngestService
-    from node.jobs.ci import CiService
     from node.jobs.issues import IssueService
     from node.jobs.schedules import ScheduleService
     from node.notify import Notifier

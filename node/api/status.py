@@ -15,7 +15,6 @@ from aggregator.redact import redact_command
 from aggregator.state import is_stopped
 from aggregator.text import plural, rfc3339
 from node.api.census import count_listed
-from node.api.ci import find_ci_problems
 from node.api.fleet import MemberList
 from node.api.fleet_health import examine_filers, find_fleet_problems, find_join_problems
 from node.api.jobs import find_job_problems
@@ -40,6 +39,7 @@ from node.api.schemas import (
     TokenStatus,
 )
 from node.api.settings import find_differences, find_setting_problems, list_settings
+from node.ci.api import find_ci_problems
 from node.clock import run_in_slices
 from node.upgrade.fields import with_old_keys
 

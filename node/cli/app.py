@@ -260,16 +260,24 @@ def add_jobs(verbs: Verbs) -> None:
 
 def add_ci(verbs: Verbs) -> None:
     verbs.title("Watch GitHub Actions")
-    verbs = Verbs(verbs.add("ci", "ci.health", "show the health of each workflow"), required=False)
-    verb = verbs.add("analyze", "ci_analyze.analyze", "find out why a job failed; needs no node")
+    verbs = Verbs(
+        verbs.add("ci", "node.ci.cli.health.health", "show the health of each workflow"), required=False
+    )
+    verb = verbs.add(
+        "analyze", "node.ci.cli.analyze.analyze", "find out why a job failed; needs no node"
+    )
     verb.text("file", "the log of a job, or - for standard input", metavar="FILE", nargs="?", type=str)
     add_run(verb, required=False)
     verb.text(
         "--patterns", "your own patterns (default: ci.patterns)", metavar="FILE", type=Path, default=None
     )
-    verb = verbs.add("report", "ci_run.report", "file or close the issues of one run; needs no node")
+    verb = verbs.add(
+        "report", "node.ci.cli.run.report", "file or close the issues of one run; needs no node"
+    )
     add_run(verb, required=True)
-    verb = verbs.add("template", "ci_template.template", "print a workflow that runs `ci report`")
+    verb = verbs.add(
+        "template", "node.ci.cli.template.template", "print a workflow that runs `ci report`"
+    )
     verb.flag("--check", "check that it lists all workflows of this checkout")
     verb.text(
         "--package", "where pip finds error-aggregator, such as git+https://HOST/PATH", metavar="URL"
@@ -478,5 +486,5 @@ def show_help(parser: Verb, words: list[str], every: bool) -> NoReturn:
 
 
 def find(verb: str) -> Any:
-    file, function = verb.split(".")
-    return getattr(import_module(f"node.cli.{file}"), function)
+    file, _, function = verb.rpartition(".")
+    return getattr(import_module(file if file.startswith("node.") else f"node.cli.{file}"), function)

@@ -65,10 +65,11 @@ from aggregator.pulls.calls import (
 )
 from aggregator.pulls.fix import OldFile
 from aggregator.reason import Reason
+from node.ci import actions
 from node.clock import Clock
 from node.config import Config, ConfigError
 from node.config.live import LiveSettings
-from node.github import actions, claims, comments, issues, source, timeline
+from node.github import claims, comments, issues, source, timeline
 from node.github.client import GitHubClient, GitHubStatistics, get, send
 from node.github.errors import Elsewhere, says
 from node.github.repository import FACTS_AGE, RepositoryFacts, Session, read_rights

@@ -20,6 +20,7 @@ from node.api.server import control_application
 from node.api.services import Services
 from node.api.settings import offer_repository
 from node.app import Running, expire, open_machine, stop_listening
+from node.ci.service import CiService
 from node.clock import Clock, LoopDelay
 from node.cluster.fleet_file import FleetFile
 from node.cluster.last_filer import keep_publishing, publish_filer
@@ -36,7 +37,6 @@ from node.ingest.otlp import SdkReceiver
 from node.ingest.service import IngestService
 from node.ingest.sockets import Passed
 from node.jobs.changes import ChangeService
-from node.jobs.ci import CiService
 from node.jobs.comments import CommentService
 from node.jobs.issues import IssueService, OtherNodes
 from node.jobs.misses import MissService, Outlets

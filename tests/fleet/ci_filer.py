@@ -11,7 +11,7 @@ from aggregator.ci.logs.record import failed_job_of
 from aggregator.ci.runs import Scope
 from aggregator.ci.watching.watch import Watch
 from aggregator.state import SharedState
-from node.cli.ci_run import perform
+from node.ci.cli.run import perform
 from node.clock import SystemClock
 from node.config import load
 from node.config.live import LiveSettings

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 import structlog
 
-from node.cli.ci_analyze import analyze
-from node.cli.ci_run import report
+from node.ci.cli.analyze import analyze
+from node.ci.cli.run import report
 from node.cli.command import Cli, Problem
 from tests.fleet.filing_node import BY_HAND
 from tests.fleet.shop import eventually

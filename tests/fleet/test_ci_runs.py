@@ -3,7 +3,7 @@
 import pytest
 
 from aggregator.ci.watching.watch import SWEEP_EVERY
-from node.github import actions
+from node.ci import actions
 from tests.fleet.ci_filer import Filer, jobs_of, red_workflows
 from tests.fleet.workflows import Workflows, failing, job_log
 

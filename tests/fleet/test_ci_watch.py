@@ -6,8 +6,8 @@ from msgspec.structs import replace
 from aggregator.ci.issues.text import why_closed
 from aggregator.ci.watching.watch import SWEEP_EVERY
 from aggregator.github import NotSent
-from node.github import actions
-from node.github.actions import LOG_PAUSES
+from node.ci import actions
+from node.ci.actions import LOG_PAUSES
 from tests.fleet.ci_filer import Filer, jobs_of, red_workflows
 from tests.fleet.workflows import Workflows, failing, job_log
 
@@ -16,7 +16,7 @@ TIME_OUT = "The job has exceeded the maximum execution time of 10m0s"
 
 @pytest.fixture
 def ci(shop, monkeypatch):
-    monkeypatch.setattr("node.github.actions.LOG_PAUSES", (0, 0, 0))
+    monkeypatch.setattr("node.ci.actions.LOG_PAUSES", (0, 0, 0))
     return Workflows(shop)
 
 

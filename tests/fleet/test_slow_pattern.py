@@ -1,6 +1,6 @@
 """A pattern of `ci.patterns` that would search for years."""
 
-from node.cli.ci_analyze import analyze
+from node.ci.cli.analyze import analyze
 from node.cli.command import Cli
 from tests.fleet.filing_node import BY_HAND
 from tests.fleet.shop import eventually

@@ -8,7 +8,7 @@ from check_jsonschema.builtin_schemas import get_builtin_schema
 from jsonschema import validate
 from ruamel.yaml import YAML
 
-from node.cli.ci_template import template
+from node.ci.cli.template import template
 from node.cli.command import Cli, Problem
 
 CLI = Cli(Path(os.devnull), environment={"AGGREGATOR_CI_EXCLUDED_WORKFLOWS": "docs"})

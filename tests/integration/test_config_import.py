@@ -6,8 +6,8 @@ import tomllib
 
 import pytest
 
+from node.ci.cli.analyze import analyze
 from node.cli.app import make_parser
-from node.cli.ci_analyze import analyze
 from node.cli.command import Cli, Problem
 from node.cli.config_import import import_settings
 from node.config import ConfigError

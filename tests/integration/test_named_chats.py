@@ -12,13 +12,13 @@ from aggregator.reason import Reason
 from aggregator.state import SharedState
 from aggregator.state.rules import Rule
 from aggregator.steps import finish
+from node.ci import service as ci
 from node.cli.command import DONE, USAGE, Cli, execute
 from node.cli.settings import get_setting, set_setting, show_settings, unset_setting
 from node.config import Config, ConfigError, load
 from node.config.edit import set_values
 from node.config.schema import CHATS
 from node.config.values import ChatAddresses, Secret
-from node.jobs import ci
 from node.notify import find_targets, post, targets
 from node.notify.chat import send
 from node.ops.doctor.light import check_unused_chats

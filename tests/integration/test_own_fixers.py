@@ -9,7 +9,7 @@ from aggregator.pulls.fix import Checkout, NoFix
 from aggregator.pulls.fixers.ci.own import name_fixer
 from aggregator.pulls.proposing.propose import FIXER
 from aggregator.records.record import ErrorRecord
-from node.cli.ci_analyze import analyze
+from node.ci.cli.analyze import analyze
 from node.cli.command import Cli
 from node.cli.config_import import import_settings
 from node.config import ConfigError, load

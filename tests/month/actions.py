@@ -12,7 +12,7 @@ from aggregator.ci import calls
 from aggregator.ci.runs import Job, Run
 from aggregator.pulls.calls import AddLabels
 from aggregator.text import rfc3339
-from node.github.actions import WireJob, job_of
+from node.ci.actions import WireJob, job_of
 from tests.simulation import checks
 from tests.simulation.github import Faults, VirtualGitHub
 from tests.simulation.world import World

@@ -2,7 +2,7 @@
 
 import pytest
 
-from node.cli.ci_address import read_address
+from node.ci.cli.address import read_address
 from node.cli.command import Usage
 
 RUN = "https://github.com/acme/shop/actions/runs/47"

@@ -10,7 +10,7 @@ from aggregator.ci.issues import text
 from aggregator.ci.logs.advice import ADVICE
 from aggregator.issues.text import render
 from aggregator.state.ci import CiError, Position
-from node.cli.ci_analyze import describe
+from node.ci.cli.analyze import describe
 from tests.unit.ci_logs import RUN, analyze, record_of, step
 from tests.unit.test_render import BUNDLE, NOW, SETTINGS
 

@@ -7,8 +7,8 @@ from aggregator.pulls.fix import Checkout, Fix, Fixer, NoFix
 from aggregator.pulls.fixers import search_fix
 from aggregator.pulls.fixers.ci.own import find_own_fix
 from aggregator.records.record import ErrorRecord
+from node.ci.patterns import find_patterns_file, load_matchers
 from node.config.load import ConfigError, Loaded
-from node.config.patterns import find_patterns_file, load_matchers
 
 # It may be posted on GitHub, so it quotes neither the path nor the file.
 UNUSABLE = "the file in ci.patterns cannot be used; `aggregator ci analyze LOG` says why"

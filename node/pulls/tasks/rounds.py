@@ -34,8 +34,8 @@ from aggregator.reason import Reason
 from aggregator.redact import redact_public
 from aggregator.state.conversation import Round
 from aggregator.text import prose
+from node.ci.patterns import find_patterns_file, load_matchers
 from node.config import ConfigError
-from node.config.patterns import find_patterns_file, load_matchers
 from node.pulls.tasks.attempts import NoProposal
 from node.pulls.tasks.fixing import Files
 from node.pulls.tasks.pull_tools import PullTools

@@ -29,9 +29,9 @@ from aggregator.ci.runs import RED, Job, Run, Step
 from aggregator.github import Call, NotSent, Rejected
 from aggregator.reason import Reason
 from aggregator.text import rfc3339
+from node.ci.refs import read_ref
 from node.github.client import PER_PAGE, TIMEOUT, get
 from node.github.issues import ListPart, read_list, read_page, read_problem
-from node.github.refs import read_ref
 from node.github.repository import Session
 
 T = TypeVar("T")

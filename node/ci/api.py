@@ -10,12 +10,12 @@ from aggregator.reason import Reason
 from aggregator.state import machine_name
 from aggregator.state.ci import Summary
 from aggregator.text import rfc3339
-from node.api.ci_schemas import CiHealth, WorkflowRow
 from node.api.reader import Reader
 from node.api.services import Services
+from node.ci.patterns import SIMPLIFY
+from node.ci.schemas import CiHealth, WorkflowRow
 from node.config import Config
 from node.config.live import repositories_of, run_address, scope_of, watched_by
-from node.config.patterns import SIMPLIFY
 
 RECENT = 30  # runs
 

@@ -17,9 +17,9 @@ from aggregator.pulls.fix import show
 from aggregator.pulls.fixers.ci.own import choose_fixer, name_fixer
 from aggregator.redact import redact_lines, redact_text
 from aggregator.text import escape_controls
-from node.cli.ci_address import read_address
+from node.ci.cli.address import read_address
+from node.ci.patterns import SIMPLIFY, describe_disabled, find_patterns_file, load_matchers
 from node.cli.command import Answer, Cli, Problem, Usage
-from node.config.patterns import SIMPLIFY, describe_disabled, find_patterns_file, load_matchers
 
 TESTS = 10  # that people see
 ARCHIVES = (b"PK\x03\x04", b"\x1f\x8b")
@@ -36,7 +36,7 @@ def analyze(
         warn_of_disabled(own)
         return Answer(summarize(found, own), describe(found, own=own))
     address = read_address(run_id or file, repository)
-    from node.cli.ci_run import analyze_run  # takes a moment
+    from node.ci.cli.run import analyze_run  # takes a moment
 
     failed = analyze_run(cli, repository, run_id or file, partial(Analyzer, own))
     warn_of_disabled(own)

@@ -23,13 +23,13 @@ from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.records.sample import redact_in_steps
 from aggregator.steps import finish
-from node.cli.ci_address import host_of, read_address
-from node.cli.ci_analyze import warn_of_disabled
+from node.ci.cli.address import host_of, read_address
+from node.ci.cli.analyze import warn_of_disabled
+from node.ci.patterns import find_patterns_file, load_matchers
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage
 from node.cli.fleet_settings import in_force, read_fleet
 from node.clock import SystemClock
 from node.config.live import LiveSettings, issue_address, scope_of, settings_of
-from node.config.patterns import find_patterns_file, load_matchers
 from node.github.access import GitHub, GitHubAccess
 from node.jobs.perform import draw_nonce, drive
 

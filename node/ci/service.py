@@ -26,10 +26,10 @@ from aggregator.reason import Reason
 from aggregator.records.sample import redact_in_steps
 from aggregator.state.ci import Summary
 from aggregator.text import rfc3339
+from node.ci.patterns import SIMPLIFY, describe_disabled, find_patterns_file, load_matchers
 from node.clock import run_in_slices, wait_beat
 from node.config import ConfigError
 from node.config.live import run_address, scope_of, watched_by
-from node.config.patterns import SIMPLIFY, describe_disabled, find_patterns_file, load_matchers
 from node.context import Context
 from node.jobs.issues import IssueService
 from node.store import StoreError

@@ -1,0 +1,1 @@
+"""`aggregator ci`. Begin with `verbs`, which names the function of each command."""

@@ -31,7 +31,7 @@ from node.context import Context
 if TYPE_CHECKING:
     from node.ci.service import CiService
     from node.cluster.service import Cluster
-    from node.jobs.issues import IssueService
+    from node.tasks.issues import IssueService
 
 TOPIC = "view"
 DEADLINE = 3.0  # seconds for the filer's answer

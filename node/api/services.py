@@ -18,13 +18,13 @@ if TYPE_CHECKING:
     from node.cluster.unattended import Joiner
     from node.ingest.sentry import SentryReceiver
     from node.ingest.service import IngestService
-    from node.jobs.issues import IssueService
-    from node.jobs.schedules import ScheduleService
     from node.notify import Notifier
     from node.patterns.naming import Naming
     from node.patterns.service import PatternService
     from node.store.eraser import Eraser
     from node.store.state import StateStore
+    from node.tasks.issues import IssueService
+    from node.tasks.schedules import ScheduleService
 
 
 @dataclass(frozen=True)

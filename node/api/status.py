@@ -44,7 +44,7 @@ from node.clock import run_in_slices
 from node.upgrade.fields import with_old_keys
 
 if TYPE_CHECKING:
-    from node.jobs.issues import BundleResult
+    from node.tasks.issues import BundleResult
 
 
 class StatusQueries(Reader):

@@ -31,9 +31,9 @@ from node.clock import run_in_slices, wait_beat
 from node.config import ConfigError
 from node.config.live import run_address, scope_of, watched_by
 from node.context import Context
-from node.jobs.issues import IssueService
 from node.store import StoreError
 from node.store.state import StateStore
+from node.tasks.issues import IssueService
 
 if TYPE_CHECKING:
     from node.ingest.service import IngestService

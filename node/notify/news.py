@@ -43,7 +43,7 @@ from node.store.state import StateStore
 
 if TYPE_CHECKING:
     from node.api.filers import Filers
-    from node.jobs.outages import OutageService
+    from node.tasks.outages import OutageService
 
 SUBJECT = "news"  # of the ranking
 PATIENCE = 60.0  # seconds that a node waits for each one before it in rank

@@ -36,11 +36,6 @@ from node.identity import (
 from node.ingest.otlp import SdkReceiver
 from node.ingest.service import IngestService
 from node.ingest.sockets import Passed
-from node.jobs.changes import ChangeService
-from node.jobs.comments import CommentService
-from node.jobs.issues import IssueService, OtherNodes
-from node.jobs.misses import MissService, Outlets
-from node.jobs.schedules import ScheduleService
 from node.notify import Notifier
 from node.notify.news import NewsWatcher
 from node.ops.doctor.filing import TOKEN_TOPIC, answer_token_check
@@ -53,6 +48,11 @@ from node.store import Store, StoreError
 from node.store.counts import CountStore
 from node.store.eraser import Eraser
 from node.store.state import Facts, StateStore, open_state
+from node.tasks.changes import ChangeService
+from node.tasks.comments import CommentService
+from node.tasks.issues import IssueService, OtherNodes
+from node.tasks.misses import MissService, Outlets
+from node.tasks.schedules import ScheduleService
 from node.upgrade.fleet import keep_port
 
 TICK_DELAY = 6.0  # seconds after a tick until all nodes know what was counted before it

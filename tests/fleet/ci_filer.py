@@ -16,7 +16,7 @@ from node.clock import SystemClock
 from node.config import load
 from node.config.live import LiveSettings
 from node.github.access import GitHubAccess
-from node.jobs.perform import drive
+from node.tasks.perform import drive
 
 
 class Filer:

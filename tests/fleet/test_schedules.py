@@ -10,7 +10,7 @@ from tests.fleet.filing_node import BY_HAND, FilingNode
 from tests.fleet.harness import ROOT
 from tests.fleet.shop import eventually
 
-IMPATIENT = """import runpy, node.jobs.misses as misses
+IMPATIENT = """import runpy, node.tasks.misses as misses
 misses.PATIENCE, misses.LOOK = 0, 0.1
 runpy.run_module("node", run_name="__main__")"""
 

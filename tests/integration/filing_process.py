@@ -13,7 +13,7 @@ from aggregator.issues.task import Caps, FilingSettings, FilingTask, Outcome, Re
 from aggregator.records.record import ErrorRecord
 from aggregator.state import IssueState
 from node.github.access import GitHub
-from node.jobs.issues import drive
+from node.tasks.issues import drive
 from tests.integration.github_world import SHOP, World
 from tests.unit.factories import name
 

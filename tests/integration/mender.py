@@ -16,11 +16,11 @@ from node.config import load
 from node.config.live import LiveSettings
 from node.context import Context
 from node.github.access import GitHubAccess
-from node.jobs.comments import CommentService
-from node.jobs.issues import IssueService, OtherNodes
 from node.pulls.tasks.service import PullService, Workshop
 from node.store import open_store
 from node.store.state import open_state
+from node.tasks.comments import CommentService
+from node.tasks.issues import IssueService, OtherNodes
 from tests.integration.github_world import SHOP, github_world
 from tests.integration.simulated_github import TOKEN
 from tests.unit.factories import ALICE, name, tally

@@ -27,9 +27,9 @@ from aggregator.state import Fact, FactKey, SharedState
 from node.cluster.service import Election
 from node.context import Context
 from node.github.access import GitHub
-from node.jobs.issues import IssueService, OtherNodes
 from node.store import Store, StoreError, Trouble
 from node.store.state import StateStore
+from node.tasks.issues import IssueService, OtherNodes
 from tests.integration.simulated_github import SimulatedGitHub, filing_to
 from tests.simulation.replaced import run_without_thread
 from tests.unit import people

@@ -25,10 +25,10 @@ from aggregator.state import Fact, FactKey, IssueState, issue_subject
 from node import clock
 from node.config import load
 from node.context import Context
-from node.jobs.issues import IssueService, OtherNodes
 from node.store import Store, open_store
 from node.store.state import StateStore, open_state
 from node.store.store import Sample, put_samples
+from node.tasks.issues import IssueService, OtherNodes
 from tests.integration.simulated_github import SimulatedGitHub, filing_to
 from tests.unit.desk import expire
 from tests.unit.factories import ALICE, name, tally
@@ -336,7 +336,7 @@ async def test_bug_in_one_run_does_not_stop_the_next(
         monkeypatch.undo()
         raise ValueError("a bug")
 
-    monkeypatch.setattr("node.jobs.issues.run", fail)
+    monkeypatch.setattr("node.tasks.issues.run", fail)
     node.known.shared.put_fact(FactKey(PLACE, name(1)), Fact(IssueState.FILED, NOW, 1))
     with capture_logs() as logs:
         async with trio.open_nursery() as nursery:

@@ -22,10 +22,10 @@ from aggregator.state.erasures import scope_of_error
 from node.cluster import sample_fetcher, samples
 from node.cluster.sample_fetcher import Copies, SampleFetcher
 from node.cluster.samples import SampleExchange
-from node.jobs.perform import Performer
 from node.store.copies import Copy, list_sources, measure_copies, put_copies
 from node.store.cutoffs import Obeyed, write_orders
 from node.store.store import Sample, put_samples, remove_old_samples, remove_samples, samples_to_remove
+from node.tasks.perform import Performer
 from tests.unit.factories import name, tally
 
 SCHEMA = Path(node.store.__file__).with_name("schema.sql").read_text()

@@ -17,11 +17,11 @@ from node.api.deeds import deed_text, deeds_of
 from node.clock import SystemClock
 from node.context import Context
 from node.github.access import GitHubAccess
-from node.jobs.changes import ChangeService
-from node.jobs.comments import CommentService
-from node.jobs.issues import IssueService, OtherNodes
 from node.store import open_store
 from node.store.state import open_state
+from node.tasks.changes import ChangeService
+from node.tasks.comments import CommentService
+from node.tasks.issues import IssueService, OtherNodes
 from tests.github.acts import issues
 from tests.integration.github_world import SHOP, github_world
 from tests.integration.simulated_github import TOKEN, filing_to

@@ -33,11 +33,11 @@ from node.context import Context
 from node.github.access import GitHubAccess
 from node.github.token import GitHubToken, TokenKind
 from node.ingest.batcher import Losses
-from node.jobs.issues import BundleResult, IssueService, OtherNodes
 from node.notify import Notifier
 from node.store import Operation, StoreError
 from node.store.state import StateStore
 from node.store.store import Sample, put_samples
+from node.tasks.issues import BundleResult, IssueService, OtherNodes
 from tests.unit.factories import ALICE, name, tally
 
 T = TypeVar("T")

@@ -29,12 +29,12 @@ from node.context import Context
 from node.github.access import GitHubAccess
 from node.github.token import GitHubToken, TokenKind
 from node.ingest.batcher import Batcher
-from node.jobs.issues import IssueService, OtherNodes
 from node.patterns.service import PatternService
 from node.store import Operation, Store, StoreError, Trouble
 from node.store.counts import CountStore
 from node.store.state import StateStore
 from node.store.store import FastLock
+from node.tasks.issues import IssueService, OtherNodes
 from tests.simulation.checks import KEY
 from tests.simulation.disk import Disk
 from tests.simulation.github import BOT, WRITES, VirtualGitHub

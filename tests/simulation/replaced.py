@@ -35,8 +35,8 @@ from node.cluster import (
     sync,
 )
 from node.cluster.light import conversation, credentials
-from node.jobs import issues
 from node.patterns import service as patterns
+from node.tasks import issues
 from tests.simulation.membership import verify, verify_peer
 from tests.simulation.world import PROCESS, World, trio_loop
 from tests.unit.factories import name

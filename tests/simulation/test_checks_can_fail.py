@@ -23,11 +23,11 @@ from aggregator.issues.listing import IssueList
 from aggregator.issues.task import FilingSettings
 from aggregator.state import SharedState
 from node.config.live import settings_of
-from node.jobs import issues
-from node.jobs.issues import BundleResult, IssueService
 from node.store import Operation, StoreError
 from node.store.counts import CountStore
 from node.store.store import Mark, Sample, read_pages
+from node.tasks import issues
+from node.tasks.issues import BundleResult, IssueService
 from tests.simulation import checks, node
 from tests.simulation.client import SimClient
 from tests.simulation.disk import Disk

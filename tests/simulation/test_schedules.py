@@ -11,8 +11,8 @@ from aggregator.schedules.misses import group_of
 from aggregator.state.check_ins import CheckIn
 from aggregator.state.jobs import ScheduledJob
 from node.ingest.service import IngestService
-from node.jobs import schedules
-from node.jobs.misses import MissService, Outlets
+from node.tasks import schedules
+from node.tasks.misses import MissService, Outlets
 from tests.simulation.github import Faults, VirtualGitHub
 from tests.simulation.network import Wires
 from tests.simulation.node import Arm, SimNode

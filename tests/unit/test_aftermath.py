@@ -20,7 +20,7 @@ from aggregator.pulls.reverts.undo import (
     sort_files,
 )
 from aggregator.state.ci import CiError, Occurrence, Position
-from node.jobs.perform import drive
+from node.tasks.perform import drive
 
 OLD, NEW, LATER = (TreeFile(FILE, each) for each in ("old", "new", "later"))
 JOB, MERGED_AT = "123456789", 100

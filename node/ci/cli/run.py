@@ -31,7 +31,7 @@ from node.cli.fleet_settings import in_force, read_fleet
 from node.clock import SystemClock
 from node.config.live import LiveSettings, issue_address, scope_of, settings_of
 from node.github.access import GitHub, GitHubAccess
-from node.jobs.perform import draw_nonce, drive
+from node.tasks.perform import draw_nonce, drive
 
 T = TypeVar("T")
 

@@ -25,8 +25,8 @@ from node.clock import run_in_slices
 from node.config import ConfigError
 from node.config.live import scope_of, watched_by
 from node.context import Context
-from node.jobs.issues import IssueService
-from node.jobs.perform import draw_nonce
+from node.tasks.issues import IssueService
+from node.tasks.perform import draw_nonce
 
 T = TypeVar("T")
 

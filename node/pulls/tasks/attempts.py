@@ -27,10 +27,10 @@ from aggregator.state.fixes import BrokenCheck
 from aggregator.text import truncate
 from node.config import SetupError
 from node.context import Context
-from node.jobs.issues import IssueService
 from node.pulls.agent.setup import hash_settings
 from node.pulls.tasks.fixing import Files, Fixing
 from node.pulls.tasks.stored_changes import Occasion, StoredChanges
+from node.tasks.issues import IssueService
 
 
 class NoProposal(NamedTuple):

@@ -20,10 +20,10 @@ from aggregator.state import PullRecord, issue_subject, read_pull
 from node.clock import run_in_slices
 from node.config.schema import Pulls
 from node.context import Context
-from node.jobs.issues import IssueService
-from node.jobs.perform import draw_nonce, drive
 from node.pulls.tasks.attempts import Attempts
 from node.pulls.tasks.fixing import Files, Fixing, Workshop
+from node.tasks.issues import IssueService
+from node.tasks.perform import draw_nonce, drive
 
 if TYPE_CHECKING:
     from node.github.access import GitHub

@@ -30,7 +30,6 @@ from aggregator.state import (
 )
 from node.config import SetupError
 from node.context import Context
-from node.jobs.issues import IssueService
 from node.pulls.classifier import load_model as load_model
 from node.pulls.tasks.aftermath import MergeFollower
 from node.pulls.tasks.fixing import Workshop
@@ -39,6 +38,7 @@ from node.pulls.tasks.proposing import Proposer
 from node.pulls.tasks.pull_tools import PullTools
 from node.pulls.tasks.rounds import RoundRunner
 from node.store import StoreError
+from node.tasks.issues import IssueService
 
 EVERY = 30.0  # seconds between two polls
 RETRY = 300.0  # seconds before a poll wakes requests that wait, for example after an outage

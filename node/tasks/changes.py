@@ -17,9 +17,9 @@ from aggregator.state.outages import outage_of
 from aggregator.steps import Slowly
 from node.clock import run_in_slices
 from node.context import Context
-from node.jobs.comments import EVERY
-from node.jobs.issues import IssueService
 from node.store import StoreError
+from node.tasks.comments import EVERY
+from node.tasks.issues import IssueService
 
 GAP = 5.0  # seconds between two early looks at one repository
 PAUSE = 10.0  # seconds without an occurrence

@@ -38,12 +38,12 @@ from aggregator.state.outages import with_covered
 from node.clock import run_in_slices
 from node.config.live import caps_of, issue_address, settings_of
 from node.context import Context
-from node.jobs.outages import OutageService
-from node.jobs.perform import Performer, SampleReader, draw_nonce
-from node.jobs.perform import drive as drive
-from node.jobs.resolutions import ResolutionService
 from node.store import StoreError
 from node.store.state import StateStore
+from node.tasks.outages import OutageService
+from node.tasks.perform import Performer, SampleReader, draw_nonce
+from node.tasks.perform import drive as drive
+from node.tasks.resolutions import ResolutionService
 
 if TYPE_CHECKING:
     from node.github.access import GitHubAccess

@@ -18,7 +18,7 @@ from node.context import Context
 from node.store import StoreError
 
 if TYPE_CHECKING:
-    from node.jobs.issues import IssueService
+    from node.tasks.issues import IssueService
 
 EVERY = 2.0  # seconds between two looks while an order waits; a look costs no request
 LONGEST_PAUSE = 300.0  # seconds before an order is tried again

@@ -22,9 +22,9 @@ from aggregator.steps import Slowly
 from aggregator.text import rfc3339
 from node.clock import run_in_slices, wait_beat
 from node.context import Context
-from node.jobs.issues import IssueService
-from node.jobs.schedules import ScheduleService
 from node.store import StoreError
+from node.tasks.issues import IssueService
+from node.tasks.schedules import ScheduleService
 
 if TYPE_CHECKING:
     from node.cluster.service import Cluster

@@ -12,8 +12,8 @@ from aggregator.pulls.comments.requests import LabelPosition, may_write, obey_la
 from aggregator.pulls.reverts.revert import reaches_revert, revert
 from aggregator.state import SharedState
 from node.context import Context
-from node.jobs.issues import IssueService
 from node.store import StoreError
+from node.tasks.issues import IssueService
 
 EVERY = 30.0  # seconds
 

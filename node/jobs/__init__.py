@@ -1,1 +1,0 @@
-"""Periodic work: creating issues and pull requests."""

@@ -12,11 +12,8 @@ import msgspec
 
 from aggregator.pulls.causes.figures import FixReport
 from aggregator.text import brief
-from node.api.erase_schemas import Erased, EraseRequest
-from node.api.job_schemas import JobList, JobRemoval, JobRow
-from node.api.pattern_schemas import MatchRequest, PatternMerge, PatternRequest, PatternRow
-from node.api.rule_schemas import RuleAdded, RuleRemoval, RuleRequest, RuleRow
-from node.api.schemas import (
+from node.api.schemas.erase import Erased, EraseRequest
+from node.api.schemas.errors import (
     NOTE_HEADER,
     USER_HEADER,
     Action,
@@ -50,6 +47,9 @@ from node.api.schemas import (
     Status,
     Summary,
 )
+from node.api.schemas.jobs import JobList, JobRemoval, JobRow
+from node.api.schemas.patterns import MatchRequest, PatternMerge, PatternRequest, PatternRow
+from node.api.schemas.rules import RuleAdded, RuleRemoval, RuleRequest, RuleRow
 from node.ci.schemas import CiHealth
 
 T = TypeVar("T")

@@ -38,20 +38,15 @@ from aggregator.state import (
 from aggregator.state.outages import is_outage
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
-from node.api.bans import find_affected, find_subject
-from node.api.deeds import local_deed
-from node.api.erase import erase
-from node.api.erase_schemas import Erased, EraseRequest
-from node.api.error_index import ErrorIndex
-from node.api.job_schemas import JobRemoval, JobRow
+from node.api.errors.index import ErrorIndex
+from node.api.fleet.bans import find_affected, find_subject
+from node.api.fleet.settings import change_setting
+from node.api.issues.remote_runs import run_everywhere
 from node.api.jobs import remove_job
-from node.api.pattern_commands import PatternCommands
 from node.api.queries import NoFleetError, summary_of
 from node.api.refusals import BadRequestError as BadRequestError
-from node.api.remote_runs import run_everywhere
-from node.api.resolving import resolve
-from node.api.rule_commands import RuleCommands
-from node.api.schemas import (
+from node.api.schemas.erase import Erased, EraseRequest
+from node.api.schemas.errors import (
     Ban,
     Banned,
     DecisionRequest,
@@ -65,8 +60,13 @@ from node.api.schemas import (
     SettingChange,
     Summary,
 )
+from node.api.schemas.jobs import JobRemoval, JobRow
 from node.api.services import Services
-from node.api.settings import change_setting
+from node.api.triage.deeds import local_deed
+from node.api.triage.erase import erase
+from node.api.triage.pattern_commands import PatternCommands
+from node.api.triage.resolving import resolve
+from node.api.triage.rule_commands import RuleCommands
 from node.clock import run_in_slices
 from node.config.live import needs_restart
 

@@ -8,12 +8,12 @@ from aggregator.state import canonical
 from aggregator.state.jobs import ScheduledJob
 from aggregator.steps import Slowly
 from aggregator.text import plural, rfc3339
-from node.api.error_index import UnknownNameError
-from node.api.job_schemas import JobList, JobRemoval, JobRow
+from node.api.errors.index import UnknownNameError
 from node.api.reader import Reader
 from node.api.refusals import BadRequestError
+from node.api.schemas.jobs import JobList, JobRemoval, JobRow
 from node.api.services import Services
-from node.api.words import NAME, job_label
+from node.api.words.answers import NAME, job_label
 from node.clock import run_in_slices
 
 FULL = (

@@ -8,12 +8,13 @@ from msgspec.structs import replace
 from aggregator.cluster.light.trouble import BUSY
 from aggregator.issues.triage.orders import read_issue_name
 from aggregator.text import plural, rfc3339
-from node.api.error_index import OwnErrors, UnknownNameError
-from node.api.errors import ErrorList
+from node.api.errors.index import OwnErrors, UnknownNameError
+from node.api.errors.queries import ErrorList
+from node.api.errors.search import Selection
+from node.api.fleet.own_status import read_own_status
 from node.api.metrics import Add, CommonMetrics
-from node.api.own_status import read_own_status
 from node.api.refusals import LightNodeError
-from node.api.schemas import (
+from node.api.schemas.errors import (
     NOT_JOINED,
     DeliveryStatus,
     Detail,
@@ -23,7 +24,6 @@ from node.api.schemas import (
     Reloaded,
     Status,
 )
-from node.api.search import Selection
 from node.api.services import LightServices
 from node.config import ConfigError
 from node.config.live import needs_restart

@@ -1,9 +1,9 @@
 """Answers of the control socket that only read."""
 
-from node.api.errors import ErrorQueries
-from node.api.issues import IssueQueries
+from node.api.errors.queries import ErrorQueries
+from node.api.fleet.status import NoFleetError, StatusQueries, find_losses, summary_of
+from node.api.issues.queries import IssueQueries
 from node.api.jobs import JobQueries
-from node.api.status import NoFleetError, StatusQueries, find_losses, summary_of
 from node.ci.api import CiQueries
 
 __all__ = ["NoFleetError", "Queries", "find_losses", "summary_of"]

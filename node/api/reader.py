@@ -1,7 +1,7 @@
 """What all queries of the control socket read from."""
 
 from aggregator.state import machine_name
-from node.api.error_index import ErrorIndex
+from node.api.errors.index import ErrorIndex
 from node.api.services import Services
 
 

@@ -27,14 +27,12 @@ from starlette.types import Receive, Scope, Send
 
 from aggregator.steps import Slowly
 from aggregator.text import UNREADABLE, brief
-from node.api.erase_schemas import EraseRequest
-from node.api.error_index import UnknownNameError
-from node.api.job_schemas import JobRemoval
+from node.api.errors.index import UnknownNameError
+from node.api.errors.search import BadFilterError
 from node.api.metrics import CONTENT_TYPE, CommonMetrics
-from node.api.pattern_schemas import MatchRequest, PatternRequest
 from node.api.refusals import BadRequestError, LightNodeError, NoFleetError
-from node.api.rule_schemas import RuleRemoval, RuleRequest
-from node.api.schemas import (
+from node.api.schemas.erase import EraseRequest
+from node.api.schemas.errors import (
     NOTE_HEADER,
     USER_HEADER,
     Ban,
@@ -45,14 +43,16 @@ from node.api.schemas import (
     Rotate,
     SettingChange,
 )
-from node.api.search import BadFilterError
+from node.api.schemas.jobs import JobRemoval
+from node.api.schemas.patterns import MatchRequest, PatternRequest
+from node.api.schemas.rules import RuleRemoval, RuleRequest
 from node.clock import run_in_slices
 from node.config import SetupError
 from node.store import StoreError
 
 if TYPE_CHECKING:
     from node.api.commands import Commands
-    from node.api.errors import ErrorList
+    from node.api.errors.queries import ErrorList
     from node.api.light import LightAnswers
     from node.api.queries import Queries
 

@@ -10,8 +10,8 @@ from node.clock import LoopDelay
 from node.context import Context
 
 if TYPE_CHECKING:
-    from node.api.filers import Filers
-    from node.api.progress import ProgressIndex
+    from node.api.errors.progress import ProgressIndex
+    from node.api.issues.filers import Filers
     from node.ci.service import CiService
     from node.cluster.light.sender import LightSender
     from node.cluster.service import Cluster
@@ -48,13 +48,13 @@ class Services:
 
     @cached_property
     def filers(self) -> "Filers":
-        from node.api.filers import Filers  # a light node does without
+        from node.api.issues.filers import Filers  # a light node does without
 
         return Filers(self.context, self.issues, self.cluster, self.ci)
 
     @cached_property
     def progress(self) -> "ProgressIndex":
-        from node.api.progress import ProgressIndex
+        from node.api.errors.progress import ProgressIndex
 
         return ProgressIndex(self)
 

@@ -14,11 +14,9 @@ from msgspec.structs import replace
 from aggregator.counts.affected import users
 from aggregator.text import plural
 from aggregator.times import is_bare_number, read_duration
-from node.api.pattern_schemas import PatternRow
-from node.api.pattern_words import pattern_facts
-from node.api.rule_words import rule_facts
-from node.api.schemas import Detail, ErrorFilter, ErrorPage, ErrorRow, Listed, Series, Stats
-from node.api.words import (
+from node.api.schemas.errors import Detail, ErrorFilter, ErrorPage, ErrorRow, Listed, Series, Stats
+from node.api.schemas.patterns import PatternRow
+from node.api.words.answers import (
     AT_LEAST,
     COUNTING,
     INEXACT,
@@ -39,6 +37,8 @@ from node.api.words import (
     state_text,
     threshold_text,
 )
+from node.api.words.patterns import pattern_facts
+from node.api.words.rules import rule_facts
 from node.cli.command import Answer, Cli
 from node.cli.tables import BOLD, GAP, fields, paint, table, wrap_fields
 
@@ -186,7 +186,9 @@ def series_lines(label: str, series: Series, form: str) -> list[tuple[str, str]]
 
 
 def show(cli: Cli, name: str, markdown: bool = False) -> Answer:
-    from node.api.markdown import error_markdown  # slow to import, and the other commands do without
+    from node.api.words.markdown import (
+        error_markdown,  # slow to import, and the other commands do without
+    )
 
     return Answer(cli.node.show(name), error_markdown if markdown else detail_text)
 
@@ -233,7 +235,7 @@ def detail_text(detail: Detail) -> str:
 
 def pattern_texts(pattern: PatternRow, rows: list[ErrorRow]) -> list[str]:
     """The pattern as one error, and its most frequent members."""
-    from node.api.markdown import heading_row
+    from node.api.words.markdown import heading_row
 
     facts = wrap_fields(pattern_facts(pattern))
     if not rows:

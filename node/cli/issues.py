@@ -1,7 +1,7 @@
 """Verbs about issues: issues and bundles."""
 
 from aggregator.reason import Reason
-from node.api.words import (
+from node.api.words.answers import (
     NAME,
     SHORT_REASONS,
     ago,

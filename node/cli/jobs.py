@@ -1,7 +1,7 @@
 """`aggregator jobs` lists the scheduled jobs, and `jobs remove` ends the watch of one."""
 
-from node.api.job_schemas import JobList, JobRemoval, JobRow
-from node.api.words import job_label, job_problem, next_text
+from node.api.schemas.jobs import JobList, JobRemoval, JobRow
+from node.api.words.answers import job_label, job_problem, next_text
 from node.cli.command import Answer, Cli
 from node.cli.tables import NAME, ago, safe, table, wrap
 

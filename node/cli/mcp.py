@@ -14,9 +14,9 @@ from msgspec.structs import replace
 from aggregator import __version__
 from aggregator.text import restore
 from node.api.client import Refused, Unreachable
-from node.api.markdown import error_markdown
-from node.api.schemas import ErrorFilter
-from node.api.words import ONLY_SAMPLES, change_text, state_text
+from node.api.schemas.errors import ErrorFilter
+from node.api.words.answers import ONLY_SAMPLES, change_text, state_text
+from node.api.words.markdown import error_markdown
 from node.cli.command import DONE, Answer, Cli, Problem, format_json
 from node.cli.preview import explain, explained_text
 from node.cli.role import require_full_node

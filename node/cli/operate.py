@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from aggregator.text import plural
 from aggregator.times import BadTimeError, seconds_until
-from node.api.schemas import (
+from node.api.schemas.errors import (
     Ban,
     Banned,
     DecisionRequest,
@@ -19,7 +19,7 @@ from node.api.schemas import (
     Rotated,
     Summary,
 )
-from node.api.words import count_text, mute_text, muted_text, name_machines
+from node.api.words.answers import count_text, mute_text, muted_text, name_machines
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage, become_owner
 from node.cli.status import problem_text
 from node.cli.tables import NAME, fields, safe, table, why, wrap

@@ -3,10 +3,10 @@
 from collections.abc import Sequence
 
 from aggregator.text import plural
-from node.api.pattern_schemas import PatternMerge, PatternRequest, PatternRow
-from node.api.pattern_words import EXAMPLE, kind_text, merge_remarks, merge_summary
-from node.api.schemas import Ruled
-from node.api.words import count_text
+from node.api.schemas.errors import Ruled
+from node.api.schemas.patterns import PatternMerge, PatternRequest, PatternRow
+from node.api.words.answers import count_text
+from node.api.words.patterns import EXAMPLE, kind_text, merge_remarks, merge_summary
 from node.cli.command import Answer, Cli, Usage
 from node.cli.operate import decide
 from node.cli.tables import NAME, safe, table, wrap

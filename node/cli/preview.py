@@ -34,13 +34,13 @@ from aggregator.state.rules import Rules
 from aggregator.steps import finish
 from aggregator.text import how_often
 from node.api.client import Refused, Unreachable
-from node.api.markdown import heading_row
-from node.api.pattern_schemas import MatchRequest, PatternRow
-from node.api.pattern_words import pattern_steps
-from node.api.rule_schemas import RuleRow
-from node.api.rule_words import describe_rule, rule_facts
-from node.api.schemas import ErrorRow, Planned
-from node.api.words import reason_text, threshold_text
+from node.api.schemas.errors import ErrorRow, Planned
+from node.api.schemas.patterns import MatchRequest, PatternRow
+from node.api.schemas.rules import RuleRow
+from node.api.words.answers import reason_text, threshold_text
+from node.api.words.markdown import heading_row
+from node.api.words.patterns import pattern_steps
+from node.api.words.rules import describe_rule, rule_facts
 from node.cli.command import PROBLEM, Answer, Cli, Usage
 from node.cli.fleet_settings import in_force, read_fleet
 from node.cli.operate import planned_text

@@ -4,8 +4,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
 from aggregator.state.rules import Rule
-from node.api.rule_schemas import RuleAdded, RuleRemoval, RuleRequest, RuleRow
-from node.api.words import name_machines
+from node.api.schemas.rules import RuleAdded, RuleRemoval, RuleRequest, RuleRow
+from node.api.words.answers import name_machines
 from node.cli.command import Answer, Cli, Usage
 from node.cli.tables import NAME, fields, safe, table, wrap, wrap_fields
 

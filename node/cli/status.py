@@ -7,8 +7,8 @@ from aggregator import limits
 from aggregator.reason import Reason
 from aggregator.text import plural
 from node.api.client import Refused
-from node.api.schemas import NOT_JOINED, DeliveryStatus, Leading, LightRow, Listed, Status
-from node.api.words import (
+from node.api.schemas.errors import NOT_JOINED, DeliveryStatus, Leading, LightRow, Listed, Status
+from node.api.words.answers import (
     MACHINE_STATES,
     TURN_ON,
     ago,

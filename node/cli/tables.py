@@ -12,7 +12,7 @@ from bisect import bisect
 from collections.abc import Iterable, Sequence
 from itertools import accumulate, zip_longest
 
-from node.api.words import NAME, ago, literal, printable, safe, why
+from node.api.words.answers import NAME, ago, literal, printable, safe, why
 
 __all__ = [
     "BOLD",

@@ -42,7 +42,7 @@ from node.store import StoreError
 from node.store.state import StateStore
 
 if TYPE_CHECKING:
-    from node.api.filers import Filers
+    from node.api.issues.filers import Filers
     from node.tasks.outages import OutageService
 
 SUBJECT = "news"  # of the ranking

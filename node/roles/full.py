@@ -12,13 +12,13 @@ from aggregator.state import Decision
 from aggregator.state.erasures import ERASE
 from aggregator.state.lookups import erasures_of
 from node import sandbox
-from node.api import filers, remote_runs
 from node.api.commands import Commands
+from node.api.fleet.settings import offer_repository
+from node.api.issues import filers, remote_runs
 from node.api.metrics import Metrics
 from node.api.queries import Queries
 from node.api.server import control_application
 from node.api.services import Services
-from node.api.settings import offer_repository
 from node.app import Running, expire, open_machine, stop_listening
 from node.ci.service import CiService
 from node.clock import Clock, LoopDelay

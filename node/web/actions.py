@@ -4,8 +4,8 @@ from starlette.datastructures import QueryParams
 from starlette.responses import RedirectResponse, Response
 
 from node.api.client import Client, Refused
-from node.api.pattern_schemas import PatternRequest
-from node.api.schemas import DecisionRequest
+from node.api.schemas.errors import DecisionRequest
+from node.api.schemas.patterns import PatternRequest
 from node.web.render import NOTICES, View, link, problem
 
 

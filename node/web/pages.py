@@ -17,11 +17,11 @@ from aggregator.records.record import ErrorRecord
 from aggregator.records.traceback_text import request_and_task
 from aggregator.signature import explain
 from node.api.client import Client, Refused
-from node.api.markdown import error_markdown, heading_row
-from node.api.pattern_schemas import PatternRequest
-from node.api.pattern_words import pattern_steps
-from node.api.rule_schemas import RuleRow
-from node.api.schemas import ErrorFilter, PeerRow
+from node.api.schemas.errors import ErrorFilter, PeerRow
+from node.api.schemas.patterns import PatternRequest
+from node.api.schemas.rules import RuleRow
+from node.api.words.markdown import error_markdown, heading_row
+from node.api.words.patterns import pattern_steps
 from node.web.render import View, problem
 from node.web.stack import log_of, split_frame, stack_of
 

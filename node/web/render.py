@@ -17,8 +17,9 @@ from aggregator import limits
 from aggregator.counts.affected import users
 from aggregator.counts.history import DAY
 from aggregator.text import plural
-from node.api import pattern_words, words
-from node.api.schemas import Series
+from node.api.schemas.errors import Series
+from node.api.words import answers as words
+from node.api.words import patterns as pattern_words
 from node.web.stack import source_lines
 from node.web.times import date_text, sample_time, split_times, starts_of
 

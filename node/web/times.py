@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 from aggregator.records.record import ErrorRecord
 from aggregator.text import rfc3339
-from node.api.schemas import Series
+from node.api.schemas.errors import Series
 
 FORMS = {  # `page.js` has the same
     "clock": "%H:%M",

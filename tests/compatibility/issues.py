@@ -12,7 +12,7 @@ from pathlib import Path
 
 import msgspec
 
-from node.api.schemas import ErrorRow
+from node.api.schemas.errors import ErrorRow
 from tests.compatibility.__main__ import PACKAGES, PROGRAMS, ROOT, SECONDS, run
 from tests.compatibility.sentry import __main__ as sentry
 from tests.compatibility.situations import PLAIN, TASKS, WEB, Situation

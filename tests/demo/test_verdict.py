@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from aggregator.issues.text.render import IssueStatus, status_line
-from node.api.schemas import ErrorRow, IssueRef
+from node.api.schemas.errors import ErrorRow, IssueRef
 from tests.demo.cast import Bug
 from tests.demo.hub import Issue
 from tests.demo.verdict import Facts, judge

@@ -7,7 +7,7 @@ import msgspec
 
 from aggregator.issues.text.render import IssueStatus, read_status
 from aggregator.text import plural
-from node.api.schemas import ErrorRow
+from node.api.schemas.errors import ErrorRow
 from tests.demo.cast import Bug
 from tests.demo.hub import Issue
 

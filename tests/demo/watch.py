@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from node.api.schemas import ErrorRow
+from node.api.schemas.errors import ErrorRow
 from tests.demo.actor import Actor
 from tests.demo.cast import BUGS, Bug
 from tests.demo.process import wait_until

@@ -22,7 +22,7 @@ import trio
 from aggregator.records.record import ErrorRecord
 from aggregator.signature import sign
 from node.api.client import Client, Refused, Unreachable
-from node.api.schemas import ErrorRow, PeerRow, Status, Summary
+from node.api.schemas.errors import ErrorRow, PeerRow, Status, Summary
 from tests.fleet.cables import Cables
 from tests.fleet.founding import CONFIG, Founded, listening
 from tests.fleet.harness import NO_TICKS, DaemonProcess

@@ -9,7 +9,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from node.api.schemas import ErrorFilter
+from node.api.schemas.errors import ErrorFilter
 from tests import forked
 from tests.fleet.fleet import PATIENCE, name
 from tests.fleet.machines import Machine, let_file, unpack_release, wait_for

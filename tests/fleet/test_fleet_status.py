@@ -7,8 +7,8 @@ import pytest
 from msgspec.msgpack import decode
 
 from aggregator.state import Decision
-from node.api.schemas import SettingChange
-from node.api.words import issues_text, problems_in
+from node.api.schemas.errors import SettingChange
+from node.api.words.answers import issues_text, problems_in
 from node.cli.status import leading_text, status_text
 from node.store.store import read_entries
 from tests.fleet.fleet import new_repository

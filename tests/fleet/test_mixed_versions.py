@@ -9,7 +9,7 @@ import pytest
 from msgspec.msgpack import decode, encode
 
 from aggregator.state import Decision
-from node.api.schemas import ErrorFilter
+from node.api.schemas.errors import ErrorFilter
 from tests.benchmarks.fleet_size.state import DAY, HOUR, Size, write_state
 from tests.fleet.fleet import name
 from tests.fleet.harness import ROOT

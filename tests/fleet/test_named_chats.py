@@ -4,8 +4,8 @@ import pytest
 import trio
 
 from node.api.client import Refused
-from node.api.rule_schemas import RuleRequest
-from node.api.schemas import Delivery, SettingChange
+from node.api.schemas.errors import Delivery, SettingChange
+from node.api.schemas.rules import RuleRequest
 from tests.fleet.fleet import PATIENCE, SETTINGS, fleet, name, until
 from tests.integration.chats import address_of, text_in
 from tests.integration.hook import hook

@@ -3,7 +3,7 @@
 from aggregator.counts.history import DAY
 from aggregator.counts.trend import HOUR
 from node.api.queries import Queries
-from node.api.schemas import ErrorFilter
+from node.api.schemas.errors import ErrorFilter
 from tests.integration.view import WINDOW, FakeView
 from tests.unit.factories import ALICE, tally
 

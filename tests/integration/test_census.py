@@ -2,11 +2,11 @@
 
 from aggregator.ci.states.shared import service_of
 from aggregator.state.lookups import merge_subject
-from node.api.census import count_listed
-from node.api.error_index import ErrorIndex
+from node.api.errors.census import count_listed
+from node.api.errors.index import ErrorIndex
 from node.api.queries import Queries
-from node.api.schemas import ErrorFilter, Listed
-from node.api.words import state_text
+from node.api.schemas.errors import ErrorFilter, Listed
+from node.api.words.answers import state_text
 from node.cli.operate import summary_text
 from node.cli.status import status_text
 from tests.integration.view import NOW, ON, REPOSITORY, FakeView

@@ -15,8 +15,8 @@ import trio
 from aggregator.counts.history import DAY
 from aggregator.counts.tally import Tally
 from aggregator.reason import Reason
-from node.api.schemas import Status, Summary
-from node.api.words import issues_text
+from node.api.schemas.errors import Status, Summary
+from node.api.words.answers import issues_text
 from node.cli.app import find, make_parser
 from node.cli.init import Made, made_text
 from node.cli.operate import summary_text

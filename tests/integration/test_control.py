@@ -21,11 +21,11 @@ from aggregator.reason import Reason
 from aggregator.state import Fact, FactKey, IssueState, issue_subject
 from aggregator.steps import Slowly, finish
 from aggregator.text import rfc3339
-from node.api import error_index
 from node.api.client import Client, Refused, Unreachable
 from node.api.commands import Commands
-from node.api.error_index import ErrorIndex
-from node.api.schemas import DecisionRequest, ErrorFilter, ErrorRow, Panic
+from node.api.errors import index as error_index
+from node.api.errors.index import ErrorIndex
+from node.api.schemas.errors import DecisionRequest, ErrorFilter, ErrorRow, Panic
 from node.api.server import serve
 from node.cluster.service import Ranking
 from node.ingest.sockets import bind
@@ -301,7 +301,7 @@ async def test_event_loop_runs_while_a_sample_is_redacted_for_an_operator(
         return {"message": redact_slowly()}
 
     monkeypatch.setattr("aggregator.issues.text.render.body", redact_slowly)
-    monkeypatch.setattr("node.api.errors.redact_value", redact_record)
+    monkeypatch.setattr("node.api.errors.queries.redact_value", redact_record)
     async with serving(some_view(tmp_path), tmp_path / "c.sock") as client:
         assert (await ask(client.preview, name(2))).body == "text"
         assert (await ask(client.show, name(2))).records == [{"message": "text"}]

@@ -9,8 +9,8 @@ from aggregator.issues.due.verdict import Policy, judge, known_total, threshold_
 from aggregator.notify.events import Event, describe
 from aggregator.records.sentry import read_event
 from aggregator.steps import finish
-from node.api.markdown import error_markdown
 from node.api.queries import Queries
+from node.api.words.markdown import error_markdown
 from node.cli.errors import detail_text, errors_table
 from node.config.live import LiveSettings
 from node.config.load import load

@@ -16,8 +16,8 @@ from aggregator.cluster.presence import FirstSync
 from aggregator.issues.creating.election import ranked
 from aggregator.reason import Reason
 from aggregator.text import rfc3339
-from node.api.fleet import MemberList
-from node.api.schemas import PeerRow
+from node.api.fleet.machines import MemberList
+from node.api.schemas.errors import PeerRow
 from node.cli.operate import ban, rotate_key
 from node.cli.status import leader, machines
 from node.cluster.attendance import Attendance

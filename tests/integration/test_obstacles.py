@@ -7,9 +7,9 @@ from msgspec.structs import replace
 
 from aggregator.cluster.absence import find_absences
 from aggregator.cluster.messages import Presence
-from node.api.obstacles import describe_obstacles, find_obstacles
+from node.api.issues.obstacles import describe_obstacles, find_obstacles
 from node.api.queries import Queries
-from node.api.words import issues_text
+from node.api.words.answers import issues_text
 from tests.integration.view import some_view
 from tests.unit.people import NOW, invitation, key, member, replica
 

@@ -12,10 +12,10 @@ from aggregator.signature.cause import find_cause
 from aggregator.state import Fact, FactKey, IssueState
 from aggregator.steps import finish
 from node.api.commands import BadRequestError, Commands
-from node.api.markdown import error_markdown
 from node.api.queries import Queries
-from node.api.schemas import DecisionRequest, ErrorFilter, ErrorRow
-from node.api.words import reason_text, state_text
+from node.api.schemas.errors import DecisionRequest, ErrorFilter, ErrorRow
+from node.api.words.answers import reason_text, state_text
+from node.api.words.markdown import error_markdown
 from node.cli.errors import detail_text, errors_table
 from node.cli.preview import explain, explained_text
 from tests.integration.view import NOW, REPOSITORY, WINDOW, FakeView, examine

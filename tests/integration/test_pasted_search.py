@@ -13,8 +13,8 @@ from aggregator.signature.cause import find_cause
 from aggregator.state import merge_subject
 from aggregator.state.patterns import Pattern
 from aggregator.steps import finish
-from node.api.schemas import ErrorFilter
-from node.api.search import BadFilterError
+from node.api.errors.search import BadFilterError
+from node.api.schemas.errors import ErrorFilter
 from node.cli.errors import page_text, search_text
 from node.store import sample_index
 from tests.integration.search_world import World

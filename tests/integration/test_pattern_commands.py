@@ -9,8 +9,8 @@ from starlette.applications import Starlette
 
 from aggregator.state import issue_subject, joined
 from node.api.client import Refused
-from node.api.pattern_commands import PatternCommands
-from node.api.pattern_schemas import PatternRequest
+from node.api.schemas.patterns import PatternRequest
+from node.api.triage.pattern_commands import PatternCommands
 from node.cli.patterns import merge_text
 from node.patterns.service import PatternService
 from tests.integration.test_control import serving

@@ -6,11 +6,11 @@ from types import SimpleNamespace
 import pytest
 
 from aggregator.state.rules import RULES, Rule
-from node.api.error_index import UnknownNameError
+from node.api.errors.index import UnknownNameError
 from node.api.refusals import BadRequestError
-from node.api.rule_commands import RuleCommands
-from node.api.rule_schemas import RuleRemoval, RuleRequest
-from node.api.rule_words import describe_rule
+from node.api.schemas.rules import RuleRemoval, RuleRequest
+from node.api.triage.rule_commands import RuleCommands
+from node.api.words.rules import describe_rule
 from node.cli import preview, rules
 from node.cli.command import Cli, Usage
 from tests.integration.view import FakeView

@@ -11,10 +11,10 @@ from aggregator.counts.trend import HOUR
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, encode
 from aggregator.state import merge_subject
 from aggregator.text import one_line, rfc3339
-from node.api.markdown import error_markdown
+from node.api.errors.search import BadFilterError
 from node.api.queries import Queries
-from node.api.schemas import ErrorFilter
-from node.api.search import BadFilterError
+from node.api.schemas.errors import ErrorFilter
+from node.api.words.markdown import error_markdown
 from node.cli.errors import detail_text, page_text, search_text, sparkline
 from tests.integration.search_world import World
 from tests.integration.view import NOW, RECORD, WINDOW, some_view

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from aggregator.reason import Reason
 from aggregator.state import PullRecord
 from node.api.queries import Queries
-from node.api.words import mute_text
+from node.api.words.answers import mute_text
 from node.cli.status import status_text
 from tests.integration.view import some_view
 

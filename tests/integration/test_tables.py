@@ -12,8 +12,8 @@ from aggregator.counts.writer import OVERFLOW_NAME
 from aggregator.records.record import ErrorRecord
 from aggregator.state import Fact, FactKey, IssueState
 from node.api.queries import Queries
-from node.api.schemas import Detail, ErrorFilter, ErrorRow
-from node.api.words import problems_in
+from node.api.schemas.errors import Detail, ErrorFilter, ErrorRow
+from node.api.words.answers import problems_in
 from node.cli import tables
 from node.cli.command import format_json
 from node.cli.errors import detail_text, errors_table

@@ -13,7 +13,7 @@ from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.state import joined
 from aggregator.steps import finish
-from node.api.deeds import deed_text, deeds_of
+from node.api.triage.deeds import deed_text, deeds_of
 from node.clock import SystemClock
 from node.context import Context
 from node.github.access import GitHubAccess

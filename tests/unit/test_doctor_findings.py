@@ -1,6 +1,6 @@
 """`doctor` reports one cause once."""
 
-from node.api.fleet_health import OFFLINE
+from node.api.fleet.health import OFFLINE
 from node.ops.doctor.case import problem
 from node.ops.doctor.fleet import join_findings, try_addresses
 

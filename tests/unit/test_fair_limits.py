@@ -11,7 +11,7 @@ from aggregator.issues.task import Caps, Outcome
 from aggregator.pulls.proposing.choose import choose
 from aggregator.reason import Reason
 from aggregator.steps import finish
-from node.api.filers import View, _check, _for_older_nodes, _gather
+from node.api.issues.filers import View, _check, _for_older_nodes, _gather
 from node.config.fleet import combine
 from node.config.live import caps_of
 from node.config.load import load

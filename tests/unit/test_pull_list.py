@@ -4,7 +4,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from node.api.schemas import PullRow
+from node.api.schemas.errors import PullRow
 from node.cli.command import Usage
 from node.pulls.cli.pulls import listed, panic
 

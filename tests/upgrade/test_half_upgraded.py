@@ -7,7 +7,7 @@ from msgspec.msgpack import encode
 
 from aggregator.cluster.messages import Compared
 from aggregator.cluster.presence import FirstSync
-from node.api.fleet_health import find_fleet_problems
+from node.api.fleet.health import find_fleet_problems
 from node.cluster.gossip import Intake
 from node.cluster.sync import TIMEOUT, Sync
 from tests.unit.people import replica

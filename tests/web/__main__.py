@@ -10,8 +10,8 @@ from pathlib import Path
 
 import msgspec
 
-from node.api.rule_schemas import RuleRequest
-from node.api.schemas import DecisionRequest
+from node.api.schemas.errors import DecisionRequest
+from node.api.schemas.rules import RuleRequest
 from tests.fleet.shop import eventually
 from tests.web.month import MACHINES, NOTABLE, name_of, outage, record_of
 from tests.web.stage import chromium, shop_fleet, web_process

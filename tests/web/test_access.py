@@ -17,7 +17,7 @@ from mcp import Client as Agent
 from mcp import StdioServerParameters
 from starlette.requests import Request
 
-from node.api.schemas import ErrorFilter, PullRow
+from node.api.schemas.errors import ErrorFilter, PullRow
 from node.cli.command import Cli, Problem, Usage
 from node.cli.web import parse_listen, web
 from node.web import pages

@@ -7,8 +7,8 @@ import re
 import pytest
 from playwright.sync_api import expect
 
-from node.api.pattern_schemas import PatternRequest
-from node.api.schemas import ErrorFilter
+from node.api.schemas.errors import ErrorFilter
+from node.api.schemas.patterns import PatternRequest
 from node.cli.command import Cli
 from node.cli.mcp import Tools
 from tests import forked

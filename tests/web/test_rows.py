@@ -11,7 +11,7 @@ from starlette.requests import Request
 
 from aggregator.records.record import ErrorRecord
 from aggregator.text import clock_time
-from node.api.schemas import ErrorPage, ErrorRow, IssueRef
+from node.api.schemas.errors import ErrorPage, ErrorRow, IssueRef
 from node.cli.errors import errors_table
 from node.web import pages
 from node.web.render import render

@@ -1,6 +1,6 @@
 """`aggregator ci` shows the health of the workflows."""
 
-from node.api.words import duration, workflow_state
+from node.api.words.answers import duration, workflow_state
 from node.ci.schemas import CiHealth, WorkflowRow
 from node.cli.command import Answer, Cli
 from node.cli.tables import NAME, safe, table

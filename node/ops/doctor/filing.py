@@ -6,10 +6,10 @@ from aggregator.issues.listing import DAY
 from aggregator.pulls.checks import broken_check
 from aggregator.pulls.checks.judge import CANNOT_RUN
 from aggregator.state import SharedState, is_stopped, machine_name
-from node.api.fleet_health import examine_filers
-from node.api.schemas import Finding
+from node.api.fleet.health import examine_filers
+from node.api.schemas.errors import Finding
 from node.api.services import Services
-from node.api.words import why
+from node.api.words.answers import why
 from node.ci.api import find_ci_problems
 from node.config import Places
 from node.config.schema import Pulls

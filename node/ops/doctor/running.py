@@ -2,11 +2,11 @@
 
 import dataclasses
 
-from node.api.fleet_health import find_fleet_problems, find_join_problems
+from node.api.fleet.health import find_fleet_problems, find_join_problems
+from node.api.fleet.settings import find_setting_problems
 from node.api.queries import find_losses
-from node.api.schemas import Finding
+from node.api.schemas.errors import Finding
 from node.api.services import Services
-from node.api.settings import find_setting_problems
 from node.config import Places
 from node.ops import doctor
 from node.ops.doctor.chats import check_chats

@@ -19,7 +19,7 @@ from aggregator.pulls.comments.requests import name_for_people
 from aggregator.pulls.proposing.propose import CHECKING
 from aggregator.records.record import BadRecord, decode
 from aggregator.redact import redact_text
-from node.api.schemas import Panic, PullRow
+from node.api.schemas.errors import Panic, PullRow
 from node.cli.command import PROBLEM, Answer, Cli, Usage
 from node.cli.preview import read_lines
 from node.cli.tables import GAP, NAME, NARROW, ago, fields, table

@@ -19,7 +19,7 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import NamedTuple
 
-from node.api.schemas import ErrorFilter
+from node.api.schemas.errors import ErrorFilter
 from tests.benchmarks.cpu import cpu
 from tests.benchmarks.fleet_size.crowd import measure_crowd
 from tests.benchmarks.fleet_size.light import measure_light

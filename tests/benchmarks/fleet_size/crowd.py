@@ -16,7 +16,7 @@ from pathlib import Path
 import trio
 
 from aggregator.cluster.invitation import read_token
-from node.api.schemas import ErrorFilter
+from node.api.schemas.errors import ErrorFilter
 from node.identity import verify_key
 from tests.benchmarks.cpu import cpu
 from tests.benchmarks.fleet_size.imitated import ENVIRONMENT, Crowd

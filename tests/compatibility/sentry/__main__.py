@@ -13,7 +13,7 @@ from pathlib import Path
 
 import msgspec
 
-from node.api.schemas import ErrorRow
+from node.api.schemas.errors import ErrorRow
 from tests.compatibility.sentry.javascript import check_dedupe, check_source_maps
 from tests.docs.world import World
 from tests.fleet.javascript import commands, install

@@ -1,0 +1,9 @@
+"""The answers for `errors`, `show` and `stats`. Begin with `queries`.
+
+`index` finds an error and its state, with its `progress` and `timeline`. `search` and `text_search` select errors,
+and `census` counts them.
+"""
+
+from aggregator.upgrade.names import serve_old_names
+
+__getattr__ = serve_old_names(__name__)

@@ -1,0 +1,219 @@
+"""Selects and sorts the errors that a filter asks for."""
+
+from collections import Counter
+from functools import cached_property
+from itertools import islice
+from typing import TYPE_CHECKING, NamedTuple
+
+from msgspec.structs import replace
+
+from aggregator import limits
+from aggregator.counts.catalog import Catalog, Entry, chunks, fold, in_order, keep
+from aggregator.counts.history import DAY, KEPT_DAYS
+from aggregator.counts.sums import machine_id
+from aggregator.counts.tally import counted_name
+from aggregator.counts.trend import HOUR, Bins, Scope
+from aggregator.search.query import WORDS as WORDS
+from aggregator.search.query import Pair
+from aggregator.state.lookups import joined, peers_named
+from aggregator.steps import Slowly
+from aggregator.text import rfc3339
+from aggregator.times import BadTimeError, seconds_since
+from node.api.errors.index import OwnErrors
+from node.api.schemas.errors import ErrorFilter, ErrorPage
+from node.api.services import CommonServices
+from node.clock import run_in_slices
+from node.store.sample_index import SampleIndex
+
+if TYPE_CHECKING:
+    from node.api.errors.text_search import TextSearch
+
+RELEASES = 3  # that a page names for its new errors
+QUARTER = HOUR // 4
+SHORT_ID = 6  # characters at the end of a peer id that stand for it
+
+
+class BadFilterError(ValueError):
+    """A filter that makes no sense. The text says what was expected."""
+
+
+class Selection(NamedTuple):
+    entries: list[Entry]
+    scope: Scope
+    bins: Bins  # of each row's trend
+
+
+class Search:
+    def __init__(self, services: CommonServices, errors: OwnErrors) -> None:
+        self._known, self._context, self._errors = services.known, services.context, errors
+        self._samples = SampleIndex(services.context.store)
+        if services.eraser:
+            services.eraser.on_deleted(lambda _: self._samples.clear())
+
+    @cached_property
+    def _catalog(self) -> Catalog:
+        return Catalog(self._known.ledger, self._known.history)
+
+    @cached_property
+    def _text(self) -> "TextSearch":
+        from node.api.errors.text_search import TextSearch  # it loads all readers of output
+
+        return TextSearch(self._known, self._samples)
+
+    async def select(self, wanted: ErrorFilter, *, folded: bool) -> Selection:
+        """The errors that match all but `wanted.change`, in any order. Raises `BadFilterError`.
+
+        `folded`: merged errors share one entry, and so do those of an outage.
+        """
+        if refusal := wanted.why_too_long():
+            raise BadFilterError(refusal)
+        text, filters = wanted.text.strip(), list[Pair]()
+        start = self._find_start(wanted.since or (f"{KEPT_DAYS}d" if text else ""))
+        entries = await run_in_slices(self._catalog.entries(self._context.clock.now()))
+        if text:
+            entries, filters = await self._text.select(entries, text)
+        wanted = _add_filters(wanted, filters)
+        names = (wanted.service, wanted.release, wanted.environment)
+        service, release, environment = map(counted_name, names)
+        machines = self._find_machines(wanted.machine)
+        scope = Scope(start, service, release, environment, machines, any_case=bool(filters))
+        return await run_in_slices(self._select(entries, wanted, scope, folded))
+
+    def _select(
+        self, entries: list[Entry], wanted: ErrorFilter, scope: Scope, folded: bool
+    ) -> Slowly[Selection]:
+        if wanted.severity:
+            entries = yield from keep(
+                entries, lambda each: limits.SEVERITIES[each.severity] == wanted.severity
+            )
+        entries = yield from self._catalog.within(entries, scope)
+        if wanted.state:
+            entries = yield from self._in_lists(entries, wanted.state.split(","))
+        if folded:
+            entries = yield from fold(entries, (yield from self._errors.find_shared_rows()))
+        return Selection(entries, scope, self.bins_from(scope.start))
+
+    def _find_start(self, since: str) -> float | None:
+        """The start of the window, or in the history of the day, that was so long ago. None: the lookback."""
+        if not since.strip():
+            return None
+        now = self._context.clock.now()
+        try:
+            start = now - seconds_since(since, now)
+        except BadTimeError as error:
+            raise BadFilterError(f"since: {error}") from None
+        step = DAY if start < self._known.ledger.horizon else self._context.settings.config.bundle.window
+        return start // step * step
+
+    def bins_from(self, start: float | None) -> Bins:
+        now, config = self._context.clock.now(), self._context.settings.config.bundle
+        start = now - config.lookback if start is None else max(start, now - KEPT_DAYS * DAY)
+        if now - start > 2 * DAY or start < self._known.ledger.horizon:
+            return Bins.between(start, now, DAY)
+        return Bins.ending(
+            start, (now // QUARTER + 1) * QUARTER, HOUR if now - start > 7 * HOUR else QUARTER
+        )
+
+    def _find_machines(self, machine: str) -> frozenset[int] | None:
+        """The machines with this host name or ID. Several may have one name."""
+        if not machine:
+            return None
+        peers = {machine, *peers_named(self._known.shared, machine)}
+        if len(end := machine.removeprefix("machine ")) == SHORT_ID:
+            peers |= self._known.ledger.cache.peers_ending(end)
+        return frozenset(map(machine_id, peers))
+
+    def _in_lists(self, entries: list[Entry], states: list[str]) -> Slowly[list[Entry]]:
+        """`_in_states`, and also `resolved` and `active`, which is neither that nor muted."""
+        plain = [each for each in states if each not in ("active", "resolved")]
+        if plain == states:
+            return (yield from self._in_states(entries, states))
+        groups, ended, rest = set[str](), list[Entry](), list[Entry]()
+        for chunk in chunks(entries):
+            yield
+            groups.update([each.group for each in chunk])
+        resolved = yield from self._errors.find_resolved(groups)
+        for chunk in chunks(entries):
+            yield
+            for each in chunk:
+                (ended if each.group in resolved else rest).append(each)
+        if "resolved" not in states:
+            ended = (yield from self._in_states(ended, plain)) if plain else []
+        plain += ["unmuted"] if "active" in states else []
+        return ended + (yield from self._in_states(rest, plain)) if plain else ended
+
+    def _in_states(self, entries: list[Entry], states: list[str]) -> Slowly[list[Entry]]:
+        """To judge an error takes long, so this judges only those that may differ from most."""
+
+        def is_wanted(state: str) -> bool:
+            return state in states or ("unmuted" in states and state != "muted")
+
+        if {"muted", "unmuted"}.issuperset(states):
+            doubtful = {each.subject for each in self._known.shared.decisions("mute") if each.value}
+        else:
+            doubtful = self._errors.notable()
+        doubtful.update((yield from self._errors.find_shared_rows()))
+        usual, exceptions = is_wanted(self._errors.usual.state), set[str]()
+        if doubtful:
+            for group in {
+                self._errors.canonical(entry.group)
+                for entry in (yield from keep(entries, lambda each: each.group in doubtful))
+            }:
+                verdicts = yield from self._errors.judge(group)
+                if is_wanted(verdicts[0].state) != usual:
+                    exceptions |= joined(self._known.shared, group)
+        if not exceptions:
+            return entries if usual else []
+        return (yield from keep(entries, lambda each: (each.group in exceptions) != usual))
+
+
+def _add_filters(wanted: ErrorFilter, filters: list[Pair]) -> ErrorFilter:
+    for key, value, *_ in filters:
+        if key == "severity" and (value := value.casefold()) not in limits.SEVERITIES:
+            raise BadFilterError(f"{value!r} is no severity: use one of {', '.join(limits.SEVERITIES)}")
+        if (other := getattr(wanted, key)) and other.casefold() != value.casefold():
+            raise BadFilterError(f"a search takes one {key}: remove {other!r} or {value!r}")
+        wanted = replace(wanted, **{key: value})
+    return wanted
+
+
+def cut_page(entries: list[Entry], wanted: ErrorFilter, now: float) -> Slowly[tuple[list[Entry], int]]:
+    """The entries of the wanted page in order, and the number of those on all pages."""
+    if wanted.change == "new":
+        entries = yield from keep(entries, lambda each: each.first > now - DAY)
+    elif wanted.change == "rising":
+        entries = yield from keep(entries, lambda each: each.rise)
+    size = wanted.limit or len(entries)
+    end, page = min(wanted.page * size, len(entries)), list[Entry]()
+    ordered = yield from in_order(entries, wanted.sort, now, end)
+    for entry in islice(ordered, end):
+        yield
+        page.append(entry)
+    return page[(wanted.page - 1) * size :], len(entries)
+
+
+def sum_up(entries: list[Entry], bins: Bins, now: float) -> Slowly[ErrorPage]:
+    """A page without rows."""
+    occurrences, rising, is_exact, new, yesterday = 0, 0, True, Counter[str](), now - DAY
+    for chunk in chunks(entries):
+        yield
+        new.update([each.first_release for each in chunk if each.first > yesterday])
+        for each in chunk:
+            occurrences += each.count
+            if each.rise:
+                rising += 1
+            if not each.is_exact:
+                is_exact = False
+    unnamed = new.pop("", 0)
+    return ErrorPage(
+        rows=[],
+        total=0,
+        trend_start=rfc3339(bins.start),
+        trend_step=bins.step,
+        errors=len(entries),
+        occurrences=occurrences,
+        exact=is_exact,
+        new=new.total() + unnamed,
+        rising=rising,
+        new_by_release=dict(new.most_common(RELEASES)),
+    )

@@ -1,0 +1,127 @@
+"""When and where one error occurred, and what people decided."""
+
+from collections import Counter
+from collections.abc import Container, Iterable, Sequence
+
+from aggregator.counts.catalog import chunks
+from aggregator.counts.history import DAY, KEPT_DAYS
+from aggregator.counts.tally import OTHER
+from aggregator.counts.trend import HOUR, Bins, Part, most_frequent
+from aggregator.issues.knowledge import Knowledge
+from aggregator.state import Decision, SharedState, canonical, machine_name
+from aggregator.state.lookups import machine_names
+from aggregator.state.patterns import is_automatic, is_pattern
+from aggregator.steps import Slowly
+from aggregator.text import rfc3339
+from node.api.schemas.errors import DecisionRow, Event, Series, Shares
+from node.api.triage.deeds import deed_text, deeds_of, with_author
+
+RELEASES = 5  # that the events of an error name: the newest ones
+STEPS = 5  # of filing that they name: so many of the oldest, and of the newest
+BY_PEOPLE = ("mute", "merge", "forget", "suppress", "approve", "panic", "ban")  # kinds of decisions
+
+
+def series_of(parts: Sequence[Part], now: float, horizon: int) -> tuple[Series, Series]:
+    """Occurrences by hour for the last day, and by day. Counts below `horizon` have no hour."""
+    whole = [(part, part.counted.count) for part in parts]
+    hours = Bins.between(max(now - DAY + HOUR, horizon), now, HOUR)
+    days = Bins.between(now - KEPT_DAYS * DAY, now, DAY)
+    return (
+        Series(rfc3339(hours.start), HOUR, hours.fill(each for each in whole if each[0].at >= horizon)),
+        Series(rfc3339(days.start), DAY, days.fill(whole)),
+    )
+
+
+def name_machines(ids: Iterable[int], known: Knowledge) -> Slowly[dict[int, tuple[str, str]]]:
+    """The peer id and host name of each machine."""
+    named: dict[int, tuple[str, str]] = {}
+    for chunk in chunks(sorted(ids)):
+        yield
+        peers = known.ledger.cache.peers(chunk)
+        names = machine_names(known.shared, peers.values())
+        named |= {machine: (peer, names[peer]) for machine, peer in peers.items()}
+    return named
+
+
+def shares_of(parts: Sequence[Part], known: Knowledge) -> Slowly[Shares]:
+    by_id = Counter[int]()
+    names, machines, releases, environments, services = (Counter[str]() for _ in range(5))
+    for part in parts:
+        yield
+        by_id.update(part.shares)
+        releases.update(part.counted.releases)
+        environments.update(part.counted.environments)
+        services[part.service] += part.counted.count
+    for chunk in chunks(sorted(by_id)):
+        for machine, (_, name) in (yield from name_machines(chunk, known)).items():
+            machines[name] += by_id[machine]
+            names[name] += 1
+    total = services.total()
+    del services[""]
+    return Shares(
+        total,
+        most_frequent(machines),
+        most_frequent(releases),
+        most_frequent(environments),
+        most_frequent(services),
+        namesakes={name: count for name, count in names.items() if count > 1},
+    )
+
+
+def events_of(parts: Sequence[Part], groups: Iterable[str], shared: SharedState) -> list[Event]:
+    """The history of an error, the oldest event first."""
+    if not parts:
+        return []
+    counts = sorted((part.counted for part in parts), key=lambda each: each.first)
+    began = dict[str, float]()
+    for counted in counts:
+        for index, release in enumerate(counted.releases):
+            # Only its first release has a known beginning. The others had failed by its end.
+            at = counted.last if index else counted.first
+            began[release] = min(at, began.get(release, at))
+    first_release = next(iter(counts[0].releases), "")
+    events = [
+        (counts[0].first, f"First seen in release {first_release}" if first_release else "First seen")
+    ]
+    later = [name for name in began if name not in (first_release, OTHER)]
+    events += [(began[name], f"Seen in release {name}") for name in later[-RELEASES:]]
+    steps = dict[str, float]()  # merged errors have the same ones
+    for group in (groups := set(groups)):
+        for key, fact in shared.facts_about(group):
+            text = (
+                f"Got issue {key.repository}#{fact.number}" if fact.number else "Reached its threshold"
+            )
+            steps[text] = min(fact.since, steps.get(text, fact.since))
+    filing = sorted((at, text) for text, at in steps.items())
+    del filing[STEPS:-STEPS]
+    events += filing
+    events += [(deed.at / 1000, deed_text(deed)) for deed in deeds_of(shared, groups)]
+    events.append((max(each.last for each in counts), "Last seen"))
+    return [Event(rfc3339(at), text) for at, text in sorted(events, key=lambda each: each[0])]
+
+
+def decisions_of(shared: SharedState, groups: Container[str] | None = None) -> list[DecisionRow]:
+    """The patterns and the decisions of people that are in force: about these groups, or all."""
+    rows = [
+        DecisionRow(kind, each.subject, None if kind == "ban" else each.value, author_of(shared, each))
+        for kind in ("pattern", *BY_PEOPLE)
+        for each in shared.decisions(kind)
+        if each.value
+        and (groups is None or any(name in groups for name in each.subject.split(" ")))
+        and not _is_about_member(shared, each)
+    ]
+    return [with_author(shared, row) for row in rows]
+
+
+def author_of(shared: SharedState, decision: Decision) -> str:
+    """The machine on which a person made a decision; empty if it is automatic."""
+    return "" if is_automatic(decision) else machine_name(shared, decision.origin)
+
+
+def _is_about_member(shared: SharedState, decision: Decision) -> bool:
+    """A pattern stands for its merges, and its mute for those of its members. There may be a thousand of each."""
+    group = decision.subject.partition(" ")[0]
+    if decision.kind == "merge":
+        return is_pattern(group)
+    whole = canonical(shared, group)
+    return decision.kind in ("mute", "suppress") and group != whole and is_pattern(whole)

@@ -1,0 +1,169 @@
+"""The problems of the fleet that `status` and `doctor` both show. Each one ends with its cause."""
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from aggregator.cluster.features import FEATURES, find_missing
+from aggregator.reason import Reason
+from aggregator.state import machine_name
+from node.api.issues.obstacles import describe_obstacles
+from node.api.schemas.errors import NOT_JOINED, Finding
+from node.api.services import Services
+from node.api.words.answers import name_machines
+from node.clock import Clock
+
+if TYPE_CHECKING:
+    from node.cluster.service import Cluster
+    from node.cluster.unattended import Joiner
+
+OFFLINE = "went offline without stopping cleanly"
+NOBODY_ANSWERS = "no other machine answers"
+JOIN_AGAIN = (
+    "run `aggregator invite` on the first machine and `aggregator join` here, then restart this node"
+)
+
+
+def find_fleet_problems(cluster: "Cluster", clock: Clock) -> list[Finding]:
+    if not cluster.is_running:
+        return []
+    twins = _find_twins(cluster, clock.elapsed())
+    if cut_off := _why_cut_off(cluster, clock.now()):
+        cause, remedy = cut_off
+        return [*twins, _problem(f"this machine's errors do not reach the fleet: {cause}", remedy)]
+    return [
+        *twins,
+        *_find_offline(cluster),
+        *_find_incompatible(cluster, clock.elapsed()),
+        *_find_blind_to_light(cluster, clock.elapsed()),
+        *_find_outdated_filers(cluster, clock.elapsed()),
+    ]
+
+
+def find_join_problems(joiner: "Joiner | None") -> list[Finding]:
+    troubles = joiner.troubles() if joiner else []
+    return [_problem(f"{NOT_JOINED}: {cause}", remedy) for cause, remedy in troubles]
+
+
+def examine_filers(services: Services) -> list[Finding]:
+    """A machine that is cut off cannot tell whether the others create issues."""
+    cluster = services.cluster
+    if not cluster or not cluster.is_running or _why_cut_off(cluster, services.context.clock.now()):
+        return []
+    return describe_obstacles(services.filers.find_obstacles())
+
+
+def machines_without(cluster: "Cluster | None", feature: str) -> list[str]:
+    """The names of the full nodes whose last presence lacked one of `FEATURES`, also if they are offline now.
+
+    It misses those that have been absent since this node started, and light nodes, which send no presence.
+    """
+    if not cluster or not cluster.is_running:
+        return []
+    replica = cluster.replica
+    peers = [peer for peer, seen in replica.peers.seen.items() if feature not in seen.presence.features]
+    former = {peer for peer, each in cluster.attendance.absences_of(peers).items() if each.former}
+    members = (peer for peer in peers if peer not in former and not replica.roster.why_not(peer))
+    return sorted(machine_name(replica.state, peer) for peer in members)
+
+
+def _why_cut_off(cluster: "Cluster", now: float) -> tuple[str, str] | None:
+    """The cause and the remedy."""
+    replica, own, refusal = cluster.replica, cluster.handshake.own, cluster.handshake.refusal
+    if cluster.neighbours():
+        return None
+    if Reason.BANNED in (refusal, replica.roster.why_not(replica.peer)):
+        return f"it {Reason.BANNED.value}", f"on the first machine: aggregator ban --lift {replica.peer}"
+    if refusal is Reason.OTHER_PROTOCOL:
+        return "it has an incompatible version", "install the same version on all machines"
+    if refusal and refusal is not Reason.NOT_LET_IN:
+        return f"it {refusal.value}", JOIN_AGAIN
+    if not own.signature and now > own.invitation.expires:
+        return "its invitation expired before the fleet admitted it", JOIN_AGAIN
+    if cluster.network.meets_other_key():
+        return (
+            "other machines answer, but do not accept it. It probably missed a change of the network key",
+            JOIN_AGAIN,
+        )
+    if not cluster.attendance.has_listened():
+        return None
+    reach = "start the node on another machine, and open its port for this one"
+    if not own.signature:
+        return "no machine has admitted it yet", reach
+    # The first machine outlives its workers. Any other one should reach at least the first.
+    may_be_alone = cluster.first_sync.has_fleet_key or cluster.attendance.offline()
+    if not may_be_alone and {each.state for each in cluster.attendance.absences().values()} != {"left"}:
+        return NOBODY_ANSWERS, reach
+    return None
+
+
+def _find_offline(cluster: "Cluster") -> list[Finding]:
+    offline = cluster.attendance.offline()
+    if not offline:
+        return []
+    found = f"{_name(cluster, offline)} {OFFLINE}"
+    return [_problem(found, "start the node there, or check the network. This warning ends after a day")]
+
+
+def _find_twins(cluster: "Cluster", elapsed: float) -> list[Finding]:
+    replica = cluster.replica
+    twins = replica.peers.find_twins(elapsed)
+    if not twins:
+        return []
+    who = "this machine" if replica.peer in twins else _name(cluster, twins)
+    found = (
+        f"{who} and a copy of its disk run with the same identity, so they cut each other's connections"
+    )
+    remedy = (
+        "run `aggregator join --new-identity` on the copy, with a new invitation, and restart its node"
+    )
+    return [_problem(found, remedy)]
+
+
+def _find_incompatible(cluster: "Cluster", elapsed: float) -> list[Finding]:
+    """A node of f80939c passes the handshake, but neither its presence nor its answers can be read."""
+    replica = cluster.replica
+    peers = cluster.sync.unreadable.intersection(replica.legacy, cluster.neighbours())
+    peers.difference_update(replica.peers.here(elapsed))
+    if not peers:
+        return []
+    found = f"this machine cannot share errors with {_name(cluster, peers)}, whose version is too old"
+    return [_problem(found, "upgrade all machines")]
+
+
+def _find_blind_to_light(cluster: "Cluster", elapsed: float) -> list[Finding]:
+    online = cluster.replica.peers.here(elapsed)
+    peers = [peer for peer, presence in online.items() if "light" not in presence.features]
+    if not peers or not cluster.replica.state.light.latest(1):
+        return []
+    names = _name(cluster, peers)
+    found = (
+        f"the version on {names} is too old for light nodes. "
+        "It does not see their errors, and creates no issues for them"
+    )
+    return [_problem(found, f"upgrade {names}")]
+
+
+def _find_outdated_filers(cluster: "Cluster", elapsed: float) -> list[Finding]:
+    findings: list[Finding] = []
+    for peer, presence in sorted(cluster.replica.peers.here(elapsed).items()):
+        missing = find_missing(presence.features)
+        if not missing:
+            continue
+        rank = cluster.election.rank_candidates
+        if repositories := [each for each in presence.candidate if rank(each).order[:1] == [peer]]:
+            name = _name(cluster, [peer])
+            found = (
+                f"{name} creates the issues in {', '.join(repositories)}, but its version {presence.version} is "
+                f"outdated. It ignores {'; '.join(FEATURES[each] for each in missing)}"
+            )
+            remedy = f"upgrade {name}, or turn its filing off: run `aggregator disable` there"
+            findings.append(_problem(found, remedy))
+    return findings
+
+
+def _name(cluster: "Cluster", peers: Iterable[str]) -> str:
+    return name_machines(machine_name(cluster.replica.state, peer) for peer in peers)
+
+
+def _problem(found: str, remedy: str) -> Finding:
+    return Finding("machines", "", "problem", found, remedy)

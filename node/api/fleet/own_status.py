@@ -1,0 +1,97 @@
+"""The part of the status that is about this machine alone. Full and light nodes add theirs."""
+
+from collections import Counter
+from collections.abc import Mapping
+from shlex import quote
+from typing import TYPE_CHECKING
+
+from aggregator import __version__
+from aggregator.counts.history import DAY
+from aggregator.state import machine_name
+from aggregator.text import plural, rfc3339
+from node.api.schemas.errors import Filing, Finding, Status, TokenStatus
+from node.api.services import CommonServices
+from node.identity import COPIED, remedy_for_copy
+
+if TYPE_CHECKING:
+    from node.ingest.batcher import Loss
+
+HOUR = 3_600  # seconds
+
+
+def read_own_status(services: CommonServices, started: float) -> Status:
+    """The status of a node that has no links and creates no issues."""
+    settings, store, clock, peer = services.context
+    counters, sentry = services.ingest.statistics(), services.sentry
+    refused = {
+        name.removeprefix("refused_"): count
+        for name, count in counters.items()
+        if name.startswith("refused_")
+    }
+    remedy = remedy_for_copy(store.path.parent)
+    unfinished = services.eraser and services.eraser.trouble
+    return Status(
+        node=peer,
+        machines={peer: machine_name(services.known.shared, peer)},
+        version=__version__,
+        started=rfc3339(started),
+        errors=services.known.ledger.count_signatures(),
+        received=counters["records"] - counters["not_stored"] + sum(refused.values()),
+        acknowledged=counters["acknowledged"],
+        refused=refused,
+        dropped=counters["dropped"],
+        losses=find_losses(services.ingest.losses, clock.now()),
+        told_to_wait={
+            name: counters[name]
+            for name, at in services.ingest.ended_at.items()
+            if clock.now() - at < HOUR
+        },
+        storage=str(store.trouble or ""),
+        warnings=[
+            *([f"{COPIED}. {remedy}"] if remedy else []),
+            *([sentry.trouble] if sentry and sentry.trouble else []),
+            *(
+                [f"erased samples are still in the files of this machine. {unfinished}"]
+                if unfinished
+                else []
+            ),
+        ],
+        max_log_lines=settings.config.client.max_log_lines,
+        config_files=[str(each) for each in settings.loaded.places],
+        peers=[],
+        settled=False,
+        leader={},
+        gossip={},
+        filing=Filing(enabled=False, paused=False, pending=0),
+        bundle=None,
+        enabled=False,
+        configured=False,
+        repository="",
+        github_token=TokenStatus(False, ""),
+        auto_create_issues=False,
+        issue_labels=[],
+    )
+
+
+def find_losses(losses: Mapping[tuple[str, str], "Loss"], now: float) -> list[Finding]:
+    """The programs that lost errors within the last 24 hours, and what to do about it."""
+    dropped = Counter[str]()
+    refused = Counter[str]()
+    answers: dict[str, str] = {}
+    for (service, reason), loss in sorted(losses.items(), key=lambda item: item[1].last):
+        if now - loss.last <= DAY:
+            (dropped if reason == "dropped" else refused)[service] += loss.count
+            answers[service] = loss.answer or answers.get(service, "")
+    found: list[Finding] = []
+    for service, count in sorted(dropped.items()):
+        text = f"dropped {plural(count, 'error')}, because too many were waiting or the node was down"
+        only = f" --service {quote(service)}" if service else ""
+        remedy = f"run `aggregator errors{only}` and fix the most frequent error"
+        found.append(Finding("program", service, "problem", text, remedy))
+    for service, count in sorted(refused.items()):
+        text = f"lost {plural(count, 'error')}, which this node refused: {answers[service]}"
+        remedy = "correct what the program sends (docs/ingest.md), or update its library"
+        if answers[service].startswith("key "):
+            remedy = "set that DSN in the program's Sentry SDK"
+        found.append(Finding("program", service, "problem", text, remedy))
+    return found

@@ -1,0 +1,291 @@
+"""Every machine gives the filer's answer about an error.
+
+All nodes have the counts and the decisions. Only the filer has its own settings and the results of its runs. So a node
+fetches these before it answers, and judges with them. Whole lists would be too large to fetch.
+"""
+
+import hashlib
+from collections.abc import Iterable, Mapping
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+import msgspec
+import trio
+
+from aggregator.github import STOP
+from aggregator.issues.creating.election import LASTING
+from aggregator.issues.knowledge import Policy
+from aggregator.issues.task import Caps, Outcome
+from aggregator.reason import Reason
+from aggregator.state import machine_name
+from aggregator.state.settings import FleetValue
+from aggregator.text import brief
+from aggregator.upgrade.names import serve_old_names
+from node.api.issues.obstacles import find_obstacles, name_absent
+from node.api.schemas.errors import Obstacle
+from node.config import Config, value_of
+from node.config.fleet import SHARED, check_values, with_values
+from node.config.live import caps_of, policy_of
+from node.config.values import to_toml
+from node.context import Context
+
+if TYPE_CHECKING:
+    from node.ci.service import CiService
+    from node.cluster.service import Cluster
+    from node.tasks.issues import IssueService
+
+TOPIC = "view"
+DEADLINE = 3.0  # seconds for the filer's answer
+PAUSE = 5.0  # seconds in which a filer that did not answer is not asked again
+OUTCOMES = 15_000  # in one answer, which has at most 1 MiB
+# obstacles that stop a whole run, and that a person can remove
+REMOVABLE = (LASTING & STOP) | {Reason.STOPPED, Reason.FILING_OFF, Reason.NO_TOKEN}
+
+
+class SameOutcome(NamedTuple):
+    repository: str
+    state: str
+    reason: str  # name
+    numbers: dict[str, int]  # of the issues, by group; 0: none
+
+
+class View(msgspec.Struct, frozen=True):
+    """The filer's answer. It has only the digest if the asking node named that one."""
+
+    digest: bytes
+    settings: dict[str, Any] = {}
+    outcomes: list[SameOutcome] = []
+    ci: dict[str, str] = {}  # by repository: why it cannot read the runs
+    checks_token: bool = False  # whether it does so on request
+    divides: tuple[bool, bool] = (False, False)  # whether services share the hourly and the daily limit
+    is_threshold_set: bool = False
+
+
+class CheckedView(NamedTuple):
+    digest: bytes
+    settings: dict[str, Any]
+    outcomes: dict[tuple[str, str], Outcome]  # by repository in lower case, and group
+    ci: dict[str, str]
+    checks_token: bool
+    divides: tuple[bool, bool] = (False, False)
+    is_threshold_set: bool = False
+
+
+class Filers:
+    """Settings and outcomes as of the last `consult`. They are this node's own wherever no other filer answered."""
+
+    def __init__(
+        self,
+        context: Context,
+        issues: "IssueService",
+        cluster: "Cluster | None",
+        ci: "CiService | None" = None,
+    ) -> None:
+        self._context, self._issues, self._cluster = context, issues, cluster
+        self._ci = ci
+        self._vacant: dict[str, Reason] = {}  # by repository in lower case
+        self._views: dict[str, CheckedView] = {}  # by peer id
+        self._filers: dict[str, str] = {}  # peer ids by repository in lower case
+        self._failed: dict[str, float] = {}  # when, by peer id
+        self._combined: tuple[Config, Policy] | None = None
+
+    @property
+    def config(self) -> Config:
+        return self._combined[0] if self._combined else self._context.settings.config
+
+    @property
+    def policy(self) -> Policy:
+        return self._combined[1] if self._combined else self._context.settings.policy
+
+    @property
+    def caps(self) -> Caps:
+        config = self.config
+        if view := self._main_view(config):
+            return Caps(config.filing.issues_per_hour, config.filing.issues_per_day, *view.divides)
+        return caps_of(self._context.settings.loaded)
+
+    def _main_view(self, config: Config) -> CheckedView | None:
+        filer = self._filers.get(config.github.repository.lower()) or min(self._views, default="")
+        return self._views.get(filer)
+
+    def is_remote(self, repository: str) -> bool:
+        """Whether another machine creates the issues there."""
+        return self._filers.get(repository.lower(), self._context.peer) != self._context.peer
+
+    def find_obstacles(self) -> list[Obstacle]:
+        """As of now."""
+        if self._cluster is None:
+            return []
+        return find_obstacles(
+            self._cluster, self._context.settings.repositories, self._context.clock.elapsed()
+        )
+
+    def why_vacant(self, repository: str) -> Reason | None:
+        """Why the other machine that should create the issues there is no candidate."""
+        return self._vacant.get(repository.lower())
+
+    def ci_trouble(self, repository: str, place: str) -> str:
+        """Why the filer of `place` cannot read the runs of `repository`."""
+        if not self.is_remote(place):
+            return self._ci.troubles.get(repository, "") if self._ci else ""
+        view = self._views.get(self._filers[place.lower()])
+        return view.ci.get(repository, "") if view else ""
+
+    def find_token_checkers(self) -> list[str]:
+        """The other filers that check their token on request."""
+        return sorted(peer for peer, view in self._views.items() if view.checks_token)
+
+    def outcome(self, repository: str, group: str) -> Outcome | None:
+        """The result of the last run, unless its obstacle is gone."""
+        if view := self._views.get(self._filers.get(repository.lower(), "")):
+            return view.outcomes.get((repository.lower(), group))
+        own = self._issues.outcomes.get((repository, group))
+        if own is None or self._is_removed(own):
+            return None
+        return None if self.is_remote(repository) and own.reason in REMOVABLE else own
+
+    def _is_removed(self, outcome: Outcome) -> bool:
+        return (
+            outcome.reason in REMOVABLE or outcome.reason is Reason.NOT_ELECTED
+        ) and outcome.reason not in (
+            self._issues.why_not(outcome.repository),
+            self._issues.github.troubles.known.get(outcome.repository.lower()),
+        )
+
+    async def consult(self) -> str:
+        """Ask the filers. Returns a note for people if this machine has to give its own answer."""
+        cluster = self._cluster
+        if cluster is None:
+            return ""
+        filers = cluster.election.find_filers()
+        views: dict[str, CheckedView] = {}
+        others = set(filers.values()) - {self._context.peer}
+        async with trio.open_nursery() as nursery:
+            for peer in others:
+                nursery.start_soon(self._fetch, cluster, peer, views)
+        self._filers, self._views, self._combined = filers, views, None
+        obstacles = self.find_obstacles()
+        self._vacant = {
+            each.repository: Reason.__members__.get(each.cause, Reason.NO_FILER)
+            for each in reversed(obstacles)
+            if each.repository not in {*filers, *cluster.election.trouble()} and each.cause != "paused"
+        }
+        if views:
+            config = self._combine()
+            main = self._main_view(config) or self._context.settings.policy
+            self._combined = config, policy_of(config, main.is_threshold_set)
+        causes = [
+            (machine_name(cluster.replica.state, peer), why_unanswered(cluster, peer))
+            for peer in others - views.keys()
+        ]
+        causes += [(name, "is offline") for name in name_absent(obstacles)]
+        named = sorted(f"{name}, which creates the issues, {cause}" for name, cause in causes)
+        return f"This is this machine's own answer: {'; '.join(named)}." if named else ""
+
+    async def _fetch(self, cluster: "Cluster", peer: str, views: dict[str, CheckedView]) -> None:
+        clock, known = self._context.clock, self._views.get(peer)
+        is_paused = peer in self._failed and clock.elapsed() - self._failed[peer] < PAUSE
+        if is_paused or not cluster.answers_directly(peer):
+            return
+        try:
+            view = await cluster.direct.ask(peer, TOPIC, known.digest if known else b"", View, DEADLINE)
+        except OSError:
+            self._failed[peer] = clock.elapsed()
+        else:
+            views[peer] = known if known and known.digest == view.digest else _check(view)
+
+    def _combine(self) -> Config:
+        own = self._context.settings.config
+        configs = {peer: with_values(own, view.settings) for peer, view in self._views.items()}
+        return combine_filers(own, {name: configs.get(peer, own) for name, peer in self._filers.items()})
+
+    async def answer(self, known_digest: bytes) -> View:
+        """This node's view, for another one."""
+        config = self._context.settings.config
+        settings = {key: to_toml(value_of(config, key)) for key in SHARED}
+        telling = [
+            each for each in self._issues.outcomes.values() if each.reason is not Reason.UP_TO_DATE
+        ]
+        outcomes = [
+            each
+            for each in _gather([*_for_older_nodes(telling), *telling][-OUTCOMES:])
+            if not self._is_removed(Outcome("", each.repository, each.state, Reason[each.reason]))
+        ]
+        ci = {name: brief(text) for name, text in self._ci.troubles.items()} if self._ci else {}
+        caps = caps_of(self._context.settings.loaded)
+        divides = caps.divides_hour, caps.divides_day
+        is_set = self._context.settings.policy.is_threshold_set
+        digest = hashlib.sha256(
+            msgspec.msgpack.encode((settings, outcomes, ci, divides, is_set))
+        ).digest()
+        return (
+            View(digest)
+            if digest == known_digest
+            else View(
+                digest,
+                settings,
+                outcomes,
+                ci,
+                checks_token=True,
+                divides=divides,
+                is_threshold_set=is_set,
+            )
+        )
+
+
+def why_unanswered(cluster: "Cluster", peer: str) -> str:
+    return "does not answer" if cluster.answers_directly(peer) else "is outdated"
+
+
+def combine_filers(own: Config, filers: Mapping[str, Config]) -> Config:
+    """One set of settings, in which the filer of each repository decides about the services it routes there."""
+    defaults = {name: each for name, each in filers.items() if each.github.repository.lower() == name}
+    main = defaults.get(own.github.repository.lower()) or filers[min(defaults or filers)]
+    routes, services = dict(main.github.routes), dict(main.bundle.services)
+    for repository, config in sorted(filers.items()):
+        for service, place in config.github.routes.items():
+            if place.lower() != repository:
+                continue
+            routes[service] = place
+            services.pop(service, None)
+            if service in config.bundle.services or config.bundle.threshold != main.bundle.threshold:
+                services[service] = config.bundle.services.get(service, config.bundle.threshold)
+    return with_values(main, {"github.routes": routes, "bundle.services": services})
+
+
+def _for_older_nodes(outcomes: Iterable[Outcome]) -> list[Outcome]:
+    """A node takes the last outcome of a group whose reason it knows."""
+    return [
+        each._replace(reason=Reason.CAP_REACHED)
+        for each in outcomes
+        if each.reason is Reason.SHARE_REACHED
+    ]
+
+
+def _gather(outcomes: Iterable[Outcome]) -> list[SameOutcome]:
+    numbers: dict[tuple[str, str, str], dict[str, int]] = {}
+    for each in outcomes:
+        numbers.setdefault((each.repository, each.state, each.reason.name), {})[each.group] = each.number
+    return [SameOutcome(*key, groups) for key, groups in numbers.items()]
+
+
+def _check(view: View) -> CheckedView:
+    """A later version may send settings and reasons that this one ignores."""
+    outcomes = {
+        (repository.lower(), group): Outcome(group, repository, state, Reason[reason], number)
+        for repository, state, reason, numbers in view.outcomes
+        if reason in Reason.__members__
+        for group, number in numbers.items()
+    }
+    values = (FleetValue(key, "", value, "", 0) for key, value in view.settings.items())
+    return CheckedView(
+        view.digest,
+        check_values(values),
+        outcomes,
+        view.ci,
+        view.checks_token,
+        view.divides,
+        view.is_threshold_set,
+    )
+
+
+__getattr__ = serve_old_names(__name__, "name_absent_filers")

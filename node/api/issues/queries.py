@@ -1,0 +1,247 @@
+"""Queries about GitHub: issues, what waits for one, pull requests, and the audit log."""
+
+import contextlib
+from collections import defaultdict
+
+from msgspec.structs import replace
+
+from aggregator import limits
+from aggregator.counts.tally import Total
+from aggregator.issues.creating.compose import compose
+from aggregator.issues.due.allowance import Created, why_no_room
+from aggregator.issues.due.schedule import Waiting, canonical_names, in_turns, waiting
+from aggregator.issues.due.verdict import Verdict
+from aggregator.issues.knowledge import known_outline, known_total, services_of
+from aggregator.issues.task import FilingSettings
+from aggregator.issues.text import render
+from aggregator.issues.text.content import bundle
+from aggregator.pulls.causes.figures import FixReport
+from aggregator.pulls.causes.report import make_report, proven_causes
+from aggregator.pulls.comments.approval import why_waiting
+from aggregator.pulls.comments.requests import read_request
+from aggregator.pulls.following.standing import read_standing, standing_of
+from aggregator.pulls.proposing.restraint import records
+from aggregator.pulls.reverts.reverted import read_outcome
+from aggregator.state import Fact, FactKey
+from aggregator.state.lookups import first_name
+from aggregator.state.outages import with_covered
+from aggregator.state.patterns import is_pattern
+from aggregator.steps import Slowly
+from aggregator.text import rfc3339
+from node.api.errors.census import count_listed, find_held
+from node.api.errors.index import UnknownNameError
+from node.api.reader import Reader
+from node.api.schemas.errors import (
+    Action,
+    BundleRow,
+    IssueRow,
+    Planned,
+    PullRow,
+    Summary,
+)
+from node.clock import run_in_slices
+from node.config import places
+from node.config.live import settings_of
+from node.pulls.classifier import load_model
+from node.store import StoreError
+from node.store.store import read_audit_log
+
+ACTIONS = {"due": "create", "waiting": "create", "filed": "update"}  # on GitHub, by state
+Due = tuple[FactKey, Verdict, Total | None]
+
+
+class IssueQueries(Reader):
+    async def issues(self) -> list[IssueRow]:
+        rows = await run_in_slices(self._find_issues())
+        return sorted(rows, key=lambda row: (row.repository.lower(), row.number))
+
+    def _find_issues(self) -> Slowly[list[IssueRow]]:
+        rows: list[IssueRow] = []
+        totals: dict[tuple[str, str], Total | None] = {}  # a pattern may have taken in many issues
+        for key, fact in self._find_filed():
+            yield
+            group = self._errors.canonical(key.group)
+            accepts = self._errors.policy.routed_to(key.repository)
+            total = totals.get((group, key.repository)) or (
+                yield from known_outline(group, self._known, accepts)
+            )
+            total = totals[group, key.repository] = total or (
+                yield from known_outline(group, self._known)
+            )
+            row = IssueRow(
+                repository=key.repository,
+                number=fact.number,
+                url=self._errors.issue_url(key.repository, fact.number),
+                group=key.group,
+                title=total.title if total else "",
+                count=total.count if total else 0,
+                last_seen=rfc3339(total.last) if total else "",
+                at_least=bool(total and total.at_least),
+            )
+            rows.append(row)
+        return rows
+
+    def _find_filed(self) -> list[tuple[FactKey, Fact]]:
+        """The facts with an issue. A repository may have several spellings and names; this machine's wins."""
+        policy = self._errors.policy
+        spelling = {
+            first_name(self._state, each): each for each in (policy.repository, *policy.routes.values())
+        }
+        filed: dict[tuple[str, str, int], tuple[FactKey, Fact]] = {}
+        for key, fact in self._state.facts():
+            if fact.number:
+                place = spelling.setdefault(first_name(self._state, key.repository), key.repository)
+                filed[place, key.group, fact.number] = key._replace(repository=place), fact
+        return list(filed.values())
+
+    async def bundles(self) -> list[BundleRow]:
+        """The errors that are due and have no issue, in the order of filing."""
+        rows: list[BundleRow] = []
+        for key, verdict, total in await run_in_slices(self._find_due()):
+            row = BundleRow(
+                group=key.group,
+                repository=key.repository,
+                title=total.title if total else "",
+                severity=limits.SEVERITIES[total.severity if total else 0],
+                count=total.count if total else 0,
+                at_least=bool(total and total.at_least),
+                due_since=rfc3339(verdict.since or 0.0),
+                state=verdict.state,
+                reason=verdict.reason.name,
+            )
+            rows.append(row)
+        return rows
+
+    def _find_due(self) -> Slowly[list[Due]]:
+        due: dict[tuple[str, str], Due] = {}
+        by_repository: dict[str, list[Waiting]] = {}
+        for key, verdict in (yield from self._errors.due()):
+            yield
+            accepts = self._errors.policy.routed_to(key.repository)
+            total = yield from known_outline(key.group, self._known, accepts)
+            due[key.repository, key.group] = key, verdict, total
+            by_repository.setdefault(key.repository, []).append(waiting(key.group, verdict, total))
+        ordered: list[Due] = []
+        for repository, some in sorted(by_repository.items()):
+            ordered += [due[repository, each.group] for each in in_turns(some)]
+        return ordered
+
+    async def dry_run(self) -> Summary:
+        """The issues that a run of filing would create now. Sends no request."""
+        with contextlib.suppress(StoreError):
+            await self._issues.outages.cover_new_errors()
+        due = await run_in_slices(self._find_due())
+        groups = await run_in_slices(canonical_names(self._state, self._known.ledger.groups()))
+        now, caps = self._clock.now(), self._services.filers.caps
+        planned: list[Planned] = []
+        created = defaultdict[str, list[Created]](list)  # by repository
+        for key, verdict, total in due:
+            services = services_of(key.group, self._known, self._errors.policy.routed_to(key.repository))
+            limit = why_no_room(caps, created[key.repository], total.severity if total else 0, services)
+            has_room = verdict.state in ("due", "waiting") and limit is None
+            if has_room and (plan := await self._plan(key.group, verdict)):
+                planned.append(plan)
+                created[key.repository].append(Created(0.0, services))
+        reached = {self._errors.canonical(key.group) for key, *_ in (*self._state.facts(), *due)}
+        summary = Summary(
+            at=rfc3339(now),
+            dry_run=True,
+            unique=len(groups),
+            meeting_threshold=len(with_covered(self._state, reached).intersection(groups)),
+            planned=planned,
+        )
+        return await self.with_held(summary)
+
+    async def with_held(self, summary: Summary) -> Summary:
+        """`summary` with the errors that a threshold holds back."""
+        count, held = await run_in_slices(find_held(self._errors))
+        listed = await run_in_slices(count_listed(self._errors))
+        return replace(summary, listed=listed, below_threshold=count, held=held)
+
+    async def preview(self, name: str) -> Planned:
+        """The issue about one error as it would be created now. Raises `UnknownNameError`."""
+        group = self._errors.canonical(self._errors.find(name))
+        verdicts = await run_in_slices(self._errors.judge(group))
+        group = self._errors.outage_of(group, verdicts[0].repository) or group
+        plan = await self._plan(group, verdicts[0])
+        if plan is None and is_pattern(group):
+            raise UnknownNameError(
+                f"the pattern {name} has no occurrences, so there is no issue to show"
+            )
+        if plan is None:
+            raise UnknownNameError(f"{name}: the node no longer has data for this error")
+        return plan
+
+    def _filing_settings(self) -> FilingSettings:
+        own = self._issues.filing_settings
+        return settings_of(self._services.filers.config, own.node, own.login, own.marker_key)
+
+    async def _plan(self, group: str, verdict: Verdict) -> Planned | None:
+        """The text of an issue; None if no service of its repository is known any more."""
+        now, settings, policy = self._clock.now(), self._filing_settings(), self._errors.policy
+        since = verdict.since or now
+        made = await run_in_slices(bundle(group, verdict.repository, since, self._known, policy))
+        if made is None:
+            return None
+        post = await self._issues.performer.run_locally(compose(made, settings, now))
+        return Planned(
+            group=group,
+            repository=made.repository,
+            action=ACTIONS.get(verdict.state, ""),
+            title=post.title,
+            labels=list(render.labels(made, settings)),
+            assignees=list(render.assignees(made)),
+            body=post.body,
+            state=verdict.state,
+            reason=verdict.reason.name,
+        )
+
+    async def pulls(self) -> list[PullRow]:
+        """The pull requests of all repositories, the newest last."""
+        rows: list[PullRow] = []
+        for subject, record in records(self._state).items():
+            group, _, repository = subject.partition(" ")
+            total = await run_in_slices(known_total(self._errors.canonical(group), self._known))
+            is_approved = record.why == self._state.value("approve", subject)
+            request = read_request(self._state, group, repository)
+            standing = standing_of(record, read_standing(self._state, group, repository))
+            waiting = why_waiting(self._state, group, repository)  # a further round may wait, too
+            row = PullRow(
+                repository=repository,
+                group=group,
+                title=total.title if total else request.title if request else record.title,
+                state=record.state,
+                number=record.number,
+                url=self._errors.issue_url(repository, record.number) if record.number else "",
+                fixer=record.fixer,
+                at=rfc3339(record.at),
+                attempt=record.attempt,
+                checks=standing.checks,
+                failed_checks=standing.failed,
+                skipped_checks=standing.skipped,
+                conflict=standing.conflict,
+                changes_requested_by=standing.reviewers,
+                turned_back=standing.turned_back,
+                outcome=read_outcome(self._state, repository, record.number),
+                files=record.files,
+                why=waiting or ("the fix is approved and queued" if is_approved else record.why),
+                needs_approval=bool(waiting)
+                or (record.state == "waiting" and not record.after and not is_approved),
+            )
+            rows.append(row)
+        return sorted(rows, key=lambda row: row.at)
+
+    async def fix_report(self) -> FixReport:
+        directory = places(self._settings.config, self._settings.environment).directory
+        return await run_in_slices(make_report(self._known, load_model(directory)))
+
+    async def proven_causes(self) -> dict[str, str]:
+        return dict(proven_causes(self._state))
+
+    async def actions(self) -> list[Action]:
+        """The newest entries of the audit log, the newest last."""
+        rows = await self._store.read(read_audit_log)
+        return [
+            Action(rfc3339(at), self._machine(node), action, subject, detail)
+            for at, node, action, subject, detail in rows
+        ]

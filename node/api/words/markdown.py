@@ -1,0 +1,109 @@
+"""One error as Markdown, for a chat or a coding agent. Text from programs is exact, and stands only in code."""
+
+import msgspec
+
+from aggregator import limits
+from aggregator.issues.text.advice import advise
+from aggregator.issues.triage.orders import reason_of
+from aggregator.records.record import ErrorRecord
+from aggregator.records.traceback_text import request_and_task, trace
+from aggregator.records.variables import withhold_variables
+from aggregator.text import exact_block, exact_span, how_often, restore, truncate
+from node.api.schemas.errors import Detail, ErrorRow
+from node.api.schemas.patterns import PatternRow
+from node.api.words.answers import change_text, literal, reason_text, share_texts
+from node.api.words.patterns import pattern_facts
+from node.api.words.rules import rule_facts
+
+LOG_LINES = 20
+BLOCK_BYTES = 8_000
+ERRORS = 10  # titles of a merged group
+
+
+def heading_row(rows: list[ErrorRow], pattern: PatternRow | None = None, title: str = "") -> ErrorRow:
+    """The most frequent error of a group, with the age, trend and severity that the list gives the whole group."""
+    earliest = min(rows, key=lambda each: each.first_seen)
+    row = msgspec.structs.replace(
+        max(rows, key=lambda each: (each.count, each.total)),
+        first_seen=earliest.first_seen,
+        first_release=earliest.first_release,
+        new=earliest.new,
+        last_seen=max(each.last_seen for each in rows),
+        at_least=any(each.at_least for each in rows),
+        rise=max(each.rise for each in rows),
+        severity=max((each.severity for each in rows), key=limits.SEVERITIES.index),
+    )
+    if pattern is None:
+        return msgspec.structs.replace(row, title=title or row.title)
+    count, total = sum(each.count for each in rows), sum(each.total for each in rows)
+    return msgspec.structs.replace(
+        row,
+        signature=pattern.name,
+        title=pattern.title,
+        count=count,
+        total=total,
+        affected=pattern.affected,
+    )
+
+
+def error_markdown(detail: Detail, *, sdk_variables: bool = True) -> str:
+    pattern = (
+        [(name, exact_span(text)) for name, text in pattern_facts(detail.pattern)]
+        if detail.pattern
+        else []
+    )
+    if not detail.errors:
+        return (
+            f"The node has no counts of {exact_span(detail.group)}.\n\n{_list_facts(pattern)}".rstrip()
+        )
+    row = heading_row(detail.errors, detail.pattern, detail.title)
+    others = [each for each in detail.errors if detail.title or each.signature != row.signature]
+    others.sort(key=lambda each: -each.total)
+    facts = [
+        ("Error", exact_span(detail.group if detail.title else row.signature)),
+        *pattern,
+        ("Together with", ", ".join(exact_span(restore(each.title)) for each in others[:ERRORS])),
+        ("Severity", row.severity),
+        (
+            "Seen",
+            f"{how_often(detail.shares.total, row.at_least)}, first {row.first_seen}, last {row.last_seen}",
+        ),
+        ("First release", row.first_release and exact_span(row.first_release)),
+        ("Trend", change_text(row)),
+        ("By hour, until now", " ".join(map(str, detail.hours.counts))),
+        *((name, exact_span(text)) for name, text in share_texts(detail.shares)),
+        ("State", reason_text(row)),
+        *((name, exact_span(text)) for name, text in rule_facts(detail.rules)),
+        ("Muted because", (reason := reason_of(detail.mute)) and exact_span(reason)),
+        ("Assignee", ", ".join(map(exact_span, row.assignees))),
+        ("Issue", ", ".join(issue.url for issue in row.issues)),
+    ]
+    parts = [
+        f"## {exact_span(restore(row.title))}",
+        _list_facts(facts),
+    ]
+    if detail.records:
+        record = msgspec.convert(detail.records[0], ErrorRecord)
+        record = withhold_variables(record, allowed=sdk_variables)
+        context = record.context | request_and_task(record)
+        blocks = {
+            "Stack trace": _shorten(trace(record) or f"{record.type_name}: {record.message}"),
+            "Log": _shorten("\n".join(record.logs[-LOG_LINES:])),
+            "Context": truncate(
+                "\n".join(f"{key}: {literal(value)}" for key, value in context.items() if key != "env"),
+                BLOCK_BYTES,
+            ),
+        }
+        parts += [f"### {name}\n\n{exact_block(text)}" for name, text in blocks.items() if text]
+        parts += filter(None, [advise(record)])
+    return "\n\n".join(parts)
+
+
+def _list_facts(facts: list[tuple[str, str]]) -> str:
+    return "\n".join(f"- **{name}:** {text}" for name, text in facts if text)
+
+
+def _shorten(text: str) -> str:
+    """Leave out the middle, because the first cause and the last line matter most."""
+    half = BLOCK_BYTES // 2
+    return text if len(text) <= BLOCK_BYTES else f"{text[:half]}\n…\n{text[-half:]}"

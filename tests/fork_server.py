@@ -33,10 +33,9 @@ def preload():
     from aggregator.records.sample import redact_in_steps
     from aggregator.signature import sign
     from aggregator.steps import finish
-    from node import cli
 
-    for module in pkgutil.iter_modules(cli.__path__, "node.cli."):
-        if not module.name.endswith("__main__"):
+    for module in pkgutil.walk_packages(sys.modules["node"].__path__, "node."):
+        if ".cli." in module.name and not module.name.endswith("__main__"):
             importlib.import_module(module.name)
     for message in ("order 17 has no 'price' at https://shop/a?token=b", "order 17"):
         sign(finish(redact_in_steps(ErrorRecord(message=message), {})))

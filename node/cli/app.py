@@ -60,9 +60,11 @@ def make_parser() -> Verb:
 def add_queries(verbs: Verbs) -> None:
     verbs.title("See your errors")
     verbs.add_query(
-        "status", "status.status", "show whether everything works, and how many errors there are"
+        "status", "fleet.status.status", "show whether everything works, and how many errors there are"
     )
-    verb = verbs.add_query("errors", "errors.errors", "list and search errors, most severe first")
+    verb = verbs.add_query(
+        "errors", "errors.listing.errors", "list and search errors, most severe first"
+    )
     verb.text(
         "words",
         "words, an id or a pasted message, and filters such as environment:production",
@@ -85,22 +87,26 @@ def add_queries(verbs: Verbs) -> None:
     verb.number("--page", "show this page of the list")
     verb.choice("--sort", "the order of the list", ("new", "count", "last", "trend"))
     verb = verbs.add(
-        "show", "errors.show", "show one error: where it occurs, when it began, and its stack trace"
+        "show",
+        "errors.listing.show",
+        "show one error: where it occurs, when it began, and its stack trace",
     )
     verb.flag("--markdown", "print Markdown, for a chat or a coding agent")
     verb.text("name", ERROR, metavar="ERROR")
     verb = verbs.add(
         "explain",
-        "preview.explain",
+        "errors.preview.explain",
         "explain how an error is grouped, and why it does or does not have an issue",
     )
     verb.text("name", JSON_LINES, metavar="ERROR", nargs="?")
-    verb = verbs.add("preview", "preview.preview", "show the issue for an error, without creating it")
+    verb = verbs.add(
+        "preview", "errors.preview.preview", "show the issue for an error, without creating it"
+    )
     verb.text("name", JSON_LINES, metavar="ERROR", nargs="?")
-    verbs.add_query("issues", "issues.issues", "list the issues")
-    verbs.add_query("bundles", "issues.bundles", "list the errors that are waiting for an issue")
-    verbs.add_query("stats", "errors.stats", "show totals by severity and service")
-    verb = verbs.add("web", "web.web", "show the whole fleet on a web page")
+    verbs.add_query("issues", "errors.issues.issues", "list the issues")
+    verbs.add_query("bundles", "errors.issues.bundles", "list the errors that are waiting for an issue")
+    verbs.add_query("stats", "errors.listing.stats", "show totals by severity and service")
+    verb = verbs.add("web", "errors.web.web", "show the whole fleet on a web page")
     verb.text(
         "--listen", "a port, or an address and a port (default: 127.0.0.1:7780)", metavar="ADDRESS"
     )
@@ -110,12 +116,14 @@ def add_queries(verbs: Verbs) -> None:
     verb.text("--proxy", "the https address of your reverse proxy", metavar="URL")
     verb.flag("--quiet", "do not print the secret addresses")
     verb.flag("--show-address", "print the addresses of the running page, and exit")
-    verbs.add_bare("mcp", "mcp.mcp", "let a coding agent read the errors, as an MCP server").places()
+    verbs.add_bare(
+        "mcp", "errors.mcp.mcp", "let a coding agent read the errors, as an MCP server"
+    ).places()
 
 
 def add_decisions(verbs: Verbs) -> None:
     verbs.title("Triage an error")
-    verb = verbs.add("resolve", "resolve.resolve", "mark an error as fixed, and close its issue")
+    verb = verbs.add("resolve", "triage.resolve.resolve", "mark an error as fixed, and close its issue")
     verb.text("name", ERROR, metavar="ERROR")
     verb.further_errors()
     verb.flag("--undo", "make it active again, and reopen its issue")
@@ -135,7 +143,7 @@ def add_decisions(verbs: Verbs) -> None:
     )
     verb.further_errors()
     verbs.add_decision("refile", "create an issue below the threshold, or replace a declined one")
-    verb = verbs.add("merge", "patterns.merge", "treat several errors as one bug, with one issue")
+    verb = verbs.add("merge", "triage.patterns.merge", "treat several errors as one bug, with one issue")
     verb.usage = (
         "%(prog)s ERROR OTHER [ERROR ...]\n       %(prog)s --like TEXT [--service SERVICE] [--dry-run]"
     )
@@ -148,17 +156,17 @@ def add_decisions(verbs: Verbs) -> None:
     verb.text("--service", "with --like: only errors from this service")
     verb.flag("--dry-run", "with --like: list the matches, but change nothing")
     verbs.add_query(
-        "patterns", "patterns.patterns", "list the learned patterns, and those of `merge --like`"
+        "patterns", "triage.patterns.patterns", "list the learned patterns, and those of `merge --like`"
     )
     verb = verbs.add(
-        "split", "patterns.split", "undo `merge`, end a pattern, or take one error out of it"
+        "split", "triage.patterns.split", "undo `merge`, end a pattern, or take one error out of it"
     )
     verb.text("name", ERROR, metavar="ERROR")
     verb.text(
         "other", "separate ERROR from this error only (default: from all)", metavar="OTHER", nargs="?"
     )
     verb = verbs.add(
-        "erase", "erase.erase", "delete stack traces, log lines and context on all machines"
+        "erase", "triage.erase.erase", "delete stack traces, log lines and context on all machines"
     )
     verb.usage = "%(prog)s (ERROR ... | --service NAME | --all) [--yes] [--dry-run]"
     verb.text("names", ERROR, metavar="ERROR", nargs="*", default=[])
@@ -170,8 +178,8 @@ def add_decisions(verbs: Verbs) -> None:
 
 def add_rules(verbs: Verbs) -> None:
     text = "list the rules that choose issues, assignees and chats"
-    verbs = Verbs(verbs.add("rules", "rules.rules", text), required=False)
-    verb = verbs.add("add", "rules.add", "add a rule for all machines")
+    verbs = Verbs(verbs.add("rules", "triage.rules.rules", text), required=False)
+    verb = verbs.add("add", "triage.rules.add", "add a rule for all machines")
     verb.usage = "%(prog)s [CONDITION ...] EFFECT [EFFECT ...]"
     verb.epilog = (
         "An occurrence must meet all conditions. In them, * stands for any text, and letter case does not "
@@ -193,7 +201,7 @@ def add_rules(verbs: Verbs) -> None:
     ):
         verb.text(f"--{name}", text, dest=f"{name}s", metavar=value, action="append", default=[])
     verb.flag("--no-chat", "send no notification")
-    verb = verbs.add("remove", "rules.remove", "end a rule on all machines")
+    verb = verbs.add("remove", "triage.rules.remove", "end a rule on all machines")
     verb.text("name", "a name from `aggregator rules`", metavar="RULE")
 
 
@@ -229,7 +237,7 @@ def add_pulls(verbs: Verbs) -> None:
         ("approve", "allow a fix that changes many files or protected files", "the name of the error"),
         ("reset", "look for a fix again, or re-enable a stopped fixer", "an error, or a fixer"),
     ):
-        verb = verbs.add(name, "operate.decide", text)
+        verb = verbs.add(name, "running.operate.decide", text)
         verb.set_defaults(action=name)
         verb.text("name", about, metavar="NAME")
     verb = verbs.add(
@@ -251,8 +259,8 @@ def add_pulls(verbs: Verbs) -> None:
 def add_jobs(verbs: Verbs) -> None:
     verbs.title("Watch scheduled jobs")
     text = "list the last run, result and next run of each job"
-    verbs = Verbs(verbs.add("jobs", "jobs.jobs", text), required=False)
-    verb = verbs.add("remove", "jobs.remove", "stop watching a job, until it runs again")
+    verbs = Verbs(verbs.add("jobs", "errors.jobs.jobs", text), required=False)
+    verb = verbs.add("remove", "errors.jobs.remove", "stop watching a job, until it runs again")
     verb.text("name", "the name of the job, or of its error", metavar="JOB")
     verb.text("--service", "its service, if several jobs have this name", default=None)
     verb.text("--environment", "its environment, likewise", metavar="NAME", default=None)
@@ -327,28 +335,32 @@ def add_reports(verbs: Verbs) -> None:
         ("install", "install the node's systemd units, after pip has installed the node"),
         ("uninstall", "stop the node and remove these units; keep settings and data"),
     ):
-        verbs.add(name, f"service.{name}", text).flag("--user", "a node of your user, not of the system")
+        verbs.add(name, f"running.service.{name}", text).flag(
+            "--user", "a node of your user, not of the system"
+        )
     for name, text in (
         ("enable", "report each failure of these services"),
         ("disable", "undo `enable`"),
     ):
-        verb = verbs.add(name, f"units.{name}", text)
+        verb = verbs.add(name, f"running.units.{name}", text)
         verb.text("units", "such as backup.service", metavar="UNIT", nargs="*", default=[])
         verb.add_argument(
             "--all", dest="every", action="store_true", help="all services, also future ones"
         )
         verb.flag("--user", "the services of your user, not those of the system")
-    verb = verbs.add("report", "units.report", "report the last failure of a service; systemd runs this")
+    verb = verbs.add(
+        "report", "running.units.report", "report the last failure of a service; systemd runs this"
+    )
     verb.text("unit", "such as backup.service", metavar="UNIT")
     verb.flag("--user", "a service of your user, not of the system")
 
 
 def add_fleet(verbs: Verbs) -> None:
     verbs.title("Set up and connect machines")
-    verb = verbs.add("init", "init.init", "set up this machine as the first in a new fleet")
+    verb = verbs.add("init", "fleet.init.init", "set up this machine as the first in a new fleet")
     verb.text("--name", "the name of the fleet (default: the name of this machine)")
     verb.text("--window", "the period by which the fleet counts (default: 15m)", metavar="TIME")
-    verb = verbs.add("invite", "invite.invite", "print an invitation for another machine")
+    verb = verbs.add("invite", "fleet.invite.invite", "print an invitation for another machine")
     verb.text(
         "--expires",
         "how long the invitation is valid, such as 30m or a date (default: 24h; with --light: 90d)",
@@ -372,39 +384,47 @@ def add_fleet(verbs: Verbs) -> None:
     verb.text("--dns", text, action="append", default=None, metavar="NAME[:PORT]")
     verb.flag("--light", "invite any number of workers, which keep only their own errors")
     verb.flag("--allow-loopback", "allow loopback addresses, for several nodes on one machine")
-    verb = verbs.add("join", "join.join", "join a fleet; asks for the invitation")
+    verb = verbs.add("join", "fleet.join.join", "join a fleet; asks for the invitation")
     verb.add_argument("arguments", nargs=argparse.REMAINDER, help=argparse.SUPPRESS)
     verb.flag("--untested", "join even if no machine answers now")
     verb.flag("--new-identity", "join as a new machine, because this disk is a copy")
     verb = verbs.add_query(
-        "machines", "status.machines", "list the machines in the fleet", aliases=["peers"]
+        "machines", "fleet.status.machines", "list the machines in the fleet", aliases=["peers"]
     )
     verb.flag("--all", "also list light machines, and those that left more than a day ago")
     verb.flag("--light", "list only the light machines; also with --json")
     verbs.add_query(
-        "leader", "status.leader", "show which machine creates the issues, and why the others do not"
+        "leader",
+        "fleet.status.leader",
+        "show which machine creates the issues, and why the others do not",
     )
-    verb = verbs.add("ban", "operate.ban", "exclude a machine from the fleet")
+    verb = verbs.add("ban", "running.operate.ban", "exclude a machine from the fleet")
     verb.text(
         "name", "a name or ID from `aggregator machines`, or a prefix of an invitation ID", metavar="ID"
     )
     verb.flag("--lift", "lift the ban")
-    verb = verbs.add("rotate-key", "operate.rotate_key", "replace the fleet's network key in one hour")
+    verb = verbs.add(
+        "rotate-key", "running.operate.rotate_key", "replace the fleet's network key in one hour"
+    )
     verb.epilog = "Images, and workers that are offline for that hour, then need a new invitation."
     verb.flag("--now", "replace the key immediately (if it was stolen); locks out all light nodes")
 
 
 def add_operation(verbs: Verbs) -> None:
     verbs.title("Run the node")
-    verbs.add("node", "operate.node", "run the node in the foreground until SIGTERM or Ctrl-C")
-    verb = verbs.add("doctor", "doctor.doctor", "find problems on this machine, and say how to fix them")
+    verbs.add("node", "running.operate.node", "run the node in the foreground until SIGTERM or Ctrl-C")
+    verb = verbs.add(
+        "doctor", "running.doctor.doctor", "find problems on this machine, and say how to fix them"
+    )
     verb.flag("--offline", "do not contact GitHub")
     verb.flag("--verbose", "show all findings, not only the problems")
     text = "test GitHub instead, by writing to this scratch repository; needs no node"
     verb.text("--live", text, metavar="OWNER/SCRATCH", default=None)
     verb.flag("--yes", "with --live: do not ask before writing")
     verb = verbs.add(
-        "enable", "settings.enable", "turn on GitHub issues, the CI watch, Sentry or OpenTelemetry"
+        "enable",
+        "settings.config.enable",
+        "turn on GitHub issues, the CI watch, Sentry or OpenTelemetry",
     )
     verb.text("--github-repo", "the repository for the issues", metavar="OWNER/REPO")
     verb.flag("--ci", "watch GitHub Actions, and count failed runs as errors")
@@ -414,40 +434,48 @@ def add_operation(verbs: Verbs) -> None:
         "--github-token", "show how to give the token to the node; does not store TOKEN", metavar="TOKEN"
     )
     verb = verbs.add(
-        "disable", "disable.disable", "stop creating issues, or turn off only what an option names"
+        "disable",
+        "settings.disable.disable",
+        "stop creating issues, or turn off only what an option names",
     )
     verb.flag("--ci", "stop watching GitHub Actions, in the whole fleet")
     verb.flag("--sentry", "close the port that Sentry and OpenTelemetry SDKs share")
     verb.flag("--otlp", "the same as --sentry")
-    verbs.add("pause", "settings.pause", "stop creating issues; errors are still counted")
-    verbs.add("resume", "settings.resume", "create issues again after `pause`")
-    verb = verbs.add("bundle", "operate.bundle", "create the waiting issues now, or show them")
+    verbs.add("pause", "settings.config.pause", "stop creating issues; errors are still counted")
+    verbs.add("resume", "settings.config.resume", "create issues again after `pause`")
+    verb = verbs.add("bundle", "running.operate.bundle", "create the waiting issues now, or show them")
     verb.flag("--now", "do not wait for the next scheduled run")
     verb.flag("--dry-run", "show the issues, but do not create them")
-    verb = verbs.add("notify", "operate.notify", "show notification settings and results")
+    verb = verbs.add("notify", "running.operate.notify", "show notification settings and results")
     verb.flag("--test", "send a test notification")
     verb.add_argument(
         "--chat", default="", metavar="NAME", help="with --test: only this chat, on any machine"
     )
-    verbs.add("reload", "operate.reload", "reload the settings and the token")
+    verbs.add("reload", "running.operate.reload", "reload the settings and the token")
     verbs = Verbs(verbs.add_bare("config", "", "show and change settings"))
-    verbs.add("show", "settings.show_settings", "show every setting, its value and its source")
-    verb = verbs.add("get", "settings.get_setting", "print the value of one setting")
+    verbs.add("show", "settings.config.show_settings", "show every setting, its value and its source")
+    verb = verbs.add("get", "settings.config.get_setting", "print the value of one setting")
     verb.text("key", "such as filing.issues, or bundle.services.web", metavar="KEY")
-    verb = verbs.add("set", "settings.set_setting", "change one setting, and reload the running node")
+    verb = verbs.add(
+        "set", "settings.config.set_setting", "change one setting, and reload the running node"
+    )
     verb.text("key", "such as filing.issues, or bundle.services.web", metavar="KEY")
     verb.text("value", "lists as a,b,c; tables as a=1,b=2", metavar="VALUE")
     verb.flag("--fleet", "change it for all machines")
-    verb = verbs.add("unset", "settings.unset_setting", "remove one setting from the file")
+    verb = verbs.add("unset", "settings.config.unset_setting", "remove one setting from the file")
     verb.text("key", "such as bundle.threshold, or bundle.services.web", metavar="KEY")
     verb.flag("--fleet", "remove the fleet's value instead")
-    verb = verbs.add("import", "config_import.import_settings", "take over the settings of another tool")
+    verb = verbs.add(
+        "import", "settings.config_import.import_settings", "take over the settings of another tool"
+    )
     text = "its JSON, YAML or .env files (default: the usual ones, and --env)"
     verb.text("files", text, metavar="FILE", nargs="*", type=Path, default=[])
     verb.flag("--env", "read its environment variables")
     verb.flag("--write", "write the settings; without this they are only shown")
     verbs.add(
-        "check", "settings.check_settings", "check the configuration file and environment variables"
+        "check",
+        "settings.config.check_settings",
+        "check the configuration file and environment variables",
     )
 
 

@@ -13,7 +13,7 @@ from aggregator import limits
 from aggregator.redact import redact_text
 from node.api.client import Unreachable
 from node.cli.command import Answer, Cli, Problem, Usage
-from node.cli.role import why_file_is_not_full
+from node.cli.fleet.role import why_file_is_not_full
 from node.cli.tables import safe
 
 SECONDS = 5.0  # for an answer

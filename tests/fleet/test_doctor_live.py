@@ -14,7 +14,7 @@ import requests
 import structlog
 
 from node.cli.command import Cli, execute
-from node.cli.doctor import doctor
+from node.cli.running.doctor import doctor
 from node.ops.live.steps import STEPS
 from tests.fleet.filing_node import BY_HAND
 from tests.fleet.shop import PATIENCE, eventually

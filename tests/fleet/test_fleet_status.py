@@ -9,7 +9,7 @@ from msgspec.msgpack import decode
 from aggregator.state import Decision
 from node.api.schemas.errors import SettingChange
 from node.api.words.answers import issues_text, problems_in
-from node.cli.status import leading_text, status_text
+from node.cli.fleet.status import leading_text, status_text
 from node.store.store import read_entries
 from tests.fleet.fleet import new_repository
 from tests.fleet.harness import NO_TICKS

@@ -10,7 +10,7 @@ import pytest
 
 from node.api.client import Refused
 from node.api.schemas.errors import Ban, ErrorFilter
-from node.cli.doctor import findings_text
+from node.cli.running.doctor import findings_text
 from node.ops.doctor.roles import advise_light
 from node.store.light import put_light_machines
 from tests.fleet.fleet import PATIENCE, name

@@ -4,7 +4,7 @@ import time
 
 from aggregator.text import rfc3339
 from node.cli.command import Cli
-from node.cli.mcp import Tools
+from node.cli.errors.mcp import Tools
 
 MESSAGE = "Cannot load @acme/core for $HOME in Vec<T>"
 

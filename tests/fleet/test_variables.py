@@ -5,7 +5,7 @@ import sys
 import pytest
 
 from node.cli.command import Cli
-from node.cli.mcp import Tools
+from node.cli.errors.mcp import Tools
 from tests import forked
 from tests.fleet.shop import eventually
 

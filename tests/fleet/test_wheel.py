@@ -17,7 +17,7 @@ import httpx
 import pytest
 
 from node.cli.command import Problem
-from node.cli.service import check_visible
+from node.cli.running.service import check_visible
 from tests.fleet.filing_node import BY_HAND, FilingNode
 from tests.fleet.founding import reserve
 from tests.fleet.harness import PATIENCE, ROOT

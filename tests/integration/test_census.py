@@ -7,8 +7,8 @@ from node.api.errors.index import ErrorIndex
 from node.api.queries import Queries
 from node.api.schemas.errors import ErrorFilter, Listed
 from node.api.words.answers import state_text
-from node.cli.operate import summary_text
-from node.cli.status import status_text
+from node.cli.fleet.status import status_text
+from node.cli.running.operate import summary_text
 from tests.integration.view import NOW, ON, REPOSITORY, FakeView
 from tests.unit.factories import name, tally
 

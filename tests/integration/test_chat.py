@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from node.cli.command import DONE, USAGE, Cli, execute
-from node.cli.settings import set_setting, show_settings
+from node.cli.settings.config import set_setting, show_settings
 from node.config import load
 from node.config.values import ChatAddresses
 from node.notify import find_targets

@@ -18,8 +18,8 @@ from aggregator.reason import Reason
 from node.api.schemas.errors import Status, Summary
 from node.api.words.answers import issues_text
 from node.cli.app import find, make_parser
-from node.cli.init import Made, made_text
-from node.cli.operate import summary_text
+from node.cli.fleet.init import Made, made_text
+from node.cli.running.operate import summary_text
 from node.config.load import SYSTEM_FILE
 from tests.integration.run_cli import Home, verbs
 from tests.integration.test_control import serving

@@ -13,10 +13,10 @@ import trio
 
 from aggregator.reason import Reason
 from aggregator.redact import redact_text
-from node.cli.init import init
-from node.cli.invite import invite
-from node.cli.join import join
-from node.cli.settings import set_setting
+from node.cli.fleet.init import init
+from node.cli.fleet.invite import invite
+from node.cli.fleet.join import join
+from node.cli.settings.config import set_setting
 from node.cluster import fleet_file
 from node.cluster.network import Network, NetworkSettings
 from tests.integration.command_line import CommandLine

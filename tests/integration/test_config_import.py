@@ -9,7 +9,7 @@ import pytest
 from node.ci.cli.analyze import analyze
 from node.cli.app import make_parser
 from node.cli.command import Cli, Problem
-from node.cli.config_import import import_settings
+from node.cli.settings.config_import import import_settings
 from node.config import ConfigError
 from tests.integration.run_cli import ROOT, Home
 

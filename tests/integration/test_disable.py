@@ -2,8 +2,8 @@
 
 import pytest
 
-from node.cli import settings
-from node.cli.disable import disable
+from node.cli.settings import config as settings
+from node.cli.settings.disable import disable
 from node.config import load
 from tests.integration.command_line import CommandLine
 

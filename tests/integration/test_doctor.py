@@ -19,7 +19,7 @@ from aggregator.reason import Reason
 from node.api.client import Forbidden, Refused, Silent, Unreachable
 from node.api.schemas.errors import Finding
 from node.cli.command import Cli
-from node.cli.doctor import explain
+from node.cli.running.doctor import explain
 from node.cluster.join import make_fleet
 from node.cluster.network import test_address as probe
 from node.config import load

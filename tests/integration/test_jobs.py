@@ -13,8 +13,9 @@ import pytest
 from aggregator.client import api
 from aggregator.records.record import decode
 from aggregator.signature import sign
-from node.cli import report, units
+from node.cli import report
 from node.cli.command import Cli, Problem, Usage
+from node.cli.running import units
 from tests.integration.fake_node import FakeNode
 from tests.integration.kit import NOW, ingesting, title
 from tests.integration.programs import PATIENT, ROOT, SECONDS, environment

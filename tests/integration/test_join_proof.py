@@ -9,7 +9,7 @@ from msgspec.msgpack import encode
 from aggregator.cluster.handshake import Hello
 from aggregator.cluster.light.messages import Identified, Identify, pack
 from node.cli.command import Problem
-from node.cli.invite import require_light_support
+from node.cli.fleet.invite import require_light_support
 from node.cluster.admission import ask_fleet
 from tests.unit.people import ADDRESS, LENGTH, key, member, token
 

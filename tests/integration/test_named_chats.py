@@ -14,7 +14,7 @@ from aggregator.state.rules import Rule
 from aggregator.steps import finish
 from node.ci import service as ci
 from node.cli.command import DONE, USAGE, Cli, execute
-from node.cli.settings import get_setting, set_setting, show_settings, unset_setting
+from node.cli.settings.config import get_setting, set_setting, show_settings, unset_setting
 from node.config import Config, ConfigError, load
 from node.config.edit import set_values
 from node.config.schema import CHATS

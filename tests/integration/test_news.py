@@ -13,7 +13,7 @@ from aggregator.reason import Reason
 from aggregator.state.rules import Rule
 from aggregator.steps import finish
 from node.api.queries import Queries
-from node.cli.preview import Explained, explained_text
+from node.cli.errors.preview import Explained, explained_text
 from node.notify.news import PATIENCE, REPEATS, NewsWatcher
 from tests.integration.view import ON, REPOSITORY, FakeView
 from tests.simulation.github import Faults, VirtualGitHub

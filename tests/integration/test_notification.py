@@ -23,8 +23,8 @@ from aggregator.notify import AGREEMENT, Event, notification
 from aggregator.reason import Reason
 from aggregator.state import SharedState
 from node.cli.command import DONE, PROBLEM, USAGE, Cli, execute
-from node.cli.operate import notify
-from node.cli.settings import check_settings, get_setting, set_setting, show_settings
+from node.cli.running.operate import notify
+from node.cli.settings.config import check_settings, get_setting, set_setting, show_settings
 from node.config import load
 from node.config.live import LiveSettings
 from node.config.values import Secret

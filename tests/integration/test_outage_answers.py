@@ -16,8 +16,8 @@ from node.api.queries import Queries
 from node.api.schemas.errors import DecisionRequest, ErrorFilter, ErrorRow
 from node.api.words.answers import reason_text, state_text
 from node.api.words.markdown import error_markdown
-from node.cli.errors import detail_text, errors_table
-from node.cli.preview import explain, explained_text
+from node.cli.errors.listing import detail_text, errors_table
+from node.cli.errors.preview import explain, explained_text
 from tests.integration.view import NOW, REPOSITORY, WINDOW, FakeView, examine
 from tests.unit.desk import expire
 from tests.unit.factories import name, tally

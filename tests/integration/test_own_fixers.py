@@ -11,7 +11,7 @@ from aggregator.pulls.proposing.propose import FIXER
 from aggregator.records.record import ErrorRecord
 from node.ci.cli.analyze import analyze
 from node.cli.command import Cli
-from node.cli.config_import import import_settings
+from node.cli.settings.config_import import import_settings
 from node.config import ConfigError, load
 from node.config.fleet import require_shared
 from node.pulls.tasks.own_fixers import with_own_fixers

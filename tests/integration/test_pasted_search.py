@@ -15,7 +15,7 @@ from aggregator.state.patterns import Pattern
 from aggregator.steps import finish
 from node.api.errors.search import BadFilterError
 from node.api.schemas.errors import ErrorFilter
-from node.cli.errors import page_text, search_text
+from node.cli.errors.listing import page_text, search_text
 from node.store import sample_index
 from tests.integration.search_world import World
 from tests.unit.factories import BOB, name

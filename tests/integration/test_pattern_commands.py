@@ -11,7 +11,7 @@ from aggregator.state import issue_subject, joined
 from node.api.client import Refused
 from node.api.schemas.patterns import PatternRequest
 from node.api.triage.pattern_commands import PatternCommands
-from node.cli.patterns import merge_text
+from node.cli.triage.patterns import merge_text
 from node.patterns.service import PatternService
 from tests.integration.test_control import serving
 from tests.integration.view import REPOSITORY, FakeView

@@ -9,7 +9,7 @@ from node.api.commands import Commands
 from node.api.queries import Queries
 from node.api.schemas.errors import DecisionRequest, ErrorFilter
 from node.api.words.answers import author_text, decision_text
-from node.cli.resolve import resolved_text
+from node.cli.triage.resolve import resolved_text
 from tests.integration.view import NOW, REPOSITORY, FakeView, examine
 from tests.unit.factories import name, tally
 

@@ -11,8 +11,9 @@ from node.api.refusals import BadRequestError
 from node.api.schemas.rules import RuleRemoval, RuleRequest
 from node.api.triage.rule_commands import RuleCommands
 from node.api.words.rules import describe_rule
-from node.cli import preview, rules
 from node.cli.command import Cli, Usage
+from node.cli.errors import preview
+from node.cli.triage import rules
 from tests.integration.view import FakeView
 
 

@@ -35,7 +35,7 @@ from aggregator.records.record import ErrorRecord, decode
 from node import http_server, ports
 from node.api.queries import Queries
 from node.api.server import serve
-from node.cli import settings
+from node.cli.settings import config as settings
 from node.config import load
 from node.config.live import LiveSettings
 from node.http_server import CONNECTIONS, BadRequest, HttpServer, Request, Turns

@@ -10,7 +10,7 @@ from aggregator.state import SharedState
 from aggregator.state.settings import may_offer, order_as_offer, order_by_time, plan_change
 from node.api.issues.filers import combine_filers
 from node.cli.command import USAGE, Cli, execute
-from node.cli.settings import set_setting
+from node.cli.settings.config import set_setting
 from node.config import SETTINGS, Config, load
 from node.config.edit import set_values
 from node.config.fleet import SHARED, summarise, with_values

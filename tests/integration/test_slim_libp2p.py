@@ -16,7 +16,7 @@ MEET = """
 import sys
 sys.modules.update(dict.fromkeys(sys.argv[1:]))
 import trio
-import node.roles.full, node.roles.light, node.cluster.service, node.cli.join, node.web.app, apprise, github
+import node.roles.full, node.roles.light, node.cluster.service, node.cli.fleet.join, node.web.app, apprise, github
 from node.cluster.network import NetworkSettings, ask_address, host, settings
 
 async def meet():

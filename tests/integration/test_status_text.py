@@ -9,7 +9,7 @@ from aggregator.reason import Reason
 from aggregator.state import PullRecord
 from node.api.queries import Queries
 from node.api.words.answers import mute_text
-from node.cli.status import status_text
+from node.cli.fleet.status import status_text
 from tests.integration.view import some_view
 
 

@@ -2,7 +2,7 @@
 
 import io
 
-from node.cli import preview
+from node.cli.errors import preview
 from tests.integration.kit import ingesting
 
 LINES = (

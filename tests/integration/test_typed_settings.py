@@ -8,8 +8,8 @@ import pytest
 
 from aggregator.client.api import disabled
 from aggregator.client.settings import Settings
-from node.cli import join
 from node.cli.command import Problem
+from node.cli.fleet import join
 from node.config import SETTINGS, ConfigError, load, places, value_of
 from node.config.edit import set_values
 from node.github.token import find_token

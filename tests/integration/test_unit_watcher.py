@@ -10,8 +10,8 @@ from aggregator.client.cursor import Cursor
 from aggregator.client.unit_choice import DROP_IN, WATCHER
 from aggregator.client.unit_runs import EXITED, FAILED, Manager
 from aggregator.client.unit_watcher import UnitWatcher
-from node.cli import units
 from node.cli.command import Cli
+from node.cli.running import units
 from node.ops.doctor.units import check_watcher
 from tests.integration.fake_node import FakeNode, read_spool
 

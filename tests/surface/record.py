@@ -12,7 +12,7 @@ import msgspec
 from msgspec.inspect import LiteralType, StructType, Type, type_info
 
 import aggregator
-import node.cli
+import node
 from aggregator.__main__ import HELP
 from aggregator.client import api
 from aggregator.client.counters import Counters
@@ -22,8 +22,8 @@ from aggregator.records.record import ErrorRecord
 from node.api.client import Client
 from node.api.metrics import METRICS, PREFIX
 from node.api.server import control_application
-from node.cli import mcp
 from node.cli.app import make_parser
+from node.cli.errors import mcp
 from node.cluster.admission import Tested
 from node.config import SETTINGS
 from node.upgrade import commands, settings
@@ -125,8 +125,8 @@ def list_json():
     yield from list_fields("json notification", Notification)
     yield from list_fields("json record", ErrorRecord)
     yield from list_fields("json Tested", Tested)
-    for file in pkgutil.iter_modules(node.cli.__path__, "node.cli."):
-        if not file.name.endswith("__main__"):
+    for file in pkgutil.walk_packages(node.__path__, "node."):
+        if ".cli." in file.name and not file.name.endswith("__main__"):
             for name, kind in inspect.getmembers(import_module(file.name), inspect.isclass):
                 if issubclass(kind, msgspec.Struct) and kind.__module__ == file.name:
                     yield from list_fields(f"json {name}", kind)

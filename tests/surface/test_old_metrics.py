@@ -9,7 +9,7 @@ import httpx
 import pytest
 
 from node.cli.command import Cli
-from node.cli.init import is_running
+from node.cli.fleet.init import is_running
 from tests.integration.run_cli import Home
 
 PATIENCE = 120  # seconds

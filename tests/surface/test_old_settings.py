@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from node.cli.command import Cli, Usage
-from node.cli.settings import get_setting, set_setting
+from node.cli.settings.config import get_setting, set_setting
 from node.config import ConfigError, load, places
 from node.config.live import policy_of, settings_of
 from node.upgrade.settings import RETIRED

@@ -15,7 +15,7 @@ def test_removed_setting_and_metric_are_noticed(monkeypatch):
 
 
 def test_removed_tool_and_variable_are_noticed(monkeypatch):
-    monkeypatch.setattr("node.cli.mcp.TOOLS", ())
+    monkeypatch.setattr("node.cli.errors.mcp.TOOLS", ())
     monkeypatch.setattr("aggregator.client.settings.read_variable", lambda *_: "")
     assert {"mcp show_error(name)", "library variable AGGREGATOR_SPOOL"} <= read() - list_surface()
 

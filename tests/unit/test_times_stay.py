@@ -7,7 +7,7 @@ import pytest
 
 from aggregator.issues.triage.comments import read_mute
 from aggregator.times import DAY, BadTimeError, seconds_since, seconds_until
-from node.cli.init import parse_window
+from node.cli.fleet.init import parse_window
 from node.config.values import Duration
 
 NOW = 1_800_000_000

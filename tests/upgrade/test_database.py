@@ -15,7 +15,7 @@ from msgspec.msgpack import decode
 
 from aggregator.counts.page import read_body
 from aggregator.state import Decision, is_valid_decision
-from node.cli.doctor import findings_text
+from node.cli.running.doctor import findings_text
 from node.ops.doctor.machine import check_database
 from node.store import StoreError, database
 from node.store.database import open_writer

@@ -19,7 +19,7 @@ from starlette.requests import Request
 
 from node.api.schemas.errors import ErrorFilter, PullRow
 from node.cli.command import Cli, Problem, Usage
-from node.cli.web import parse_listen, web
+from node.cli.errors.web import parse_listen, web
 from node.web import pages
 from node.web.render import render
 from tests.fleet.fleet import PATIENCE, FleetNode, Patient, name

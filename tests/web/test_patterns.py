@@ -10,7 +10,7 @@ from playwright.sync_api import expect
 from node.api.schemas.errors import ErrorFilter
 from node.api.schemas.patterns import PatternRequest
 from node.cli.command import Cli
-from node.cli.mcp import Tools
+from node.cli.errors.mcp import Tools
 from tests import forked
 from tests.fleet.fleet import PATIENCE, FleetNode, Patient
 from tests.fleet.harness import DaemonProcess

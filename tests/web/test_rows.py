@@ -12,7 +12,7 @@ from starlette.requests import Request
 from aggregator.records.record import ErrorRecord
 from aggregator.text import clock_time
 from node.api.schemas.errors import ErrorPage, ErrorRow, IssueRef
-from node.cli.errors import errors_table
+from node.cli.errors.listing import errors_table
 from node.web import pages
 from node.web.render import render
 from node.web.times import sample_time, split_times

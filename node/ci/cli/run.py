@@ -27,7 +27,7 @@ from node.ci.cli.address import host_of, read_address
 from node.ci.cli.analyze import warn_of_disabled
 from node.ci.patterns import find_patterns_file, load_matchers
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage
-from node.cli.fleet_settings import in_force, read_fleet
+from node.cli.settings.fleet_settings import in_force, read_fleet
 from node.clock import SystemClock
 from node.config.live import LiveSettings, issue_address, scope_of, settings_of
 from node.github.access import GitHub, GitHubAccess

@@ -21,7 +21,7 @@ from aggregator.records.record import BadRecord, decode
 from aggregator.redact import redact_text
 from node.api.schemas.errors import Panic, PullRow
 from node.cli.command import PROBLEM, Answer, Cli, Usage
-from node.cli.preview import read_lines
+from node.cli.errors.preview import read_lines
 from node.cli.tables import GAP, NAME, NARROW, ago, fields, table
 from node.config import ConfigError
 

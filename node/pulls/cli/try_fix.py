@@ -30,8 +30,8 @@ from aggregator.text import escape_controls, restore
 from aggregator.upgrade.names import serve_old_names
 from node import sandbox
 from node.cli.command import Answer, Cli, Problem, Usage
-from node.cli.preview import LINE_BYTES
-from node.cli.role import require_full_node
+from node.cli.errors.preview import LINE_BYTES
+from node.cli.fleet.role import require_full_node
 from node.clock import SystemClock
 from node.config import SetupError
 from node.config.live import LiveSettings, policy_of

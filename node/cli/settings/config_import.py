@@ -11,7 +11,7 @@ import tomlkit
 from aggregator.text import escape_controls
 from node.ci.patterns import find_patterns_file, load_patterns, read_small_file
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Usage
-from node.cli.settings import NO_REPOSITORY, Changed, change, changed_text, target
+from node.cli.settings.config import NO_REPOSITORY, Changed, change, changed_text, target
 from node.cli.tables import literal
 from node.config import Config, value_of
 from node.config.edit import replace

@@ -18,14 +18,14 @@ import msgspec
 from node.api.client import Refused, Silent, Unreachable
 from node.api.schemas.errors import FleetSetting
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage, become_owner
-from node.cli.fleet_settings import (
+from node.cli.fleet.role import require_full_node, why_file_is_not_full, why_no_effect
+from node.cli.settings.fleet_settings import (
     change_fleet,
     in_force,
     is_in_fleet,
     offer_repository,
     read_fleet,
 )
-from node.cli.role import require_full_node, why_file_is_not_full, why_no_effect
 from node.cli.tables import literal, safe, table
 from node.config import SETTINGS, ConfigError, Loaded, Setting, value_of
 from node.config.edit import check, find_place, set_values

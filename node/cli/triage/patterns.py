@@ -8,7 +8,7 @@ from node.api.schemas.patterns import PatternMerge, PatternRequest, PatternRow
 from node.api.words.answers import count_text
 from node.api.words.patterns import EXAMPLE, kind_text, merge_remarks, merge_summary
 from node.cli.command import Answer, Cli, Usage
-from node.cli.operate import decide
+from node.cli.running.operate import decide
 from node.cli.tables import NAME, safe, table, wrap
 
 LIKE = f"aggregator merge --like '{EXAMPLE}'"

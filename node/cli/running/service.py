@@ -8,7 +8,7 @@ from pathlib import Path
 
 from aggregator.client.unit_choice import DROP_IN, WATCHER, is_any_enabled
 from node.cli.command import Answer, Cli, Problem
-from node.cli.units import UNITS, fill_unit, find_folder, run_program, systemctl
+from node.cli.running.units import UNITS, fill_unit, find_folder, run_program, systemctl
 from node.config.edit import sample
 from node.config.load import SYSTEM_FILE
 

@@ -11,7 +11,7 @@ from starlette.applications import Starlette
 
 from node.api.server import serve
 from node.cli.command import DONE, Answer, Cli, Problem, Usage, become_owner, print_answer
-from node.cli.role import require_full_node
+from node.cli.fleet.role import require_full_node
 from node.web.access import Access, load_or_make_key
 from node.web.app import web_application
 

@@ -4,11 +4,11 @@ import shutil
 import subprocess
 
 from node.api.client import Refused, Unreachable
-from node.cli import settings
 from node.cli.command import Answer, Cli
-from node.cli.fleet_settings import change_fleet, is_in_fleet
-from node.cli.role import require_full_node
-from node.cli.settings import change
+from node.cli.fleet.role import require_full_node
+from node.cli.settings import config as settings
+from node.cli.settings.config import change
+from node.cli.settings.fleet_settings import change_fleet, is_in_fleet
 
 SHARED_PORT = "Sentry and OpenTelemetry SDKs share one port, so this turns off both."
 FLEET_UNCHANGED = "the fleet's setting is unchanged. Run this again while the node runs"

@@ -11,7 +11,7 @@ from aggregator.times import DAY, read_duration
 from node import identity
 from node.api.client import Unreachable, connect
 from node.cli.command import Answer, Cli, Problem, Usage, become_owner
-from node.cli.settings import target
+from node.cli.settings.config import target
 from node.cli.tables import fields
 from node.cluster import fleet_file
 from node.cluster.join import make_fleet

@@ -21,7 +21,7 @@ from node.api.schemas.errors import (
 )
 from node.api.words.answers import count_text, mute_text, muted_text, name_machines
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage, become_owner
-from node.cli.status import problem_text
+from node.cli.fleet.status import problem_text
 from node.cli.tables import NAME, fields, safe, table, why, wrap
 from node.config import ConfigError
 

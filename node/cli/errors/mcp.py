@@ -18,8 +18,8 @@ from node.api.schemas.errors import ErrorFilter
 from node.api.words.answers import ONLY_SAMPLES, change_text, state_text
 from node.api.words.markdown import error_markdown
 from node.cli.command import DONE, Answer, Cli, Problem, format_json
-from node.cli.preview import explain, explained_text
-from node.cli.role import require_full_node
+from node.cli.errors.preview import explain, explained_text
+from node.cli.fleet.role import require_full_node
 from node.config import ConfigError
 
 TOOLS = ("search_errors", "show_error", "explain_error", "ci_health", "count_machines")

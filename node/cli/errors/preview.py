@@ -42,8 +42,8 @@ from node.api.words.markdown import heading_row
 from node.api.words.patterns import pattern_steps
 from node.api.words.rules import describe_rule, rule_facts
 from node.cli.command import PROBLEM, Answer, Cli, Usage
-from node.cli.fleet_settings import in_force, read_fleet
-from node.cli.operate import planned_text
+from node.cli.running.operate import planned_text
+from node.cli.settings.fleet_settings import in_force, read_fleet
 from node.cli.tables import fields, wrap_fields
 from node.config import Config, SetupError
 from node.config.live import policy_of, settings_of

@@ -15,7 +15,7 @@ from aggregator.times import BadTimeError, seconds_until
 from node.api.client import Refused, Unreachable
 from node.api.schemas.errors import PeerRow
 from node.cli.command import Answer, Cli, Problem, Usage, become_owner
-from node.cli.role import why_file_is_not_full, why_not_full
+from node.cli.fleet.role import why_file_is_not_full, why_not_full
 from node.cluster.fleet_file import NODE_KEY
 from node.cluster.join import make_invitation, own_fleet
 from node.config.schema import Network

@@ -15,8 +15,8 @@ import trio
 from aggregator.cluster.invitation import PREFIXES, BadToken, Token
 from aggregator.text import plural
 from node.cli.command import Answer, Cli, Problem, Usage, become_owner
-from node.cli.init import find_missing, is_running, make_config, make_directory
-from node.cli.settings import target
+from node.cli.fleet.init import find_missing, is_running, make_config, make_directory
+from node.cli.settings.config import target
 from node.cli.tables import fields
 from node.cluster.admission import INPUT_BYTES, ask_fleet, read_invitation
 from node.cluster.fleet_file import NODE_KEY, FleetFile

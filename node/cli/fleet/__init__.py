@@ -1,0 +1,1 @@
+"""The commands that connect and list machines. Begin with `init`, `invite` and `join`."""

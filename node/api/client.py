@@ -12,45 +12,36 @@ import msgspec
 
 from aggregator.pulls.causes.figures import FixReport
 from aggregator.text import brief
+from node.api.schemas.decisions import USER_HEADER, DecisionRequest, Ruled
 from node.api.schemas.erase import Erased, EraseRequest
 from node.api.schemas.errors import (
     NOTE_HEADER,
-    USER_HEADER,
-    Action,
-    Ban,
-    Banned,
-    BundleRow,
-    ChatTest,
-    DecisionRequest,
     DecisionRow,
     Detail,
     ErrorFilter,
     ErrorPage,
     ErrorRow,
-    Finding,
+    Stats,
+)
+from node.api.schemas.fleet import (
+    Ban,
+    Banned,
     FleetSetting,
-    IssueRow,
     Leading,
     LightRow,
     LightSummary,
-    Notified,
-    Panic,
     PeerRow,
-    Planned,
-    PullRow,
-    Reloaded,
     Rotate,
     Rotated,
-    Ruled,
     SettingChange,
-    Stats,
-    Status,
-    Summary,
 )
+from node.api.schemas.issues import Action, BundleRow, IssueRow, Panic, Planned, Summary
 from node.api.schemas.jobs import JobList, JobRemoval, JobRow
 from node.api.schemas.patterns import MatchRequest, PatternMerge, PatternRequest, PatternRow
 from node.api.schemas.rules import RuleAdded, RuleRemoval, RuleRequest, RuleRow
+from node.api.schemas.status import ChatTest, Finding, Notified, Reloaded, Status
 from node.ci.schemas import CiHealth
+from node.pulls.schemas import PullRow
 
 T = TypeVar("T")
 

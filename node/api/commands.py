@@ -45,22 +45,12 @@ from node.api.issues.remote_runs import run_everywhere
 from node.api.jobs import remove_job
 from node.api.queries import NoFleetError, summary_of
 from node.api.refusals import BadRequestError as BadRequestError
+from node.api.schemas.decisions import DecisionRequest, Ruled
 from node.api.schemas.erase import Erased, EraseRequest
-from node.api.schemas.errors import (
-    Ban,
-    Banned,
-    DecisionRequest,
-    Finding,
-    FleetSetting,
-    Panic,
-    Reloaded,
-    Rotate,
-    Rotated,
-    Ruled,
-    SettingChange,
-    Summary,
-)
+from node.api.schemas.fleet import Ban, Banned, FleetSetting, Rotate, Rotated, SettingChange
+from node.api.schemas.issues import Panic, Summary
 from node.api.schemas.jobs import JobRemoval, JobRow
+from node.api.schemas.status import Finding, Reloaded
 from node.api.services import Services
 from node.api.triage.deeds import local_deed
 from node.api.triage.erase import erase

@@ -14,16 +14,8 @@ from node.api.errors.search import Selection
 from node.api.fleet.own_status import read_own_status
 from node.api.metrics import Add, CommonMetrics
 from node.api.refusals import LightNodeError
-from node.api.schemas.errors import (
-    NOT_JOINED,
-    DeliveryStatus,
-    Detail,
-    ErrorFilter,
-    Finding,
-    Listed,
-    Reloaded,
-    Status,
-)
+from node.api.schemas.errors import Detail, ErrorFilter, Listed
+from node.api.schemas.status import NOT_JOINED, DeliveryStatus, Finding, Reloaded, Status
 from node.api.services import LightServices
 from node.config import ConfigError
 from node.config.live import needs_restart

@@ -31,21 +31,15 @@ from node.api.errors.index import UnknownNameError
 from node.api.errors.search import BadFilterError
 from node.api.metrics import CONTENT_TYPE, CommonMetrics
 from node.api.refusals import BadRequestError, LightNodeError, NoFleetError
+from node.api.schemas.decisions import USER_HEADER, DecisionRequest
 from node.api.schemas.erase import EraseRequest
-from node.api.schemas.errors import (
-    NOTE_HEADER,
-    USER_HEADER,
-    Ban,
-    ChatTest,
-    DecisionRequest,
-    ErrorFilter,
-    Panic,
-    Rotate,
-    SettingChange,
-)
+from node.api.schemas.errors import NOTE_HEADER, ErrorFilter
+from node.api.schemas.fleet import Ban, Rotate, SettingChange
+from node.api.schemas.issues import Panic
 from node.api.schemas.jobs import JobRemoval
 from node.api.schemas.patterns import MatchRequest, PatternRequest
 from node.api.schemas.rules import RuleRemoval, RuleRequest
+from node.api.schemas.status import ChatTest
 from node.clock import run_in_slices
 from node.config import SetupError
 from node.store import StoreError

@@ -4,7 +4,7 @@ from starlette.datastructures import QueryParams
 from starlette.responses import RedirectResponse, Response
 
 from node.api.client import Client, Refused
-from node.api.schemas.errors import DecisionRequest
+from node.api.schemas.decisions import DecisionRequest
 from node.api.schemas.patterns import PatternRequest
 from node.web.render import NOTICES, View, link, problem
 

@@ -17,7 +17,8 @@ from aggregator.records.record import ErrorRecord
 from aggregator.records.traceback_text import request_and_task
 from aggregator.signature import explain
 from node.api.client import Client, Refused
-from node.api.schemas.errors import ErrorFilter, PeerRow
+from node.api.schemas.errors import ErrorFilter
+from node.api.schemas.fleet import PeerRow
 from node.api.schemas.patterns import PatternRequest
 from node.api.schemas.rules import RuleRow
 from node.api.words.markdown import error_markdown, heading_row

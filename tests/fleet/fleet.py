@@ -22,7 +22,10 @@ import trio
 from aggregator.records.record import ErrorRecord
 from aggregator.signature import sign
 from node.api.client import Client, Refused, Unreachable
-from node.api.schemas.errors import ErrorRow, PeerRow, Status, Summary
+from node.api.schemas.errors import ErrorRow
+from node.api.schemas.fleet import PeerRow
+from node.api.schemas.issues import Summary
+from node.api.schemas.status import Status
 from tests.fleet.cables import Cables
 from tests.fleet.founding import CONFIG, Founded, listening
 from tests.fleet.harness import NO_TICKS, DaemonProcess

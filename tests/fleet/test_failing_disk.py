@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from node.api.client import Client, Refused
-from node.api.schemas.errors import DecisionRequest
+from node.api.schemas.decisions import DecisionRequest
 from tests.fleet.disk import Disk, Limited, Small, disk_of, small_disk
 from tests.fleet.filing_node import FilingNode
 from tests.fleet.fleet import fleet, name, until

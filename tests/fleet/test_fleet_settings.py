@@ -8,7 +8,7 @@ from functools import partial
 import pytest
 import trio
 
-from node.api.schemas.errors import SettingChange
+from node.api.schemas.fleet import SettingChange
 from tests.fleet.fleet import PATIENCE, fleet, name, until
 from tests.sender import error
 

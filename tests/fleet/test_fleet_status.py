@@ -7,7 +7,7 @@ import pytest
 from msgspec.msgpack import decode
 
 from aggregator.state import Decision
-from node.api.schemas.errors import SettingChange
+from node.api.schemas.fleet import SettingChange
 from node.api.words.answers import issues_text, problems_in
 from node.cli.fleet.status import leading_text, status_text
 from node.store.store import read_entries

@@ -10,7 +10,7 @@ import trio
 from aggregator.cluster import invitation
 from aggregator.reason import Reason
 from node import identity
-from node.api.schemas.errors import Ban
+from node.api.schemas.fleet import Ban
 from node.cluster import fleet_file
 from node.cluster.join import make_invitation
 from tests.fleet.fleet import PATIENCE, Fleet, FleetNode, fleet, name, together, until

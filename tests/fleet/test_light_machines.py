@@ -9,7 +9,8 @@ import httpx
 import pytest
 
 from node.api.client import Refused
-from node.api.schemas.errors import Ban, ErrorFilter
+from node.api.schemas.errors import ErrorFilter
+from node.api.schemas.fleet import Ban
 from node.cli.running.doctor import findings_text
 from node.ops.doctor.roles import advise_light
 from node.store.light import put_light_machines

@@ -4,8 +4,9 @@ import pytest
 import trio
 
 from node.api.client import Refused
-from node.api.schemas.errors import Delivery, SettingChange
+from node.api.schemas.fleet import SettingChange
 from node.api.schemas.rules import RuleRequest
+from node.api.schemas.status import Delivery
 from tests.fleet.fleet import PATIENCE, SETTINGS, fleet, name, until
 from tests.integration.chats import address_of, text_in
 from tests.integration.hook import hook

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 import trio
 
-from node.api.schemas.errors import DecisionRequest
+from node.api.schemas.decisions import DecisionRequest
 from tests.fleet.conftest import Start
 from tests.fleet.fleet import PATIENCE, TAKING_OVER, FleetNode, fleet, together, until
 from tests.fleet.founding import Founded

@@ -5,7 +5,7 @@ from contextlib import ExitStack
 import pytest
 
 from node.api.client import Refused
-from node.api.schemas.errors import DecisionRequest
+from node.api.schemas.decisions import DecisionRequest
 from tests.fleet.filing_node import BY_HAND
 from tests.fleet.fleet import name
 from tests.fleet.machines import Machine, let_file, unpack_release, wait_for

@@ -15,7 +15,8 @@ import trio
 from aggregator.counts.history import DAY
 from aggregator.counts.tally import Tally
 from aggregator.reason import Reason
-from node.api.schemas.errors import Status, Summary
+from node.api.schemas.issues import Summary
+from node.api.schemas.status import Status
 from node.api.words.answers import issues_text
 from node.cli.app import find, make_parser
 from node.cli.fleet.init import Made, made_text

@@ -25,7 +25,9 @@ from node.api.client import Client, Refused, Unreachable
 from node.api.commands import Commands
 from node.api.errors import index as error_index
 from node.api.errors.index import ErrorIndex
-from node.api.schemas.errors import DecisionRequest, ErrorFilter, ErrorRow, Panic
+from node.api.schemas.decisions import DecisionRequest
+from node.api.schemas.errors import ErrorFilter, ErrorRow
+from node.api.schemas.issues import Panic
 from node.api.server import serve
 from node.cluster.service import Ranking
 from node.ingest.sockets import bind

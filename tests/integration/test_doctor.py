@@ -17,7 +17,7 @@ import pytest
 from aggregator.github import NotSent
 from aggregator.reason import Reason
 from node.api.client import Forbidden, Refused, Silent, Unreachable
-from node.api.schemas.errors import Finding
+from node.api.schemas.status import Finding
 from node.cli.command import Cli
 from node.cli.running.doctor import explain
 from node.cluster.join import make_fleet

@@ -17,7 +17,7 @@ from aggregator.issues.creating.election import ranked
 from aggregator.reason import Reason
 from aggregator.text import rfc3339
 from node.api.fleet.machines import MemberList
-from node.api.schemas.errors import PeerRow
+from node.api.schemas.fleet import PeerRow
 from node.cli.fleet.status import leader, machines
 from node.cli.running.operate import ban, rotate_key
 from node.cluster.attendance import Attendance

@@ -13,7 +13,8 @@ from aggregator.state import Fact, FactKey, IssueState
 from aggregator.steps import finish
 from node.api.commands import BadRequestError, Commands
 from node.api.queries import Queries
-from node.api.schemas.errors import DecisionRequest, ErrorFilter, ErrorRow
+from node.api.schemas.decisions import DecisionRequest
+from node.api.schemas.errors import ErrorFilter, ErrorRow
 from node.api.words.answers import reason_text, state_text
 from node.api.words.markdown import error_markdown
 from node.cli.errors.listing import detail_text, errors_table

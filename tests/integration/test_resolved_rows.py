@@ -7,7 +7,8 @@ from aggregator.state.closing import Closing
 from aggregator.state.triage import as_value
 from node.api.commands import Commands
 from node.api.queries import Queries
-from node.api.schemas.errors import DecisionRequest, ErrorFilter
+from node.api.schemas.decisions import DecisionRequest
+from node.api.schemas.errors import ErrorFilter
 from node.api.words.answers import author_text, decision_text
 from node.cli.triage.resolve import resolved_text
 from tests.integration.view import NOW, REPOSITORY, FakeView, examine

@@ -22,7 +22,7 @@ from aggregator.state import Fact, FactKey, IssueState
 from node.api.commands import Commands
 from node.api.metrics import Metrics
 from node.api.queries import Queries
-from node.api.schemas.errors import Finding
+from node.api.schemas.status import Finding
 from node.api.server import control_application
 from node.api.services import Services
 from node.clock import LoopDelay

@@ -4,9 +4,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from node.api.schemas.errors import PullRow
 from node.cli.command import Usage
 from node.pulls.cli.pulls import listed, panic
+from node.pulls.schemas import PullRow
 
 
 def test_whole_reason_fits_into_80_columns(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import msgspec
 
-from node.api.schemas.errors import DecisionRequest
+from node.api.schemas.decisions import DecisionRequest
 from node.api.schemas.rules import RuleRequest
 from tests.fleet.shop import eventually
 from tests.web.month import MACHINES, NOTABLE, name_of, outage, record_of

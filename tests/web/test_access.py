@@ -17,9 +17,10 @@ from mcp import Client as Agent
 from mcp import StdioServerParameters
 from starlette.requests import Request
 
-from node.api.schemas.errors import ErrorFilter, PullRow
+from node.api.schemas.errors import ErrorFilter
 from node.cli.command import Cli, Problem, Usage
 from node.cli.errors.web import parse_listen, web
+from node.pulls.schemas import PullRow
 from node.web import pages
 from node.web.render import render
 from tests.fleet.fleet import PATIENCE, FleetNode, Patient, name

@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import expect
 
-from node.api.schemas.errors import DecisionRequest, ErrorFilter
+from node.api.schemas.decisions import DecisionRequest
+from node.api.schemas.errors import ErrorFilter
 from node.web.render import STATIC
 from tests.fleet import javascript
 from tests.fleet.fleet import PATIENCE

@@ -11,8 +11,9 @@ from playwright.sync_api import expect
 
 from aggregator.records.record import ErrorRecord
 from aggregator.signature import sign
+from node.api.schemas.decisions import DecisionRequest
 from node.api.schemas.erase import EraseRequest
-from node.api.schemas.errors import DecisionRequest, ErrorFilter
+from node.api.schemas.errors import ErrorFilter
 from node.api.schemas.rules import RuleRequest
 from tests.fleet.fleet import PATIENCE, SETTINGS, make_node, name, new_repository
 from tests.fleet.founding import found

@@ -10,7 +10,8 @@ from aggregator.issues.knowledge import Knowledge, Policy, known_total, signatur
 from aggregator.reason import Reason
 from aggregator.steps import Slowly
 from node.api.errors.index import ErrorIndex, OwnErrors
-from node.api.schemas.errors import Held, Listed
+from node.api.schemas.errors import Listed
+from node.api.schemas.issues import Held
 
 BY_RULE = "a rule"  # in the place of a setting
 NAMED = 5  # errors below their threshold; further ones are counted

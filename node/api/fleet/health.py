@@ -7,7 +7,7 @@ from aggregator.cluster.features import FEATURES, find_missing
 from aggregator.reason import Reason
 from aggregator.state import machine_name
 from node.api.issues.obstacles import describe_obstacles
-from node.api.schemas.errors import NOT_JOINED, Finding
+from node.api.schemas.status import NOT_JOINED, Finding
 from node.api.services import Services
 from node.api.words.answers import name_machines
 from node.clock import Clock

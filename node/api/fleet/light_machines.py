@@ -7,7 +7,7 @@ from aggregator.cluster.replica import Replica
 from aggregator.state import machine_name
 from aggregator.state.light import LightArchive, LightMachine
 from aggregator.text import rfc3339
-from node.api.schemas.errors import LightRow, LightSummary
+from node.api.schemas.fleet import LightRow, LightSummary
 
 LATEST = 10  # machines in a brief list
 

@@ -19,7 +19,8 @@ from aggregator.reason import Reason
 from aggregator.state import machine_name
 from aggregator.text import rfc3339
 from node.api.issues.obstacles import ABSENT
-from node.api.schemas.errors import Leading, Obstacle, PeerRow, Runner
+from node.api.schemas.fleet import Leading, PeerRow, Runner
+from node.api.schemas.issues import Obstacle
 from node.clock import Clock
 
 if TYPE_CHECKING:

@@ -9,7 +9,7 @@ from aggregator import __version__
 from aggregator.counts.history import DAY
 from aggregator.state import machine_name
 from aggregator.text import plural, rfc3339
-from node.api.schemas.errors import Filing, Finding, Status, TokenStatus
+from node.api.schemas.status import Filing, Finding, Status, TokenStatus
 from node.api.services import CommonServices
 from node.identity import COPIED, remedy_for_copy
 

@@ -8,7 +8,8 @@ import msgspec
 from aggregator.state import Decision, machine_name
 from aggregator.state.settings import fleet_values, may_offer, order_as_offer, order_by_time, plan_change
 from aggregator.text import count_machines, rfc3339
-from node.api.schemas.errors import Difference, Finding, FleetSetting, SettingChange
+from node.api.schemas.fleet import Difference, FleetSetting, SettingChange
+from node.api.schemas.status import Finding
 from node.api.services import Services
 from node.config import ConfigError
 from node.config.fleet import OFFER_FILE, REPOSITORY, SHARED, is_own, require_shared

@@ -25,20 +25,9 @@ from node.api.issues.obstacles import name_absent
 from node.api.jobs import find_job_problems
 from node.api.reader import Reader
 from node.api.refusals import NoFleetError as NoFleetError
-from node.api.schemas.errors import (
-    Delivery,
-    Filing,
-    FleetSetting,
-    Leading,
-    LightRow,
-    LightSummary,
-    Notified,
-    PeerRow,
-    Runner,
-    Status,
-    Summary,
-    TokenStatus,
-)
+from node.api.schemas.fleet import FleetSetting, Leading, LightRow, LightSummary, PeerRow, Runner
+from node.api.schemas.issues import Summary
+from node.api.schemas.status import Delivery, Filing, Notified, Status, TokenStatus
 from node.ci.api import find_ci_problems
 from node.clock import run_in_slices
 from node.upgrade.fields import with_old_keys

@@ -21,7 +21,7 @@ from aggregator.state.settings import FleetValue
 from aggregator.text import brief
 from aggregator.upgrade.names import serve_old_names
 from node.api.issues.obstacles import find_obstacles, name_absent
-from node.api.schemas.errors import Obstacle
+from node.api.schemas.issues import Obstacle
 from node.config import Config, value_of
 from node.config.fleet import SHARED, check_values, with_values
 from node.config.live import caps_of, policy_of

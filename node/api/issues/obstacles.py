@@ -6,7 +6,8 @@ from typing import TYPE_CHECKING
 from aggregator.cluster.messages import Presence
 from aggregator.reason import Reason
 from aggregator.state import machine_name
-from node.api.schemas.errors import Finding, Obstacle
+from node.api.schemas.issues import Obstacle
+from node.api.schemas.status import Finding
 from node.api.words.answers import name_machines, obstacle_text
 
 if TYPE_CHECKING:

@@ -31,18 +31,12 @@ from aggregator.text import rfc3339
 from node.api.errors.census import count_listed, find_held
 from node.api.errors.index import UnknownNameError
 from node.api.reader import Reader
-from node.api.schemas.errors import (
-    Action,
-    BundleRow,
-    IssueRow,
-    Planned,
-    PullRow,
-    Summary,
-)
+from node.api.schemas.issues import Action, BundleRow, IssueRow, Planned, Summary
 from node.clock import run_in_slices
 from node.config import places
 from node.config.live import settings_of
 from node.pulls.classifier import load_model
+from node.pulls.schemas import PullRow
 from node.store import StoreError
 from node.store.store import read_audit_log
 

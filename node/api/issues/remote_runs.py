@@ -19,7 +19,7 @@ from aggregator.state import machine_name
 from node.api.fleet.status import summary_of
 from node.api.issues.filers import why_unanswered
 from node.api.issues.obstacles import describe_obstacles
-from node.api.schemas.errors import Obstacle, Summary
+from node.api.schemas.issues import Obstacle, Summary
 from node.api.services import Services
 
 if TYPE_CHECKING:

@@ -1,4 +1,4 @@
-"""The JSON about patterns. The rules of `schemas.py` apply."""
+"""The JSON about patterns."""
 
 from typing import Annotated, Any
 

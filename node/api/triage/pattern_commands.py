@@ -9,7 +9,7 @@ from aggregator.state import SharedState, canonical, generation_of, issue_subjec
 from aggregator.state.lookups import pattern_of, patterns_of
 from node.api.errors.index import ErrorIndex
 from node.api.refusals import BadRequestError
-from node.api.schemas.errors import Ruled
+from node.api.schemas.decisions import Ruled
 from node.api.schemas.patterns import Match, PatternMerge, PatternRequest
 from node.api.services import Services
 from node.api.triage.deeds import local_deed

@@ -14,7 +14,8 @@ from aggregator.steps import Slowly
 from node.api.errors.index import ErrorIndex
 from node.api.fleet.health import machines_without
 from node.api.refusals import BadRequestError
-from node.api.schemas.errors import IssueRef, Ruled
+from node.api.schemas.decisions import Ruled
+from node.api.schemas.errors import IssueRef
 from node.api.services import Services
 from node.api.words.answers import NAME, name_machines
 from node.clock import run_in_slices

@@ -8,17 +8,10 @@ from typing import Any, cast
 
 from aggregator.reason import Reason
 from aggregator.text import clock_time, count_machines, plural
-from node.api.schemas.errors import (
-    DecisionRow,
-    ErrorRow,
-    LightRow,
-    LightSummary,
-    Listed,
-    Runner,
-    Shares,
-    Status,
-)
+from node.api.schemas.errors import DecisionRow, ErrorRow, Listed, Shares
+from node.api.schemas.fleet import LightRow, LightSummary, Runner
 from node.api.schemas.jobs import JobRow
+from node.api.schemas.status import Status
 
 NAME = 11  # characters of the name of an error that people see
 UNITS = (("d", 86_400), ("h", 3_600), ("min", 60))

@@ -34,7 +34,8 @@ from aggregator.state.rules import Rules
 from aggregator.steps import finish
 from aggregator.text import how_often
 from node.api.client import Refused, Unreachable
-from node.api.schemas.errors import ErrorRow, Planned
+from node.api.schemas.errors import ErrorRow
+from node.api.schemas.issues import Planned
 from node.api.schemas.patterns import MatchRequest, PatternRow
 from node.api.schemas.rules import RuleRow
 from node.api.words.answers import reason_text, threshold_text

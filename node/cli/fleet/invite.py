@@ -13,7 +13,7 @@ from aggregator.cluster.membership import UNLIMITED
 from aggregator.text import escape_controls, plural, rfc3339
 from aggregator.times import BadTimeError, seconds_until
 from node.api.client import Refused, Unreachable
-from node.api.schemas.errors import PeerRow
+from node.api.schemas.fleet import PeerRow
 from node.cli.command import Answer, Cli, Problem, Usage, become_owner
 from node.cli.fleet.role import why_file_is_not_full, why_not_full
 from node.cluster.fleet_file import NODE_KEY

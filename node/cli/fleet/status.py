@@ -7,7 +7,9 @@ from aggregator import limits
 from aggregator.reason import Reason
 from aggregator.text import plural
 from node.api.client import Refused
-from node.api.schemas.errors import NOT_JOINED, DeliveryStatus, Leading, LightRow, Listed, Status
+from node.api.schemas.errors import Listed
+from node.api.schemas.fleet import Leading, LightRow
+from node.api.schemas.status import NOT_JOINED, DeliveryStatus, Status
 from node.api.words.answers import (
     MACHINE_STATES,
     TURN_ON,

@@ -8,7 +8,7 @@ import trio
 
 from aggregator.text import plural
 from node.api.client import OTHER_VERSION, SEE_LOG, Forbidden, Refused, Silent, Unreachable
-from node.api.schemas.errors import Finding
+from node.api.schemas.status import Finding
 from node.cli.command import DONE, PROBLEM, Answer, Cli
 from node.cli.fleet.role import why_file_is_not_full
 from node.cli.running.doctor_live import doctor_live

@@ -7,18 +7,11 @@ from collections.abc import Sequence
 
 from aggregator.text import plural
 from aggregator.times import BadTimeError, seconds_until
-from node.api.schemas.errors import (
-    Ban,
-    Banned,
-    DecisionRequest,
-    Listed,
-    Notified,
-    Planned,
-    Reloaded,
-    Rotate,
-    Rotated,
-    Summary,
-)
+from node.api.schemas.decisions import DecisionRequest
+from node.api.schemas.errors import Listed
+from node.api.schemas.fleet import Ban, Banned, Rotate, Rotated
+from node.api.schemas.issues import Planned, Summary
+from node.api.schemas.status import Notified, Reloaded
 from node.api.words.answers import count_text, mute_text, muted_text, name_machines
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage, become_owner
 from node.cli.fleet.status import problem_text

@@ -16,7 +16,7 @@ from typing import Any
 import msgspec
 
 from node.api.client import Refused, Silent, Unreachable
-from node.api.schemas.errors import FleetSetting
+from node.api.schemas.fleet import FleetSetting
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage, become_owner
 from node.cli.fleet.role import require_full_node, why_file_is_not_full, why_no_effect
 from node.cli.settings.fleet_settings import (

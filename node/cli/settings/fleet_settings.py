@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 
 from node.api.client import Refused, Unreachable
-from node.api.schemas.errors import FleetSetting, SettingChange
+from node.api.schemas.fleet import FleetSetting, SettingChange
 from node.cli.command import Answer, Cli, Usage, become_owner
 from node.cli.tables import literal, safe
 from node.config import SETTINGS, ConfigError, Loaded

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from aggregator.text import plural
-from node.api.schemas.errors import Ruled
+from node.api.schemas.decisions import Ruled
 from node.api.schemas.patterns import PatternMerge, PatternRequest, PatternRow
 from node.api.words.answers import count_text
 from node.api.words.patterns import EXAMPLE, kind_text, merge_remarks, merge_summary

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from aggregator.state.outages import is_outage
 from aggregator.text import plural
-from node.api.schemas.errors import DecisionRequest, Ruled
+from node.api.schemas.decisions import DecisionRequest, Ruled
 from node.cli.command import Answer, Cli
 from node.cli.tables import NAME, safe, wrap
 

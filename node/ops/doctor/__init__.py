@@ -10,7 +10,7 @@ from typing import Any
 import structlog
 import trio
 
-from node.api.schemas.errors import Finding
+from node.api.schemas.status import Finding
 from node.ops.doctor import machine, sockets, units
 from node.ops.doctor.case import Case, NodeFacts, make_case, unknown
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from node.api.schemas.errors import Finding
+from node.api.schemas.status import Finding
 from node.config import Config, Loaded, Places
 from node.config.load import service_user
 from node.store import StoreError

@@ -5,7 +5,7 @@ from aggregator.state import SharedState, machine_name
 from aggregator.state.lookups import rules_of
 from aggregator.state.rules import DEFAULT_CHAT
 from aggregator.text import count_machines
-from node.api.schemas.errors import Finding
+from node.api.schemas.status import Finding
 from node.config.chats import key_of
 from node.ops.doctor.case import problem
 

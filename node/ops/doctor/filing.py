@@ -7,7 +7,7 @@ from aggregator.pulls.checks import broken_check
 from aggregator.pulls.checks.judge import CANNOT_RUN
 from aggregator.state import SharedState, is_stopped, machine_name
 from node.api.fleet.health import examine_filers
-from node.api.schemas.errors import Finding
+from node.api.schemas.status import Finding
 from node.api.services import Services
 from node.api.words.answers import why
 from node.ci.api import find_ci_problems

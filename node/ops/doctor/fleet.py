@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from aggregator.github import Failure
 from aggregator.notify.routing import chat_of, destination_of
 from node.api.fleet.health import NOBODY_ANSWERS, OFFLINE
-from node.api.schemas.errors import Finding
+from node.api.schemas.status import Finding
 from node.cluster.fleet_file import NODE_KEY, load_fleet
 from node.identity import IdentityError, load
 from node.notify import find_targets

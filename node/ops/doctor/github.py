@@ -2,7 +2,7 @@
 
 from aggregator.github import Failure
 from aggregator.reason import Reason
-from node.api.schemas.errors import Finding
+from node.api.schemas.status import Finding
 from node.config import SetupError
 from node.config.fleet import FLEET
 from node.config.live import policy_of, watched_by

@@ -10,7 +10,7 @@ from collections.abc import Collection
 from itertools import islice
 from pathlib import Path
 
-from node.api.schemas.errors import Finding
+from node.api.schemas.status import Finding
 from node.identity import COPIED, remedy_for_copy
 from node.ops.doctor.case import Case, no_access, ok, problem, unknown, user_name
 from node.store import NAME, why_not

@@ -9,7 +9,7 @@ import trio
 
 from aggregator.cluster.invitation import key_in_use
 from aggregator.cluster.light.messages import Identify, pack
-from node.api.schemas.errors import Finding
+from node.api.schemas.status import Finding
 from node.clock import Clock
 from node.identity import from_seed
 from node.ops.doctor.case import advice, problem

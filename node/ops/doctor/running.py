@@ -5,7 +5,7 @@ import dataclasses
 from node.api.fleet.health import find_fleet_problems, find_join_problems
 from node.api.fleet.settings import find_setting_problems
 from node.api.queries import find_losses
-from node.api.schemas.errors import Finding
+from node.api.schemas.status import Finding
 from node.api.services import Services
 from node.config import Places
 from node.ops import doctor

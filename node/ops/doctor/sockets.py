@@ -14,7 +14,7 @@ from aggregator.client.settings import (
     socket_paths,
     spool_directory,
 )
-from node.api.schemas.errors import Finding
+from node.api.schemas.status import Finding
 from node.ingest.sockets import CONTROL_MODE, OTHER_PLACE, SocketError, bind_loopback, group_name
 from node.ops.doctor.case import Case, no_access, ok, problem, unknown, user_name
 from node.ops.systemd import remedy_of

@@ -3,7 +3,7 @@
 import subprocess
 
 from aggregator.client.unit_choice import WATCHER, find_unit_folder, is_any_enabled
-from node.api.schemas.errors import Finding
+from node.api.schemas.status import Finding
 from node.ops.doctor.case import Case, ok, problem, unknown
 
 SECONDS = 5.0

@@ -19,11 +19,12 @@ from aggregator.pulls.comments.requests import name_for_people
 from aggregator.pulls.proposing.propose import CHECKING
 from aggregator.records.record import BadRecord, decode
 from aggregator.redact import redact_text
-from node.api.schemas.errors import Panic, PullRow
+from node.api.schemas.issues import Panic
 from node.cli.command import PROBLEM, Answer, Cli, Usage
 from node.cli.errors.preview import read_lines
 from node.cli.tables import GAP, NAME, NARROW, ago, fields, table
 from node.config import ConfigError
+from node.pulls.schemas import PullRow
 
 STATE_CHARS = 28  # in one line
 OUTCOMES = {  # the columns, by state

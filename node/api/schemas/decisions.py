@@ -1,0 +1,41 @@
+"""A decision of an operator, and its answer."""
+
+from typing import Annotated, Any
+
+import msgspec
+
+from aggregator import limits
+from node.api.schemas.errors import IssueRef
+from node.api.schemas.patterns import PatternRow
+from node.upgrade.fields import OldRuled
+
+USER_HEADER = "aggregator-user"  # who gives a command; older nodes would refuse a further field
+
+
+class DecisionRequest(msgspec.Struct, frozen=True, kw_only=True):
+    """A decision about one error."""
+
+    action: str
+    subject: str
+    other: str = ""  # merge, split
+    further: list[str] = []  # mute, unmute, forget, merge, resolve, unresolve: more errors
+    until: str = "forever"  # mute: forever, time, rate, release, environment
+    seconds: Annotated[float, msgspec.Meta(ge=0, le=366 * 86_400)] = 0.0  # mute for this time
+    # mute until more than this occur in one window
+    count: Annotated[int, msgspec.Meta(ge=0, le=2**53)] = 0
+    # mute until it is seen in this release
+    release: Annotated[str, msgspec.Meta(max_length=limits.NAME_CHARS)] = ""
+    environment: Annotated[str, msgspec.Meta(max_length=limits.NAME_CHARS)] = ""
+
+
+class Ruled(OldRuled, msgspec.Struct, frozen=True):
+    """A decision that was stored."""
+
+    action: str
+    subject: str
+    value: Any
+    decisions: list[str]  # "kind subject"
+    pattern: PatternRow | None = None  # split: the one that has ended, or that the subject has left
+    issues: list[IssueRef] = []  # resolve, unresolve: those that the filer will close or reopen
+    notes: list[str] = []
+    warnings: list[str] = []  # why the fleet does not follow it yet

@@ -76,6 +76,7 @@ MOVED: dict[str, list[str]] = {
     "cli.try_fix": ["pulls.cli.try_fix"],
     "cli.units": ["cli.running.units"],
     "cli.web": ["cli.errors.web"],
+    "cluster.network.workarounds": ["cluster.network.workarounds.patches"],
     "config.models": ["pulls.agent.models"],
     "config.patterns": ["ci.patterns"],
     "config.priced_models": ["pulls.agent.priced_models"],

@@ -34,7 +34,7 @@ from node.cluster.network.links import (
     most_crowded,
 )
 from node.cluster.network.settings import host_and_port
-from node.cluster.network.workarounds import PROTOCOL_BYTES, set_remote_address
+from node.cluster.network.workarounds.patches import PROTOCOL_BYTES, set_remote_address
 from tests.integration.network_fleet import (
     PSK,
     address_of,

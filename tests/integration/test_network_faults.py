@@ -39,7 +39,7 @@ from node.cluster.network import Network, NetworkError, discovery, host
 from node.cluster.network import test_address as probe
 from node.cluster.network.host import TOPIC
 from node.cluster.network.settings import library_id
-from node.cluster.network.workarounds import STRANGER_STREAMS, check_version, known_tcp
+from node.cluster.network.workarounds.patches import STRANGER_STREAMS, check_version, known_tcp
 from tests.integration.network_fleet import (
     OTHER_PSK,
     PATIENCE,

@@ -33,7 +33,7 @@ from node.cluster import NetworkError
 from node.cluster.network.light_callers import LightCallers
 from node.cluster.network.links import CONNECTIONS_PER_PEER, Links, close_all
 from node.cluster.network.settings import NetworkSettings, NetworkStatistics
-from node.cluster.network.workarounds import GuardedPubsub, GuardedSwarm, KnownTcp, known_tcp
+from node.cluster.network.workarounds.patches import GuardedPubsub, GuardedSwarm, KnownTcp, known_tcp
 from node.config.values import host_and_port
 
 TOPIC = "error-aggregator/1"

@@ -76,7 +76,12 @@ MOVED: dict[str, list[str]] = {
     "cli.try_fix": ["pulls.cli.try_fix"],
     "cli.units": ["cli.running.units"],
     "cli.web": ["cli.errors.web"],
-    "cluster.network.workarounds": ["cluster.network.workarounds.patches"],
+    "cluster.network.workarounds": [
+        "cluster.network.workarounds.patches",
+        "cluster.network.workarounds.swarm",
+        "cluster.network.workarounds.pubsub",
+        "cluster.network.workarounds.tcp",
+    ],
     "config.models": ["pulls.agent.models"],
     "config.patterns": ["ci.patterns"],
     "config.priced_models": ["pulls.agent.priced_models"],

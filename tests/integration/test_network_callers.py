@@ -34,7 +34,8 @@ from node.cluster.network.links import (
     most_crowded,
 )
 from node.cluster.network.settings import host_and_port
-from node.cluster.network.workarounds.patches import PROTOCOL_BYTES, set_remote_address
+from node.cluster.network.workarounds.patches import PROTOCOL_BYTES
+from node.cluster.network.workarounds.tcp import set_remote_address
 from tests.integration.network_fleet import (
     PSK,
     address_of,

@@ -39,7 +39,9 @@ from node.cluster.network import Network, NetworkError, discovery, host
 from node.cluster.network import test_address as probe
 from node.cluster.network.host import TOPIC
 from node.cluster.network.settings import library_id
-from node.cluster.network.workarounds.patches import STRANGER_STREAMS, check_version, known_tcp
+from node.cluster.network.workarounds.patches import check_version
+from node.cluster.network.workarounds.swarm import STRANGER_STREAMS
+from node.cluster.network.workarounds.tcp import known_tcp
 from tests.integration.network_fleet import (
     OTHER_PSK,
     PATIENCE,

@@ -6,7 +6,7 @@ import pytest
 import trio
 
 from node.cluster.network import NetworkError
-from node.cluster.network.workarounds.patches import MAX_MESSAGE
+from node.cluster.network.workarounds.pubsub import MAX_MESSAGE
 from tests.integration.network_fleet import (
     PATIENCE,
     address_of,

@@ -33,7 +33,9 @@ from node.cluster import NetworkError
 from node.cluster.network.light_callers import LightCallers
 from node.cluster.network.links import CONNECTIONS_PER_PEER, Links, close_all
 from node.cluster.network.settings import NetworkSettings, NetworkStatistics
-from node.cluster.network.workarounds.patches import GuardedPubsub, GuardedSwarm, KnownTcp, known_tcp
+from node.cluster.network.workarounds.pubsub import GuardedPubsub
+from node.cluster.network.workarounds.swarm import GuardedSwarm
+from node.cluster.network.workarounds.tcp import KnownTcp, known_tcp
 from node.config.values import host_and_port
 
 TOPIC = "error-aggregator/1"

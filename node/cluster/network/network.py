@@ -36,7 +36,8 @@ from node.cluster.network.settings import (
     key_pair,
     peer_id_of,
 )
-from node.cluster.network.workarounds.patches import MAX_MESSAGE, check_version
+from node.cluster.network.workarounds.patches import check_version
+from node.cluster.network.workarounds.pubsub import MAX_MESSAGE
 
 # messages waiting for a neighbour at which publishing waits; well below the queue's end
 HIGH_WATER = 256

@@ -1,7 +1,7 @@
 """All verbs with their options, in the order of `aggregator help --all`.
 
-A verb names the function that runs it, as `file.function` in this folder. Its file is imported only when the verb runs,
-so that a query is quick, and help needs only the standard library.
+A verb names the function that runs it, by its path from this folder or from `node`. Its file is imported only when
+the verb runs, so that a query is quick, and help needs only the standard library.
 """
 
 import argparse
@@ -11,10 +11,13 @@ from pathlib import Path
 from typing import Any, NoReturn
 
 from aggregator import __version__, limits
+from aggregator.upgrade.names import serve_old_names
+from node.ci.cli.verbs import add_ci
 from node.cli.encoding import escape_output
 from node.cli.help import EVERYDAY
 from node.cli.parser import ERROR, USAGE, Verb, Verbs
 from node.cli.parser import readable as readable
+from node.pulls.cli.verbs import add_pulls
 from node.upgrade.commands import current_arguments, explain_retired
 
 STATES = ("new", "due", "waiting", "filed", "muted", "refused", "active", "resolved")
@@ -47,6 +50,7 @@ def make_parser() -> Verb:
     add_queries(verbs)
     add_decisions(verbs)
     add_rules(verbs)
+    add_panic(verbs)
     add_pulls(verbs)
     add_jobs(verbs)
     add_ci(verbs)
@@ -205,55 +209,11 @@ def add_rules(verbs: Verbs) -> None:
     verb.text("name", "a name from `aggregator rules`", metavar="RULE")
 
 
-def add_pulls(verbs: Verbs) -> None:
+def add_panic(verbs: Verbs) -> None:
     verbs.title("Fix an error")
-    verb = verbs.add("panic", "node.pulls.cli.pulls.panic", "stop all machines from writing to GitHub")
+    verb = verbs.add("panic", "running.operate.panic", "stop all machines from writing to GitHub")
     verb.flag("--close", "also close this fleet's pull requests")
     verb.flag("--end", "let all machines write to GitHub again")
-    verbs = Verbs(verbs.add_bare("pulls", "", "view and manage the pull requests that fix errors"))
-    verbs.add_query(
-        "list",
-        "node.pulls.cli.pulls.pulls",
-        "list the pull requests, and show why some errors have none",
-    )
-    verb = verbs.add("show", "node.pulls.cli.pulls.show", "show one pull request")
-    verb.text("name", "the name of the error, or the number of the pull request", metavar="NAME")
-    verb = verbs.add(
-        "try",
-        "node.pulls.cli.try_fix.try_fix",
-        "show the fix of an error, or why it has none; write nothing",
-    )
-    verb.text(
-        "name", f"{ERROR} (default: read one record from standard input)", metavar="ERROR", nargs="?"
-    )
-    verb.text("--checkout", "use the repository in this folder; needs no node", metavar="DIR")
-    verb.flag("--no-check", "skip the check in the sandbox")
-    verbs.add(
-        "log",
-        "node.pulls.cli.pulls.log",
-        "show what this machine has changed on GitHub, and who decided what",
-    )
-    for name, text, about in (
-        ("approve", "allow a fix that changes many files or protected files", "the name of the error"),
-        ("reset", "look for a fix again, or re-enable a stopped fixer", "an error, or a fixer"),
-    ):
-        verb = verbs.add(name, "running.operate.decide", text)
-        verb.set_defaults(action=name)
-        verb.text("name", about, metavar="NAME")
-    verb = verbs.add(
-        "classify", "node.pulls.cli.pulls.classify_lines", "name the cause of an error, and what to do"
-    )
-    text = "an error message (default: each line of standard input, as plain text or JSON)"
-    verb.text("words", text, metavar="TEXT", nargs="*", default=[])
-    verbs.add(
-        "analyze",
-        "node.pulls.cli.causes.analyze",
-        "show errors by cause and month, and each fixer's results",
-    )
-    verb = verbs.add(
-        "train", "node.pulls.cli.causes.train_model", "teach the classifier your own errors"
-    )
-    verb.text("--custom", 'JSON lines, each with "text" and "category"', metavar="FILE")
 
 
 def add_jobs(verbs: Verbs) -> None:
@@ -264,40 +224,6 @@ def add_jobs(verbs: Verbs) -> None:
     verb.text("name", "the name of the job, or of its error", metavar="JOB")
     verb.text("--service", "its service, if several jobs have this name", default=None)
     verb.text("--environment", "its environment, likewise", metavar="NAME", default=None)
-
-
-def add_ci(verbs: Verbs) -> None:
-    verbs.title("Watch GitHub Actions")
-    verbs = Verbs(
-        verbs.add("ci", "node.ci.cli.health.health", "show the health of each workflow"), required=False
-    )
-    verb = verbs.add(
-        "analyze", "node.ci.cli.analyze.analyze", "find out why a job failed; needs no node"
-    )
-    verb.text("file", "the log of a job, or - for standard input", metavar="FILE", nargs="?", type=str)
-    add_run(verb, required=False)
-    verb.text(
-        "--patterns", "your own patterns (default: ci.patterns)", metavar="FILE", type=Path, default=None
-    )
-    verb = verbs.add(
-        "report", "node.ci.cli.run.report", "file or close the issues of one run; needs no node"
-    )
-    add_run(verb, required=True)
-    verb = verbs.add(
-        "template", "node.ci.cli.template.template", "print a workflow that runs `ci report`"
-    )
-    verb.flag("--check", "check that it lists all workflows of this checkout")
-    verb.text(
-        "--package", "where pip finds error-aggregator, such as git+https://HOST/PATH", metavar="URL"
-    )
-
-
-def add_run(verb: Verb, *, required: bool) -> None:
-    verb.text(
-        "--run", "the address of a run, or its ID", dest="run_id", metavar="RUN", required=required
-    )
-    text = "the repository of an ID (default: $GITHUB_REPOSITORY, or github.repository)"
-    verb.text("--repo", text, dest="repository", metavar="OWNER/REPO")
 
 
 def add_reports(verbs: Verbs) -> None:
@@ -398,13 +324,13 @@ def add_fleet(verbs: Verbs) -> None:
         "fleet.status.leader",
         "show which machine creates the issues, and why the others do not",
     )
-    verb = verbs.add("ban", "running.operate.ban", "exclude a machine from the fleet")
+    verb = verbs.add("ban", "fleet.bans.ban", "exclude a machine from the fleet")
     verb.text(
         "name", "a name or ID from `aggregator machines`, or a prefix of an invitation ID", metavar="ID"
     )
     verb.flag("--lift", "lift the ban")
     verb = verbs.add(
-        "rotate-key", "running.operate.rotate_key", "replace the fleet's network key in one hour"
+        "rotate-key", "fleet.bans.rotate_key", "replace the fleet's network key in one hour"
     )
     verb.epilog = "Images, and workers that are offline for that hour, then need a new invitation."
     verb.flag("--now", "replace the key immediately (if it was stolen); locks out all light nodes")
@@ -516,3 +442,6 @@ def show_help(parser: Verb, words: list[str], every: bool) -> NoReturn:
 def find(verb: str) -> Any:
     file, _, function = verb.rpartition(".")
     return getattr(import_module(file if file.startswith("node.") else f"node.cli.{file}"), function)
+
+
+__getattr__ = serve_old_names(__name__)

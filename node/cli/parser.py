@@ -121,7 +121,7 @@ class Verbs:
         return verb
 
     def add_decision(self, name: str, text: str) -> Verb:
-        verb = self.add(name, "running.operate.decide", text)
+        verb = self.add(name, "triage.decisions.decide", text)
         verb.set_defaults(action=name)
         verb.text("name", ERROR, metavar="ERROR")
         return verb

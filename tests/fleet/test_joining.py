@@ -12,11 +12,11 @@ from unittest.mock import patch
 import pytest
 
 from node.cli.command import Cli, execute
+from node.cli.fleet.bans import ban, rotate_key
 from node.cli.fleet.init import init
 from node.cli.fleet.invite import invite
 from node.cli.fleet.join import join
 from node.cli.fleet.status import machines
-from node.cli.running.operate import ban, rotate_key
 from node.cluster import fleet_file
 from tests.fleet.founding import reserve
 from tests.fleet.harness import DaemonProcess

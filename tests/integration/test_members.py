@@ -18,8 +18,8 @@ from aggregator.reason import Reason
 from aggregator.text import rfc3339
 from node.api.fleet.machines import MemberList
 from node.api.schemas.fleet import PeerRow
+from node.cli.fleet.bans import ban, rotate_key
 from node.cli.fleet.status import leader, machines
-from node.cli.running.operate import ban, rotate_key
 from node.cluster.attendance import Attendance
 from node.cluster.service import Election
 from node.identity import IdentityError

@@ -5,7 +5,8 @@ from unittest.mock import Mock
 import pytest
 
 from node.cli.command import Usage
-from node.pulls.cli.pulls import listed, panic
+from node.cli.running.operate import panic
+from node.pulls.cli.pulls import listed
 from node.pulls.schemas import PullRow
 
 

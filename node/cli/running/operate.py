@@ -1,18 +1,13 @@
-"""Verbs that run the node, tell it to act, or decide something for the whole fleet."""
+"""Verbs that run the node, or tell it to act: node, bundle, reload, notify and panic."""
 
 import contextlib
 import re
-import time
-from collections.abc import Sequence
 
 from aggregator.text import plural
-from aggregator.times import BadTimeError, seconds_until
-from node.api.schemas.decisions import DecisionRequest
 from node.api.schemas.errors import Listed
-from node.api.schemas.fleet import Ban, Banned, Rotate, Rotated
-from node.api.schemas.issues import Planned, Summary
+from node.api.schemas.issues import Panic, Planned, Summary
 from node.api.schemas.status import Notified, Reloaded
-from node.api.words.answers import count_text, mute_text, muted_text, name_machines
+from node.api.words.answers import count_text, muted_text
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage, become_owner
 from node.cli.fleet.status import problem_text
 from node.cli.tables import NAME, fields, safe, table, why, wrap
@@ -142,104 +137,14 @@ def notified_text(state: Notified) -> str:
 # Verbs that decide something for the whole fleet, about an error or a machine.
 
 
-EFFECTS = {
-    "mute": "{0} is muted{until} and gets no issue. To undo this: aggregator unmute {0}",
-    "unmute": "{0} may get an issue again.",
-    "forget": "{0} must reach its threshold again to get an issue.",
-    "refile": "{0} will get a new issue soon.",
-    "merge": "The two errors are now merged. To undo this: aggregator split {0}",
-    "split": "{0} is a separate error again.",
-    "approve": "The node will propose the fix as soon as its limits allow it.",
-    "reset": "The node will look for fixes again.",
-}
-EFFECTS_ON_MANY = {
-    "mute": "{count} errors are muted{until}. To undo this: aggregator unmute",
-    "unmute": "{count} errors may get an issue again.",
-    "forget": "{count} errors must reach their threshold again to get an issue.",
-    "merge": "The errors are now merged. To undo this: aggregator split {0}",
-}
-
-
-def decide(
-    cli: Cli,
-    action: str,
-    name: str,
-    other: str = "",
-    until_rate: int = 0,
-    until_release: str = "",
-    until_environment: str = "",
-    duration: str | None = None,
-    further: Sequence[str] = (),
-) -> Answer:
-    """Runs each verb of `EFFECTS`."""
-    ends = {"rate": until_rate, "release": until_release, "environment": until_environment}
-    given = [name for name, value in ends.items() if value]
-    if len(given) > 1:
-        raise Usage(f"give only one of {', '.join(f'--until-{name}' for name in given)}")
-    if given and duration:
-        raise Usage(f"give only one of --for, --until-{given[0]}")
-    try:
-        seconds = 0.0 if duration is None else seconds_until(duration, time.time())
-    except BadTimeError as error:
-        raise Usage(f"--for, --until: {error}") from None
-    request = DecisionRequest(
-        action=action,
-        subject=name,
-        other=other,
-        further=list(further),
-        until=given[0] if given else "time" if seconds else "forever",
-        seconds=seconds,
-        count=until_rate,
-        release=until_release,
-        environment=until_environment,
+def panic(cli: Cli, close: bool = False, end: bool = False) -> Answer:
+    if close and end:
+        raise Usage("use --close first, and --end when the pull requests are closed")
+    done = cli.node.panic(Panic(close, end))
+    closes = (
+        " The fleet's pull requests are being closed, unless issues are paused or off." if close else ""
     )
-    decided = cli.node.decide(request)
-    count, until = len(decided.decisions), f" {mute_text(decided.value)}" if seconds else ""
-    effects = EFFECTS_ON_MANY if further and count > 1 else EFFECTS
-    return Answer(decided, effects[action].format(decided.subject[:NAME], count=count, until=until))
-
-
-def ban(cli: Cli, name: str, lift: bool = False) -> Answer:
-    return Answer(cli.node.ban(Ban(subject=name, lift=lift)), banned_text)
-
-
-def banned_text(banned: Banned) -> str:
-    names = safe(name_machines(banned.machines)) if banned.machines else banned.subject
-    if banned.members and banned.subject not in banned.members:
-        names += f" (all machines of the invitation {banned.subject[-8:]})"
-    if not banned.since:
-        return f"No longer banned: {names}"
-    unknown = (
-        "" if banned.members else "No known machine has this ID or invitation, so check it for typos.\n"
+    stopped = (
+        f"Writing to GitHub is stopped on all machines.{closes} To continue: aggregator panic --end"
     )
-    return (  # the name of a light machine expires, so the command has the ID
-        f"Banned: {names}\n{unknown}"
-        "Banned machines keep the network key; to replace it: aggregator rotate-key\n"
-        f"To undo the ban: aggregator ban --lift {banned.subject[-8:]}"
-    )
-
-
-def rotate_key(cli: Cli, now: bool = False) -> Answer:
-    rotated = cli.node.rotate_key(Rotate(now=now))
-    return Answer(rotated, rotated_text(rotated, now))
-
-
-def rotated_text(rotated: Rotated, now: bool) -> str:
-    lines = [f"All machines switch to network key {rotated.generation} at {rotated.starts}."]
-    if rotated.unconfirmed:
-        lines.append("These machines have not confirmed the new key:")
-        for name, peer in zip(rotated.machines, rotated.unconfirmed, strict=True):
-            lines.append(f"  {name} ({peer})")
-        if now:
-            lines.append("Machines that are not connected need a new invitation (aggregator invite).")
-        else:
-            lines.append(
-                "Start their nodes before the switch. Otherwise they need a new invitation (aggregator invite)."
-            )
-    if now:
-        lines.append("All light nodes are locked out, and earlier invitations no longer work.")
-        lines.append("Give each worker and image a new invitation (aggregator invite --light).")
-    else:
-        lines.append("Earlier invitations then stop working. Images, and light nodes that are offline")
-        lines.append("until then, need a new invitation (aggregator invite --light).")
-    return "\n".join(lines)
+    return Answer(done, "All machines may write to GitHub again." if end else stopped)

@@ -8,8 +8,8 @@ from node.api.schemas.patterns import PatternMerge, PatternRequest, PatternRow
 from node.api.words.answers import count_text
 from node.api.words.patterns import EXAMPLE, kind_text, merge_remarks, merge_summary
 from node.cli.command import Answer, Cli, Usage
-from node.cli.running.operate import decide
 from node.cli.tables import NAME, safe, table, wrap
+from node.cli.triage.decisions import decide
 
 LIKE = f"aggregator merge --like '{EXAMPLE}'"
 MERGED, PLANNED = 10, 50  # matches that are listed after a merge, and in a dry run

@@ -19,7 +19,6 @@ from aggregator.pulls.comments.requests import name_for_people
 from aggregator.pulls.proposing.propose import CHECKING
 from aggregator.records.record import BadRecord, decode
 from aggregator.redact import redact_text
-from node.api.schemas.issues import Panic
 from node.cli.command import PROBLEM, Answer, Cli, Usage
 from node.cli.errors.preview import read_lines
 from node.cli.tables import GAP, NAME, NARROW, ago, fields, table
@@ -173,16 +172,3 @@ def log(cli: Cli) -> Answer:
     rows = [(each.at, each.machine, each.action, each.subject) for each in found]
     columns = ("TIME", "MACHINE", "ACTION", "SUBJECT")
     return Answer(found, table(columns, rows, "This machine has not changed anything yet."))
-
-
-def panic(cli: Cli, close: bool = False, end: bool = False) -> Answer:
-    if close and end:
-        raise Usage("use --close first, and --end when the pull requests are closed")
-    done = cli.node.panic(Panic(close, end))
-    closes = (
-        " The fleet's pull requests are being closed, unless issues are paused or off." if close else ""
-    )
-    stopped = (
-        f"Writing to GitHub is stopped on all machines.{closes} To continue: aggregator panic --end"
-    )
-    return Answer(done, "All machines may write to GitHub again." if end else stopped)

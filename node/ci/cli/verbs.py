@@ -1,0 +1,39 @@
+"""The verbs of `aggregator ci`, with their options."""
+
+from pathlib import Path
+
+from node.cli.parser import Verb, Verbs
+
+
+def add_ci(verbs: Verbs) -> None:
+    verbs.title("Watch GitHub Actions")
+    verbs = Verbs(
+        verbs.add("ci", "node.ci.cli.health.health", "show the health of each workflow"), required=False
+    )
+    verb = verbs.add(
+        "analyze", "node.ci.cli.analyze.analyze", "find out why a job failed; needs no node"
+    )
+    verb.text("file", "the log of a job, or - for standard input", metavar="FILE", nargs="?", type=str)
+    add_run(verb, required=False)
+    verb.text(
+        "--patterns", "your own patterns (default: ci.patterns)", metavar="FILE", type=Path, default=None
+    )
+    verb = verbs.add(
+        "report", "node.ci.cli.run.report", "file or close the issues of one run; needs no node"
+    )
+    add_run(verb, required=True)
+    verb = verbs.add(
+        "template", "node.ci.cli.template.template", "print a workflow that runs `ci report`"
+    )
+    verb.flag("--check", "check that it lists all workflows of this checkout")
+    verb.text(
+        "--package", "where pip finds error-aggregator, such as git+https://HOST/PATH", metavar="URL"
+    )
+
+
+def add_run(verb: Verb, *, required: bool) -> None:
+    verb.text(
+        "--run", "the address of a run, or its ID", dest="run_id", metavar="RUN", required=required
+    )
+    text = "the repository of an ID (default: $GITHUB_REPOSITORY, or github.repository)"
+    verb.text("--repo", text, dest="repository", metavar="OWNER/REPO")

@@ -472,3 +472,39 @@ class SaveOrder(Call[None], frozen=True):
     by: str = ""  # login
     groups: tuple[str, ...] = ()  # whose history gets an entry
     detail: str = ""  # of that entry
+
+
+class Head(NamedTuple):
+    """The newest commit of the default branch."""
+
+    branch: str
+    sha: str
+
+
+class IssueEvent(NamedTuple):
+    kind: str  # labeled, cross-referenced, connected, reopened
+    id: int
+    actor: str
+    at: float  # Unix seconds
+    label: str = ""
+    source: int = 0  # the issue or pull request of this repository that refers to this one
+
+
+class ReadHead(Call[Head], frozen=True):
+    repository: str
+
+
+class ReadTimeline(Call[tuple[IssueEvent, ...]], frozen=True):
+    """The labels, links and reopenings that an issue got, the oldest first."""
+
+    repository: str
+    number: int
+
+
+OWN_BRANCHES = "error-aggregator/"
+
+
+class OldFile(NamedTuple):
+    commit: str
+    path: str
+    text: str

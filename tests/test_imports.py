@@ -63,7 +63,7 @@ FRONT_ENDS = (
 OWNERS = {
     "libp2p": "node/cluster/network/",
     "multiaddr": "node/cluster/network/",
-    "github": "node/github/",
+    "github": ("node/github/", "node/ci/actions.py", "node/ci/refs.py", "node/pulls/github/"),
     "sqlite3": ("node/store/", "node/upgrade/"),
 }
 

@@ -8,10 +8,10 @@ from typing import NamedTuple
 
 import msgspec
 
+from aggregator.github import OWN_BRANCHES
 from aggregator.state.ci import Position
 
 RED = frozenset({"failure", "timed_out", "startup_failure"})  # conclusions
-OWN_BRANCHES = "error-aggregator/"
 # Our own writes can start runs with such events. An issue about their failure would start them again, without end.
 IGNORED_EVENTS = (
     "issues",

@@ -4,10 +4,9 @@ from typing import NamedTuple
 
 import msgspec
 
-from aggregator.github import AddLabels as AddLabels
 from aggregator.github import Call, Issue
-from aggregator.github import RemoveLabel as RemoveLabel
 from aggregator.pulls.fix import Change
+from aggregator.upgrade.names import serve_old_names
 
 BRANCHES = "error-aggregator/fix/"
 HIDDEN = "hidden:"  # begins a result of `ReadChecks` that names a missing permission
@@ -20,13 +19,6 @@ PULLS_OFF = "pull requests are switched off in the repository; enable them in it
 def branch_of(group: str, merged: int = 0) -> str:
     """The branch of a group's pull request, after so many `merged` ones."""
     return BRANCHES + group + (f".{merged + 1}" if merged else "")
-
-
-class Head(NamedTuple):
-    """The newest commit of the default branch."""
-
-    branch: str
-    sha: str
 
 
 class Pull(msgspec.Struct, frozen=True, kw_only=True):
@@ -115,20 +107,7 @@ class Labelled(NamedTuple):
     etag: str
 
 
-class IssueEvent(NamedTuple):
-    kind: str  # labeled, cross-referenced, connected, reopened
-    id: int
-    actor: str
-    at: float  # Unix seconds
-    label: str = ""
-    source: int = 0  # the issue or pull request of this repository that refers to this one
-
-
 # Reading. All may raise NotSent and Rejected.
-
-
-class ReadHead(Call[Head], frozen=True):
-    repository: str
 
 
 class ListPulls(Call[Pulls], frozen=True):
@@ -204,13 +183,6 @@ class ListLabelled(Call[Labelled], frozen=True):
     etag: str
 
 
-class ReadTimeline(Call[tuple[IssueEvent, ...]], frozen=True):
-    """The labels, links and reopenings that an issue got, the oldest first."""
-
-    repository: str
-    number: int
-
-
 # Writing. All may raise NotSent, Unsure and Rejected, and are safe to repeat.
 
 
@@ -274,3 +246,6 @@ class UnassignCopilot(Call[None], frozen=True):
     action = "unassign Copilot"
     repository: str
     number: int
+
+
+__getattr__ = serve_old_names(__name__)

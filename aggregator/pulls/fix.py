@@ -11,6 +11,7 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
+from aggregator.github import OldFile
 from aggregator.records.record import ErrorRecord, Frame
 from aggregator.signature.frames import INTERPRETER, place_of
 
@@ -35,12 +36,6 @@ NOT_TEXT = (
 )
 TAG_HEADER = "AGGREGATOR.tag"  # a global pax header of the archive: the newest tag that names a version
 COMMITS = 20  # of the history of one file that are read
-
-
-class OldFile(NamedTuple):
-    commit: str
-    path: str
-    text: str
 
 
 class Checkout(NamedTuple):

@@ -12,11 +12,11 @@ from aggregator.counts.page import PageKey
 from aggregator.counts.summaries import discard as discard
 from aggregator.counts.tally import ServiceFilter, Tally, Total
 from aggregator.counts.trend import Part, measure_rise, parts_of
-from aggregator.github import Steps, ask
+from aggregator.github import RemoveLabel, Steps, ask
 from aggregator.issues.knowledge import Knowledge
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.text import content
-from aggregator.pulls.calls import HIDDEN, MarkReady, Pull, ReadChecks, RemoveLabel
+from aggregator.pulls.calls import HIDDEN, MarkReady, Pull, ReadChecks
 from aggregator.pulls.following import follow
 from aggregator.pulls.following.follow import Followed, OpenPull
 from aggregator.pulls.following.readiness import judge_checks

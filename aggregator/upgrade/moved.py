@@ -85,6 +85,7 @@ MOVED: dict[str, list[str]] = {
     "pulls.breakage": ["pulls.reverts.breakage"],
     "pulls.broken_check": ["pulls.checks.broken_check"],
     "pulls.budget": ["pulls.proposing.budget"],
+    "pulls.calls": ["github"],
     "pulls.choose": ["pulls.proposing.choose"],
     "pulls.classify": ["pulls.causes.classify"],
     "pulls.comparison": ["pulls.checks.comparison"],

@@ -1,6 +1,6 @@
-"""Everything that talks to GitHub. No other package imports PyGithub.
+"""Talks to GitHub. Only this folder and the calls of fixes and CI import PyGithub.
 
-Reading order: `access` (the token that this node has, and one function for each request) → `client` (one PyGithub
-object for each lane, one call at a time; only reads are repeated) → `errors` (the meaning of an error) →
-`repository` (where this node may write) → `claims`, `issues`.
+Begin with `access`, which has the token, and `handlers`, which names the function of each call. `client` sends one
+call at a time in each lane, and repeats only reads. `errors` says what a failure means, and `repository` where this
+node may write.
 """

@@ -8,7 +8,7 @@ A node does not ask GitHub in advance whether it may file. If a run fails becaus
 node stands back for a while, so that the next candidate files.
 """
 
-from collections.abc import Awaitable, Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
 from email.utils import parsedate_to_datetime
 from pathlib import Path
 from typing import Any, TypeVar
@@ -19,63 +19,23 @@ import structlog
 import trio
 from github import Github, GithubException
 
-from aggregator.ci.calls import ListRuns
 from aggregator.github import (
-    AddAssignees,
-    AddComment,
-    AdvanceClaim,
     Call,
-    CreateClaim,
-    CreateIssue,
-    DuplicateOf,
-    EditIssue,
     Failure,
-    HighestNumber,
-    ListComments,
-    ListIssues,
-    ListNewer,
-    ReadClaim,
-    ReadIssue,
-    ReadReopening,
-    ReadRights,
+    OldFile,
     Rejected,
 )
 from aggregator.issues.creating.election import Troubles
-from aggregator.issues.life.changes import ListChangedIssues
 from aggregator.issues.task import Outcome
-from aggregator.issues.text.source import ReadTree
-from aggregator.issues.triage.comments import ListNewComments
-from aggregator.pulls.calls import (
-    AddLabels,
-    AssignCopilot,
-    CreatePull,
-    ListFiles,
-    ListLabelled,
-    ListOwnCommits,
-    ListPulls,
-    MarkReady,
-    PushCommit,
-    ReadChecks,
-    ReadHead,
-    ReadPull,
-    ReadTimeline,
-    RemoveLabel,
-    RequestReview,
-    UnassignCopilot,
-)
-from aggregator.pulls.fix import OldFile
 from aggregator.reason import Reason
-from node.ci import actions
 from node.clock import Clock
 from node.config import Config, ConfigError
 from node.config.live import LiveSettings
-from node.github import claims, comments, issues, source, timeline
 from node.github.client import GitHubClient, GitHubStatistics, get, send
 from node.github.errors import Elsewhere, says
-from node.github.repository import FACTS_AGE, RepositoryFacts, Session, read_rights
+from node.github.handlers import CLAIMED, HANDLERS, POLLS, SLOW_POLLS
+from node.github.repository import FACTS_AGE, RepositoryFacts, Session
 from node.github.token import App, GitHubToken, TokenError, find_token
-from node.pulls.github import branches, checks, merges, pulls, reviews
-from node.pulls.github.files import read_date, read_history
 
 log = structlog.get_logger("github")
 
@@ -94,65 +54,6 @@ PLACES = {
     "Contents: write": "git/refs",
     "Pull requests: write": "pulls",
 }
-
-HANDLERS: dict[type[Call[Any]], Callable[[Session, Any], Awaitable[Any]]] = {
-    ReadClaim: claims.read_head,
-    CreateClaim: claims.create_claim,
-    AdvanceClaim: claims.advance_claim,
-    ListIssues: issues.list_issues,
-    ListChangedIssues: issues.list_changed_issues,
-    HighestNumber: issues.read_highest_number,
-    ListNewer: issues.list_newer,
-    ReadIssue: issues.read_issue,
-    CreateIssue: issues.create_issue,
-    EditIssue: issues.edit_issue,
-    ListComments: issues.list_comments,
-    AddComment: issues.add_comment,
-    AddAssignees: issues.add_assignees,
-    DuplicateOf: issues.read_duplicate_of,
-    ListNewComments: comments.list_new_comments,
-    ReadTree: source.read_tree,
-    ReadRights: read_rights,
-    ReadHead: pulls.read_head,
-    ListPulls: pulls.list_pulls,
-    ReadPull: pulls.read_pull,
-    ListOwnCommits: pulls.list_own_commits,
-    ListFiles: pulls.list_files,
-    ReadChecks: checks.read_checks,
-    ListLabelled: timeline.list_labelled,
-    ReadReopening: timeline.read_reopening,
-    ReadTimeline: timeline.read_timeline,
-    RequestReview: pulls.request_review,
-    PushCommit: pulls.push_commit,
-    CreatePull: pulls.create_pull,
-    AddLabels: pulls.add_labels,
-    RemoveLabel: pulls.remove_label,
-    MarkReady: pulls.mark_ready,
-    AssignCopilot: pulls.assign_copilot,
-    UnassignCopilot: pulls.unassign_copilot,
-    **actions.HANDLERS,
-    **branches.HANDLERS,
-    **merges.HANDLERS,
-    **reviews.HANDLERS,
-}
-# Filing an issue needs none of these.
-POLLS = frozenset(
-    {
-        ListChangedIssues,
-        ListNewComments,
-        ListLabelled,
-        ListPulls,
-        ListOwnCommits,
-        ListFiles,
-        ReadPull,
-        ReadChecks,
-        ReadTimeline,
-        *actions.HANDLERS,
-        *branches.HANDLERS,
-        *merges.HANDLERS,
-        *reviews.HANDLERS,
-    }
-)
 
 
 class GitHub(Session):
@@ -175,24 +76,32 @@ class GitHub(Session):
     async def perform(self, call: Call[T]) -> T:
         """Carry out one request. Raises NotSent, Unsure and Rejected, as the request says, and nothing else."""
         kind = type(call)
-        lane = self._runs if kind is ListRuns else self._polls if kind in POLLS else self
+        lane = self._runs if kind in SLOW_POLLS else self._polls if kind in POLLS else self
         try:
             return await HANDLERS[kind](lane, call)
         except Elsewhere:
             self.forget_repositories()
-            if isinstance(call, CreateIssue | CreatePull):  # its claim leaves no time for a second try
+            if kind in CLAIMED:
                 raise
         return await HANDLERS[kind](lane, call)  # under the repository's new name
 
+    # Only fixes use these three.
+
     async def download_archive(self, repository: str, sha: str, path: Path) -> None:
         """Write the files of one commit to `path`. Raises NotSent and Rejected."""
-        await pulls.download_archive(self._polls, repository, sha, path)
+        from node.pulls.github.pulls import download_archive
+
+        await download_archive(self._polls, repository, sha, path)
 
     async def read_date(self, repository: str, commit: str, path: str) -> float:
+        from node.pulls.github.files import read_date
+
         return await read_date(self._polls, repository, commit, path)
 
     async def read_history(self, repository: str, sha: str, path: str) -> tuple[OldFile, ...]:
         """Earlier texts of a file, the newest first. Raises NotSent and Rejected."""
+        from node.pulls.github.files import read_history
+
         return await read_history(self._polls, repository, sha, path)
 
     async def login(self) -> str:

@@ -1,27 +1,20 @@
-"""The new comments of a repository, read with a conditional request, and who has written a comment."""
+"""The new comments of a repository, read with a conditional request."""
 
 from datetime import datetime
 from typing import Any
 
 import msgspec
-from github import Github
 
-from aggregator.github import Rejected
 from aggregator.issues.triage.comments import ListNewComments, NewComment, NewComments
-from aggregator.pulls.rounds.words import ReadEditors, ReadRemark, Remark
-from node.github.client import PER_PAGE, get
-from node.github.errors import about_issue
-from node.github.issues import COMMENT_CHARS, read_page
+from aggregator.upgrade.names import serve_old_names
+from node.github.client import PER_PAGE
+from node.github.issues import COMMENT_CHARS, WireAuthor, read_page
 from node.github.repository import Session
-from node.pulls.github.reviews import WireAuthor
 
 # without `since`, because an ETag belongs to one address
 NEWEST_FIRST = {"sort": "created", "direction": "desc", "per_page": str(PER_PAGE)}
 MOST_PAGES = 10
 OLDEST = 7 * 86_400  # seconds
-EDITORS_QUERY = """query($ids: [ID!]!) {
-  nodes(ids: $ids) { id ... on Comment { userContentEdits(first: 100) { nodes { editor { login } } } } }
-}"""
 
 
 class WireNewComment(msgspec.Struct, frozen=True):
@@ -61,33 +54,4 @@ async def list_new_comments(session: Session, call: ListNewComments) -> NewComme
     return NewComments(tuple(sorted(found)), first.etag)
 
 
-async def read_remark(session: Session, call: ReadRemark) -> Remark:
-    url = f"{(await session.readable(call.repository)).url}/issues/comments/{call.id}"
-
-    def read(g: Github) -> WireNewComment:
-        with about_issue(call.number):
-            return msgspec.convert(get(g, url), WireNewComment)
-
-    wire = await session.client.read(read)
-    is_edited, by_app = (
-        wire.updated_at not in (None, wire.created_at),
-        bool(wire.performed_via_github_app),
-    )
-    return Remark(wire.node_id, wire.body or "", is_edited=is_edited, by_app=by_app)
-
-
-async def read_editors(session: Session, call: ReadEditors) -> dict[str, set[str]] | None:
-    """Only GraphQL says who has edited a text."""
-
-    def read(g: Github) -> dict[str, set[str]]:
-        _, answer = g.requester.graphql_query(EDITORS_QUERY, {"ids": list(call.node_ids)})
-        return {
-            text["id"]: {edit["editor"]["login"] if edit["editor"] else "" for edit in edits["nodes"]}
-            for text in answer["data"]["nodes"]
-            if text and (edits := text.get("userContentEdits"))
-        }
-
-    try:
-        return await session.client.read(read, resource="graphql")
-    except Rejected:
-        return None
+__getattr__ = serve_old_names(__name__)

@@ -7,7 +7,8 @@ twice and none is missed. Each page is converted at once, because strangers may 
 from collections.abc import Callable, Mapping
 from datetime import datetime
 from functools import partial
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, Generic, NamedTuple, Protocol, TypeVar
+from urllib.parse import quote
 
 import msgspec
 from github import Github, GithubException, UnknownObjectException
@@ -18,6 +19,7 @@ from requests.utils import parse_header_links
 from aggregator.github import (
     AddAssignees,
     AddComment,
+    AddLabels,
     Comment,
     CreateIssue,
     DuplicateOf,
@@ -30,12 +32,12 @@ from aggregator.github import (
     ListNewer,
     ReadIssue,
     Rejected,
+    RemoveLabel,
 )
 from aggregator.issues.life.changes import ChangedIssues, ListChangedIssues
 from aggregator.issues.life.review import CHANGED
 from aggregator.issues.task import OWN_LABEL
 from aggregator.issues.text.gap import shorten_body
-from aggregator.pulls.calls import AddLabels, UnassignCopilot
 from node.github.client import PER_PAGE, GitHubClient, get, send
 from node.github.errors import LONGEST_WAIT, Moved, about_issue, about_moved_issue, date_of, says
 from node.github.repository import FACTS_AGE, Session
@@ -316,9 +318,16 @@ async def add_assignees(session: Session, call: AddAssignees) -> tuple[str, ...]
     return await session.client.write(call.action, add)
 
 
+class AboutIssue(Protocol):
+    @property
+    def repository(self) -> str: ...
+    @property
+    def number(self) -> int: ...
+
+
 async def change_part(
     session: Session,
-    call: AddComment | AddLabels | UnassignCopilot,
+    call: AboutIssue,
     method: str,
     part: str,
     content: object,
@@ -359,3 +368,27 @@ async def read_duplicate_of(session: Session, call: DuplicateOf) -> int | None:
         return await session.client.read(read, resource="graphql")
     except Rejected:
         return None  # an older server does not know it
+
+
+async def add_labels(session: Session, call: AddLabels) -> None:
+    await change_part(session, call, "POST", "labels", {"labels": list(call.labels)})
+
+
+async def remove_label(session: Session, call: RemoveLabel) -> None:
+    repository = await session.writable(call.repository)
+    url = f"{repository.url}/issues/{call.number}/labels/{quote(call.label)}"
+
+    def remove(g: Github) -> None:
+        with about_issue(call.number):
+            try:
+                send(g, "DELETE", url)
+            except GithubException as error:
+                if error.status != 404:
+                    raise
+
+    await session.client.write(call.action, remove)
+
+
+class WireAuthor(msgspec.Struct, frozen=True):
+    login: str = ""
+    type: str = "User"

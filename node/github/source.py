@@ -3,11 +3,10 @@
 import msgspec
 from github import Github
 
+from aggregator.github import Head, ReadHead
 from aggregator.issues.text.source import ReadTree, Tree
-from aggregator.pulls.calls import ReadHead
 from node.github.client import get
 from node.github.repository import Session
-from node.pulls.github.pulls import read_head
 
 TREE_AGE = 300.0  # seconds: the issues of one run share an answer
 
@@ -34,3 +33,13 @@ async def read_tree(session: Session, call: ReadTree) -> Tree:
     tree = await session.client.read(read)
     session.trees[repository.id] = tree, now
     return tree
+
+
+async def read_head(session: Session, call: ReadHead) -> Head:
+    repository = await session.readable(call.repository)
+
+    def read(_: Github) -> Head:
+        branch = repository.default_branch
+        return Head(branch, repository.get_git_ref(f"heads/{branch}").object.sha)
+
+    return await session.client.read(read)

@@ -1,21 +1,16 @@
-"""The issues with a label, who labelled or reopened them, and the pull requests that refer to them."""
+"""Who labelled or reopened an issue, and the pull requests that refer to it."""
 
 from datetime import datetime
 from functools import partial
 
 import msgspec
 
-from aggregator.github import Issue, ReadReopening
-from aggregator.pulls.calls import IssueEvent, Labelled, ListLabelled, ReadTimeline
-from node.github.client import PER_PAGE
-from node.github.issues import WireIssue, WireLabel, WireUser, issue_of, read_list, read_page
+from aggregator.github import IssueEvent, ReadReopening, ReadTimeline
+from aggregator.upgrade.names import serve_old_names
+from node.github.issues import WireIssue, WireLabel, WireUser, read_list
 from node.github.repository import Session
 
 MOST_PAGES = 10
-
-
-class WireUpdatedIssue(WireIssue, frozen=True):
-    updated_at: str = ""
 
 
 class WireSource(msgspec.Struct, frozen=True):
@@ -29,20 +24,6 @@ class WireIssueEvent(msgspec.Struct, frozen=True):
     actor: WireUser | None = None
     label: WireLabel | None = None
     source: WireSource | None = None
-
-
-async def list_labelled(session: Session, call: ListLabelled) -> Labelled:
-    repository = await session.readable(call.repository)
-    query = {"labels": call.label, "sort": "updated", "direction": "desc", "per_page": str(PER_PAGE)}
-
-    def convert(text: str) -> list[tuple[Issue, str]]:
-        found = msgspec.json.decode(text, type=list[WireUpdatedIssue])
-        return [
-            (issue_of(each, call.repository), each.updated_at) for each in found if not each.pull_request
-        ]
-
-    page = await read_page(session.client, f"{repository.url}/issues", query, convert, call.etag)
-    return Labelled(tuple(page.items), page.etag)
 
 
 async def read_timeline(session: Session, call: ReadTimeline) -> tuple[IssueEvent, ...]:
@@ -70,3 +51,6 @@ def read_events(repository: str, text: str) -> list[IssueEvent]:
         elif wire.event in ("connected", "reopened"):
             events.append(event)
     return events
+
+
+__getattr__ = serve_old_names(__name__)

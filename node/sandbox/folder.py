@@ -7,9 +7,10 @@ import tarfile
 from collections.abc import Iterator
 from pathlib import Path
 
+from aggregator.github import OldFile
 from aggregator.pulls.files.attributes import Attributes, is_attributes
 from aggregator.pulls.files.tags import write_tag_header
-from aggregator.pulls.fix import COMMITS, OldFile
+from aggregator.pulls.fix import COMMITS
 from node.sandbox.check import MAX_ENTRIES, MAX_UNPACKED, TOO_LARGE
 from node.sandbox.runner import IGNORED
 from node.sandbox.start import SandboxError

@@ -5,8 +5,8 @@ import tarfile
 import pytest
 from msgspec.structs import replace
 
-from aggregator.github import Rejected
-from aggregator.pulls.calls import PushCommit, ReadHead
+from aggregator.github import ReadHead, Rejected
+from aggregator.pulls.calls import PushCommit
 from aggregator.pulls.fix import TAG_HEADER, Change, hash_blob
 from node.github.client import send
 from node.pulls.github.files import check_base, list_tree

@@ -9,10 +9,10 @@ import trio
 import trio.testing
 
 from aggregator.ci.calls import ListRuns, ListWorkflows
-from aggregator.github import CreateIssue, NotSent
+from aggregator.github import CreateIssue, NotSent, ReadHead
 from aggregator.issues.life.changes import ListChangedIssues
 from aggregator.issues.triage.comments import ListNewComments
-from aggregator.pulls.calls import ListPulls, ReadChecks, ReadHead
+from aggregator.pulls.calls import ListPulls, ReadChecks
 from node.github.access import GitHub
 from node.github.client import RETRIES, Lane
 from tests.integration.github_world import SHOP, github_world

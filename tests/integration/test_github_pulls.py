@@ -8,22 +8,29 @@ from typing import Any
 import msgspec
 import pytest
 
-from aggregator.github import Call, Elapsed, Failure, NotSent, Rejected, SaveDecision
+from aggregator.github import (
+    AddLabels,
+    Call,
+    Elapsed,
+    Failure,
+    Head,
+    NotSent,
+    ReadHead,
+    Rejected,
+    RemoveLabel,
+    SaveDecision,
+)
 from aggregator.issues.task import RetryState
 from aggregator.pulls.calls import (
-    AddLabels,
     AssignCopilot,
     CreatePull,
-    Head,
     ListFiles,
     ListOwnCommits,
     ListPulls,
     MarkReady,
     PushCommit,
     ReadChecks,
-    ReadHead,
     ReadPull,
-    RemoveLabel,
     UnassignCopilot,
     branch_of,
 )

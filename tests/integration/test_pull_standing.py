@@ -2,7 +2,8 @@
 
 import pytest
 
-from aggregator.pulls.calls import ListChecks, ListReviews, ReadHead
+from aggregator.github import ReadHead
+from aggregator.pulls.calls import ListChecks, ListReviews
 from aggregator.pulls.following.standing import read_standing
 from aggregator.reason import Reason
 from tests.integration.github_world import SHOP

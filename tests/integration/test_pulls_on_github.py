@@ -2,7 +2,8 @@
 
 import pytest
 
-from aggregator.pulls.calls import ListOwnCommits, PushCommit, ReadChecks, ReadHead
+from aggregator.github import ReadHead
+from aggregator.pulls.calls import ListOwnCommits, PushCommit, ReadChecks
 from aggregator.pulls.fix import Change
 from aggregator.reason import Reason
 from node.config import load

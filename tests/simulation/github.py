@@ -15,6 +15,7 @@ import msgspec
 from aggregator.github import (
     AddAssignees,
     AddComment,
+    AddLabels,
     AdvanceClaim,
     Call,
     Claim,
@@ -36,11 +37,12 @@ from aggregator.github import (
     ReadReopening,
     ReadRights,
     Rejected,
+    RemoveLabel,
     Rights,
     Unsure,
 )
 from aggregator.issues.text.source import ReadTree, Tree
-from aggregator.pulls.calls import AddLabels, CreatePull, MarkReady, PushCommit, RemoveLabel
+from aggregator.pulls.calls import CreatePull, MarkReady, PushCommit
 from aggregator.reason import Reason
 from tests.simulation.world import World
 

@@ -9,25 +9,26 @@ from msgspec.structs import replace
 
 from aggregator.counts.tally import Total
 from aggregator.github import (
+    AddLabels,
     AdvanceClaim,
     Call,
     CreateClaim,
     EditIssue,
+    Head,
     ReadClaim,
     ReadIssue,
     Rejected,
+    RemoveLabel,
     Steps,
     ask,
 )
 from aggregator.issues.due.verdict import Bundle
 from aggregator.issues.task import FilingTask, RetryState
 from aggregator.pulls.calls import (
-    AddLabels,
     AssignCopilot,
     CommitCheck,
     CommitChecks,
     CreatePull,
-    Head,
     ListChecks,
     ListFiles,
     ListOwnCommits,
@@ -41,7 +42,6 @@ from aggregator.pulls.calls import (
     ReadChecks,
     ReadConflict,
     ReadPull,
-    RemoveLabel,
     Review,
     UnassignCopilot,
 )

@@ -2,10 +2,11 @@
 
 import pytest
 
+from aggregator.github import OldFile
 from aggregator.pulls.checks.loading import Fit, judge_fit
 from aggregator.pulls.files.locks import clean_lock
 from aggregator.pulls.files.sources import find_imports
-from aggregator.pulls.fix import NOT_TEXT, Checked, Checkout, Load, NoFix, OldFile, show
+from aggregator.pulls.fix import NOT_TEXT, Checked, Checkout, Load, NoFix, show
 from aggregator.pulls.fixers import choose_history, search_fix
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 

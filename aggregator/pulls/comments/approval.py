@@ -11,11 +11,10 @@ from collections.abc import Iterable
 import msgspec
 from msgspec.structs import replace
 
-from aggregator.github import ListComments, ReadIssue, SaveDecision, Steps, ask, has_event, try_ask
+from aggregator.github import Head, ListComments, ReadIssue, SaveDecision, Steps, ask, has_event, try_ask
 from aggregator.issues.listing import comment_once
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome
 from aggregator.issues.triage.orders import Change
-from aggregator.pulls.calls import Head
 from aggregator.pulls.comments.shown_diff import show_changes
 from aggregator.pulls.files.workflow_file import diff_workflows
 from aggregator.pulls.fix import Checked, Checkout, Command, Fix

@@ -11,7 +11,18 @@ import msgspec
 
 from aggregator.ci.states.shared import find_error
 from aggregator.counts.tally import Total
-from aggregator.github import Issue, ReadRights, Rights, SaveOrder, Steps, ask, has_marker, try_ask
+from aggregator.github import (
+    Issue,
+    IssueEvent,
+    ReadRights,
+    ReadTimeline,
+    Rights,
+    SaveOrder,
+    Steps,
+    ask,
+    has_marker,
+    try_ask,
+)
 from aggregator.issues.creating.consent import FIX_LABEL, is_fix_label
 from aggregator.issues.knowledge import filed_number
 from aggregator.issues.task import FilingSettings
@@ -19,7 +30,7 @@ from aggregator.issues.text.content import Bundle
 from aggregator.issues.text.render import MUTE_CHARS
 from aggregator.issues.triage.comments import Command, Order, find_groups
 from aggregator.issues.triage.orders import Change, read_issue_name
-from aggregator.pulls.calls import IssueEvent, ListLabelled, ReadPull, ReadTimeline
+from aggregator.pulls.calls import ListLabelled, ReadPull
 from aggregator.pulls.comments.approval import approve_by_comment
 from aggregator.pulls.proposing.recurring import is_fixable
 from aggregator.pulls.reverts.reverted import NO_ROUND, REVERT_PREFIX, is_revert

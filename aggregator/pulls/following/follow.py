@@ -6,20 +6,11 @@ from typing import Any, NamedTuple
 from msgspec.structs import replace
 
 from aggregator.counts.tally import UserRelease
-from aggregator.github import EditIssue, ReadIssue, Rejected, Steps, ask
+from aggregator.github import AddLabels, EditIssue, ReadIssue, Rejected, RemoveLabel, Steps, ask
 from aggregator.issues.knowledge import Knowledge, all_totals, signatures_of
 from aggregator.issues.listing import DAY, comment_once
 from aggregator.issues.task import FilingSettings
-from aggregator.pulls.calls import (
-    AddLabels,
-    CommitCheck,
-    ListChecks,
-    ListReviews,
-    MarkReady,
-    Pull,
-    ReadConflict,
-    RemoveLabel,
-)
+from aggregator.pulls.calls import CommitCheck, ListChecks, ListReviews, MarkReady, Pull, ReadConflict
 from aggregator.pulls.checks.judge import why_doubt
 from aggregator.pulls.fixers.engine import ENGINE
 from aggregator.pulls.following.readiness import find_change_requests

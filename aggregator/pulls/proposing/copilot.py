@@ -8,11 +8,11 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
-from aggregator.github import Rejected, Steps, Unsure, ask, try_ask
+from aggregator.github import ReadTimeline, Rejected, Steps, Unsure, ask, try_ask
 from aggregator.issues.creating.create import put_into_claim
 from aggregator.issues.listing import DAY, HOUR
 from aggregator.issues.task import FilingSettings, FilingTask, RetryState
-from aggregator.pulls.calls import AssignCopilot, Pulls, ReadTimeline, UnassignCopilot
+from aggregator.pulls.calls import AssignCopilot, Pulls, UnassignCopilot
 from aggregator.pulls.proposing.propose import explain, save, take_claim
 from aggregator.state import PullRecord
 

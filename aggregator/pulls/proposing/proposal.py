@@ -4,10 +4,8 @@ import re
 
 import msgspec
 
+from aggregator.github import Head
 from aggregator.issues.task import FilingTask
-from aggregator.pulls.calls import (
-    Head,
-)
 from aggregator.pulls.checks.judge import list_names
 from aggregator.pulls.fix import Checked, Command, Comparison, Fix, show
 from aggregator.pulls.fixers.engine import ENGINE

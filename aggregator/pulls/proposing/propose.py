@@ -12,6 +12,7 @@ import msgspec
 from msgspec.structs import replace
 
 from aggregator.github import (
+    AddLabels,
     Claim,
     EditIssue,
     Elapsed,
@@ -26,7 +27,6 @@ from aggregator.issues.creating.create import claim_for, is_filed, put_into_clai
 from aggregator.issues.listing import comment_once, read_open
 from aggregator.issues.task import FilingSettings, FilingTask, RetryState
 from aggregator.pulls.calls import (
-    AddLabels,
     CreatePull,
     ListFiles,
     ListOwnCommits,

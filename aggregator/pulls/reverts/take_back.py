@@ -6,9 +6,9 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from aggregator.github import Compute, Rejected, Steps, ask
+from aggregator.github import Compute, ReadHead, Rejected, Steps, ask
 from aggregator.issues.task import FilingSettings, FilingTask, RetryState
-from aggregator.pulls.calls import Pulls, ReadHead, ReadPull
+from aggregator.pulls.calls import Pulls, ReadPull
 from aggregator.pulls.causes.report import MERGED
 from aggregator.pulls.comments.approval import make_proposal, why_waiting
 from aggregator.pulls.comments.renew import open_issue

@@ -11,9 +11,9 @@ from typing import Any, NamedTuple
 from msgspec.structs import replace
 
 from aggregator.ci.calls import NewAnalyzer, ReadRef
-from aggregator.github import SaveDecision, Steps, ask
+from aggregator.github import ReadHead, SaveDecision, Steps, ask
 from aggregator.issues.task import FilingSettings
-from aggregator.pulls.calls import Pull, ReadConflict, ReadHead
+from aggregator.pulls.calls import Pull, ReadConflict
 from aggregator.pulls.comments import approval
 from aggregator.pulls.fix import Checked
 from aggregator.pulls.following.follow import OpenPull

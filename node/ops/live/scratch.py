@@ -10,9 +10,7 @@ from typing import NamedTuple, TypeVar
 
 import trio
 
-from aggregator.ci.runs import OWN_BRANCHES
-from aggregator.github import Call, Claim, Failure, Rejected, Unsure, ref
-from aggregator.pulls.calls import Head
+from aggregator.github import OWN_BRANCHES, Call, Claim, Failure, Head, Rejected, Unsure, ref
 from aggregator.reason import Reason
 from node.github.access import GitHub
 

@@ -21,11 +21,12 @@ from aggregator.github import (
     ListIssues,
     ListNewer,
     ReadClaim,
+    ReadHead,
     ReadIssue,
     Rejected,
 )
 from aggregator.issues.triage.comments import ListNewComments
-from aggregator.pulls.calls import CreatePull, ListPulls, PushCommit, ReadHead, ReadPull
+from aggregator.pulls.calls import CreatePull, ListPulls, PushCommit, ReadPull
 from aggregator.pulls.fix import Change
 from aggregator.reason import Reason
 from aggregator.text import plural

@@ -16,8 +16,7 @@ import structlog
 import trio
 
 from aggregator.ci.logs.facts import read_facts
-from aggregator.github import Failure
-from aggregator.pulls.calls import Head, ReadHead
+from aggregator.github import Failure, Head, ReadHead
 from aggregator.pulls.checks.judge import why_doubt, why_wrong
 from aggregator.pulls.files import diff as diffs
 from aggregator.pulls.fix import Checked, Comparison, Fix, show

@@ -5,19 +5,26 @@ from collections.abc import Awaitable, Callable, Iterable
 from pathlib import PurePosixPath
 from typing import Any
 
+import msgspec
+from github import Github
+
 from aggregator.github import Call, Rejected
 from aggregator.pulls.fix import Change
 from aggregator.pulls.rounds.revision import Branch, ReadBranch
-from aggregator.pulls.rounds.words import ReadEditors, ReadRemark
+from aggregator.pulls.rounds.words import ReadEditors, ReadRemark, Remark
 from aggregator.reason import Reason
 from node.github.client import get
-from node.github.comments import read_editors, read_remark
+from node.github.comments import WireNewComment
+from node.github.errors import about_issue
 from node.github.repository import Session
 from node.pulls.github.files import FETCHED_BYTES, FILE_BYTES, MODES
 from node.pulls.github.pushes import EXECUTABLE
 from node.pulls.github.trees import Tree, find_changed, find_fork, read_tree
 
 MOST_FILES = 50  # each takes two requests
+EDITORS_QUERY = """query($ids: [ID!]!) {
+  nodes(ids: $ids) { id ... on Comment { userContentEdits(first: 100) { nodes { editor { login } } } } }
+}"""
 
 
 async def read_branch(session: Session, call: ReadBranch) -> Branch:
@@ -65,6 +72,38 @@ async def _read_file(session: Session, url: str, path: str, tree: Tree) -> Chang
     except UnicodeDecodeError:
         return None
     return Change(path, content, entry.mode == EXECUTABLE)
+
+
+async def read_remark(session: Session, call: ReadRemark) -> Remark:
+    url = f"{(await session.readable(call.repository)).url}/issues/comments/{call.id}"
+
+    def read(g: Github) -> WireNewComment:
+        with about_issue(call.number):
+            return msgspec.convert(get(g, url), WireNewComment)
+
+    wire = await session.client.read(read)
+    is_edited, by_app = (
+        wire.updated_at not in (None, wire.created_at),
+        bool(wire.performed_via_github_app),
+    )
+    return Remark(wire.node_id, wire.body or "", is_edited=is_edited, by_app=by_app)
+
+
+async def read_editors(session: Session, call: ReadEditors) -> dict[str, set[str]] | None:
+    """Only GraphQL says who has edited a text."""
+
+    def read(g: Github) -> dict[str, set[str]]:
+        _, answer = g.requester.graphql_query(EDITORS_QUERY, {"ids": list(call.node_ids)})
+        return {
+            text["id"]: {edit["editor"]["login"] if edit["editor"] else "" for edit in edits["nodes"]}
+            for text in answer["data"]["nodes"]
+            if text and (edits := text.get("userContentEdits"))
+        }
+
+    try:
+        return await session.client.read(read, resource="graphql")
+    except Rejected:
+        return None
 
 
 HANDLERS: dict[type[Call[Any]], Callable[[Session, Any], Awaitable[Any]]] = {

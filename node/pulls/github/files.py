@@ -21,14 +21,13 @@ import trio
 from github import Github, UnknownObjectException
 from msgspec.structs import replace
 
-from aggregator.github import NotSent, Rejected
+from aggregator.github import NotSent, OldFile, Rejected
 from aggregator.pulls.calls import PushCommit
 from aggregator.pulls.files.attributes import ATTRIBUTES, Attributes, is_attributes
 from aggregator.pulls.files.tags import write_tag_header
 from aggregator.pulls.fix import (
     COMMITS,
     Change,
-    OldFile,
     folders_above,
     hash_blob,
     is_about_packages,

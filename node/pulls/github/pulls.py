@@ -11,7 +11,6 @@ from datetime import datetime
 from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
-from urllib.parse import quote
 
 import msgspec
 import requests
@@ -24,10 +23,8 @@ from aggregator.issues.listing import INSIDERS
 from aggregator.pulls.calls import (
     BRANCHES,
     PULLS_OFF,
-    AddLabels,
     AssignCopilot,
     CreatePull,
-    Head,
     ListFiles,
     ListOwnCommits,
     ListPulls,
@@ -36,9 +33,7 @@ from aggregator.pulls.calls import (
     Pull,
     Pulls,
     ReadConflict,
-    ReadHead,
     ReadPull,
-    RemoveLabel,
     RequestReview,
     UnassignCopilot,
 )
@@ -127,16 +122,6 @@ async def check_member(session: Session, repository: str, pull: Pull) -> Pull:
         return pull
     rights = await read_rights(session, ReadRights(repository, pull.member))
     return pull if rights.triage else replace(pull, outsider=pull.member)
-
-
-async def read_head(session: Session, call: ReadHead) -> Head:
-    repository = await session.readable(call.repository)
-
-    def read(_: Github) -> Head:
-        branch = repository.default_branch
-        return Head(branch, repository.get_git_ref(f"heads/{branch}").object.sha)
-
-    return await session.client.read(read)
 
 
 async def list_pulls(session: Session, call: ListPulls) -> Pulls:
@@ -236,25 +221,6 @@ async def create_pull(session: Session, call: CreatePull) -> Pull:
 
     pull = await session.client.write("create pull request", create)
     return await check_member(session, call.repository, pull)
-
-
-async def add_labels(session: Session, call: AddLabels) -> None:
-    await change_part(session, call, "POST", "labels", {"labels": list(call.labels)})
-
-
-async def remove_label(session: Session, call: RemoveLabel) -> None:
-    repository = await session.writable(call.repository)
-    url = f"{repository.url}/issues/{call.number}/labels/{quote(call.label)}"
-
-    def remove(g: Github) -> None:
-        with about_issue(call.number):
-            try:
-                send(g, "DELETE", url)
-            except GithubException as error:
-                if error.status != 404:
-                    raise
-
-    await session.client.write(call.action, remove)
 
 
 async def mark_ready(session: Session, call: MarkReady) -> None:

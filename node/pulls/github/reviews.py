@@ -8,17 +8,13 @@ import msgspec
 
 from aggregator.github import Call
 from aggregator.pulls.calls import InlineComment, ListChecks, ListReviews, ReadConflict, Review
+from node.github.issues import WireAuthor
 from node.github.repository import Session
 from node.pulls.github.checks import list_checks
 from node.pulls.github.conditional import poll_list
 from node.pulls.github.pulls import read_conflict
 
 BODY_CHARS = 8_000  # of a review or comment that are kept
-
-
-class WireAuthor(msgspec.Struct, frozen=True):
-    login: str = ""
-    type: str = "User"
 
 
 class WireReview(msgspec.Struct, frozen=True):

@@ -9,12 +9,11 @@ import trio
 from msgspec.structs import replace
 
 from aggregator.ci.logs.facts import read_facts
-from aggregator.github import Issue
-from aggregator.pulls.calls import Head
+from aggregator.github import Head, Issue, OldFile
 from aggregator.pulls.causes.classify import classify, text_of
 from aggregator.pulls.checks.suggest import Suggestion, suggest, why_unsafe
 from aggregator.pulls.failed_job import why_no_agent, why_no_fix
-from aggregator.pulls.fix import Checked, Checkout, Command, Fix, NoFix, OldFile, script
+from aggregator.pulls.fix import Checked, Checkout, Command, Fix, NoFix, script
 from aggregator.pulls.fixers import choose_history, find_importers
 from aggregator.pulls.fixers.ci.own import OWN
 from aggregator.pulls.fixers.engine import ENGINE, Evidence, engine_fix

@@ -9,12 +9,12 @@ from collections.abc import Callable, Sequence
 
 import structlog
 
-from aggregator.github import Issue, Rejected
+from aggregator.github import Issue, Rejected, RemoveLabel
 from aggregator.issues.due.schedule import Place
 from aggregator.issues.due.verdict import judge
 from aggregator.issues.listing import DAY, read_open
 from aggregator.issues.task import FilingTask, Outcome, RetryState
-from aggregator.pulls.calls import Pulls, RemoveLabel
+from aggregator.pulls.calls import Pulls
 from aggregator.pulls.comments.renew import NO_ROOM
 from aggregator.pulls.proposing import copilot
 from aggregator.pulls.proposing.choose import OUTAGE, choose, count_room, due_groups, why_paused

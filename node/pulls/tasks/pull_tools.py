@@ -8,10 +8,9 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import structlog
 import trio
 
-from aggregator.github import Call, NotSent, Steps
+from aggregator.github import Call, Head, NotSent, ReadHead, Steps
 from aggregator.issues.knowledge import Knowledge
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome
-from aggregator.pulls.calls import Head, ReadHead
 from aggregator.pulls.comments import approval
 from aggregator.pulls.following.follow import OpenPull
 from aggregator.pulls.proposing.choose import make_task

@@ -5,9 +5,9 @@ import trio
 from msgspec.structs import replace
 
 from aggregator.ci.logs.analyze import Analyzer
-from aggregator.github import EditIssue, NotSent, ReadIssue, Rejected, try_ask
+from aggregator.github import EditIssue, Head, NotSent, ReadIssue, Rejected, try_ask
 from aggregator.issues.task import FilingTask
-from aggregator.pulls.calls import Head, ListPulls, Pull, ReadPull
+from aggregator.pulls.calls import ListPulls, Pull, ReadPull
 from aggregator.pulls.comments import approval
 from aggregator.pulls.comments.renew import LOST, NO_ROOM, describe_end, open_issue, renew, save_renewal
 from aggregator.pulls.fix import Checked

@@ -11,9 +11,9 @@ import structlog
 import trio
 from msgspec.structs import replace
 
+from aggregator.github import Head
 from aggregator.issues.listing import DAY
 from aggregator.issues.task import FilingTask
-from aggregator.pulls.calls import Head
 from aggregator.pulls.fix import Checked, Command, Fix
 from aggregator.pulls.proposing.proposal import Proposal
 from aggregator.signature.s1 import digest

@@ -1,0 +1,82 @@
+"""The list of all calls to GitHub, each with the function that carries it out."""
+
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+from aggregator.ci.calls import ListRuns
+from aggregator.github import (
+    AddAssignees,
+    AddComment,
+    AddLabels,
+    AdvanceClaim,
+    Call,
+    CreateClaim,
+    CreateIssue,
+    DuplicateOf,
+    EditIssue,
+    HighestNumber,
+    ListComments,
+    ListIssues,
+    ListNewer,
+    ReadClaim,
+    ReadHead,
+    ReadIssue,
+    ReadReopening,
+    ReadRights,
+    ReadTimeline,
+    RemoveLabel,
+)
+from aggregator.issues.life.changes import ListChangedIssues
+from aggregator.issues.text.source import ReadTree
+from aggregator.issues.triage.comments import ListNewComments
+from aggregator.pulls.calls import CreatePull
+from node.ci import actions
+from node.github import claims, comments, issues, source, timeline
+from node.github.repository import Session, read_rights
+from node.pulls.github import handlers as pull_handlers
+
+HANDLERS: dict[type[Call[Any]], Callable[[Session, Any], Awaitable[Any]]] = {
+    ReadClaim: claims.read_head,
+    CreateClaim: claims.create_claim,
+    AdvanceClaim: claims.advance_claim,
+    ListIssues: issues.list_issues,
+    ListChangedIssues: issues.list_changed_issues,
+    HighestNumber: issues.read_highest_number,
+    ListNewer: issues.list_newer,
+    ReadIssue: issues.read_issue,
+    CreateIssue: issues.create_issue,
+    EditIssue: issues.edit_issue,
+    ListComments: issues.list_comments,
+    AddComment: issues.add_comment,
+    AddAssignees: issues.add_assignees,
+    DuplicateOf: issues.read_duplicate_of,
+    ListNewComments: comments.list_new_comments,
+    ReadTree: source.read_tree,
+    ReadRights: read_rights,
+    ReadHead: source.read_head,
+    ReadReopening: timeline.read_reopening,
+    ReadTimeline: timeline.read_timeline,
+    AddLabels: issues.add_labels,
+    RemoveLabel: issues.remove_label,
+    **actions.HANDLERS,
+    **pull_handlers.HANDLERS,
+}
+# Filing an issue needs none of these.
+POLLS = frozenset(
+    {
+        ListChangedIssues,
+        ListNewComments,
+        ReadTimeline,
+        *actions.HANDLERS,
+        *pull_handlers.POLLS,
+    }
+)
+# These are the slowest, so they have a lane of their own.
+SLOW_POLLS: list[type[Call[Any]]] = [
+    ListRuns,
+]
+# Their claims leave no time for a second try.
+CLAIMED = [
+    CreateIssue,
+    CreatePull,
+]

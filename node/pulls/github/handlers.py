@@ -1,0 +1,45 @@
+"""The function that carries out each call of a fix."""
+
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+from aggregator.github import (
+    Call,
+)
+from aggregator.pulls.calls import (
+    AssignCopilot,
+    CreatePull,
+    ListFiles,
+    ListLabelled,
+    ListOwnCommits,
+    ListPulls,
+    MarkReady,
+    PushCommit,
+    ReadChecks,
+    ReadPull,
+    RequestReview,
+    UnassignCopilot,
+)
+from node.github.repository import Session
+from node.pulls.github import branches, checks, labels, merges, pulls, reviews
+
+HANDLERS: dict[type[Call[Any]], Callable[[Session, Any], Awaitable[Any]]] = {
+    ListPulls: pulls.list_pulls,
+    ReadPull: pulls.read_pull,
+    ListOwnCommits: pulls.list_own_commits,
+    ListFiles: pulls.list_files,
+    ReadChecks: checks.read_checks,
+    ListLabelled: labels.list_labelled,
+    RequestReview: pulls.request_review,
+    PushCommit: pulls.push_commit,
+    CreatePull: pulls.create_pull,
+    MarkReady: pulls.mark_ready,
+    AssignCopilot: pulls.assign_copilot,
+    UnassignCopilot: pulls.unassign_copilot,
+    **branches.HANDLERS,
+    **merges.HANDLERS,
+    **reviews.HANDLERS,
+}
+POLLS = {ListLabelled, ListPulls, ListOwnCommits, ListFiles, ReadPull, ReadChecks}.union(
+    branches.HANDLERS, merges.HANDLERS, reviews.HANDLERS
+)

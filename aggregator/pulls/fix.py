@@ -11,20 +11,11 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
+from aggregator.commands import Command
 from aggregator.github import OldFile
 from aggregator.records.record import ErrorRecord, Frame
 from aggregator.signature.frames import INTERPRETER, place_of
-
-Command = tuple[str, ...]  # a program and its arguments; no shell is involved
-
-
-def show(command: Command) -> str:
-    """The command as people type it, and a shell script as its lines."""
-    match command:
-        case ("sh", "-ec", lines):
-            return lines
-        case _:
-            return join(command)
+from aggregator.upgrade.names import serve_old_names
 
 
 class NoFix(Exception):
@@ -332,3 +323,6 @@ def find_needed_modules(source: str) -> set[str]:
         elif isinstance(statement, ast.ImportFrom) and statement.module and not statement.level:
             found |= {f"{statement.module}.{alias.name}" for alias in statement.names}
     return found
+
+
+__getattr__ = serve_old_names(__name__)

@@ -8,6 +8,8 @@ from typing import Literal, NamedTuple
 
 import msgspec
 
+from aggregator.counts.tally import counted_name
+
 # broken: a job is red. fixed: all are green again. flaky, frequent: flaky, with a closed or an open issue
 Phase = Literal["broken", "fixed", "flaky", "frequent"]
 TEST_CHARS = 5  # of the key of a test
@@ -171,3 +173,8 @@ class CiError(msgspec.Struct, frozen=True):
 class PullRound(msgspec.Struct, frozen=True):
     turn: int = 0  # of the error, when fixers last looked at it
     number: int = 0  # merged pull requests before that
+
+
+def service_of(repository: str) -> str:
+    """The service under which the failures of a repository are counted."""
+    return counted_name(f"ci/{repository.lower()}")

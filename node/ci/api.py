@@ -5,17 +5,18 @@ from collections.abc import Iterator
 import msgspec
 
 from aggregator.ci.states.health import health_of, with_broken
-from aggregator.ci.states.shared import read_errors, read_summaries, service_of
+from aggregator.ci.states.shared import read_errors, read_summaries
 from aggregator.reason import Reason
 from aggregator.state import machine_name
-from aggregator.state.ci import Summary
+from aggregator.state.ci import Summary, service_of
 from aggregator.text import rfc3339
 from node.api.reader import Reader
 from node.api.services import Services
 from node.ci.patterns import SIMPLIFY
 from node.ci.schemas import CiHealth, WorkflowRow
+from node.ci.settings import run_address, scope_of
 from node.config import Config
-from node.config.live import repositories_of, run_address, scope_of, watched_by
+from node.config.live import repositories_of, watched_by
 
 RECENT = 30  # runs
 

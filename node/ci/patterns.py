@@ -1,31 +1,16 @@
 """Reads the file with the operator's patterns for CI logs."""
 
+import sys
 import time
 from collections.abc import Iterable
 from pathlib import Path
 
 from aggregator.ci.logs.patterns import Matcher, Pattern, read_named_patterns
+from aggregator.text import escape_controls
 from node.config.load import ConfigError, Loaded
-from node.config.typed import decode_file
+from node.config.small_file import read_small_file
 
-FILE_BYTES = 1024 * 1024
 SIMPLIFY = "simplify it; a repeat inside a repeat, as in (a+)+, is the usual cause"
-
-
-def read_small_file(path: Path) -> str:
-    """Raises `ConfigError`."""
-    try:
-        with path.open("rb") as file:
-            data = file.read(FILE_BYTES + 1)
-        if len(data) > FILE_BYTES:
-            raise ConfigError(f"{path}: is larger than 1 MiB. Check that it is the right file")
-        return decode_file(data)
-    except OSError as error:
-        raise ConfigError(
-            f"{path}: cannot read this file ({error.strerror}). Check its name and mode"
-        ) from None
-    except UnicodeDecodeError:
-        raise ConfigError(f"{path}: is not UTF-8 text. Save it as UTF-8") from None
 
 
 def find_patterns_file(loaded: Loaded) -> Path | None:
@@ -62,3 +47,8 @@ def _load_named(path: Path | None) -> dict[str, Pattern]:
         return read_named_patterns(text)
     except ValueError as error:
         raise ConfigError(f"{path}: {error}") from None
+
+
+def warn_of_disabled(matchers: list[Matcher]) -> None:
+    for problem in describe_disabled(matchers):
+        print(f"warning: {escape_controls(problem)}\n  {SIMPLIFY}", file=sys.stderr)

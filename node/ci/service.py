@@ -17,19 +17,20 @@ from aggregator import limits
 from aggregator.ci.logs.analyze import Analyzer
 from aggregator.ci.logs.patterns import Matcher
 from aggregator.ci.states.health import describe_fall
-from aggregator.ci.states.shared import CURSOR, SEVERITY, service_of
+from aggregator.ci.states.shared import CURSOR, SEVERITY
 from aggregator.ci.watching.watch import Watch, slowdown
 from aggregator.counts.facets import Facet
 from aggregator.github import Failure
 from aggregator.notify.events import WORKFLOW, Event, with_facets
 from aggregator.reason import Reason
 from aggregator.records.sample import redact_in_steps
-from aggregator.state.ci import Summary
+from aggregator.state.ci import Summary, service_of
 from aggregator.text import rfc3339
 from node.ci.patterns import SIMPLIFY, describe_disabled, find_patterns_file, load_matchers
+from node.ci.settings import run_address, scope_of
 from node.clock import run_in_slices, wait_beat
 from node.config import ConfigError
-from node.config.live import run_address, scope_of, watched_by
+from node.config.live import watched_by
 from node.context import Context
 from node.store import StoreError
 from node.store.state import StateStore

@@ -3,13 +3,13 @@
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from aggregator.ci.runs import Scope
-from aggregator.ci.states.shared import service_of
 from aggregator.counts.tally import counted_name
 from aggregator.issues.knowledge import Policy
 from aggregator.issues.task import Caps, FilingSettings
 from aggregator.state import SharedState
+from aggregator.state.ci import service_of
 from aggregator.state.settings import FleetValue, fleet_values
+from aggregator.upgrade.names import serve_old_names
 from node.config.fleet import SHARED, check_values, combine, is_own, summarise
 from node.config.given import drop_replaced
 from node.config.load import Loaded, load
@@ -89,17 +89,9 @@ def watched_by(config: Config) -> list[str]:
     )
 
 
-def scope_of(config: Config) -> Scope:
-    return Scope(config.ci.branches, config.ci.workflows, config.ci.excluded_workflows)
-
-
 def issue_address(config: Config, repository: str, number: int) -> str:
     """The web page of an issue."""
     return f"{config.github.site}/{repository}/issues/{number}"
-
-
-def run_address(config: Config, repository: str, run: int) -> str:
-    return f"{config.github.site}/{repository}/actions/runs/{run}"
 
 
 # Reloading
@@ -171,3 +163,6 @@ class LiveSettings:
 def needs_restart(key: str) -> bool:
     """Whether a running node cannot change this setting."""
     return SETTINGS[key].section not in LIVE_SECTIONS or key in AT_START
+
+
+__getattr__ = serve_old_names(__name__)

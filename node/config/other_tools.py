@@ -7,10 +7,10 @@ from pathlib import Path
 from typing import Any, cast
 
 from aggregator.ci.logs.patterns import Pattern, read_pattern
-from node.ci.patterns import read_small_file
 from node.config.edit import check
 from node.config.load import ConfigError
 from node.config.schema import Config
+from node.config.small_file import read_small_file
 
 # Their name, and our settings with the same value.
 SAME = {

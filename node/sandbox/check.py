@@ -16,6 +16,7 @@ import trio
 from msgspec.structs import replace
 
 from aggregator.ci.workflows import is_workflow
+from aggregator.commands import Command
 from aggregator.pulls.checks.loading import Fit, describe_load, find_error, judge_fit
 from aggregator.pulls.files.locks import clean_lock
 from aggregator.pulls.files.workflow_file import diff_workflows
@@ -25,7 +26,6 @@ from aggregator.pulls.fix import (
     Change,
     Checked,
     Checkout,
-    Command,
     Comparison,
     Fix,
     NoFix,

@@ -7,8 +7,9 @@ import msgspec
 import trio
 from msgspec.structs import replace
 
+from aggregator.commands import Command
 from aggregator.pulls.checks.comparison import CheckRun
-from aggregator.pulls.fix import Change, Checked, Command, Fix, Load
+from aggregator.pulls.fix import Change, Checked, Fix, Load
 from aggregator.text import UNREADABLE, brief
 from node.sandbox.start import SandboxError
 

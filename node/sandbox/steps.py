@@ -6,6 +6,8 @@ from functools import partial
 import trio
 from msgspec.structs import replace
 
+from aggregator.ci.logs.own_commands import OWN
+from aggregator.commands import Command
 from aggregator.pulls.checks.comparison import (
     CheckRun,
     alters_lines,
@@ -16,8 +18,7 @@ from aggregator.pulls.checks.comparison import (
     why_cannot_run,
 )
 from aggregator.pulls.files.scratch import find_scratch
-from aggregator.pulls.fix import Change, Checked, Checkout, Command, Fix
-from aggregator.pulls.fixers.ci.own import OWN
+from aggregator.pulls.fix import Change, Checked, Checkout, Fix
 from aggregator.pulls.fixers.engine import complete_task
 from node.sandbox.connection import Connection
 from node.sandbox.start import SandboxError

@@ -8,7 +8,8 @@ from pathlib import Path
 
 import msgspec
 
-from aggregator.pulls.fix import Checked, Command, Fix
+from aggregator.commands import Command
+from aggregator.pulls.fix import Checked, Fix
 from aggregator.records.record import ErrorRecord, decode
 from aggregator.records.sample import redact_in_steps
 from aggregator.steps import finish

@@ -11,7 +11,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 import pytest
 from msgspec.structs import replace
 
-from aggregator.pulls.fix import Command
+from aggregator.commands import Command
 from aggregator.pulls.fixers.engine import engine_fix
 from aggregator.pulls.proposing.propose import Proposal, body, why_wrong
 from tests.docs.commands import ROOT, blocks

@@ -4,9 +4,9 @@ import re
 
 import pytest
 
+from aggregator.ci.logs.own_commands import name_fixer
 from aggregator.ci.logs.patterns import read_patterns
 from aggregator.pulls.fix import Checkout, NoFix
-from aggregator.pulls.fixers.ci.own import name_fixer
 from aggregator.pulls.proposing.propose import FIXER
 from aggregator.records.record import ErrorRecord
 from node.ci.cli.analyze import analyze

@@ -16,7 +16,8 @@ import msgspec
 import pytest
 import trio
 
-from aggregator.pulls.fix import Change, Checked, Checkout, Command, Fix, hash_blob
+from aggregator.commands import Command
+from aggregator.pulls.fix import Change, Checked, Checkout, Fix, hash_blob
 from node import sandbox
 from node.ops.doctor.case import OK, PROBLEM
 from node.ops.doctor.machine import check_sandbox

@@ -5,12 +5,13 @@ import msgspec
 from aggregator import limits
 from aggregator.ci.logs.analyze import Analyzer
 from aggregator.ci.runs import Scope
-from aggregator.ci.states.shared import CURSOR, WORKFLOW, service_of
+from aggregator.ci.states.shared import CURSOR, WORKFLOW
 from aggregator.ci.watching.watch import Watch
 from aggregator.github import ReadSample
 from aggregator.records.sample import redact_in_steps
 from aggregator.signature import sign
 from aggregator.state import is_valid_decision, is_well_formed
+from aggregator.state.ci import service_of
 from aggregator.steps import finish
 from tests.unit.desk import Desk
 

@@ -4,9 +4,10 @@ import pytest
 from msgspec.structs import replace
 
 from aggregator.ci.logs.facts import read_facts
+from aggregator.commands import show
 from aggregator.pulls.failed_job import why_no_agent
 from aggregator.pulls.files.workflow_file import diff_workflows
-from aggregator.pulls.fix import Change, Checkout, show
+from aggregator.pulls.fix import Change, Checkout
 from aggregator.pulls.fixers import find_fix
 from aggregator.pulls.fixers.engine import describe
 from aggregator.pulls.proposing.propose import body

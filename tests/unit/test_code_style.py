@@ -4,7 +4,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from aggregator.pulls.fix import Checkout, show
+from aggregator.commands import show
+from aggregator.pulls.fix import Checkout
 from aggregator.pulls.fixers import find_fix
 from aggregator.records.record import ErrorRecord
 from tests.unit.test_python_package import Files

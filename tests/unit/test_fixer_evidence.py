@@ -5,8 +5,9 @@ import re
 
 import pytest
 
+from aggregator.commands import show
 from aggregator.github import OldFile
-from aggregator.pulls.fix import Checkout, NoFix, show
+from aggregator.pulls.fix import Checkout, NoFix
 from aggregator.pulls.fixers import search_fix
 from aggregator.records.record import ErrorRecord, Frame
 from tests.unit.test_fixer_layouts import CODE, NODE, PLAIN, POETRY, PROJECT, added, missing, unloaded

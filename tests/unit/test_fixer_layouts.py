@@ -2,11 +2,12 @@
 
 import pytest
 
+from aggregator.commands import show
 from aggregator.github import OldFile
 from aggregator.pulls.checks.loading import Fit, judge_fit
 from aggregator.pulls.files.locks import clean_lock
 from aggregator.pulls.files.sources import find_imports
-from aggregator.pulls.fix import NOT_TEXT, Checked, Checkout, Load, NoFix, show
+from aggregator.pulls.fix import NOT_TEXT, Checked, Checkout, Load, NoFix
 from aggregator.pulls.fixers import choose_history, search_fix
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 

@@ -3,7 +3,8 @@
 import msgspec
 import pytest
 
-from aggregator.pulls.fix import Checkout, show
+from aggregator.commands import show
+from aggregator.pulls.fix import Checkout
 from aggregator.pulls.fixers import find_fix
 from aggregator.records.record import ErrorRecord
 from tests.unit.test_python_package import Files, difference

@@ -6,9 +6,10 @@ from contextlib import suppress
 import pytest
 from msgspec.structs import replace
 
+from aggregator.commands import show
 from aggregator.github import Failure
 from aggregator.pulls.comments.approval import make_proposal
-from aggregator.pulls.fix import Change, Checkout, show
+from aggregator.pulls.fix import Change, Checkout
 from aggregator.pulls.fixers.engine import ENGINE
 from aggregator.pulls.fixers.environment_example import add_to_environment_example
 from aggregator.pulls.proposing.propose import MANUAL, body, commit_of, title

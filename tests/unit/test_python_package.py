@@ -6,7 +6,8 @@ import sys
 import msgspec
 import pytest
 
-from aggregator.pulls.fix import Checkout, Fix, show
+from aggregator.commands import show
+from aggregator.pulls.fix import Checkout, Fix
 from aggregator.pulls.fixers import find_fix
 from aggregator.pulls.fixers.python.distributions import DISTRIBUTIONS
 from aggregator.pulls.fixers.python.manifest import choose_specifier

@@ -13,14 +13,14 @@ import msgspec
 from aggregator import limits
 from aggregator.ci.logs.analyze import FailedTest
 from aggregator.ci.runs import short_hash, without_matrix
-from aggregator.ci.states.shared import SEVERITY, service_of
+from aggregator.ci.states.shared import SEVERITY
 from aggregator.output.docker import find_failed_command
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_for_signature, redact_text
 from aggregator.signature import sign
 from aggregator.signature.cause import CI_FINGERPRINT
 from aggregator.signature.message import make_template
-from aggregator.state.ci import CiError
+from aggregator.state.ci import CiError, service_of
 
 TESTS = 50  # that a record names
 _TEST = "test "  # begins the cause of an error that is named after a test

@@ -6,17 +6,12 @@ import msgspec
 from msgspec.structs import replace
 
 from aggregator import limits
-from aggregator.counts.tally import Total, counted_name
+from aggregator.counts.tally import Total
 from aggregator.state import SharedState
-from aggregator.state.ci import CiError, Cursor, Summary
+from aggregator.state.ci import CiError, Cursor, Summary, service_of
 
 CURSOR, WORKFLOW, ERROR = "ci-cursor", "ci-workflow", "ci-error"  # kinds
 SEVERITY = "high"
-
-
-def service_of(repository: str) -> str:
-    """The service under which the failures of a repository are counted."""
-    return counted_name(f"ci/{repository.lower()}")
 
 
 def read_cursor(shared: SharedState, repository: str) -> Cursor | None:

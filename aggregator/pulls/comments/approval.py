@@ -11,13 +11,14 @@ from collections.abc import Iterable
 import msgspec
 from msgspec.structs import replace
 
+from aggregator.commands import Command
 from aggregator.github import Head, ListComments, ReadIssue, SaveDecision, Steps, ask, has_event, try_ask
 from aggregator.issues.listing import comment_once
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome
 from aggregator.issues.triage.orders import Change
 from aggregator.pulls.comments.shown_diff import show_changes
 from aggregator.pulls.files.workflow_file import diff_workflows
-from aggregator.pulls.fix import Checked, Checkout, Command, Fix
+from aggregator.pulls.fix import Checked, Checkout, Fix
 from aggregator.pulls.fixers.engine import ENGINE
 from aggregator.pulls.proposing.proposal import Proposal
 from aggregator.pulls.proposing.restraint import OPEN

@@ -10,11 +10,12 @@ from typing import Any, NamedTuple, cast
 
 from aggregator.ci.logs.facts import read_facts
 from aggregator.ci.logs.record import failed_job_of, key_line_of
+from aggregator.commands import Command, show
 from aggregator.github import Issue
 from aggregator.issues.text.render import LOG_LINES
 from aggregator.pulls.checks.comparison import TEST_PATH
 from aggregator.pulls.failed_job import describe_job
-from aggregator.pulls.fix import Command, Fix, Reported, show
+from aggregator.pulls.fix import Fix, Reported
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import REDACTED, redact_strictly
 from aggregator.signature import sign

@@ -5,7 +5,8 @@ from collections.abc import Mapping
 from shlex import join, quote
 from typing import NamedTuple
 
-from aggregator.pulls.fix import Command, folders_above, run_in, script
+from aggregator.commands import Command
+from aggregator.pulls.fix import folders_above, run_in, script
 
 LOCKS = ("package-lock.json", "pnpm-lock.yaml", "yarn.lock")
 OTHER_LOCKS = ("npm-shrinkwrap.json", "bun.lock", "bun.lockb")

@@ -4,10 +4,11 @@ import re
 
 import msgspec
 
+from aggregator.commands import Command, show
 from aggregator.github import Head
 from aggregator.issues.task import FilingTask
 from aggregator.pulls.checks.judge import list_names
-from aggregator.pulls.fix import Checked, Command, Comparison, Fix, show
+from aggregator.pulls.fix import Checked, Comparison, Fix
 from aggregator.pulls.fixers.engine import ENGINE
 from aggregator.redact import redact_public, redact_strictly
 from aggregator.text import (

@@ -12,13 +12,17 @@ from msgspec.structs import replace
 
 from aggregator.ci.logs.advice import split_advice
 from aggregator.ci.logs.analyze import CHUNK, Analysis, Analyzer
+from aggregator.ci.logs.own_commands import choose_fixer, name_fixer
 from aggregator.ci.logs.patterns import Matcher
-from aggregator.pulls.fix import show
-from aggregator.pulls.fixers.ci.own import choose_fixer, name_fixer
+from aggregator.commands import show
 from aggregator.redact import redact_lines, redact_text
 from aggregator.text import escape_controls
 from node.ci.cli.address import read_address
-from node.ci.patterns import SIMPLIFY, describe_disabled, find_patterns_file, load_matchers
+from node.ci.patterns import (
+    find_patterns_file,
+    load_matchers,
+    warn_of_disabled,
+)
 from node.cli.command import Answer, Cli, Problem, Usage
 
 TESTS = 10  # that people see
@@ -48,11 +52,6 @@ def analyze(
         "jobs": [{"job": name, **summarize(each, own)} for name, each in jobs]
     }
     return Answer(value, "\n\n".join(describe(each, name, own) for name, each in jobs))
-
-
-def warn_of_disabled(matchers: list[Matcher]) -> None:
-    for problem in describe_disabled(matchers):
-        print(f"warning: {escape_controls(problem)}\n  {SIMPLIFY}", file=sys.stderr)
 
 
 def read_log(file: str, analyzer: Analyzer) -> Analysis:

@@ -24,12 +24,12 @@ from aggregator.records.record import ErrorRecord
 from aggregator.records.sample import redact_in_steps
 from aggregator.steps import finish
 from node.ci.cli.address import host_of, read_address
-from node.ci.cli.analyze import warn_of_disabled
-from node.ci.patterns import find_patterns_file, load_matchers
+from node.ci.patterns import find_patterns_file, load_matchers, warn_of_disabled
+from node.ci.settings import scope_of
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage
 from node.cli.settings.fleet_settings import in_force, read_fleet
 from node.clock import SystemClock
-from node.config.live import LiveSettings, issue_address, scope_of, settings_of
+from node.config.live import LiveSettings, issue_address, settings_of
 from node.github.access import GitHub, GitHubAccess
 from node.tasks.perform import draw_nonce, drive
 

@@ -8,10 +8,10 @@ import msgspec
 
 from aggregator.ci.template import COMMAND, PACKAGE_VARIABLE, as_pattern, make_template, quote
 from aggregator.ci.workflows import EmptyWorkflow, ParsedWorkflow, Unsuitable
+from node.ci.settings import scope_of
 from node.cli.command import PROBLEM, Answer, Cli, Problem
 from node.cli.settings.fleet_settings import in_force, read_fleet
 from node.cli.tables import safe
-from node.config.live import scope_of
 from node.config.typed import decode_file
 
 FOLDER = ".github/workflows"

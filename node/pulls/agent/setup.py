@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from importlib import resources
 
-from aggregator.pulls.fix import Command
+from aggregator.commands import Command
 from aggregator.signature.s1 import digest
 from node.config.schema import Pulls
 from node.pulls.agent.models import LanguageModel

@@ -16,10 +16,11 @@ import structlog
 import trio
 
 from aggregator.ci.logs.facts import read_facts
+from aggregator.commands import show
 from aggregator.github import Failure, Head, ReadHead
 from aggregator.pulls.checks.judge import why_doubt, why_wrong
 from aggregator.pulls.files import diff as diffs
-from aggregator.pulls.fix import Checked, Comparison, Fix, show
+from aggregator.pulls.fix import Checked, Comparison, Fix
 from aggregator.pulls.fixers.engine import ENGINE, Evidence
 from aggregator.pulls.proposing.propose import NO_SAMPLE
 from aggregator.pulls.proposing.restraint import why_ask

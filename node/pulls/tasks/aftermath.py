@@ -21,9 +21,10 @@ from aggregator.pulls.reverts.reverted import revert_group
 from aggregator.pulls.reverts.take_back import RevertAttempt, take_back
 from aggregator.reason import Reason
 from node.ci.patterns import find_patterns_file, load_matchers
+from node.ci.settings import scope_of
 from node.clock import run_in_slices
 from node.config import ConfigError
-from node.config.live import scope_of, watched_by
+from node.config.live import watched_by
 from node.context import Context
 from node.tasks.issues import IssueService
 from node.tasks.perform import draw_nonce

@@ -9,13 +9,14 @@ import trio
 from msgspec.structs import replace
 
 from aggregator.ci.logs.facts import read_facts
+from aggregator.ci.logs.own_commands import OWN
+from aggregator.commands import Command
 from aggregator.github import Head, Issue, OldFile
 from aggregator.pulls.causes.classify import classify, text_of
 from aggregator.pulls.checks.suggest import Suggestion, suggest, why_unsafe
 from aggregator.pulls.failed_job import why_no_agent, why_no_fix
-from aggregator.pulls.fix import Checked, Checkout, Command, Fix, NoFix, script
+from aggregator.pulls.fix import Checked, Checkout, Fix, NoFix, script
 from aggregator.pulls.fixers import choose_history, find_importers
-from aggregator.pulls.fixers.ci.own import OWN
 from aggregator.pulls.fixers.engine import ENGINE, Evidence, engine_fix
 from aggregator.pulls.proposing import restraint
 from aggregator.pulls.proposing.propose import NO_FIXER, UNFIT, why_wrong

@@ -11,10 +11,11 @@ import structlog
 import trio
 from msgspec.structs import replace
 
+from aggregator.commands import Command
 from aggregator.github import Head
 from aggregator.issues.listing import DAY
 from aggregator.issues.task import FilingTask
-from aggregator.pulls.fix import Checked, Command, Fix
+from aggregator.pulls.fix import Checked, Fix
 from aggregator.pulls.proposing.proposal import Proposal
 from aggregator.signature.s1 import digest
 from aggregator.state import SharedState

@@ -9,15 +9,8 @@ from shlex import join
 from typing import NamedTuple
 
 from aggregator.ci.logs.facts import read_facts
-from aggregator.pulls.fix import (
-    Checkout,
-    Command,
-    Fix,
-    find_files,
-    folders_above,
-    script,
-    use_environment,
-)
+from aggregator.commands import Command
+from aggregator.pulls.fix import Checkout, Fix, find_files, folders_above, script, use_environment
 from aggregator.pulls.fixers.node_package import plan_installation
 from aggregator.records.record import ErrorRecord
 

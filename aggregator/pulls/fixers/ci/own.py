@@ -3,30 +3,17 @@
 A record can only select one of them. None of its text becomes part of a command.
 """
 
-import re
 from collections.abc import Sequence
 
-from aggregator.ci.logs.advice import ADVICE
 from aggregator.ci.logs.facts import read_facts
+from aggregator.ci.logs.own_commands import OWN, choose_fixer, name_fixer
 from aggregator.ci.logs.patterns import Matcher
-from aggregator.pulls.fix import Fix, show
+from aggregator.commands import show
+from aggregator.pulls.fix import Fix
 from aggregator.pulls.proposing.restraint import records
 from aggregator.records.record import ErrorRecord
-from aggregator.redact import REDACTED
-from aggregator.signature.s1 import digest
 from aggregator.state import SharedState
 from aggregator.text import brief
-
-OWN = (
-    "own-"  # begins the name of such a fixer, so that a table called `engine` is not taken for the agent
-)
-
-
-def name_fixer(table: str) -> str:
-    """A name that fits into the last line of a commit message."""
-    if re.fullmatch(r"[\w-]{1,36}", table):
-        return OWN + table
-    return OWN + "-".join([*re.findall(r"\w+", table[:26]), digest([table], 3)])
 
 
 def find_own_fixer(shared: SharedState, name: str) -> str:
@@ -49,20 +36,3 @@ def find_own_fix(record: ErrorRecord, matchers: Sequence[Matcher]) -> Fix | None
         edit=(matcher.pattern.command,),
         check=(matcher.pattern.check,),
     )
-
-
-def choose_fixer(category: str, lines: Sequence[str], matchers: Sequence[Matcher]) -> Matcher | None:
-    """The table whose command repairs a failure. `lines`: of its analysis, the best key line first."""
-    table = _choose_table(category, lines, matchers) if lines else None
-    return table if table and table.pattern.command and table.pattern.fix else None
-
-
-def _choose_table(category: str, lines: Sequence[str], matchers: Sequence[Matcher]) -> Matcher | None:
-    """As in the analysis, the first table wins. This searches again, because the file may have changed since."""
-    named = [each for each in matchers if each.pattern.category == category]
-    for matcher in sorted(matchers, key=lambda each: each.fallback):
-        if (not matcher.fallback or matcher in named) and any(map(matcher.search, lines)):
-            return matcher
-    # Redaction may have removed the very words that matched.
-    is_named = len(named) == 1 and category not in ADVICE
-    return named[0] if is_named and REDACTED in lines[0] else None

@@ -5,7 +5,8 @@ from collections.abc import Mapping, Sequence
 from shlex import quote
 from typing import NamedTuple
 
-from aggregator.pulls.fix import Command, NoFix, folders_above, script, use_environment
+from aggregator.commands import Command
+from aggregator.pulls.fix import NoFix, folders_above, script, use_environment
 from aggregator.pulls.fixers.python.generated import Generated, find_generated, renew
 from aggregator.pulls.fixers.python.project import (
     FOR_DEVELOPERS,

@@ -3,7 +3,8 @@
 from collections.abc import Mapping
 from shlex import join
 
-from aggregator.pulls.fix import Command, script, use_environment
+from aggregator.commands import Command
+from aggregator.pulls.fix import script, use_environment
 from aggregator.pulls.fixers.guesses import THEN
 from aggregator.pulls.fixers.python.lock import python_of
 from aggregator.pulls.fixers.python.manifest import read_dependencies

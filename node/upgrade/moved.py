@@ -85,6 +85,7 @@ MOVED: dict[str, list[str]] = {
     ],
     "config.live": ["ci.settings"],
     "config.models": ["pulls.agent.models"],
+    "config.other_tools": ["cli.settings.other_tools"],
     "config.patterns": ["ci.patterns", "config.small_file"],
     "config.priced_models": ["pulls.agent.priced_models"],
     "github.actions": ["ci.actions"],

@@ -12,10 +12,10 @@ from aggregator.text import escape_controls
 from node.ci.patterns import find_patterns_file, load_patterns
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Usage
 from node.cli.settings.config import NO_REPOSITORY, Changed, change, changed_text, target
+from node.cli.settings.other_tools import Translation, read_file, read_variables
 from node.cli.tables import literal
 from node.config import Config, value_of
 from node.config.edit import replace
-from node.config.other_tools import Translation, read_file, read_variables
 from node.config.small_file import read_small_file
 from node.config.values import to_toml
 

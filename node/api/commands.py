@@ -9,8 +9,6 @@
 | refile | in each of its repositories: `suppress` withdrawn; `generation` one higher, so that it gets a new issue |
 | merge | `merge` of two groups: they are one bug |
 | split | `merge` of two groups, or all edges of one: withdrawn; a `pattern` is marked as split |
-| approve | `approve` group and repository: the fix that waits for it may be proposed |
-| reset | `pull` group and repository: withdrawn, so that a fix is looked for again; or `breaker` of a fixer: now |
 """
 
 import math
@@ -21,12 +19,6 @@ from aggregator.cluster.membership import BAN_KIND
 from aggregator.counts.tally import counted_name
 from aggregator.issues.due.verdict import Verdict
 from aggregator.issues.triage.orders import Change, describe_end, merge_groups, mute_groups, mute_until
-from aggregator.pulls.comments.approval import approve_error
-from aggregator.pulls.comments.requests import find_requests
-from aggregator.pulls.fixers import FIXERS
-from aggregator.pulls.fixers.ci.own import find_own_fixer
-from aggregator.pulls.fixers.ci.workflow import WORKFLOW_FIXERS
-from aggregator.pulls.proposing.restraint import records
 from aggregator.reason import Reason
 from aggregator.state import (
     generation_of,
@@ -38,12 +30,15 @@ from aggregator.state import (
 from aggregator.state.outages import is_outage
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
+from aggregator.upgrade.names import serve_old_names
+from node import features
 from node.api.errors.index import ErrorIndex
 from node.api.fleet.bans import find_affected, find_subject
 from node.api.fleet.settings import change_setting
 from node.api.issues.remote_runs import run_everywhere
 from node.api.jobs import remove_job
 from node.api.queries import NoFleetError, summary_of
+from node.api.refusals import RESOLVING, check_further
 from node.api.refusals import BadRequestError as BadRequestError
 from node.api.schemas.decisions import DecisionRequest, Ruled
 from node.api.schemas.erase import Erased, EraseRequest
@@ -60,9 +55,7 @@ from node.api.triage.rule_commands import RuleCommands
 from node.clock import run_in_slices
 from node.config.live import needs_restart
 
-RESOLVING = ("resolve", "unresolve")
 ACTIONS = ("mute", "unmute", "forget", "refile", "merge", "split", "approve", "reset", *RESOLVING)
-FOR_MANY = ("mute", "unmute", "forget", "merge", *RESOLVING)
 Examine = Callable[[list[str], bool], Awaitable[list[Finding]]]
 
 
@@ -83,16 +76,9 @@ class Commands:
 
     async def decide(self, request: DecisionRequest, user: str = "") -> Ruled:
         """Raises `UnknownNameError`, `BadRequestError` and `StoreError`."""
-        if request.action == "reset" and (fixer := self._find_fixer(request.subject)):
-            since = int(self._services.context.clock.now())
-            await self._services.state.decide_for_operator("reset", fixer, [("breaker", fixer, since)])
-            return Ruled("reset", fixer, since, [f"breaker {fixer}"])
-        if request.action in ("approve", "reset") and (
-            found := find_requests(self._state, request.subject)
-        ):
-            return await self._decide_on_request(request.action, found, user)
-        if request.further and request.action not in FOR_MANY:
-            raise BadRequestError(f"only {', '.join(FOR_MANY)} take further errors")
+        if decide := features.DECISIONS.get(request.action):
+            return await decide(self._services, request, user)
+        check_further(request)
         if request.action == "split":
             return await self.patterns.split(request.subject, request.other, user)
         groups = await run_in_slices(self._find_groups(request))
@@ -115,21 +101,6 @@ class Commands:
         return Ruled(
             request.action, group, changes[0][2], [f"{kind} {subject}" for kind, subject, _ in changes]
         )
-
-    def _find_fixer(self, name: str) -> str | None:
-        return (
-            name if name in (*FIXERS, *WORKFLOW_FIXERS, "engine") else find_own_fixer(self._state, name)
-        )
-
-    async def _decide_on_request(self, action: str, subjects: list[str], user: str) -> Ruled:
-        """Approve or reset the fix of an issue that a person wrote."""
-        if len(subjects) > 1:
-            raise BadRequestError("several repositories have that issue: write OWNER/REPOSITORY#NUMBER")
-        group, _, repository = subjects[0].partition(" ")
-        changes = self._change_pull(group, action, repository)
-        deed = local_deed(self._services, action, user)
-        await self._services.state.decide_for_operator(action, group, changes, deed=deed, groups=[group])
-        return Ruled(action, group, changes[0][2], [f"{kind} {subject}" for kind, subject, _ in changes])
 
     def _find_groups(self, request: DecisionRequest) -> Slowly[list[str]]:
         other = [request.other] if request.action == "merge" else []
@@ -155,8 +126,6 @@ class Commands:
                 return [("forget", group, int(self._services.context.clock.now()))]
             case "refile":
                 return self._refile(group, verdicts)
-            case "approve" | "reset":
-                return self._change_pull(group, request.action)
             case _:
                 raise BadRequestError(
                     f"{request.action} is not a decision: expected one of {', '.join(ACTIONS)}"
@@ -188,23 +157,6 @@ class Commands:
         return changes + [
             (kind, group, None) for kind in ("forget", "resolve") if self._state.value(kind, group)
         ]
-
-    def _change_pull(self, group: str, action: str, repository: str = "") -> list[Change]:
-        """Approve the pull requests of an error that wait, or forget why it has none."""
-        changes: list[Change] = []
-        for subject, record in records(self._state).items():
-            name, _, place = subject.partition(" ")
-            if name != group or repository not in ("", place):
-                continue
-            if action == "approve":
-                changes += approve_error(self._state, place, group)
-            elif record.state in ("none", "refused", "waiting"):
-                changes.append(("pull", subject, None))
-        if not changes:
-            raise BadRequestError(
-                f"{group} has no fix to {action}: `aggregator pulls list` shows the state of each fix"
-            )
-        return changes
 
     async def panic(self, request: Panic) -> Panic:
         """Stop everything that the fleet does on GitHub, or let it continue. Raises `StoreError`."""
@@ -293,3 +245,6 @@ def _end_of_mute(request: DecisionRequest, now: float) -> dict[str, Any]:
         "until: expected forever, time with seconds, rate with a count above 0, "
         "or release or environment with its name"
     )
+
+
+__getattr__ = serve_old_names(__name__)

@@ -9,7 +9,6 @@ import threading
 from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
-from datetime import datetime
 from typing import Literal, NamedTuple
 
 import trio
@@ -232,30 +231,16 @@ class Metrics(CommonMetrics):
         self._services = services
 
     def _add_role(self, add: Add) -> None:
+        from node import features  # a light node does without
+
         cluster = self._services.cluster
         add("light", 0)
         add("settled", cluster.election.is_synced() if cluster else True)
         self._add_cluster(add)
         self._add_filing(add)
         self._add_notifications(add)
-        self._add_workflows(add)
-
-    def _add_workflows(self, add: Add) -> None:
-        from node.ci.api import read_health  # a light node does without
-
-        for row in read_health(self._services).workflows:
-            values = {
-                "ci_red_since_seconds": datetime.fromisoformat(row.red_since).timestamp()
-                if row.red_since
-                else 0,
-                "ci_success_ratio": row.success_rate,
-                "ci_flaky_ratio": row.flaky_rate,
-                "ci_duration_seconds": row.usual_seconds,
-                "ci_time_to_green_seconds": row.seconds_to_green,
-            }
-            for name, value in values.items():
-                if value is not None:
-                    add(name, value, row.repository, row.path)
+        for measure in features.METRICS:
+            measure(self._services, add)
 
     def _add_cluster(self, add: Add) -> None:
         cluster, elapsed = self._services.cluster, self._services.context.clock.elapsed()

@@ -5,9 +5,17 @@ from node.api.fleet.status import NoFleetError, StatusQueries, find_losses, summ
 from node.api.issues.queries import IssueQueries
 from node.api.jobs import JobQueries
 from node.ci.api import CiQueries
+from node.pulls.api import PullQueries
 
 __all__ = ["NoFleetError", "Queries", "find_losses", "summary_of"]
 
 
-class Queries(StatusQueries, ErrorQueries, IssueQueries, CiQueries, JobQueries):
+class Queries(
+    PullQueries,
+    CiQueries,
+    StatusQueries,
+    ErrorQueries,
+    IssueQueries,
+    JobQueries,
+):
     """All queries. Each topic has its own file."""

@@ -2,6 +2,11 @@
 
 from collections.abc import Sequence
 
+from node.api.schemas.decisions import DecisionRequest
+
+RESOLVING = ("resolve", "unresolve")
+FOR_MANY = ("mute", "unmute", "forget", "merge", *RESOLVING)
+
 
 class BadRequestError(ValueError):
     """A request that makes no sense. The text says why."""
@@ -24,3 +29,8 @@ class LightNodeError(Exception):
         full_node = full_node or next((host for each in addresses for host in each.split("/")[2:3]), "")
         example = f", such as {full_node}" if full_node else ""
         super().__init__(f"this is a light node: run this on a full node{example}")
+
+
+def check_further(request: DecisionRequest) -> None:
+    if request.further and request.action not in FOR_MANY:
+        raise BadRequestError(f"only {', '.join(FOR_MANY)} take further errors")

@@ -1,6 +1,7 @@
 """The health of the watched workflows. The filer knows it at once, and the other machines within a minute."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from datetime import datetime
 
 import msgspec
 
@@ -43,6 +44,22 @@ def read_health(services: Services) -> CiHealth:
     troubles |= {name: f"{cause}; {remedy}" for name, cause, remedy in _find_unwatched(config)}
     rows.sort(key=lambda row: (not row.red_since, row.repository, row.name.lower()))
     return CiHealth(config.ci.enabled, rows, troubles)
+
+
+def measure_workflows(services: Services, add: Callable[..., None]) -> None:
+    for row in read_health(services).workflows:
+        values = {
+            "ci_red_since_seconds": datetime.fromisoformat(row.red_since).timestamp()
+            if row.red_since
+            else 0,
+            "ci_success_ratio": row.success_rate,
+            "ci_flaky_ratio": row.flaky_rate,
+            "ci_duration_seconds": row.usual_seconds,
+            "ci_time_to_green_seconds": row.seconds_to_green,
+        }
+        for name, value in values.items():
+            if value is not None:
+                add(name, value, row.repository, row.path)
 
 
 def find_ci_problems(services: Services) -> list[tuple[str, str]]:

@@ -1,16 +1,14 @@
 """Twice a minute, the filer of a repository carries out the commands in its new comments and labels."""
 
 from collections import defaultdict
-from functools import partial
 
 import structlog
 import trio
 
 from aggregator.github import Failure
-from aggregator.issues.triage.comments import COMMANDS, Command, Position, obey_comments
-from aggregator.pulls.comments.requests import LabelPosition, may_write, obey_labels, pull_commands
-from aggregator.pulls.reverts.revert import reaches_revert, revert
+from aggregator.issues.triage.comments import COMMANDS, Position, obey_comments
 from aggregator.state import SharedState
+from node import features
 from node.context import Context
 from node.store import StoreError
 from node.tasks.issues import IssueService
@@ -24,7 +22,7 @@ class CommentService:
     def __init__(self, context: Context, shared: SharedState, issues: IssueService) -> None:
         self._context, self._shared, self._issues = context, shared, issues
         self._positions = defaultdict[str, Position](Position)
-        self._labels = defaultdict[str, LabelPosition](LabelPosition)
+        self._orders = [make(context, shared) for make in features.ORDERS]
         self._failing = set[str]()  # repositories whose failure is in the log
 
     async def run(self) -> None:
@@ -55,18 +53,15 @@ class CommentService:
         if await issues.github.check_token() or (github := issues.github.github) is None:
             return 0
         position, now = self._positions[repository], self._context.clock.now()
-        has_pulls = self._context.settings.config.pulls.allows(repository)
         shared, settings = self._shared, issues.filing_settings
-        commands = COMMANDS | pull_commands(shared, repository, has_pulls)
-        if has_pulls:
-            reaches = partial(reaches_revert, shared, repository)
-            commands["revert"] = Command(revert, may_write, reaches, reaches)
+        commands = dict(COMMANDS)
+        for each in self._orders:
+            commands |= each.list_commands(repository)
         steps = obey_comments(repository, position, shared, settings, now, commands)
         try:
             obeyed = await issues.performer.run(github, steps)
-            if has_pulls:
-                labels = obey_labels(repository, self._labels[repository], shared, settings, now)
-                await issues.performer.run(github, labels)
+            for each in self._orders:
+                await issues.performer.run(github, each.obey_labels(repository, settings, now))
         except Failure as failure:
             if repository not in self._failing:
                 log.warning("could not follow comments", repository=repository, reason=str(failure))

@@ -1,5 +1,6 @@
 # pyright: reportPrivateUsage=false
-"""Functions of 0.2.0, on top of today's code. `aggregator.upgrade.names` serves them at their released paths."""
+"""Functions of earlier releases, on top of today's code. `aggregator.upgrade.names` serves them at their released
+paths."""
 
 import re
 import time
@@ -17,6 +18,8 @@ from aggregator.times import is_bare_number as is_bare_number
 from node.config import edit
 from node.config.values import SPELLINGS, to_toml
 from node.github.repository import Session
+from node.pulls.api import PullQueries
+from node.pulls.doctor import examine_sandbox
 from node.pulls.github.checks import WireWorkflowRun
 from node.pulls.github.files import prepare_changes
 from node.sandbox import agent as untyped_agent
@@ -121,3 +124,9 @@ def create_agent(*given: Any, **named: Any) -> Any:
 
 def run(agent: Any, task: str, meter: Meter | None = None, end: float | None = None) -> str:
     return _agent.run_agent(agent, task, meter or Meter(), end or time.monotonic() + _agent.SECONDS)
+
+
+check_sandbox = examine_sandbox
+issuequeries_pulls = PullQueries.pulls
+issuequeries_fix_report = PullQueries.fix_report
+issuequeries_proven_causes = PullQueries.proven_causes

@@ -5,6 +5,7 @@ MOVED: dict[str, list[str]] = {
     "api.census": ["api.errors.census"],
     "api.ci": ["ci.api"],
     "api.ci_schemas": ["ci.schemas"],
+    "api.commands": ["api.refusals"],
     "api.deeds": ["api.triage.deeds"],
     "api.erase": ["api.triage.erase"],
     "api.erase_schemas": ["api.schemas.erase"],
@@ -121,5 +122,10 @@ MOVED: dict[str, list[str]] = {
     "jobs.rounds": ["pulls.tasks.rounds"],
     "jobs.schedules": ["tasks.schedules"],
     "jobs.stored_changes": ["pulls.tasks.stored_changes"],
+    "ops.doctor": ["ops.doctor.checks", "ops.doctor.full"],
+    "ops.doctor.filing": ["pulls.doctor"],
+    "ops.doctor.github": ["pulls.doctor"],
+    "ops.doctor.machine": ["pulls.doctor"],
+    "ops.live.steps": ["pulls.doctor_live", "ci.doctor_live", "ops.live.run"],
     "store.classifier": ["pulls.classifier"],
 }

@@ -15,7 +15,7 @@ import structlog
 
 from node.cli.command import Cli, execute
 from node.cli.running.doctor import doctor
-from node.ops.live.steps import STEPS
+from node.ops.live.run import STEPS
 from tests.fleet.filing_node import BY_HAND
 from tests.fleet.shop import PATIENCE, eventually
 from tests.fleet.workflows import Workflows

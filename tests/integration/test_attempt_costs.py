@@ -6,8 +6,7 @@ from msgspec.structs import replace
 from aggregator.pulls.fix import Checked
 from node.config.load import ConfigError, convert
 from node.config.schema import SETTINGS, Pulls
-from node.ops.doctor.filing import check_agent_checks
-from node.ops.doctor.github import check_pulls
+from node.pulls.doctor import check_agent_checks, check_pulls
 from tests.integration.github_world import SHOP
 from tests.integration.mender import mending
 from tests.integration.test_doctor import FILING, make_case

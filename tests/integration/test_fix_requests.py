@@ -8,8 +8,8 @@ from aggregator.issues.task import Outcome
 from aggregator.pulls.causes.report import make_report, proven_causes
 from aggregator.reason import Reason
 from aggregator.steps import finish
-from node.ops.doctor.github import check_pulls
 from node.pulls.classifier import load_model
+from node.pulls.doctor import check_pulls
 from tests.integration.github_world import SHOP
 from tests.integration.mender import KEY, mending
 from tests.integration.test_doctor import FILING, make_case

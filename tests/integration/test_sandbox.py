@@ -20,7 +20,7 @@ from aggregator.commands import Command
 from aggregator.pulls.fix import Change, Checked, Checkout, Fix, hash_blob
 from node import sandbox
 from node.ops.doctor.case import OK, PROBLEM
-from node.ops.doctor.machine import check_sandbox
+from node.pulls.doctor import check_sandbox
 from node.sandbox import LIMITS, Limits, SandboxError, read_checkout, runner, start
 from node.sandbox.check import find_secrets, read_answer
 from tests.integration.programs import ROOT

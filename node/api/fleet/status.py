@@ -9,11 +9,11 @@ from msgspec.structs import replace
 from aggregator.counts.writer import OVERFLOW_NAME
 from aggregator.issues.due.verdict import Verdict
 from aggregator.notify.routing import destination_of
-from aggregator.pulls.proposing.restraint import records, why_off, why_rest
 from aggregator.reason import Reason
 from aggregator.redact import redact_command
 from aggregator.state import is_stopped
 from aggregator.text import plural, rfc3339
+from node import features
 from node.api.errors.census import count_listed
 from node.api.fleet.health import examine_filers, find_fleet_problems, find_join_problems
 from node.api.fleet.light_machines import list_all_light, list_latest_light, sum_up_light
@@ -28,7 +28,6 @@ from node.api.refusals import NoFleetError as NoFleetError
 from node.api.schemas.fleet import FleetSetting, Leading, LightRow, LightSummary, PeerRow, Runner
 from node.api.schemas.issues import Summary
 from node.api.schemas.status import Delivery, Filing, Notified, Status, TokenStatus
-from node.ci.api import find_ci_problems
 from node.clock import run_in_slices
 from node.upgrade.fields import with_old_keys
 
@@ -61,11 +60,15 @@ class StatusQueries(Reader):
                 *own.warnings,
                 *([cluster.network.trouble] if cluster and cluster.network.trouble else []),
                 *(f"{each.found}. To fix it: {each.mend}" for each in problems),
-                *(f"{found}. To fix it: {mend}" for found, mend in find_ci_problems(self._services)),
+                *(
+                    f"{found}. To fix it: {mend}"
+                    for find in features.PROBLEMS
+                    for found, mend in find(self._services)
+                ),
                 *of_jobs,
                 *self._warn_of_overflow(),
                 *self._warn_of_limits(verdict for _, verdict in due),
-                *self._warn_of_fixers(),
+                *(each for warn in features.WARNINGS for each in warn(self._services)),
             ],
             gossip=with_old_keys(cluster.statistics()) if cluster else {},
             filing=Filing(
@@ -118,14 +121,6 @@ class StatusQueries(Reader):
         if count := held[Reason.RATE_LIMITED]:
             warnings.append(f"GitHub's rate limit holds back {plural(count, 'error')}")
         return warnings
-
-    def _warn_of_fixers(self) -> list[str]:
-        fixers = sorted({each.fixer for each in records(self._state).values()} - {""})
-        causes = (
-            why_off(each, self._state) or why_rest(each, self._state, self._clock.now())
-            for each in fixers
-        )
-        return [f"a fixer has stopped: {cause}" for cause in causes if cause]
 
     def _warn_of_overflow(self) -> list[str]:
         """A warning if errors found no room in the last hour, because nobody can see which ones they were."""

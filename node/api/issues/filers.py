@@ -6,7 +6,7 @@ fetches these before it answers, and judges with them. Whole lists would be too 
 
 import hashlib
 from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 import msgspec
 import trio
@@ -29,7 +29,6 @@ from node.config.values import to_toml
 from node.context import Context
 
 if TYPE_CHECKING:
-    from node.ci.service import CiService
     from node.cluster.service import Cluster
     from node.tasks.issues import IssueService
 
@@ -70,6 +69,10 @@ class CheckedView(NamedTuple):
     is_threshold_set: bool = False
 
 
+class Watcher(Protocol):
+    troubles: dict[str, str]  # by repository: why this node cannot read its runs
+
+
 class Filers:
     """Settings and outcomes as of the last `consult`. They are this node's own wherever no other filer answered."""
 
@@ -78,7 +81,7 @@ class Filers:
         context: Context,
         issues: "IssueService",
         cluster: "Cluster | None",
-        ci: "CiService | None" = None,
+        ci: Watcher | None = None,
     ) -> None:
         self._context, self._issues, self._cluster = context, issues, cluster
         self._ci = ci

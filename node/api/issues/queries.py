@@ -1,7 +1,8 @@
-"""Queries about GitHub: issues, what waits for one, pull requests, and the audit log."""
+"""Queries about GitHub: issues, what waits for one, and the audit log."""
 
 import contextlib
 from collections import defaultdict
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -11,32 +12,23 @@ from aggregator.issues.creating.compose import compose
 from aggregator.issues.due.allowance import Created, why_no_room
 from aggregator.issues.due.schedule import Waiting, canonical_names, in_turns, waiting
 from aggregator.issues.due.verdict import Verdict
-from aggregator.issues.knowledge import known_outline, known_total, services_of
+from aggregator.issues.knowledge import known_outline, services_of
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.text import render
 from aggregator.issues.text.content import bundle
-from aggregator.pulls.causes.figures import FixReport
-from aggregator.pulls.causes.report import make_report, proven_causes
-from aggregator.pulls.comments.approval import why_waiting
-from aggregator.pulls.comments.requests import read_request
-from aggregator.pulls.following.standing import read_standing, standing_of
-from aggregator.pulls.proposing.restraint import records
-from aggregator.pulls.reverts.reverted import read_outcome
 from aggregator.state import Fact, FactKey
 from aggregator.state.lookups import first_name
 from aggregator.state.outages import with_covered
 from aggregator.state.patterns import is_pattern
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
+from aggregator.upgrade.names import OldMethod
 from node.api.errors.census import count_listed, find_held
 from node.api.errors.index import UnknownNameError
 from node.api.reader import Reader
 from node.api.schemas.issues import Action, BundleRow, IssueRow, Planned, Summary
 from node.clock import run_in_slices
-from node.config import places
 from node.config.live import settings_of
-from node.pulls.classifier import load_model
-from node.pulls.schemas import PullRow
 from node.store import StoreError
 from node.store.store import read_audit_log
 
@@ -45,6 +37,10 @@ Due = tuple[FactKey, Verdict, Total | None]
 
 
 class IssueQueries(Reader):
+    pulls: Any = OldMethod()
+    fix_report: Any = OldMethod()
+    proven_causes: Any = OldMethod()
+
     async def issues(self) -> list[IssueRow]:
         rows = await run_in_slices(self._find_issues())
         return sorted(rows, key=lambda row: (row.repository.lower(), row.number))
@@ -189,48 +185,6 @@ class IssueQueries(Reader):
             state=verdict.state,
             reason=verdict.reason.name,
         )
-
-    async def pulls(self) -> list[PullRow]:
-        """The pull requests of all repositories, the newest last."""
-        rows: list[PullRow] = []
-        for subject, record in records(self._state).items():
-            group, _, repository = subject.partition(" ")
-            total = await run_in_slices(known_total(self._errors.canonical(group), self._known))
-            is_approved = record.why == self._state.value("approve", subject)
-            request = read_request(self._state, group, repository)
-            standing = standing_of(record, read_standing(self._state, group, repository))
-            waiting = why_waiting(self._state, group, repository)  # a further round may wait, too
-            row = PullRow(
-                repository=repository,
-                group=group,
-                title=total.title if total else request.title if request else record.title,
-                state=record.state,
-                number=record.number,
-                url=self._errors.issue_url(repository, record.number) if record.number else "",
-                fixer=record.fixer,
-                at=rfc3339(record.at),
-                attempt=record.attempt,
-                checks=standing.checks,
-                failed_checks=standing.failed,
-                skipped_checks=standing.skipped,
-                conflict=standing.conflict,
-                changes_requested_by=standing.reviewers,
-                turned_back=standing.turned_back,
-                outcome=read_outcome(self._state, repository, record.number),
-                files=record.files,
-                why=waiting or ("the fix is approved and queued" if is_approved else record.why),
-                needs_approval=bool(waiting)
-                or (record.state == "waiting" and not record.after and not is_approved),
-            )
-            rows.append(row)
-        return sorted(rows, key=lambda row: row.at)
-
-    async def fix_report(self) -> FixReport:
-        directory = places(self._settings.config, self._settings.environment).directory
-        return await run_in_slices(make_report(self._known, load_model(directory)))
-
-    async def proven_causes(self) -> dict[str, str]:
-        return dict(proven_causes(self._state))
 
     async def actions(self) -> list[Action]:
         """The newest entries of the audit log, the newest last."""

@@ -2,20 +2,16 @@
 
 from msgspec.structs import replace
 
-from aggregator.issues.listing import DAY
-from aggregator.pulls.checks import broken_check
-from aggregator.pulls.checks.judge import CANNOT_RUN
-from aggregator.state import SharedState, is_stopped, machine_name
+from aggregator.state import is_stopped, machine_name
+from aggregator.upgrade.names import serve_old_names
+from node import features
 from node.api.fleet.health import examine_filers
 from node.api.schemas.status import Finding
 from node.api.services import Services
 from node.api.words.answers import why
-from node.ci.api import find_ci_problems
 from node.config import Places
-from node.config.schema import Pulls
 from node.ops.doctor.case import PROBLEM, make_case, problem, unknown
 from node.ops.doctor.github import check_token
-from node.pulls.agent.setup import hash_settings
 
 TOKEN_TOPIC = "token"  # noqa: S105  # the name of a request
 DEADLINE = 10.0  # seconds for a filer to ask GitHub
@@ -36,25 +32,7 @@ async def check_filing(services: Services, offline: bool) -> list[Finding]:
         found.append(
             problem("issues", "an operator stopped all writes to GitHub", "aggregator panic --end")
         )
-    context = services.context
-    found += check_agent_checks(
-        services.known.shared, context.settings.config.pulls, context.clock.now()
-    )
-    return found + [problem("ci", *each) for each in find_ci_problems(services)]
-
-
-def check_agent_checks(shared: SharedState, config: Pulls, now: float) -> list[Finding]:
-    """The repositories in which the agent's check could not run, unless a setting has changed since."""
-    found: list[Finding] = []
-    for repository in sorted(each.subject for each in shared.decisions(broken_check.KIND)):
-        if (broken := broken_check.read_broken(shared, repository)) and (
-            broken.settings == hash_settings(config, repository)
-            if config.allows(repository)
-            else now - broken.at < DAY  # only the filer knows its settings
-        ):
-            remedy = broken_check.advise_check(repository)
-            found.append(problem("pulls", CANNOT_RUN + " ".join(broken.why.split()), remedy, repository))
-    return found
+    return found + [each for examine in features.FINDINGS for each in examine(services)]
 
 
 async def _check_tokens_of_filers(services: Services) -> list[Finding]:
@@ -75,3 +53,6 @@ async def _check_tokens_of_filers(services: Services) -> list[Finding]:
 async def answer_token_check(services: Services, paths: Places, _question: None) -> Finding:
     """The filer's side. The answer names the source and the account of the token, never the token."""
     return await check_token(make_case(services.issues.github, paths, offline=False))
+
+
+__getattr__ = serve_old_names(__name__)

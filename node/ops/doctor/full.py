@@ -1,6 +1,8 @@
 """The checks of a full node."""
 
-from node.ops.doctor import COMMON_CHECKS, Checks, check_sandbox, fleet, github
+from node.ops.doctor import fleet, github
+from node.ops.doctor.checks import COMMON_CHECKS, Checks
+from node.pulls.doctor import check_pulls, examine_sandbox
 
 CHECKS: Checks = {
     **COMMON_CHECKS,
@@ -11,6 +13,6 @@ CHECKS: Checks = {
     "key": fleet.check_key,
     "machines": fleet.check_machines,
     "notify": fleet.check_notify,
-    "pulls": github.check_pulls,
-    "sandbox": check_sandbox,
+    "pulls": check_pulls,
+    "sandbox": examine_sandbox,
 }

@@ -18,8 +18,9 @@ from node.config import Loaded, Places
 from node.config.chats import find_named_chats, key_of
 from node.config.load import find_credential
 from node.identity import Identity, IdentityError, load
-from node.ops.doctor import COMMON_CHECKS, machine, run_checks
+from node.ops.doctor import machine
 from node.ops.doctor.case import Case, NodeFacts, advice, ok, owner_of, problem, unknown
+from node.ops.doctor.checks import COMMON_CHECKS, run_checks
 from node.store import NAME
 from node.store.delivery import read_addresses
 

@@ -6,10 +6,10 @@ import os
 import stat
 import tempfile
 from collections import Counter
-from collections.abc import Collection
 from itertools import islice
 from pathlib import Path
 
+from aggregator.upgrade.names import serve_old_names
 from node.api.schemas.status import Finding
 from node.identity import COPIED, remedy_for_copy
 from node.ops.doctor.case import Case, no_access, ok, problem, unknown, user_name
@@ -186,13 +186,4 @@ def check_programs(case: Case) -> list[Finding]:
     return list(case.node.losses) or [ok("program", "no program lost an error in the last 24 hours")]
 
 
-async def check_sandbox(repositories: Collection[str], network: bool) -> list[Finding]:
-    """Whether fixes can be checked here. `repositories`: those that get pull requests."""
-    if not repositories:
-        return []
-    from node.sandbox import why_not as why_no_sandbox  # a light node does without
-
-    if reason := await why_no_sandbox(network):
-        remedy = "see 'Sandbox' in docs/pulls.md. Until then this machine cannot open pull requests"
-        return [problem("sandbox", reason, remedy)]
-    return [ok("sandbox", "fixes can be checked")]
+__getattr__ = serve_old_names(__name__)

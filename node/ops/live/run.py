@@ -13,13 +13,20 @@ import trio
 
 from aggregator.github import Failure
 from aggregator.reason import Reason
+from node.ci.doctor_live import CI_STEPS
 from node.github.transcript import Exchange
 from node.ops.live.cleanup import plan_cleanup
 from node.ops.live.scratch import Action, Mismatch, Scratch, Skip, Step
-from node.ops.live.steps import STEPS
+from node.ops.live.steps import ISSUE_STEPS
+from node.pulls.doctor_live import PULL_STEPS
 
 Verdict = Literal["passed", "failed", "skipped"]
 
+STEPS = (
+    *ISSUE_STEPS,
+    *PULL_STEPS,
+    *CI_STEPS,
+)
 STEP_SECONDS = 150.0  # more than a node waits for the log of a job that has just ended
 # seconds that the clean-up has after a second signal; a wrapper may deliver one Ctrl-C twice
 GRACE = 10.0

@@ -1,15 +1,8 @@
 """The node's assumptions about GitHub. Each step tests one, with the calls that the node makes."""
 
-import tempfile
-from functools import partial
-from pathlib import Path
-
 import trio
 from msgspec.structs import replace
 
-from aggregator.ci.calls import AnalyzeLog, ListJobs, ListRuns, ReadRun
-from aggregator.ci.logs.analyze import Analyzer
-from aggregator.ci.runs import RED, Run
 from aggregator.github import (
     AddComment,
     AdvanceClaim,
@@ -26,15 +19,11 @@ from aggregator.github import (
     Rejected,
 )
 from aggregator.issues.triage.comments import ListNewComments
-from aggregator.pulls.calls import CreatePull, ListPulls, PushCommit, ReadPull
-from aggregator.pulls.fix import Change
 from aggregator.reason import Reason
-from aggregator.text import plural
-from node.ops.live.scratch import ISSUE, LABEL, Mismatch, Scratch, Skip, Step, expect
-from node.pulls.github.files import MODES, compare_archive, list_tree
+from aggregator.upgrade.names import serve_old_names
+from node.ops.live.scratch import ISSUE, LABEL, Mismatch, Scratch, Step, expect
 
 TEXT = "`aggregator doctor --live` wrote this to test GitHub. You can ignore it."
-RUN_PAGES = 5
 
 
 async def log_in(scratch: Scratch) -> str:
@@ -179,96 +168,8 @@ async def repeat_request(scratch: Scratch) -> str:
     raise Mismatch("GitHub never answered 304, so each poll counts against the rate limit")
 
 
-async def read_archive(scratch: Scratch) -> str:
-    _, entries = await list_tree(scratch.github, scratch.name, scratch.head.sha)
-    files = {each.path: each for each in entries if each.mode in MODES}
-    with tempfile.TemporaryDirectory(prefix="error-aggregator-") as folder:
-        archive = Path(folder, "archive.tar.gz")
-        await scratch.github.download_archive(scratch.name, scratch.head.sha, archive)
-        right, _ = await trio.to_thread.run_sync(compare_archive, archive, files)
-    found = f"{len(right)} of {plural(len(files), 'file')}"
-    may_hide = any(path.endswith(".gitattributes") for path in files)
-    expect(len(right) == len(files) or may_hide, f"the archive has only {found} of its commit")
-    return found
-
-
-async def push_branch(scratch: Scratch) -> str:
-    if not (await scratch.github.facts(scratch.name)).has_pulls:
-        raise Skip("the repository has pull requests disabled")
-    push = PushCommit(
-        scratch.name,
-        scratch.branch,
-        base=scratch.head.sha,
-        previous="",
-        changes=(Change(f"{scratch.group}.md", f"{TEXT}\n".encode()),),
-        message=f"{scratch.title} [skip ci]",
-        at=int(scratch.github.clock.now()),
-    )
-    with scratch.creating(scratch.branch_ref):
-        await scratch.github.perform(push)
-    return ""
-
-
-async def open_draft(scratch: Scratch) -> str:
-    create = CreatePull(scratch.name, scratch.title, TEXT, scratch.branch, scratch.head.branch)
-    try:
-        pull = await scratch.github.perform(create)
-    except Rejected as failure:
-        if "draft pull requests are not supported" in failure.text.lower():
-            raise Skip("the repository's plan has no drafts, so it cannot get fixes") from None
-        raise
-    scratch.pull = pull.number
-    expect(pull.draft, f"#{pull.number} is not a draft")
-    return f"#{pull.number}"
-
-
-async def find_draft(scratch: Scratch) -> str:
-    return await scratch.wait_shown(
-        "the draft in the list of pull requests",
-        ListPulls(scratch.name),
-        lambda listed: any(each.branch == scratch.branch for each in listed.pulls),
-    )
-
-
-async def close_draft(scratch: Scratch) -> str:
-    await scratch.github.perform(EditIssue(scratch.name, scratch.pull, open=False))
-    read = ReadPull(scratch.name, scratch.pull)
-    return await scratch.wait_shown("the draft as closed", read, lambda pull: not pull.open)
-
-
-async def read_failed_run(scratch: Scratch) -> str:
-    perform, run = scratch.github.perform, await find_failed_run(scratch)
-    expect(await perform(ReadRun(scratch.name, run.id, run.attempt)), f"run {run.id} is missing")
-    jobs = await perform(ListJobs(run))
-    if jobs is None:
-        raise Mismatch(f"the jobs of run {run.id} are missing")
-    job = next((each for each in jobs if each.conclusion in RED and each.has_run), None)
-    if job is None:
-        raise Skip(f"run {run.id} failed before a job ran, so it has no log")
-    log = await perform(AnalyzeLog(scratch.name, job, partial(Analyzer, ())))
-    if not isinstance(log, str):
-        return f"run {run.id} and its log"
-    text = f"cannot read the log of run {run.id}: {log}"
-    if scratch.transcript.status in (404, 410):
-        raise Skip(text)
-    raise Mismatch(text, "Logs come from another host than the API. Check your proxy and firewall.")
-
-
-async def find_failed_run(scratch: Scratch) -> Run:
-    seen = 0
-    for number in range(1, RUN_PAGES + 1):
-        page = await scratch.github.perform(ListRuns(scratch.name, number))
-        if run := next((each for each in page.runs if each.is_red), None):
-            return run
-        if not page.has_more:
-            raise Skip("no run has failed")
-        seen += len(page.runs)
-    raise Skip(f"none of the newest {seen} runs has failed")
-
-
 METADATA, CONTENTS, ISSUES = "Metadata: read", "Contents: write", "Issues: write"
-PULLS, ACTIONS = "Pull requests: write", "Actions: read"
-STEPS = (
+ISSUE_STEPS = (
     Step("log in", log_in, METADATA),
     Step("read the repository", read_repository, CONTENTS, log_in),
     Step("win a claim", win_claim, CONTENTS, read_repository),
@@ -281,12 +182,6 @@ STEPS = (
     Step("close the issue", close_issue, ISSUES, create_issue),
     Step("reopen the issue", reopen_issue, ISSUES, close_issue),
     Step("repeat a conditional request", repeat_request, ISSUES, read_repository),
-    Step("read the archive", read_archive, CONTENTS, read_repository),
-    Step("push a branch", push_branch, CONTENTS, read_repository),
-    Step("open a draft", open_draft, PULLS, push_branch, only_for="fixes"),
-    Step("find the draft", find_draft, PULLS, open_draft),
-    Step("close the draft", close_draft, PULLS, open_draft),
-    Step(
-        "read the newest failed run", read_failed_run, ACTIONS, read_repository, only_for="CI and fixes"
-    ),
 )
+
+__getattr__ = serve_old_names(__name__)

@@ -1,0 +1,121 @@
+"""The answers and decisions of the control socket about fixes."""
+
+from aggregator.issues.knowledge import known_total
+from aggregator.issues.triage.orders import Change
+from aggregator.pulls.causes.figures import FixReport
+from aggregator.pulls.causes.report import make_report, proven_causes
+from aggregator.pulls.comments.approval import approve_error, why_waiting
+from aggregator.pulls.comments.requests import find_requests, read_request
+from aggregator.pulls.fixers import FIXERS
+from aggregator.pulls.fixers.ci.own import find_own_fixer
+from aggregator.pulls.fixers.ci.workflow import WORKFLOW_FIXERS
+from aggregator.pulls.following.standing import read_standing, standing_of
+from aggregator.pulls.proposing.restraint import records, why_off, why_rest
+from aggregator.pulls.reverts.reverted import read_outcome
+from aggregator.state import (
+    SharedState,
+)
+from aggregator.text import rfc3339
+from node.api.errors.index import ErrorIndex
+from node.api.reader import Reader
+from node.api.refusals import BadRequestError, check_further
+from node.api.schemas.decisions import DecisionRequest, Ruled
+from node.api.services import Services
+from node.api.triage.deeds import local_deed
+from node.clock import run_in_slices
+from node.config import places
+from node.pulls.classifier import load_model
+from node.pulls.schemas import PullRow
+
+
+class PullQueries(Reader):
+    async def pulls(self) -> list[PullRow]:
+        """The pull requests of all repositories, the newest last."""
+        rows: list[PullRow] = []
+        for subject, record in records(self._state).items():
+            group, _, repository = subject.partition(" ")
+            total = await run_in_slices(known_total(self._errors.canonical(group), self._known))
+            is_approved = record.why == self._state.value("approve", subject)
+            request = read_request(self._state, group, repository)
+            standing = standing_of(record, read_standing(self._state, group, repository))
+            waiting = why_waiting(self._state, group, repository)  # a further round may wait, too
+            row = PullRow(
+                repository=repository,
+                group=group,
+                title=total.title if total else request.title if request else record.title,
+                state=record.state,
+                number=record.number,
+                url=self._errors.issue_url(repository, record.number) if record.number else "",
+                fixer=record.fixer,
+                at=rfc3339(record.at),
+                attempt=record.attempt,
+                checks=standing.checks,
+                failed_checks=standing.failed,
+                skipped_checks=standing.skipped,
+                conflict=standing.conflict,
+                changes_requested_by=standing.reviewers,
+                turned_back=standing.turned_back,
+                outcome=read_outcome(self._state, repository, record.number),
+                files=record.files,
+                why=waiting or ("the fix is approved and queued" if is_approved else record.why),
+                needs_approval=bool(waiting)
+                or (record.state == "waiting" and not record.after and not is_approved),
+            )
+            rows.append(row)
+        return sorted(rows, key=lambda row: row.at)
+
+    async def fix_report(self) -> FixReport:
+        directory = places(self._settings.config, self._settings.environment).directory
+        return await run_in_slices(make_report(self._known, load_model(directory)))
+
+    async def proven_causes(self) -> dict[str, str]:
+        return dict(proven_causes(self._state))
+
+
+def warn_of_fixers(services: Services) -> list[str]:
+    shared, now = services.known.shared, services.context.clock.now()
+    fixers = sorted({each.fixer for each in records(shared).values()} - {""})
+    causes = (why_off(each, shared) or why_rest(each, shared, now) for each in fixers)
+    return [f"a fixer has stopped: {cause}" for cause in causes if cause]
+
+
+async def decide_on_fix(services: Services, request: DecisionRequest, user: str) -> Ruled:
+    """`approve` allows the fix that waits. `reset` looks for a fix again, or starts a stopped fixer."""
+    shared, action = services.known.shared, request.action
+    if action == "reset" and (fixer := _find_fixer(shared, request.subject)):
+        since = int(services.context.clock.now())
+        await services.state.decide_for_operator("reset", fixer, [("breaker", fixer, since)])
+        return Ruled("reset", fixer, since, [f"breaker {fixer}"])
+    if subjects := find_requests(shared, request.subject):  # a person wrote the issue
+        if len(subjects) > 1:
+            raise BadRequestError("several repositories have that issue: write OWNER/REPOSITORY#NUMBER")
+        group, _, repository = subjects[0].partition(" ")
+    else:
+        check_further(request)
+        errors = ErrorIndex(services)
+        group, repository = errors.canonical(errors.find(request.subject)), ""
+    changes, deed = _change_pull(shared, group, action, repository), local_deed(services, action, user)
+    await services.state.decide_for_operator(action, group, changes, deed=deed, groups=[group])
+    return Ruled(action, group, changes[0][2], [f"{kind} {subject}" for kind, subject, _ in changes])
+
+
+def _find_fixer(shared: SharedState, name: str) -> str:
+    return name if name in (*FIXERS, *WORKFLOW_FIXERS, "engine") else find_own_fixer(shared, name)
+
+
+def _change_pull(shared: SharedState, group: str, action: str, repository: str = "") -> list[Change]:
+    """Approve the pull requests of an error that wait, or forget why it has none."""
+    changes: list[Change] = []
+    for subject, record in records(shared).items():
+        name, _, place = subject.partition(" ")
+        if name != group or repository not in ("", place):
+            continue
+        if action == "approve":
+            changes += approve_error(shared, place, group)
+        elif record.state in ("none", "refused", "waiting"):
+            changes.append(("pull", subject, None))
+    if not changes:
+        raise BadRequestError(
+            f"{group} has no fix to {action}: `aggregator pulls list` shows the state of each fix"
+        )
+    return changes

@@ -6,54 +6,26 @@ import gc
 import os
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 import structlog
 import trio
 
+from aggregator.upgrade.names import serve_old_names
 from node.clock import Clock, SystemClock
 from node.cluster import fleet_file
-from node.cluster.fleet_file import FleetFile, load_fleet
-from node.cluster.role import adopt_role
 from node.cluster.unattended import Joiner, find_sources
-from node.config import Config, ConfigError, Loaded, Places, places
+from node.config import ConfigError, Loaded, places
 from node.config.live import LiveSettings
-from node.identity import (
-    Identity,
-    load_or_make,
-    remember_machine,
-)
-from node.ingest.service import IngestService
 from node.ingest.sockets import NOTHING, Passed
 from node.ops.systemd import Manager
 from node.ports import open_port as open_port
 from node.ports import use_passed_sockets
-from node.store import Store, StoreError, open_store
-from node.store.counts import CountStore, open_counts
-
-if TYPE_CHECKING:
-    from node.cluster.service import Cluster
-    from node.store.state import StateStore
+from node.roles.common import Reloader, Running
+from node.store import open_store
 
 log = structlog.get_logger("node")
 
-EXPIRE_EVERY = 60.0  # seconds
-LEAVING = 10.0  # seconds in which a node that stops reads the spool and hands its errors to a neighbour
 NO_MANAGER = Manager()
-
-
-class Reloader(Protocol):
-    async def reload(self) -> object:
-        """Raises `ConfigError`."""
-
-
-class Running(NamedTuple):
-    """A node whose services have started."""
-
-    nursery: trio.Nursery
-    peer: str
-    reloader: Reloader
-    summary_line: Callable[[], str]
 
 
 async def run(
@@ -139,45 +111,6 @@ def load_role(
     return run_role
 
 
-async def open_machine(
-    settings: LiveSettings, store: Store, clock: Clock, paths: Places, joiner: Joiner
-) -> tuple[Identity, FleetFile | None, int, CountStore]:
-    """The identity of this machine, its fleet, the seconds of a window, and its counts."""
-    bundle = settings.local.config.bundle
-    identity = load_or_make(paths.directory / fleet_file.NODE_KEY)
-    remember_machine(paths.directory)
-    fleet = load_fleet(paths.directory, identity.peer)
-    await adopt_role(store, fleet)
-    window = fleet.length if fleet else joiner.window or int(bundle.window)
-    return (
-        identity,
-        fleet,
-        window,
-        await open_counts(store, identity.peer, window, bundle.lookback, clock),
-    )
-
-
-async def stop_listening(nursery: trio.Nursery, ingest: IngestService) -> float:
-    """Read the spool, and cancel the services. Returns the deadline for handing over their errors."""
-    deadline = trio.current_time() + LEAVING
-    await ingest.spool.drain(LEAVING / 2)
-    nursery.cancel_scope.cancel()
-    return deadline
-
-
-async def expire(
-    counts: CountStore, state: "StateStore", cluster: "Cluster | None", config: Config, clock: Clock
-) -> None:
-    while True:
-        await trio.sleep(EXPIRE_EVERY)
-        try:
-            await counts.expire(clock.now(), config.retention, state.shared.active(clock.now()))
-        except StoreError as error:
-            log.error("could not delete old data", reason=str(error))
-        if cluster:
-            cluster.replica.expire()
-
-
 async def reload(reloads: trio.MemoryReceiveChannel[None], github: Reloader, manager: Manager) -> None:
     async for _ in reloads:
         manager.reloading()
@@ -186,11 +119,4 @@ async def reload(reloads: trio.MemoryReceiveChannel[None], github: Reloader, man
         manager.ready()
 
 
-def __getattr__(name: str) -> Any:
-    """Programs import the wiring of the full node from here, such as `build` and `Parts`."""
-    if not name.startswith("_"):
-        from node.roles import full
-
-        if name in vars(full):
-            return vars(full)[name]
-    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+__getattr__ = serve_old_names(__name__)

@@ -5,7 +5,7 @@ unannounced for a while. So does a filer without a target, after it has reopened
 """
 
 from contextlib import suppress
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 import msgspec
 import structlog
@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from aggregator.counts.tally import ServiceFilter
 from aggregator.issues.creating.election import ranked
-from aggregator.issues.knowledge import Knowledge
+from aggregator.issues.knowledge import Knowledge, Policy
 from aggregator.issues.life.returns import select_returning
 from aggregator.issues.task import Outcome
 from aggregator.issues.triage.lookups import find_log
@@ -36,13 +36,13 @@ from aggregator.state.outages import outage_of
 from aggregator.state.shared import Entry
 from aggregator.steps import Slowly
 from node.clock import run_in_slices
+from node.config import Config
 from node.config.live import issue_address
 from node.context import Context
 from node.store import StoreError
 from node.store.state import StateStore
 
 if TYPE_CHECKING:
-    from node.api.issues.filers import Filers
     from node.tasks.outages import OutageService
 
 SUBJECT = "news"  # of the ranking
@@ -55,6 +55,16 @@ CONSULT = 30.0  # seconds for which the filer's settings are used
 log = structlog.get_logger("notify")
 
 
+class Filers(Protocol):
+    """The settings of the machines that file. `consult` renews them."""
+
+    @property
+    def config(self) -> Config: ...
+    @property
+    def policy(self) -> Policy: ...
+    async def consult(self) -> str: ...
+
+
 class NewsWatcher:
     """Each of its tables has at most one entry for each error. `window`: the length of one, in seconds."""
 
@@ -63,7 +73,7 @@ class NewsWatcher:
         context: Context,
         known: Knowledge,
         state: StateStore,
-        filers: "Filers",
+        filers: Filers,
         outages: "OutageService",
         window: int,
     ) -> None:

@@ -1,1 +1,1 @@
-"""The wiring of a full node and of a light node. `node.app` chooses one, and has the parts that both use."""
+"""The wiring of a `full` node and of a `light` node, with their `common` parts. `node.app` chooses one."""

@@ -3,8 +3,9 @@
 import contextlib
 from collections.abc import AsyncGenerator, Sequence
 from functools import partial
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
+import structlog
 import trio
 
 from aggregator.issues.knowledge import Knowledge
@@ -19,13 +20,12 @@ from node.api.metrics import Metrics
 from node.api.queries import Queries
 from node.api.server import control_application
 from node.api.services import Services
-from node.app import Running, expire, open_machine, stop_listening
 from node.ci.service import CiService
 from node.clock import Clock, LoopDelay
 from node.cluster.fleet_file import FleetFile
 from node.cluster.last_filer import keep_publishing, publish_filer
 from node.cluster.unattended import Joiner
-from node.config import Places
+from node.config import Config, Places
 from node.config.live import LiveSettings
 from node.context import Context
 from node.github.access import GitHubAccess
@@ -44,6 +44,7 @@ from node.patterns.service import PatternService
 from node.ports import serve_control, serve_sentry
 from node.pulls.tasks.own_fixers import with_own_fixers
 from node.pulls.tasks.service import PullService, Workshop
+from node.roles.common import Running, open_machine, stop_listening
 from node.store import Store, StoreError
 from node.store.counts import CountStore
 from node.store.eraser import Eraser
@@ -55,7 +56,13 @@ from node.tasks.misses import MissService, Outlets
 from node.tasks.schedules import ScheduleService
 from node.upgrade.fleet import keep_port
 
+if TYPE_CHECKING:
+    from node.cluster.service import Cluster
+
 TICK_DELAY = 6.0  # seconds after a tick until all nodes know what was counted before it
+EXPIRE_EVERY = 60.0  # seconds
+
+log = structlog.get_logger("node")
 
 
 class Parts(NamedTuple):
@@ -268,3 +275,16 @@ async def start_listening(nursery: trio.Nursery, parts: Parts, passed: Passed) -
     await nursery.start(serve_sentry, settings, parts.sentry, passed.get("sentry"))
     nursery.start_soon(parts.ci.run)
     nursery.start_soon(parts.misses.run)
+
+
+async def expire(
+    counts: CountStore, state: StateStore, cluster: "Cluster | None", config: Config, clock: Clock
+) -> None:
+    while True:
+        await trio.sleep(EXPIRE_EVERY)
+        try:
+            await counts.expire(clock.now(), config.retention, state.shared.active(clock.now()))
+        except StoreError as error:
+            log.error("could not delete old data", reason=str(error))
+        if cluster:
+            cluster.replica.expire()

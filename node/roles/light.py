@@ -13,7 +13,6 @@ from aggregator.state import MACHINE_CHARS, Decision, SharedState
 from node.api.light import LightAnswers, LightMetrics
 from node.api.server import light_application
 from node.api.services import LightServices
-from node.app import Running, open_machine, stop_listening
 from node.clock import Clock, LoopDelay
 from node.cluster.light.sender import LightSender
 from node.cluster.light.waiting_check_ins import WaitingCheckIns
@@ -26,6 +25,7 @@ from node.ingest.service import IngestService
 from node.ingest.sockets import Passed
 from node.ops.doctor.light import examine_light_node
 from node.ports import serve_control, serve_sentry
+from node.roles.common import Running, open_machine, stop_listening
 from node.store import Store, StoreError
 from node.store.counts import CountStore
 from node.store.eraser import Eraser

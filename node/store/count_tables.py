@@ -4,7 +4,7 @@
 import json
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from sqlite3 import Connection
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
 
 from msgspec.msgpack import Decoder, encode
 
@@ -18,9 +18,7 @@ from aggregator.counts.sums import Shares, Sum, machine_id
 from aggregator.counts.tally import Total
 from aggregator.text import UNREADABLE
 from node.store.database import StoreError, Trouble
-
-if TYPE_CHECKING:
-    from node.store.store import Operation, Store
+from node.store.store import Operation, Store
 
 T = TypeVar("T")
 
@@ -43,7 +41,7 @@ _totals, _machines, _summaries = Decoder(Total), Decoder(frozenset[int]), Decode
 class StoredCounts(CountArchive):
     """Reads in the thread of the event loop. Every method raises `StoreError`."""
 
-    def __init__(self, store: "Store") -> None:
+    def __init__(self, store: Store) -> None:
         self._store = store
 
     def _select(self, query: str, values: Sequence[object], convert: Callable[..., T]) -> list[T]:
@@ -131,7 +129,7 @@ def _make_day(*row: Any) -> Day:
 # Pages
 
 
-def put_pages(pages: Iterable[Page]) -> "Operation":
+def put_pages(pages: Iterable[Page]) -> Operation:
     some = list(pages)
 
     def write(db: Connection) -> None:
@@ -146,7 +144,7 @@ def put_pages(pages: Iterable[Page]) -> "Operation":
     return write
 
 
-def remove_pages(keys: Iterable[PageKey]) -> "Operation":
+def remove_pages(keys: Iterable[PageKey]) -> Operation:
     some = list(keys)
 
     def write(db: Connection) -> None:
@@ -172,7 +170,7 @@ def read_pages(db: Connection) -> Iterator[Page]:
 # Machines
 
 
-def put_machines(machines: Iterable[tuple[str, int]]) -> "Operation":
+def put_machines(machines: Iterable[tuple[str, int]]) -> Operation:
     """Peer ids, each with a window in which it wrote a page, or 0."""
     rows = [(machine_id(peer), peer, window) for peer, window in machines]
     query = """INSERT INTO peer_ids VALUES (?, ?, ?)
@@ -188,7 +186,7 @@ def read_peers(db: Connection, machines: Iterable[int]) -> dict[int, str]:
 # Sums and summaries
 
 
-def save_counts(ledger: Ledger, history: History, unsummed: Collection[int]) -> "Operation":
+def save_counts(ledger: Ledger, history: History, unsummed: Collection[int]) -> Operation:
     """Write all that is unsaved. No count may change until then. `unsummed`: windows that still need a recount."""
     summaries = {name: ledger.summaries.get(name) for name in ledger.unsaved}
 
@@ -236,7 +234,7 @@ def _write_days(db: Connection, days: Mapping[DayKey, Day | None]) -> None:
             db.execute(f"DELETE FROM history WHERE {DAY_KEY}", key)
 
 
-def _edit_history(days: Mapping[DayKey, Day | None], peers: Collection[str] = ()) -> "Operation":
+def _edit_history(days: Mapping[DayKey, Day | None], peers: Collection[str] = ()) -> Operation:
     def write(db: Connection) -> None:
         _write_days(db, days)
         put_machines((peer, 0) for peer in peers)(db)
@@ -245,14 +243,14 @@ def _edit_history(days: Mapping[DayKey, Day | None], peers: Collection[str] = ()
     return write
 
 
-def put_history(rows: Iterable[Day | Row]) -> "Operation":
+def put_history(rows: Iterable[Day | Row]) -> Operation:
     """For a database whose node does not run."""
     some = list(rows)
     peers = set[str]().union(*(row[2].nodes for row in some))
     return _edit_history({day.key: day for day in map(as_day, some)}, peers)
 
 
-def remove_history(keys: Iterable[DayKey]) -> "Operation":
+def remove_history(keys: Iterable[DayKey]) -> Operation:
     """For a database whose node does not run."""
     return _edit_history(dict.fromkeys(keys))
 

@@ -21,12 +21,7 @@ import trio
 from msgspec.msgpack import decode, encode
 
 from aggregator.counts.page import Origin
-from node.store.count_tables import put_history as put_history
-from node.store.count_tables import put_pages as put_pages
-from node.store.count_tables import read_history as read_history
-from node.store.count_tables import read_pages as read_pages
-from node.store.count_tables import remove_history as remove_history
-from node.store.count_tables import remove_pages as remove_pages
+from aggregator.upgrade.names import serve_old_names
 from node.store.cutoffs import is_erased
 from node.store.database import (
     NAME,
@@ -388,3 +383,6 @@ def read_value(db: Connection, name: str) -> Any:
     """None if it was never put."""
     row = db.execute("SELECT value FROM meta WHERE name = ?", (name,)).fetchone()
     return decode(row[0]) if row else None
+
+
+__getattr__ = serve_old_names(__name__)

@@ -1,6 +1,6 @@
 """The filer closes the issue of a resolved error as soon as the order arrives, without waiting for a run."""
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 import structlog
 import trio
@@ -9,16 +9,19 @@ from aggregator.github import Failure
 from aggregator.issues.knowledge import Knowledge, filed_number
 from aggregator.issues.life.closings import Case
 from aggregator.issues.life.filed import Filed
+from aggregator.issues.task import FilingSettings
 from aggregator.issues.triage.resolve import find_waiting, obey_order
+from aggregator.reason import Reason
 from aggregator.state import Decision, canonical
 from aggregator.state.shared import Entry
 from aggregator.steps import Slowly
 from node.clock import run_in_slices
 from node.context import Context
 from node.store import StoreError
+from node.tasks.perform import Performer
 
 if TYPE_CHECKING:
-    from node.tasks.issues import IssueService
+    from node.github.access import GitHubAccess
 
 EVERY = 2.0  # seconds between two looks while an order waits; a look costs no request
 LONGEST_PAUSE = 300.0  # seconds before an order is tried again
@@ -29,8 +32,21 @@ Place = tuple[str, str]  # repository, canonical group
 log = structlog.get_logger("issues")
 
 
+class Filer(Protocol):
+    """The `IssueService` that owns this service."""
+
+    github: "GitHubAccess"
+    performer: Performer
+
+    @property
+    def window(self) -> int: ...
+    @property
+    def filing_settings(self) -> FilingSettings: ...
+    def why_not(self, repository: str) -> Reason | None: ...
+
+
 class ResolutionService:
-    def __init__(self, context: Context, known: Knowledge, issues: "IssueService") -> None:
+    def __init__(self, context: Context, known: Knowledge, issues: Filer) -> None:
         self._context, self._known, self._issues = context, known, issues
         self._changed = {each.subject for each in known.shared.decisions("resolve")}
         # the last pause of each order, and the elapsed seconds at which it ends

@@ -44,6 +44,7 @@ MOVED: dict[str, list[str]] = {
     "api.text_search": ["api.errors.text_search"],
     "api.timeline": ["api.errors.timeline"],
     "api.words": ["api.words.answers"],
+    "app": ["roles.common", "roles.full"],
     "cli.app": ["ci.cli.verbs"],
     "cli.causes": ["pulls.cli.causes"],
     "cli.ci": ["ci.cli.health"],
@@ -128,4 +129,5 @@ MOVED: dict[str, list[str]] = {
     "ops.doctor.machine": ["pulls.doctor"],
     "ops.live.steps": ["pulls.doctor_live", "ci.doctor_live", "ops.live.run"],
     "store.classifier": ["pulls.classifier"],
+    "store.store": ["store.count_tables"],
 }

@@ -21,7 +21,7 @@ import trio
 from aggregator.counts.page import Page, PageKey, window_at, write_body
 from aggregator.counts.writer import PER_PAGE
 from node.store import open_store
-from node.store.store import put_pages
+from node.store.count_tables import put_pages
 from tests.fleet.harness import DaemonProcess
 from tests.unit.factories import ALICE, name, tally
 

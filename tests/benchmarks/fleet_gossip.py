@@ -50,7 +50,7 @@ from node.cluster.network import Network, NetworkSettings
 from node.cluster.network.host import TOPIC
 from node.cluster.network.settings import library_id
 from node.identity import Identity, load
-from node.store.store import read_pages
+from node.store.count_tables import read_pages
 from tests.fleet.fleet import name
 from tests.fleet.machines import Machine, wait_for
 from tests.integration.network_fleet import PATIENCE, stack_of, until

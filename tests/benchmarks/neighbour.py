@@ -25,7 +25,7 @@ from typing import Any
 
 from aggregator.counts.page import read_body
 from aggregator.records.record import CONTAINERS
-from node.store.store import read_pages
+from node.store.count_tables import read_pages
 from tests.fleet.harness import CONFIG, DaemonProcess
 from tests.sender import Disconnected, Sender, error, frame, new_session
 

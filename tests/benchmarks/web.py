@@ -21,7 +21,8 @@ import trio
 
 from aggregator.counts.history import DAY
 from aggregator.records.record import encode
-from node.store.store import Sample, put_pages, put_samples
+from node.store.count_tables import put_pages
+from node.store.store import Sample, put_samples
 from tests.benchmarks.commands import SETTINGS, pages
 from tests.benchmarks.ingest import pipelined
 from tests.benchmarks.loads import SMALL, stream

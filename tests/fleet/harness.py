@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Self
 
 from aggregator.counts.page import read_body
-from node.store.store import read_pages
+from node.store.count_tables import read_pages
 from tests import forked
 
 ROOT = Path(__file__).parents[2]

@@ -16,8 +16,8 @@ import httpx
 import pytest
 
 from node.ingest.sockets import bind
+from node.store.count_tables import put_pages
 from node.store.database import lock_directory, open_writer
-from node.store.store import put_pages
 from tests.fleet.founding import Founded
 from tests.fleet.harness import PATIENCE, DaemonProcess
 from tests.fleet.starter import Ended, start_all

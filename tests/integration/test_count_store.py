@@ -15,8 +15,9 @@ from aggregator.counts.tally import Tally
 from aggregator.steps import finish
 from node.config.schema import Retention
 from node.store import Store, StoreError, open_store
+from node.store.count_tables import read_history, read_pages
 from node.store.counts import CountStore, open_counts
-from node.store.store import Mark, Sample, read_history, read_pages
+from node.store.store import Mark, Sample
 from tests.integration.kit import LOOKBACK, NOW, WINDOW, FakeClock
 from tests.unit.factories import BOB, name, seen, tally
 

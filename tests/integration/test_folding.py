@@ -19,7 +19,7 @@ from aggregator.output.stream import Finding
 from aggregator.records.record import ErrorRecord, decode
 from aggregator.records.severity import severity_of
 from aggregator.signature import sign
-from node.store.store import read_pages
+from node.store.count_tables import read_pages
 from tests.benchmarks.storm import MESSAGES, fill, wait_counted
 from tests.fleet.harness import DaemonProcess
 from tests.integration.fake_node import FakeNode

@@ -10,6 +10,14 @@ import trio
 from aggregator.counts.history import History
 from aggregator.counts.page import Page, PageKey, write_body
 from node.store import NAME, Operation, Store, StoreError, Trouble, open_store
+from node.store.count_tables import (
+    put_history,
+    put_pages,
+    read_history,
+    read_pages,
+    remove_history,
+    remove_pages,
+)
 from node.store.database import open_writer
 from node.store.store import (
     Mark,
@@ -20,18 +28,12 @@ from node.store.store import (
     find_sessions,
     newest_samples,
     put_entry,
-    put_history,
-    put_pages,
     put_samples,
     put_sessions,
     put_value,
     read_entries,
-    read_history,
-    read_pages,
     read_value,
-    remove_history,
     remove_old_samples,
-    remove_pages,
     remove_sessions,
 )
 from tests.fleet.disk import Limited

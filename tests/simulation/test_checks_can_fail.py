@@ -24,8 +24,9 @@ from aggregator.issues.task import FilingSettings
 from aggregator.state import SharedState
 from node.config.live import settings_of
 from node.store import Operation, StoreError
+from node.store.count_tables import read_pages
 from node.store.counts import CountStore
-from node.store.store import Mark, Sample, read_pages
+from node.store.store import Mark, Sample
 from node.tasks import issues
 from node.tasks.issues import BundleResult, IssueService
 from tests.simulation import checks, node

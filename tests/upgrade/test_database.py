@@ -18,8 +18,9 @@ from aggregator.state import Decision, is_valid_decision
 from node.cli.running.doctor import findings_text
 from node.ops.doctor.machine import check_database
 from node.store import StoreError, database
+from node.store.count_tables import read_pages
 from node.store.database import open_writer
-from node.store.store import read_entries, read_pages
+from node.store.store import read_entries
 from tests.fleet.harness import ROOT
 from tests.upgrade.stored import RELEASES, unpack
 

@@ -21,7 +21,8 @@ from aggregator.state import Decision
 from aggregator.state.ci import Result, Summary
 from aggregator.state.light import LightMachine
 from node.identity import from_seed
-from node.store.store import Sample, put_entry, put_history, put_pages, put_samples
+from node.store.count_tables import put_history, put_pages
+from node.store.store import Sample, put_entry, put_samples
 
 WINDOW = 900
 MONTH = 28 * 24  # hours

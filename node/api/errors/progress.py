@@ -4,10 +4,11 @@ Each list asks this about thousands of closed issues, and one that still occurs 
 until the counts of its error, a decision about it, or the settings change.
 """
 
-from typing import TYPE_CHECKING, NamedTuple
+from functools import cached_property
+from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from aggregator.issues.due.verdict import find_repositories
-from aggregator.issues.knowledge import signatures_of
+from aggregator.issues.knowledge import Knowledge, signatures_of
 from aggregator.issues.life.returns import Progress, is_resolved, judge_progress
 from aggregator.reason import Reason
 from aggregator.state import Decision, canonical
@@ -15,7 +16,8 @@ from aggregator.state.shared import Entry
 from aggregator.steps import Slowly, finish
 
 if TYPE_CHECKING:
-    from node.api.services import Services
+    from node.api.issues.filers import Filers
+    from node.tasks.issues import IssueService
 
 REMEMBERED = 20_000  # errors; further ones are judged each time
 ENDING = ("closing", "resolve", "suppress")  # without one of these decisions, no error is resolved
@@ -38,8 +40,19 @@ class Overall(NamedTuple):
     is_regression: bool = False  # in any
 
 
+class Sources(Protocol):
+    """The `Services` that own the index."""
+
+    @property
+    def known(self) -> Knowledge: ...
+    @property
+    def issues(self) -> "IssueService": ...
+    @cached_property
+    def filers(self) -> "Filers": ...
+
+
 class ProgressIndex:
-    def __init__(self, services: "Services") -> None:
+    def __init__(self, services: Sources) -> None:
         self._services, self._known = services, services.known
         self._answers: dict[str, tuple[int, Overall]] = {}  # each with a hash of the counts
         self._settings: object = None

@@ -1,0 +1,60 @@
+"""The parts that full and light nodes share."""
+
+from collections.abc import Callable
+from typing import NamedTuple, Protocol
+
+import trio
+
+from node.clock import Clock
+from node.cluster import fleet_file
+from node.cluster.fleet_file import FleetFile, load_fleet
+from node.cluster.role import adopt_role
+from node.cluster.unattended import Joiner
+from node.config import Places
+from node.config.live import LiveSettings
+from node.identity import Identity, load_or_make, remember_machine
+from node.ingest.service import IngestService
+from node.store import Store
+from node.store.counts import CountStore, open_counts
+
+LEAVING = 10.0  # seconds in which a node that stops reads the spool and hands its errors to a neighbour
+
+
+class Reloader(Protocol):
+    async def reload(self) -> object:
+        """Raises `ConfigError`."""
+
+
+class Running(NamedTuple):
+    """A node whose services have started."""
+
+    nursery: trio.Nursery
+    peer: str
+    reloader: Reloader
+    summary_line: Callable[[], str]
+
+
+async def open_machine(
+    settings: LiveSettings, store: Store, clock: Clock, paths: Places, joiner: Joiner
+) -> tuple[Identity, FleetFile | None, int, CountStore]:
+    """The identity of this machine, its fleet, the seconds of a window, and its counts."""
+    bundle = settings.local.config.bundle
+    identity = load_or_make(paths.directory / fleet_file.NODE_KEY)
+    remember_machine(paths.directory)
+    fleet = load_fleet(paths.directory, identity.peer)
+    await adopt_role(store, fleet)
+    window = fleet.length if fleet else joiner.window or int(bundle.window)
+    return (
+        identity,
+        fleet,
+        window,
+        await open_counts(store, identity.peer, window, bundle.lookback, clock),
+    )
+
+
+async def stop_listening(nursery: trio.Nursery, ingest: IngestService) -> float:
+    """Read the spool, and cancel the services. Returns the deadline for handing over their errors."""
+    deadline = trio.current_time() + LEAVING
+    await ingest.spool.drain(LEAVING / 2)
+    nursery.cancel_scope.cancel()
+    return deadline

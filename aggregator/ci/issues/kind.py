@@ -10,11 +10,8 @@ An issue that a person closed stays closed, until a run that began later fails.
 | was flaky, and is broken | with its newest failure, also if the issue is open | yes | is removed |
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -26,6 +23,7 @@ from aggregator.github import Compute, Issue, Steps, ask
 from aggregator.issues.bundles import Bundle
 from aggregator.issues.kinds.interface import IssuePlan, Remark
 from aggregator.issues.kinds.phased import PhasedIssue
+from aggregator.issues.kinds.view import WorkView
 from aggregator.issues.knowledge import Knowledge
 from aggregator.issues.outages.outage_text import SHORT_NAME
 from aggregator.issues.task import FilingSettings
@@ -35,9 +33,6 @@ from aggregator.records.record import ErrorRecord
 from aggregator.signature import sign
 from aggregator.state.ci import CiError
 from aggregator.steps import Slowly
-
-if TYPE_CHECKING:
-    from aggregator.issues.listing import Work
 
 FLAKY = "flaky"  # label
 
@@ -89,7 +84,7 @@ class CiIssue(PhasedIssue):
         shows_all = ci_text.read_shown(issue.body) == (error.workflow, error.turn, error.count)
         return shows_all or is_quiet_repeat(issue, error)
 
-    def plan_turn(self, work: Work, issue: Issue) -> Steps[IssuePlan]:
+    def plan_turn(self, work: WorkView, issue: Issue) -> Steps[IssuePlan]:
         error, task, settings = self.error, work.task, work.settings
         is_open = should_be_open(issue, error)
         body = ci_text.with_status(
@@ -129,7 +124,7 @@ def _has_broken(issue: Issue, error: CiError) -> bool:
     return is_news and (ci_text.shows_flaky(issue.body) or not issue.open)
 
 
-def _show_failure(plan: IssuePlan, record: ErrorRecord, work: Work, issue: Issue) -> IssuePlan:
+def _show_failure(plan: IssuePlan, record: ErrorRecord, work: WorkView, issue: Issue) -> IssuePlan:
     """Put this failure into comment, body and title. A title that a person has changed stays."""
     bundle, settings, remark = work.task.bundle, work.settings, plan.remark
     plan = plan._replace(announce_title=sign(record).title)

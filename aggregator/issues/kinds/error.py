@@ -1,9 +1,6 @@
 """An error of a program. The other kinds inherit these answers, and replace those in which they differ."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -13,6 +10,7 @@ from aggregator.issues.bundles import Bundle
 from aggregator.issues.due.periods import total_after
 from aggregator.issues.due.thresholds import Threshold, find_thresholds, is_ruled
 from aggregator.issues.kinds.interface import IssueKind, IssuePlan, Subject
+from aggregator.issues.kinds.view import WorkView
 from aggregator.issues.knowledge import (
     Knowledge,
     Policy,
@@ -41,9 +39,6 @@ from aggregator.state import SharedState, generation_of, issue_subject, joined, 
 from aggregator.state.closing import Closing
 from aggregator.state.patterns import is_pattern
 from aggregator.steps import Slowly
-
-if TYPE_CHECKING:
-    from aggregator.issues.listing import Work
 
 
 class ErrorIssue(IssueKind):
@@ -131,7 +126,7 @@ class ErrorIssue(IssueKind):
     ) -> Slowly[Progress]:
         return judge_return(ending, (yield from self.find_evidence(subject, ending.at)), grace, window)
 
-    def plan_from_list(self, work: Work, listed: Issue, closing: Closing | None) -> IssuePlan | None:
+    def plan_from_list(self, work: WorkView, listed: Issue, closing: Closing | None) -> IssuePlan | None:
         if listed.open:
             is_current = not is_outdated(work, listed) and work.owns(listed)
             return plan_waiting(work, listed) if is_current else None
@@ -141,7 +136,7 @@ class ErrorIssue(IssueKind):
         reason = why_closed(work, listed, closing) if closing else None
         return IssuePlan(reason) if reason else None
 
-    def plan(self, work: Work, issue: Issue, closing: Closing | None) -> Steps[IssuePlan]:
+    def plan(self, work: WorkView, issue: Issue, closing: Closing | None) -> Steps[IssuePlan]:
         yield from ()  # it needs no request
         if closing is None:
             return plan_update(work, issue)

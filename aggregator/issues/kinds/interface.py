@@ -1,12 +1,11 @@
 """The three questions that each kind of issue answers, and the values that go with them."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from typing import NamedTuple, Protocol
 
 from aggregator.counts.tally import ServiceFilter, Total
 from aggregator.github import Issue, Steps
 from aggregator.issues.bundles import Bundle
+from aggregator.issues.kinds.view import WorkView
 from aggregator.issues.knowledge import Knowledge, Policy
 from aggregator.issues.life.endings import Ending, Evidence, Progress
 from aggregator.issues.task import FilingSettings
@@ -14,9 +13,6 @@ from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.state.closing import Closing
 from aggregator.steps import Slowly
-
-if TYPE_CHECKING:
-    from aggregator.issues.listing import Work
 
 
 class Subject(NamedTuple):
@@ -109,10 +105,10 @@ class IssueKind(Protocol):
         """The answer of any node, without GitHub: whether it is back since its issue was closed."""
         ...
 
-    def plan_from_list(self, work: Work, listed: Issue, closing: Closing | None) -> IssuePlan | None:
+    def plan_from_list(self, work: WorkView, listed: Issue, closing: Closing | None) -> IssuePlan | None:
         """A plan without changes, if the list of issues shows enough. `closing`: the listed one, if it is recorded."""
         ...
 
-    def plan(self, work: Work, issue: Issue, closing: Closing | None) -> Steps[IssuePlan]:
+    def plan(self, work: WorkView, issue: Issue, closing: Closing | None) -> Steps[IssuePlan]:
         """The answer of the filer. `issue` was just read, and was not declined. Without a `closing`, it is open."""
         ...

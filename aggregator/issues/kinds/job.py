@@ -1,9 +1,6 @@
 """A scheduled job that has missed a run. Its issue is open while the job is late."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -13,6 +10,7 @@ from aggregator.issues.bundles import Bundle
 from aggregator.issues.due.thresholds import Threshold
 from aggregator.issues.kinds.interface import IssuePlan, Remark, Subject
 from aggregator.issues.kinds.phased import PhasedIssue
+from aggregator.issues.kinds.view import WorkView
 from aggregator.issues.knowledge import Knowledge, Policy
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.text import job_text
@@ -21,9 +19,6 @@ from aggregator.records.record import ErrorRecord
 from aggregator.schedules.misses import total_of_miss
 from aggregator.state.jobs import ScheduledJob
 from aggregator.steps import Slowly
-
-if TYPE_CHECKING:
-    from aggregator.issues.listing import Work
 
 
 @dataclass(frozen=True)
@@ -74,7 +69,7 @@ class JobIssue(PhasedIssue):
     def is_current(self, issue: Issue) -> bool:
         return job_text.read_turn(issue.body) == self.job.turn
 
-    def plan_turn(self, work: Work, issue: Issue) -> Steps[IssuePlan]:
+    def plan_turn(self, work: WorkView, issue: Issue) -> Steps[IssuePlan]:
         del work
         yield from ()  # it needs no request
         if self.is_current(issue):

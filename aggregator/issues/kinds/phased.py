@@ -4,21 +4,16 @@ A hidden comment holds the turn that the issue shows, and each turn is carried o
 closed or reopened stays so until there is news.
 """
 
-from __future__ import annotations
-
 from abc import abstractmethod
-from typing import TYPE_CHECKING
 
 from aggregator.github import Issue, Steps
 from aggregator.issues.kinds.error import ErrorIssue
 from aggregator.issues.kinds.interface import IssuePlan, Remark, Subject
+from aggregator.issues.kinds.view import WorkView
 from aggregator.issues.life.endings import Ending, Progress
 from aggregator.reason import Reason
 from aggregator.state.closing import Closing
 from aggregator.steps import Slowly
-
-if TYPE_CHECKING:
-    from aggregator.issues.listing import Work
 
 
 class PhasedIssue(ErrorIssue):
@@ -41,7 +36,7 @@ class PhasedIssue(ErrorIssue):
         raise NotImplementedError
 
     @abstractmethod
-    def plan_turn(self, work: Work, issue: Issue) -> Steps[IssuePlan]:
+    def plan_turn(self, work: WorkView, issue: Issue) -> Steps[IssuePlan]:
         """`plan` for an issue that is ours to change."""
         raise NotImplementedError
 
@@ -54,11 +49,11 @@ class PhasedIssue(ErrorIssue):
             return Progress("returned", Reason.REOPENING, ending.at)
         return Progress("resolved", self.closed_reason, ending.at)
 
-    def plan_from_list(self, work: Work, listed: Issue, closing: Closing | None) -> IssuePlan | None:
+    def plan_from_list(self, work: WorkView, listed: Issue, closing: Closing | None) -> IssuePlan | None:
         del work, closing
         return self.leave(listed) if self.is_current(listed) else None
 
-    def plan(self, work: Work, issue: Issue, closing: Closing | None) -> Steps[IssuePlan]:
+    def plan(self, work: WorkView, issue: Issue, closing: Closing | None) -> Steps[IssuePlan]:
         if work.owns(issue) and work.may_write(issue):
             return self.plan_turn(work, issue)
         return super().plan(work, issue, closing)

@@ -10,14 +10,11 @@ Everything that follows a closing happens once for each closing. Comments carry 
 first line counts the reopenings. After `flap_limit` of them a person decides. Automatic closings do not count.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from msgspec.structs import replace
 
 from aggregator.github import Issue, has_marker, read_issue_marker
 from aggregator.issues.kinds.interface import IssuePlan, Remark
+from aggregator.issues.kinds.view import WorkView
 from aggregator.issues.life.endings import (
     Ending,
     Evidence,
@@ -40,11 +37,8 @@ from aggregator.issues.triage.lookups import find_resolution
 from aggregator.reason import Reason
 from aggregator.state.closing import Closing
 
-if TYPE_CHECKING:
-    from aggregator.issues.listing import Work
 
-
-def plan_update(work: Work, issue: Issue) -> IssuePlan:
+def plan_update(work: WorkView, issue: Issue) -> IssuePlan:
     task = work.task
     old = read_status(issue.body)
     new = status_of(task.bundle, task.now, old)
@@ -56,7 +50,7 @@ def plan_update(work: Work, issue: Issue) -> IssuePlan:
     return IssuePlan(Reason.UPDATED, body=body)
 
 
-def plan_waiting(work: Work, issue: Issue) -> IssuePlan:
+def plan_waiting(work: WorkView, issue: Issue) -> IssuePlan:
     """Nothing to do now. An update that waits for its hour is looked at again at every tick until it is made."""
     task = work.task
     has_other_key = has_marker(issue.body) and not read_issue_marker(
@@ -70,7 +64,7 @@ def plan_waiting(work: Work, issue: Issue) -> IssuePlan:
     return IssuePlan(Reason.UP_TO_DATE, again=again)
 
 
-def is_outdated(work: Work, issue: Issue) -> bool:
+def is_outdated(work: WorkView, issue: Issue) -> bool:
     task, old = work.task, read_status(issue.body)
     if old is None or needs_update(old, status_of(task.bundle, task.now), work.settings.update_interval):
         return True
@@ -83,7 +77,7 @@ def is_outdated(work: Work, issue: Issue) -> bool:
 # The issue was closed
 
 
-def why_closed(work: Work, issue: Issue, closing: Closing) -> Reason | None:
+def why_closed(work: WorkView, issue: Issue, closing: Closing) -> Reason | None:
     """Why the issue stays closed; None: the error is back."""
     if work.find_progress().reason is Reason.RESOLVING:
         return Reason.CLOSED_QUIET
@@ -94,16 +88,16 @@ def why_closed(work: Work, issue: Issue, closing: Closing) -> Reason | None:
     return Reason.OLD_RELEASE if progress.reason is Reason.OLD_RELEASE else Reason.CLOSED_QUIET
 
 
-def is_fix(work: Work, issue: Issue, closing: Closing) -> bool:
+def is_fix(work: WorkView, issue: Issue, closing: Closing) -> bool:
     """Whether the closing promised that what occurs now has ended."""
     return promises_end(find_ending(work, with_labels(closing, issue)), evidence_of(work))
 
 
-def is_regression(work: Work, closing: Closing) -> bool:
+def is_regression(work: WorkView, closing: Closing) -> bool:
     return judge_closing(work, replace(closing, meaning="fixed")).is_regression
 
 
-def judge_closing(work: Work, closing: Closing) -> Progress:
+def judge_closing(work: WorkView, closing: Closing) -> Progress:
     grace, window = work.settings.closing_grace, work.listed.filed.window
     return judge_return(find_ending(work, closing), evidence_of(work), grace, window)
 
@@ -113,18 +107,18 @@ def with_labels(closing: Closing, issue: Issue) -> Closing:
     return replace(closing, stale=bool(stale_labels(issue)))
 
 
-def find_ending(work: Work, closing: Closing) -> Ending:
+def find_ending(work: WorkView, closing: Closing) -> Ending:
     task = work.task
     return ending_of(closing, find_resolution(work.listed.filed.shared, task.group, task.repository))
 
 
-def evidence_of(work: Work) -> Evidence:
+def evidence_of(work: WorkView) -> Evidence:
     bundle = work.task.bundle
     spans = [] if bundle.outage_since else spans_of(work)
     return Evidence(bundle.total.last, spans, bundle.unfixed, bundle.outage_since)
 
 
-def spans_of(work: Work, *moments: float) -> list[Span]:
+def spans_of(work: WorkView, *moments: float) -> list[Span]:
     """The counts may have expired since the task was made. Then its total must do."""
     total = work.task.bundle.total
     return work.listed.filed.spans(work.task.group, *moments) or [
@@ -132,9 +126,9 @@ def spans_of(work: Work, *moments: float) -> list[Span]:
     ]
 
 
-def plan_reopening(work: Work, issue: Issue, closing: Closing) -> IssuePlan:
+def plan_reopening(work: WorkView, issue: Issue, closing: Closing) -> IssuePlan:
     """Reopen the issue, but after a fix not more often than `flap_limit`."""
-    task, _, settings, listed = work
+    task, settings, listed = work.task, work.settings, work.listed
     event = f"{issue.number}-{int(issue.closed_at)}"
     old, was_fixed = read_status(issue.body), is_fix(work, issue, closing)
     reopened = old.reopened if old else 0

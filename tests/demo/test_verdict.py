@@ -10,7 +10,7 @@ from node.api.schemas.errors import ErrorRow, IssueRef
 from tests.demo.cast import Bug
 from tests.demo.hub import Issue
 from tests.demo.verdict import Facts, judge
-from tests.unit.test_render import BUNDLE
+from tests.unit.issues.text.test_render import BUNDLE
 
 BUG = Bug("checkout", "PaymentError", "high", "with its cause")
 RARE = Bug("greeting", "KeyError", "high", "only once")

@@ -3,7 +3,7 @@
 from aggregator import github as marker
 from aggregator.github import Claim, read_claim
 from aggregator.issues.text.render import IssueStatus, read_status, replace_status, status_line
-from tests.unit.test_render import BUNDLE
+from tests.unit.issues.text.test_render import BUNDLE
 
 KEY = b"k" * 32
 STATUS = IssueStatus(count=5, first=1, last=2)

@@ -16,8 +16,8 @@ from aggregator.steps import finish
 from node import sandbox
 from tests.integration.fake_node import FakeNode
 from tests.integration.programs import PATIENT, ROOT, environment
-from tests.integration.test_sandbox import TOP, entry, pack
-from tests.unit.test_python_package import Files
+from tests.integration.pulls.test_sandbox import TOP, entry, pack
+from tests.unit.pulls.fixers.test_python_package import Files
 
 EXEC = (sys.executable, "-m", "aggregator", "exec", "--")
 # This machine may need them to reach PyPI and npm.

@@ -12,12 +12,12 @@ from aggregator.pulls.fix import Checkout, Fix, script, use_environment
 from aggregator.pulls.fixers import find_fix
 from aggregator.records.record import ErrorRecord
 from tests.integration.projects import EXEC, changed_files, check_fix, record_crash
-from tests.unit import test_code_style as style
-from tests.unit import test_node_package as node
-from tests.unit import test_python_package as python
-from tests.unit import test_small_fixers as small
-from tests.unit.test_fixer_layouts import CODE, POETRY, missing
-from tests.unit.test_python_package import Files
+from tests.unit.pulls.fixers import test_code_style as style
+from tests.unit.pulls.fixers import test_node_package as node
+from tests.unit.pulls.fixers import test_python_package as python
+from tests.unit.pulls.fixers import test_small_fixers as small
+from tests.unit.pulls.fixers.test_fixer_layouts import CODE, POETRY, missing
+from tests.unit.pulls.fixers.test_python_package import Files
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(not shutil.which("bwrap"), reason="needs bubblewrap")]
 

@@ -101,7 +101,7 @@ def find_conflict(changes: Iterable[Change], others: Iterable[PullRecord]) -> in
 
 
 # The breaker. Each pull request whose checks turned green takes one point away, and each other one adds two. With seven
-# points the fixer is off. `tests/unit/test_pull_restraint.py` shows what follows from these numbers.
+# points the fixer is off. `tests/unit/pulls/test_pull_restraint.py` shows what follows from these numbers.
 
 WRONG, RIGHT, OFF = 2, 1, 7
 

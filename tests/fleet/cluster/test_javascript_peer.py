@@ -1,0 +1,134 @@
+"""A peer in another language, written from docs/protocol.md, joins real nodes. Counts are exact on all sides."""
+
+from collections.abc import Callable
+from contextlib import AsyncExitStack
+from pathlib import Path
+
+import msgspec
+import pytest
+import trio
+
+from aggregator.state import Fact, FactKey, IssueState
+from node.clock import SystemClock
+from node.identity import from_seed
+from tests.fleet.javascript import JavascriptPeer, commands, examples, install, javascript_peer
+from tests.integration.meshes import LENGTH, Founders, MeshNode, node
+from tests.unit.cluster.test_protocol import written
+from tests.unit.factories import name, seen
+
+PATIENCE = 300.0  # seconds for the whole test, which takes about ten
+SEED = bytes(range(32))
+ME = from_seed(SEED).peer
+OLD = {name(n): n for n in range(2, 152)}  # three pages
+
+
+@pytest.fixture(scope="module")
+def nodejs() -> list[str]:
+    """The command for Node.js, with the peer's packages installed."""
+    run, npm = commands()
+    install(npm)
+    return run
+
+
+@pytest.mark.long
+def test_another_language_produces_the_examples_of_the_protocol_page(nodejs: list[str]) -> None:
+    assert examples(nodejs, written()) == written()
+
+
+def options(founders: Founders, dial: str) -> dict[str, object]:
+    """The input of the peer: an invitation, not a membership."""
+    return {
+        "seed": SEED.hex(),
+        "fleet": founders.fleet.hex(),
+        "length": LENGTH,
+        "invitation": msgspec.msgpack.encode(founders.invitation).hex(),
+        "invitation_seed": founders.invitation_key.private_bytes_raw().hex(),
+        "dial": dial,
+    }
+
+
+def tally(number: int, count: int) -> list[object]:
+    """A tally of the protocol. The peer only signs and sends it."""
+    return [name(number), count, 1000, 1000.5, 1, name(number), f"ValueError: number {number}", "0" * 16]
+
+
+def counts(some: MeshNode) -> dict[str, int]:
+    return {s: some.counting.ledger.count(s) for s in some.counting.ledger.signatures()}
+
+
+async def until(condition: Callable[[], bool]) -> None:
+    """Wait for a state in this process that has no event."""
+    while not condition():  # noqa: ASYNC110
+        await trio.sleep(0.05)
+
+
+async def equal(peer: JavascriptPeer, some: MeshNode, expected: dict[str, int]) -> None:
+    """Wait until both have exactly these counts, pages and entries of the shared state."""
+    await until(lambda: counts(some) == expected)
+    await peer.wait_for(lambda: peer.state["counts"] == expected, PATIENCE)
+    total = some.mesh.replica.digest.total(0).hex()
+    assert peer.state["sum"] == total
+    # The node forwards an entry before it commits it, so its own sum may still change.
+    await until(lambda: peer.state["sum_of_state"] == some.state.shared.sums.total().hex())
+
+
+@pytest.mark.long
+async def test_pages_and_shared_state_go_both_ways_by_gossip_and_by_sync(
+    nodejs: list[str], tmp_path: Path
+) -> None:
+    founders = Founders()
+    with trio.fail_after(PATIENCE):
+        async with AsyncExitStack() as stack:
+            async with node(founders, tmp_path / "alice", without_key=True) as alice:
+                await alice.counting.count([seen(n, n) for n in OLD.values()], {}, [])
+            alice = await stack.enter_async_context(node(founders, tmp_path / "alice", without_key=True))
+            bob = await stack.enter_async_context(
+                node(founders, tmp_path / "bob", alice.address, without_key=True)
+            )
+            await bob.counting.count([seen(200, 20)], {}, [])
+            expected = {**OLD, name(200): 20}
+            await until(lambda: counts(alice) == counts(bob) == expected)
+            peer = await stack.enter_async_context(
+                javascript_peer(nodejs, **options(founders, alice.address))
+            )
+
+            # Messages are lost if they are sent before both sides know the other's topics.
+            await until(lambda: alice.mesh.replica.peers.state(ME, SystemClock().elapsed()) == "here")
+            await peer.wait_for(lambda: peer.state["came"]["messages"] > 0, PATIENCE)
+
+            # Gossip brings new counts, but not those from before alice's restart.
+            await peer.command(tell=[tally(500, 7), tally(1, 5)], number=0, sequence=1)
+            await alice.counting.count([seen(600, 3)], {}, [])
+            expected |= {name(500): 7, name(1): 5, name(600): 3}
+            await until(lambda: counts(alice) == counts(bob) == expected)
+            await peer.wait_for(lambda: peer.state["counts"].get(name(600)) == 3, PATIENCE)
+            assert peer.state["came"]["sync"] == 0
+            assert name(2) not in peer.state["counts"]
+            assert alice.mesh.replica.why_not(ME) is None
+
+            # Sync brings older entries that were never gossiped.
+            await peer.command(keep=[tally(501, 11)], number=1, sequence=1)
+            await peer.command(sync=True)
+            expected |= {name(501): 11}
+            await equal(peer, alice, expected)
+            assert peer.state["came"]["sync"] > 0
+            assert bob.mesh.replica.peer in peer.state["members"]
+
+            # A later version replaces an entry. An operator's decision and a fact arrive.
+            await peer.command(tell=[tally(500, 9), tally(1, 5)], number=0, sequence=2)
+            await alice.state.decide("mute", name(2), {"until": "rate", "count": 3})
+            filed = FactKey("acme/app", name(1))
+            await bob.state.put_fact(filed, Fact(IssueState.FILED, 1785758460.0, 7))
+            # the sums that `equal` compares must include this fact
+            await until(lambda: alice.state.shared.fact(filed) is not None)
+            expected |= {name(500): 9}
+            await peer.wait_for(lambda: peer.state["decisions"] == [name(2)], PATIENCE)
+            await until(
+                lambda: counts(bob) == expected and bob.state.shared.value("mute", name(2)) is not None
+            )
+            await equal(peer, alice, expected)
+
+            # bob sent this before his membership chain had arrived
+            assert peer.state["refused"].keys() <= {"stranger"}
+            assert alice.mesh.refused() == {}
+            assert alice.mesh.sync.counts["bad_answers"] == 0

@@ -1,0 +1,1 @@
+"""Rules, patterns, and what people decide about errors."""

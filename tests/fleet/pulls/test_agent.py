@@ -1,0 +1,86 @@
+"""The real mini-swe-agent in the real sandbox, with a scripted model on loopback. Each attempt installs it."""
+
+import time
+
+import pytest
+
+from aggregator.pulls.fixers.engine import engine_fix
+from node.config.values import Secret
+from node.pulls.agent.models import LanguageModel
+from node.pulls.agent.setup import agent_command, agent_variables
+from tests.integration.projects import INDEX, check_fix
+from tests.integration.pulls.fixers.test_engine import (
+    EXPLAIN,
+    FINISH,
+    KEY,
+    PROJECT,
+    PROVE,
+    REPAIR,
+    serve_model,
+)
+from tests.unit.pulls.fixers.test_engine_fix import RECORD
+
+pytestmark = pytest.mark.slow
+
+GREET = """
+echo 'greet = lambda name: f"Hello, {name}"' >greet.py
+printf 'from greet import greet\\ndef test_greet(): assert greet("you") == "Hello, you"\\n' >test_greet.py
+"""
+
+
+def wait_for_drafts(shop, node, count):
+    """The newest one."""
+    end = time.monotonic() + 1800
+    while len(pulls := shop.github.get("pulls").json()) < count:
+        assert not [row for row in node.cli("pulls", "list") if row["state"] == "refused"]
+        assert time.monotonic() < end
+        time.sleep(10)
+    return pulls[0]
+
+
+def test_logic_bug_and_labelled_issue_each_become_a_draft(shop, start):
+    files = PROJECT | {"greet.py": 'greet = lambda name: f"Helo, {name}"\n'}
+    shop.hub.steer("/commits", {"repository": shop.name, "files": files})
+    with serve_model("env", REPAIR, PROVE, EXPLAIN, FINISH, GREET) as (address, requests):
+        node = start(
+            changed={
+                "pulls.repositories": [shop.name],
+                "pulls.model": "openai/gpt-5",
+                "pulls.environment": list(INDEX),
+            },
+            environment={"OPENAI_API_KEY": KEY, "OPENAI_BASE_URL": address, **INDEX},
+        )
+        node.report({"type": "ZeroDivisionError", "message": "division by zero", "count": 3})
+        first = wait_for_drafts(shop, node, 1)
+        issue = {
+            "title": "The greeting has a typo",
+            "labels": ["auto-heal"],
+            "login": "writer",
+            "permission": "push",
+        }
+        shop.hub.steer("/issues", {"repository": shop.name, **issue})
+        second = wait_for_drafts(shop, node, 2)
+    for pull, test in ((first, "test_empty.py"), (second, "test_greet.py")):
+        before, _, after = pull["body"].partition("**passes**")
+        assert pull["draft"]
+        assert f"FAILED {test}" in before
+        assert "2 passed" in after
+    assert "LITELLM_LOCAL_MODEL_COST_MAP=True" in requests[1]
+    assert issue["title"] in requests[-1]
+    assert KEY not in "".join(requests)
+    assert node.cli("pulls", "analyze")["fixers"][0]["proposed"] == 2
+
+
+async def test_model_without_a_price_stops_after_50_steps_and_its_fallback_at_the_cost():
+    with (
+        serve_model(*["true"] * 99, name="local") as (own, steps),
+        serve_model(*["true"] * 99) as (paid, calls),
+    ):
+        models = [
+            LanguageModel("openai/local", own, Secret(KEY)),
+            LanguageModel("openai/gpt-5", paid, Secret(KEY)),
+        ]
+        fix = engine_fix(agent_command(0.0003), ("true",), RECORD)
+        checked = await check_fix(fix, PROJECT, **agent_variables(models))
+    assert (len(steps), len(calls)) == (50, 3), checked.output
+    assert "gpt-5 reached pulls.cost_per_attempt" in checked.output

@@ -1,0 +1,85 @@
+"""The command `aggregator` after `pip install .`, without the packages of the node."""
+
+import os
+import shutil
+import subprocess
+import sys
+import venv
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).parents[3]
+
+
+@pytest.fixture(scope="module")
+def installed(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """A virtual environment that contains only this project."""
+    folder = tmp_path_factory.mktemp("client")
+    for name in ("aggregator", "node"):
+        shutil.copytree(
+            ROOT / name, folder / "source" / name, ignore=shutil.ignore_patterns("__pycache__")
+        )
+    for name in ("pyproject.toml", "README.md"):
+        shutil.copy(ROOT / name, folder / "source")
+    build = [sys.executable, "-c", "import setuptools.build_meta as build; build.build_wheel('..')"]
+    subprocess.run(build, cwd=folder / "source", check=True, capture_output=True)
+    (wheel,) = folder.glob("*.whl")
+    venv.create(folder / "venv", symlinks=True)
+    pip = [sys.executable, "-m", "pip", "--python", str(folder / "venv" / "bin" / "python")]
+    subprocess.run(
+        [*pip, "install", "--no-deps", "--no-compile", str(wheel)], check=True, capture_output=True
+    )
+    return folder / "venv"
+
+
+def run(*command: str, folder: Path, **variables: str) -> subprocess.CompletedProcess[str]:
+    environment = {
+        "PATH": os.environ["PATH"],
+        "AGGREGATOR_SOCKET": str(folder / "no-node.sock"),
+        "AGGREGATOR_SPOOL": str(folder / "spool"),
+        **variables,
+    }
+    return subprocess.run(
+        command, cwd=folder, env=environment, capture_output=True, text=True, input="given"
+    )
+
+
+@pytest.mark.long
+def test_exec_ignores_modules_in_the_current_folder(installed: Path, tmp_path: Path) -> None:
+    for name in ("node.py", "typing.py", "subprocess.py", "signal.py"):
+        (tmp_path / name).write_text("raise SystemExit('the wrong file was imported')\n")
+    script = 'cat; echo " $PYTHONPATH $*"; echo error >&2; exit 3'
+    for path in ("", ":/elsewhere", "."):  # an empty entry is the current folder
+        command = ("exec", "--", "sh", "-c", script, "sh", "--", "--help")
+        done = run(f"{installed}/bin/aggregator", *command, folder=tmp_path, PYTHONPATH=path)
+        assert (done.returncode, done.stdout) == (3, f"given {path} -- --help\n")
+        assert done.stderr.startswith("error\n")
+        assert "wrong file" not in done.stderr
+    spooled = b"".join(path.read_bytes() for path in (tmp_path / "spool").iterdir())
+    assert spooled.count(b'"exit_status":3') == 3
+
+
+@pytest.mark.long
+def test_other_commands_say_how_to_install_the_node(installed: Path, tmp_path: Path) -> None:
+    for arguments in (("status",), ("doctor",), ("node",)):
+        done = run(f"{installed}/bin/aggregator", *arguments, folder=tmp_path)
+        assert (done.returncode, done.stdout) == (1, "")
+        assert done.stderr.endswith(
+            "To install the node: run `make venv` in a clone of error-aggregator (docs/install.md)\n"
+        )
+        assert len(done.stderr.splitlines()) == 1
+
+
+@pytest.mark.long
+def test_exec_runs_the_command_if_the_library_is_broken(installed: Path, tmp_path: Path) -> None:
+    (module,) = installed.glob("lib/python*/site-packages/aggregator/client/capture.py")
+    module.write_text("raise RuntimeError('broken')\n")
+    done = run(f"{installed}/bin/aggregator", "exec", "sh", "-c", "cat; exit 3", folder=tmp_path)
+    assert (done.returncode, done.stdout) == (3, "given")
+    assert (
+        done.stderr == "aggregator exec: cannot report errors from this command: RuntimeError: broken\n"
+    )
+    missing = run(f"{installed}/bin/aggregator", "exec", "no-such-command", folder=tmp_path)
+    assert missing.returncode == 127
+    assert missing.stderr.endswith("no-such-command: No such file or directory\n")

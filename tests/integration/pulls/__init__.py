@@ -1,0 +1,1 @@
+"""Fixes and their pull requests."""

@@ -1,0 +1,1 @@
+"""Failed runs of CI."""

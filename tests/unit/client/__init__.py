@@ -1,0 +1,1 @@
+"""The library, `exec`, `follow` and failed units."""

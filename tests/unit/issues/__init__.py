@@ -1,0 +1,1 @@
+"""From an error that is due to the end of its issue."""

@@ -1,0 +1,1 @@
+"""What a log or a command's output says."""

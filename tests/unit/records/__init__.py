@@ -1,0 +1,1 @@
+"""Records, samples, and the events of SDKs."""

@@ -1,0 +1,1 @@
+"""The name and the title of an error."""

@@ -21,8 +21,9 @@ from aggregator.state import (
     generation_of,
     joined,
 )
+from aggregator.state.cover import Cover
 from aggregator.state.lookups import pattern_of
-from aggregator.state.outages import Cover, is_outage, members_of, outage_of, outage_title
+from aggregator.state.outages import is_outage, members_of, outage_of, outage_title
 from aggregator.steps import Slowly
 
 

@@ -16,12 +16,12 @@ from aggregator.state.aftermath import Aftermath
 from aggregator.state.ci import CiError, Cursor, PullRound, Summary
 from aggregator.state.closing import Closing, Predecessor
 from aggregator.state.conversation import Conversation, RoundRequest
+from aggregator.state.cover import CauseName, Cover
 from aggregator.state.entries import Decision
 from aggregator.state.erasures import Cutoff
 from aggregator.state.fixes import AgentRun, BrokenCheck, FixRequest, MergedFix, ShownDiff
 from aggregator.state.jobs import ScheduledJob
 from aggregator.state.news import Announcement
-from aggregator.state.outages import CauseName, Cover
 from aggregator.state.patterns import Pattern
 from aggregator.state.pull import PullRecord
 from aggregator.state.rules import Rule

@@ -4,7 +4,7 @@ from typing import Annotated
 
 import msgspec
 
-from aggregator.state.outages import Seconds
+from aggregator.state.cover import Seconds
 
 NO_REPOSITORY = "-"  # in a subject
 

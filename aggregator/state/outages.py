@@ -5,71 +5,50 @@ and markers. So all outages of one cause share an issue.
 """
 
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING, Annotated
 
 import msgspec
 
+from aggregator.state.cover import Cover
 from aggregator.state.entries import Decision
-
-if TYPE_CHECKING:  # it imports the table of kinds, which imports this file
-    from aggregator.state.shared import SharedState
+from aggregator.state.shared import SharedState
+from aggregator.upgrade.names import serve_old_names
 
 PREFIX = "c1-"  # the cause follows
-WORDS_CHARS = 200
 APART = 1_800  # seconds; the beginnings of two outages of one cause are further apart
-
-Seconds = Annotated[int, msgspec.Meta(ge=0, lt=2**38)]  # Unix seconds
-
-
-class Cover(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The part of one group in an outage."""
-
-    cause: Annotated[str, msgspec.Meta(pattern=r"\A[0-9a-f]{1,32}\Z")]
-    since: Seconds  # when the outage began
-    until: Seconds = 0  # when a node found that it had ended; 0: it lasts
-    last: Seconds = 0  # the last occurrence of the group before that
-    left: bool = False  # the group has reached its threshold afterwards, and is on its own again
-
-
-class CauseName(msgspec.Struct, frozen=True):
-    """Counts have only the hash of a cause. So the first node that reads a sample names it for the fleet."""
-
-    words: Annotated[str, msgspec.Meta(min_length=1, max_length=WORDS_CHARS)]  # redacted
-    since: Seconds  # when the outage began that was named
 
 
 def is_outage(name: str) -> bool:
     return name.startswith(PREFIX)
 
 
-def cover_of(shared: "SharedState", group: str) -> Cover | None:
+def cover_of(shared: SharedState, group: str) -> Cover | None:
     value = shared.value("outage", group)
     return msgspec.convert(value, Cover) if value else None
 
 
-def outage_of(shared: "SharedState", group: str) -> str:
+def outage_of(shared: SharedState, group: str) -> str:
     """The name of the outage that covers a canonical group; empty if there is none."""
     cover = cover_of(shared, group)
     return PREFIX + cover.cause if cover and not cover.left else ""
 
 
-def members_of(shared: "SharedState", outage: str) -> Mapping[str, Cover]:
+def members_of(shared: SharedState, outage: str) -> Mapping[str, Cover]:
     """The groups of an outage, also those that have left it."""
     return all_outages(shared).get(outage, {})
 
 
-def outage_title(shared: "SharedState", outage: str, error_title: str) -> str:
+def outage_title(shared: SharedState, outage: str, error_title: str) -> str:
     """The title of one of its errors must do until the cause has a name."""
     name = shared.value("cause", outage)
     return f"Outage: {name['words'] if name else error_title}"
 
 
-def lasting_outages(shared: "SharedState") -> dict[str, int]:
+def lasting_outages(shared: SharedState) -> dict[str, int]:
     """When each began, in Unix seconds."""
     return {outage: since for outage in all_outages(shared) if (since := _began_at(shared, outage))}
 
 
-def returned_at(shared: "SharedState", name: str) -> int:
+def returned_at(shared: SharedState, name: str) -> int:
     """When an outage began, if it lasts and is not the first of its cause; else 0."""
     if not (since := _began_at(shared, name)):
         return 0
@@ -78,19 +57,19 @@ def returned_at(shared: "SharedState", name: str) -> int:
     return since if since - min(earlier) > APART else 0
 
 
-def _began_at(shared: "SharedState", outage: str) -> int:
+def _began_at(shared: SharedState, outage: str) -> int:
     return min(
         (cover.since for cover in members_of(shared, outage).values() if not cover.until), default=0
     )
 
 
-def with_covered(shared: "SharedState", names: set[str]) -> set[str]:
+def with_covered(shared: SharedState, names: set[str]) -> set[str]:
     """`names`, and the groups that the outages among them cover."""
     outages = (members for outage, members in all_outages(shared).items() if outage in names)
     return names | {group for members in outages for group, cover in members.items() if not cover.left}
 
 
-def all_outages(shared: "SharedState") -> Mapping[str, Mapping[str, Cover]]:
+def all_outages(shared: SharedState) -> Mapping[str, Mapping[str, Cover]]:
     return shared.derived("outage", _by_outage)
 
 
@@ -101,3 +80,6 @@ def _by_outage(decisions: Iterator[Decision]) -> dict[str, dict[str, Cover]]:
             cover = msgspec.convert(decision.value, Cover)
             outages.setdefault(PREFIX + cover.cause, {})[decision.subject] = cover
     return outages
+
+
+__getattr__ = serve_old_names(__name__)

@@ -1,15 +1,11 @@
 """The triage of an error: orders to resolve it, other commands, and the turns of its issue."""
 
-from collections.abc import Iterable, Iterator
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import Annotated, Any
 
 import msgspec
 
-from aggregator.state.entries import Decision
 from aggregator.text import truncate
-
-if TYPE_CHECKING:  # it imports the table of kinds, which imports this file
-    from aggregator.state.shared import SharedState
+from aggregator.upgrade.names import serve_old_names
 
 KEPT = 12  # deeds in one decision: the latest ones. With the longest names, they just fit
 NAME_BYTES = 64  # of a person or a machine
@@ -77,22 +73,4 @@ def make_deed(now: float, action: str, by: str, machine: str = "", detail: str =
     return Deed(int(now * 1000), action, by, machine, truncate(detail, DETAIL_BYTES))
 
 
-def log_command(shared: "SharedState", groups: Iterable[str], deed: Deed, peer: str) -> list[Decision]:
-    """Each node has a list of its own for an error, so two nodes that write at once lose nothing."""
-    entry, subjects = as_value(deed), (f"{group} {peer}" for group in dict.fromkeys(groups))
-    return [
-        shared.decide("commands", each, [*(shared.value("commands", each) or ()), entry][-KEPT:], peer)
-        for each in subjects
-    ]
-
-
-def find_commands(shared: "SharedState", group: str) -> set[Deed]:
-    """The commands of all nodes about this very group."""
-    return msgspec.convert(shared.derived("commands", _by_group).get(group, []), set[Deed])
-
-
-def _by_group(decisions: Iterator[Decision]) -> dict[str, list[Any]]:
-    found: dict[str, list[Any]] = {}
-    for each in decisions:
-        found.setdefault(each.subject.partition(" ")[0], []).extend(each.value or ())
-    return found
+__getattr__ = serve_old_names(__name__)

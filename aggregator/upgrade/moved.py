@@ -147,5 +147,7 @@ MOVED: dict[str, list[str]] = {
     "pulls.workflow_file": ["pulls.files.workflow_file"],
     "records.parse_traceback": ["records.record", "output.traces"],
     "schedules.issue": ["issues.kinds.job"],
+    "state.outages": ["state.cover"],
+    "state.triage": ["state.commands"],
     "upgrade": ["upgrade.formats"],
 }

@@ -13,7 +13,8 @@ from aggregator.cluster.replica import is_host_decision
 from aggregator.cluster.retiring import find_extensions
 from aggregator.state import MACHINE_CHARS, Decision, Fact, FactKey, SharedState, join
 from aggregator.state.archive import peer_of
-from aggregator.state.triage import Deed, log_command
+from aggregator.state.commands import log_command
+from aggregator.state.triage import Deed
 from node.clock import Clock
 from node.store.archive import CHUNK, StoredArchive, keep_current, read_other_decisions, read_unindexed
 from node.store.database import StoreError

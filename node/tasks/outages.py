@@ -17,7 +17,8 @@ from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_strictly
 from aggregator.signature.cause import find_cause
 from aggregator.state import Decision
-from aggregator.state.outages import PREFIX, WORDS_CHARS, CauseName, Cover, all_outages, members_of
+from aggregator.state.cover import WORDS_CHARS, CauseName, Cover
+from aggregator.state.outages import PREFIX, all_outages, members_of
 from aggregator.steps import Slowly
 from aggregator.text import one_line
 from node.clock import run_in_slices

@@ -9,7 +9,7 @@ from aggregator.counts.history import DAY, KEPT_DAYS, History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.sums import Sum, add_sums
 from aggregator.counts.tally import ServiceFilter, Tally, Total, combine
-from aggregator.state.outages import Cover
+from aggregator.state.cover import Cover
 from aggregator.steps import Slowly
 from aggregator.upgrade.names import serve_old_names
 

@@ -31,7 +31,8 @@ from aggregator.issues.knowledge import Knowledge, Policy, signatures_of
 from aggregator.issues.rules.counting import without_excluded
 from aggregator.reason import Reason
 from aggregator.state import Decision, canonical, generation_of
-from aggregator.state.outages import PREFIX, Cover, all_outages, cover_of, members_of
+from aggregator.state.cover import Cover
+from aggregator.state.outages import PREFIX, all_outages, cover_of, members_of
 from aggregator.steps import Slowly
 
 FEWEST = 5  # errors of an outage

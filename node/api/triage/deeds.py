@@ -9,7 +9,8 @@ from msgspec.structs import replace
 from aggregator.issues.triage.lookups import describe_closing
 from aggregator.state import SharedState, canonical, issue_subject, machine_name
 from aggregator.state.closing import Closing
-from aggregator.state.triage import Deed, IssueLog, find_commands, make_deed, name_person
+from aggregator.state.commands import find_commands
+from aggregator.state.triage import Deed, IssueLog, make_deed, name_person
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
 from node.api.schemas.errors import DecisionRow

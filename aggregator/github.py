@@ -40,6 +40,7 @@ from aggregator.counts.tally import Total
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.state import Fact, FactKey
+from aggregator.state.declaration import Declared, Names
 from aggregator.upgrade.formats import former_event, upgrade_claim
 
 Kind = Literal["issue", "pull"]  # what a claim gives the right to create
@@ -461,6 +462,10 @@ class SaveDecision(Call[None], frozen=True):
     kind: str
     subject: str
     value: Any
+
+
+def save_decision(kind: Declared[T, *Names], *names: *Names, value: T | None) -> Steps[None]:
+    return ask(SaveDecision(*kind.change(*names, value=value)))
 
 
 class SaveOrder(Call[None], frozen=True):

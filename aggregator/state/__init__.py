@@ -1,5 +1,6 @@
 """Replicated data that is not counts: which errors have issues, and the decisions of operators."""
 
+from aggregator.state.declaration import issue_subject, merge_subject
 from aggregator.state.entries import Decision, Fact, FactKey, IssueState, is_well_formed, join
 from aggregator.state.kinds import MACHINE_CHARS, is_valid_decision
 from aggregator.state.lookups import (
@@ -7,11 +8,9 @@ from aggregator.state.lookups import (
     generation_of,
     is_muted,
     is_stopped,
-    issue_subject,
     joined,
     machine_name,
     machine_names,
-    merge_subject,
     peers_named,
 )
 from aggregator.state.pull import PullRecord, read_pull

@@ -5,9 +5,10 @@ from typing import Any
 
 import msgspec
 
+from aggregator.state.declaration import as_value
 from aggregator.state.entries import Decision
 from aggregator.state.shared import SharedState
-from aggregator.state.triage import KEPT, Deed, as_value
+from aggregator.state.triage import KEPT, Deed
 
 
 def log_command(shared: SharedState, groups: Iterable[str], deed: Deed, peer: str) -> list[Decision]:

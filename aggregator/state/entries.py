@@ -53,6 +53,11 @@ class Decision(msgspec.Struct, frozen=True, array_like=True):
     version: Annotated[int, msgspec.Meta(ge=1, lt=2**53)]
     origin: str  # peer id of the node where it was made
 
+    @property
+    def names(self) -> list[str]:
+        """Those in its subject. If it is about a group, that comes first."""
+        return self.subject.split(" ")
+
     def rank(self) -> tuple[int, str, bytes]:
         return self.version, self.origin, encode(self.value, order="deterministic")
 

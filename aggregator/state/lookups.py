@@ -4,27 +4,19 @@ from collections.abc import Container, Iterable, Iterator, Mapping
 from itertools import chain
 from typing import NamedTuple
 
+from aggregator.state.declaration import issue_subject
 from aggregator.state.entries import Decision
 from aggregator.state.erasures import ERASE, Erasures, index_erasures
 from aggregator.state.kinds import is_host_name
 from aggregator.state.patterns import Pattern, index_patterns, is_pattern
 from aggregator.state.rules import Rules, index_rules
 from aggregator.state.shared import SharedState
+from aggregator.upgrade.names import serve_old_names
 
 
 def is_stopped(shared: SharedState) -> bool:
     """Whether an operator has stopped everything that the fleet does on GitHub."""
     return shared.value("panic", "fleet") is not None
-
-
-def merge_subject(a: str, b: str) -> str:
-    """The subject of the decision that two groups are one bug."""
-    return " ".join(sorted((a, b)))
-
-
-def issue_subject(group: str, repository: str) -> str:
-    """The subject of a decision about the issue of a group in one repository."""
-    return f"{group} {repository.lower()}"
 
 
 def joined(shared: SharedState, group: str) -> frozenset[str]:
@@ -157,3 +149,6 @@ def first_name(shared: SharedState, repository: str) -> str:
             return min(names[names.index(earlier) :])
         names.append(earlier)
     return names[-1]
+
+
+__getattr__ = serve_old_names(__name__)

@@ -4,7 +4,9 @@ from collections.abc import Callable, Container, Iterator
 from typing import Any, NamedTuple, TypeVar
 
 from aggregator.counts.history import DAY
+from aggregator.state import kinds
 from aggregator.state.archive import MachineArchive
+from aggregator.state.declaration import Declared, Names
 from aggregator.state.entries import Decision, Fact, FactKey, IssueState, join
 from aggregator.state.kinds import is_valid_decision
 from aggregator.state.legacy import legacy_accepts
@@ -18,19 +20,14 @@ Entry = Decision | tuple[FactKey, Fact]
 
 # Sync sends a lower rank first. A node that lacks these decisions does the most harm.
 RANKS = {
-    "ban": 0,
-    "panic": 0,
-    "erase": 1,
-    "setting": 1,
-    "rule": 1,
-    "mute": 2,
-    "forget": 2,
-    "resolve": 2,
-    "issue-log": 2,
-    "suppress": 2,
-    "merge": 2,
-    "pattern": 2,
-    "generation": 2,
+    kind.name: rank
+    for rank, some in (
+        (0, (kinds.BAN, kinds.PANIC)),
+        (1, (kinds.ERASE, kinds.SETTING, kinds.RULE)),
+        (2, (kinds.MUTE, kinds.FORGET, kinds.RESOLVE, kinds.ISSUE_LOG, kinds.SUPPRESS)),
+        (2, (kinds.MERGE, kinds.PATTERN, kinds.GENERATION)),
+    )
+    for kind in some
 }
 OTHER_RANK, FACT_RANK = 3, 4
 
@@ -144,8 +141,25 @@ class SharedState:
         changed, self._changed = self._changed, set()
         return changed
 
-    def value(self, kind: str, subject: str) -> Any:
+    def read(self, kind: Declared[T, *Names], *names: *Names) -> T | None:
         """The value of a decision. None if there is none, it was withdrawn, or this version cannot read it."""
+        stored = self.value(kind.name, kind.subject.join(*names))
+        return None if stored is None else kind.parse(stored)
+
+    def find(self, kind: Declared[T, *Names], *names: *Names) -> Decision | None:
+        """The decision that is stored, unchecked. It may be withdrawn."""
+        return self.decision(kind.name, kind.subject.join(*names))
+
+    def items(self, kind: Declared[T, *Names]) -> Iterator[tuple[*Names, T]]:
+        """The names and the value of each decision of a kind that is in force."""
+        for each in self.decisions(kind.name):
+            if each.value is not None:
+                yield *kind.subject.split(each.subject), kind.parse(each.value)
+
+    # The same by text, for code that handles decisions of any kind.
+
+    def value(self, kind: str, subject: str) -> Any:
+        """Like `read`, with the value as it is stored."""
         if kind in self.archive.kinds:
             decision = _if(is_valid_decision, self.decision(kind, subject))
         else:

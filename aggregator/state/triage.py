@@ -1,6 +1,6 @@
 """The triage of an error: orders to resolve it, other commands, and the turns of its issue."""
 
-from typing import Annotated, Any
+from typing import Annotated
 
 import msgspec
 
@@ -53,11 +53,6 @@ class IssueLog(msgspec.Struct, frozen=True, omit_defaults=True):
 class Assigned(msgspec.Struct, frozen=True):
     number: int
     logins: tuple[str, ...]
-
-
-def as_value(entry: object) -> Any:
-    """The value of a decision, as other nodes decode it."""
-    return msgspec.msgpack.decode(msgspec.msgpack.encode(entry))
 
 
 def name_person(by: str, machine: str) -> str:

@@ -147,7 +147,8 @@ MOVED: dict[str, list[str]] = {
     "pulls.workflow_file": ["pulls.files.workflow_file"],
     "records.parse_traceback": ["records.record", "output.traces"],
     "schedules.issue": ["issues.kinds.job"],
+    "state.lookups": ["state.declaration"],
     "state.outages": ["state.cover"],
-    "state.triage": ["state.commands"],
+    "state.triage": ["state.commands", "state.declaration"],
     "upgrade": ["upgrade.formats"],
 }

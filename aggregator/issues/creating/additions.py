@@ -13,7 +13,8 @@ from aggregator.issues.listing import Work, comment_once
 from aggregator.issues.task import Outcome
 from aggregator.issues.text import render
 from aggregator.state import issue_subject
-from aggregator.state.triage import Assigned, as_value
+from aggregator.state.declaration import as_value
+from aggregator.state.triage import Assigned
 from aggregator.text import exact_span
 
 TRIES = 5

@@ -37,7 +37,8 @@ from aggregator.issues.triage.lookups import describe_closing, find_log
 from aggregator.reason import Reason
 from aggregator.state import joined
 from aggregator.state.closing import Closing, Meaning
-from aggregator.state.triage import KEPT, Deed, IssueLog, as_value
+from aggregator.state.declaration import as_value
+from aggregator.state.triage import KEPT, Deed, IssueLog
 
 STEPS = 5  # the node follows this many links from a duplicate to its original
 

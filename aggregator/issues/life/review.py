@@ -18,7 +18,8 @@ from aggregator.issues.text.mute_note import shows_mute, with_mute
 from aggregator.issues.triage.lookups import find_assignees
 from aggregator.reason import Reason
 from aggregator.state import canonical, joined
-from aggregator.state.triage import Assigned, as_value
+from aggregator.state.declaration import as_value
+from aggregator.state.triage import Assigned
 
 POLLED = 10  # issues of each sort that a run reads although nothing shows a change
 CHANGED = 50  # issues whose change a run takes up; the others follow in later runs

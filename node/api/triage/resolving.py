@@ -9,7 +9,8 @@ from aggregator.issues.triage.orders import Change
 from aggregator.issues.triage.resolve import make_order
 from aggregator.reason import Reason
 from aggregator.state import is_stopped, machine_name
-from aggregator.state.triage import Deed, as_value
+from aggregator.state.declaration import as_value
+from aggregator.state.triage import Deed
 from aggregator.steps import Slowly
 from node.api.errors.index import ErrorIndex
 from node.api.fleet.health import machines_without

@@ -1,7 +1,7 @@
 """All commands count errors alike, and `bundle` names the threshold that holds one back."""
 
 from aggregator.state.ci import service_of
-from aggregator.state.lookups import merge_subject
+from aggregator.state.declaration import merge_subject
 from node.api.errors.census import count_listed
 from node.api.errors.index import ErrorIndex
 from node.api.queries import Queries

@@ -4,7 +4,7 @@ import pytest
 
 from aggregator.state import Fact, FactKey, IssueState
 from aggregator.state.closing import Closing
-from aggregator.state.triage import as_value
+from aggregator.state.declaration import as_value
 from node.api.commands import Commands
 from node.api.queries import Queries
 from node.api.schemas.decisions import DecisionRequest

@@ -17,9 +17,10 @@ from aggregator.reason import Reason
 from aggregator.state import SharedState
 from aggregator.state.ci import CiError, Occurrence, Position
 from aggregator.state.commands import find_commands, log_command
+from aggregator.state.declaration import as_value
 from aggregator.state.jobs import JobRun, Miss, ScheduledJob
 from aggregator.state.rules import Rule
-from aggregator.state.triage import KEPT, as_value, make_deed
+from aggregator.state.triage import KEPT, make_deed
 from aggregator.steps import finish
 from tests.unit.desk import WINDOW, Desk, Killed, github
 from tests.unit.factories import name

@@ -7,7 +7,7 @@ twice and none is missed. Each page is converted at once, because strangers may 
 from collections.abc import Callable, Mapping
 from datetime import datetime
 from functools import partial
-from typing import Any, ClassVar, Generic, NamedTuple, Protocol, TypeVar
+from typing import Any, Generic, NamedTuple, Protocol, TypeVar
 from urllib.parse import quote
 
 import msgspec
@@ -319,8 +319,8 @@ async def add_assignees(session: Session, call: AddAssignees) -> tuple[str, ...]
 
 
 class AboutIssue(Protocol):
-    action: ClassVar[str]
-
+    @property
+    def action(self) -> str: ...
     @property
     def repository(self) -> str: ...
     @property

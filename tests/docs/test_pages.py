@@ -12,7 +12,7 @@ from tests.integration.run_cli import verbs
 from tests.library import page
 
 DOCS = ROOT / "docs"
-DOCTOR = [*(ROOT / "node" / "ops" / "doctor").glob("*.py"), ROOT / "node" / "cli" / "doctor.py"]
+DOCTOR = [*(ROOT / "node" / "ops" / "doctor").glob("*.py"), *(ROOT / "node").rglob("doctor.py")]
 
 
 def text(name: str) -> str:

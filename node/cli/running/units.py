@@ -20,7 +20,7 @@ from aggregator.client.unit_choice import DROP_IN, WATCHER, find_unit_folder, is
 from aggregator.client.unit_runs import SECONDS, SETTLE_SECONDS, Manager, report_run
 from node.cli.command import Answer, Cli, Problem, Usage
 
-UNITS = Path(__file__).parents[1] / "systemd"
+UNITS = Path(__file__).parents[2] / "systemd"
 TEMPLATE = "error-aggregator-failed@.service"
 ON_FAILURE = "[Unit]\nOnFailure=error-aggregator-failed@%n.service\n"
 EXEMPT = (TEMPLATE, "error-aggregator-sandbox@.service")  # the template would start itself without end

@@ -5,6 +5,7 @@ from typing import Literal, NamedTuple
 
 from aggregator.cluster.replica import Replica
 from aggregator.counts.history import DAY
+from aggregator.state import kinds
 
 
 class LastHeard(NamedTuple):
@@ -48,8 +49,8 @@ def find_absences(
     heard = {**earlier, **find_last_heard(replica, now, elapsed)}
     online = {replica.peer, *replica.peers.here(elapsed)}
     found: dict[str, Absence] = {}
-    filers = [each.value["peer"] for each in replica.state.decisions("filer") if each.value]
-    goodbyes = {each.subject: each.value for each in replica.state.kept("goodbye")}
+    filers = [filer["peer"] for _, filer in replica.state.items(kinds.FILER)]
+    goodbyes = {each.subject: each.value for each in replica.state.kept(kinds.GOODBYE.name)}
     wanted = set(also) if only else {*heard, *filers, *also}
     for peer, member in replica.roster.latest(wanted - online, only=only).items():
         if peer in online:

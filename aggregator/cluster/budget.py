@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from aggregator.cluster.outbox import Outbox, RateLimit
 from aggregator.counts.page import Content, PageKey
-from aggregator.state import Decision, Fact, FactKey, IssueState
+from aggregator.state import Decision, Fact, FactKey, IssueState, kinds
 from aggregator.state.patterns import is_automatic
 
 SMALL = 20  # nodes that need no turns
@@ -113,6 +113,8 @@ class Budget:
 
     def _is_made_everywhere(self, decision: Decision) -> bool:
         """Every node finds outages and the members of patterns, and ends a mute in the name of its author."""
-        if decision.kind == "merge":
+        if decision.kind == kinds.MERGE.name:
             return is_automatic(decision)
-        return decision.kind == "outage" or (decision.kind == "mute" and decision.origin != self._peer)
+        return decision.kind == kinds.OUTAGE.name or (
+            decision.kind == kinds.MUTE.name and decision.origin != self._peer
+        )

@@ -47,6 +47,7 @@ from aggregator.state import (
     is_valid_decision,
     is_well_formed,
     join,
+    kinds,
 )
 from aggregator.state.legacy import LEGACY_VERSION
 from aggregator.state.light import LightMachine
@@ -127,7 +128,7 @@ def check_decision(decision: Decision, roster: Roster, now: float) -> Reason | N
 def is_host_decision(decision: Decision, now: float) -> bool:
     """Whether this is a host name that `check_decision` accepts."""
     return (
-        decision.kind == "machine"
+        decision.kind == kinds.MACHINE.name
         and is_valid_decision(decision)
         and len(msgspec.msgpack.encode(decision)) <= DECISION_BYTES
         and decision.version <= (now + FUTURE) * 1000
@@ -170,10 +171,10 @@ class Replica:
         self.takes_light: set[str] = set()  # neighbours that keep the pages of light nodes
         self.light = LightMembers(state.light, lambda: self.roster)
         roster.read_from(state.archive)
-        for decision in [*state.kept(MEMBER_KIND), *state.kept(BAN_KIND)]:
+        for decision in [*state.kept(kinds.MEMBER.name), *state.kept(kinds.BAN.name)]:
             if not roster.belongs(decision):  # this node was in another fleet before
                 state.remove_decision(decision)
-        for member in find_members(state.kept(MEMBER_KIND)):
+        for member in find_members(state.kept(kinds.MEMBER.name)):
             roster.add(member)
         state.on_change(self.changes.add_entry)
         state.archive.on_change(self.changes.add_machine)
@@ -181,7 +182,7 @@ class Replica:
     @property
     def roster(self) -> Roster:
         """All members, with the bans of now."""
-        self._roster.set_bans(self.state.derived(BAN_KIND, find_bans))
+        self._roster.set_bans(self.state.derived(kinds.BAN.name, find_bans))
         return self._roster
 
     def why_not(self, peer: str) -> Reason | None:

@@ -11,7 +11,7 @@ from msgspec.msgpack import encode
 
 from aggregator.cluster.membership import LATEST, UNLIMITED, Member
 from aggregator.counts.history import DAY
-from aggregator.state import Decision, is_valid_decision
+from aggregator.state import Decision, is_valid_decision, kinds
 from aggregator.state.archive import CURRENT, MachineArchive, MemberSummary
 
 MARK_BYTES = 5  # so that SQLite can add millions of marks
@@ -20,7 +20,9 @@ MARK_BYTES = 5  # so that SQLite can add millions of marks
 def summarize(members: Sequence[Member], proof: Sequence[Decision]) -> MemberSummary:
     """`members`: the memberships in `proof`, at least one. Every node must count the uses of a limited invitation."""
     joined = max(each.joined for each in members)
-    goodbyes = (each.value or 0 for each in proof if each.kind == "goodbye" and is_valid_decision(each))
+    goodbyes = (
+        each.value or 0 for each in proof if each.kind == kinds.GOODBYE.name and is_valid_decision(each)
+    )
     goodbye: int = max(goodbyes, default=0)
     expiries = [each.invitation.expires for each in members if each.invitation.uses < UNLIMITED]
     until = min(LATEST, max(joined + CURRENT, goodbye + CURRENT, *expiries))

@@ -20,6 +20,7 @@ from aggregator.state import (
     canonical,
     generation_of,
     joined,
+    kinds,
 )
 from aggregator.state.cover import Cover
 from aggregator.state.lookups import pattern_of
@@ -98,7 +99,7 @@ def known_total(
     recent = yield from known.ledger.total(signatures, services)
     total = recent or (yield from known.history.total(signatures, services))
     if total and total.ended:
-        forgotten = known.shared.value("forget", group) or 0
+        forgotten = known.shared.read(kinds.FORGET, group) or 0
         month = yield from total_after(forgotten, signatures, known.ledger, known.history, services)
         total = month or total
     return _with_title(total, group, known.shared)
@@ -118,7 +119,7 @@ def known_brief(
     group: str, known: Knowledge, services: ServiceFilter | None = None
 ) -> Slowly[Brief | Total | None]:
     """Like `known_total`, for callers that look at many groups. For most, it needs no disk."""
-    if is_outage(group) or known.shared.value("forget", group):
+    if is_outage(group) or known.shared.read(kinds.FORGET, group):
         return (yield from known_total(group, known, services))
     signatures = signatures_of(group, known)
     recent = yield from brief_of(signatures, known, services)

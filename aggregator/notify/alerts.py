@@ -8,7 +8,7 @@ from aggregator.counts.history import DAY
 from aggregator.counts.writer import OVERFLOW
 from aggregator.issues.knowledge import Knowledge, signatures_of
 from aggregator.notify.events import OFFLINE, Event, harmless, name_machines
-from aggregator.state import canonical, joined, machine_name
+from aggregator.state import canonical, joined, kinds, machine_name
 from aggregator.state.outages import cover_of
 from aggregator.steps import Slowly
 from aggregator.text import count_machines, rfc3339
@@ -41,7 +41,7 @@ class Spikes:
         if starts != self._starts:
             self._starts, self._quiet_below = starts, {}
         groups = ledger.frequent_groups([LEAST] * len(limits.SEVERITIES))
-        groups.update(each.subject.partition(" ")[0] for each in shared.decisions("merge"))
+        groups.update(each.names[0] for each in shared.decisions(kinds.MERGE.name))
         found: list[Spike] = []
         for group in sorted({canonical(shared, each) for each in groups}):
             yield

@@ -9,7 +9,7 @@ from aggregator.issues.knowledge import Knowledge, possible_facets, signatures_o
 from aggregator.issues.outages.finding import FEWEST
 from aggregator.issues.rules.counting import facets_of
 from aggregator.schedules.entries import is_job
-from aggregator.state import canonical, joined
+from aggregator.state import canonical, joined, kinds
 from aggregator.state.lookups import rules_of
 from aggregator.state.outages import (
     PREFIX,
@@ -38,7 +38,7 @@ def _cause_of(group: str, known: Knowledge) -> str:
 def find_outage(group: str, known: Knowledge, lasting: Collection[str]) -> str:
     """The one of the `lasting` outages that covers a canonical group, or will in a moment. Empty: none."""
     shared = known.shared
-    if not lasting or shared.value("mute", group):
+    if not lasting or shared.read(kinds.MUTE, group):
         return ""
     if (outage := outage_of(shared, group)) in lasting:
         return outage

@@ -7,8 +7,6 @@ return that was announced. So it does not matter which node sees it first, or ho
 from collections.abc import Container
 from typing import NamedTuple
 
-import msgspec
-
 from aggregator.issues.due.periods import TOGETHER
 from aggregator.issues.due.verdict import Verdict, judge
 from aggregator.issues.kinds.choice import find_kind
@@ -28,7 +26,7 @@ from aggregator.notify.events import FIRST, REGRESSION, SERVICES, Event, harmles
 from aggregator.notify.misses import SILENCED, choose_kind
 from aggregator.notify.new_errors import FRESH
 from aggregator.reason import Reason
-from aggregator.state import SharedState, issue_subject, joined
+from aggregator.state import SharedState, issue_subject, joined, kinds
 from aggregator.state.lookups import rules_of
 from aggregator.state.news import NO_REPOSITORY, Announcement
 from aggregator.state.outages import is_outage, returned_at
@@ -48,7 +46,11 @@ class Return(NamedTuple):
 
     @property
     def subject(self) -> str:
-        return _subject(self.group, self.repository)
+        return issue_subject(*self.names)
+
+    @property
+    def names(self) -> tuple[str, str]:
+        return self.group, self.repository or NO_REPOSITORY
 
     def announced(self, now: float) -> Announcement:
         return Announcement(round(self.after * 1000), 0 if self.reason is Reason.REOPENED else int(now))
@@ -56,13 +58,11 @@ class Return(NamedTuple):
 
 def find_announcement(shared: SharedState, group: str, repository: str) -> Announcement:
     """The latest one, also from before a merge, or from before the error had a repository."""
-    subjects = {_subject(each, place) for each in joined(shared, group) for place in (repository, "")}
-    values = filter(None, (shared.value("announced", each) for each in subjects))
-    return max((msgspec.convert(each, Announcement) for each in values), default=Announcement(0))
-
-
-def _subject(group: str, repository: str) -> str:
-    return issue_subject(group, repository or NO_REPOSITORY)
+    places = {repository or NO_REPOSITORY, NO_REPOSITORY}
+    found = (
+        shared.read(kinds.ANNOUNCED, each, place) for each in joined(shared, group) for place in places
+    )
+    return max(filter(None, found), default=Announcement(0))
 
 
 def has_phases(shared: SharedState, group: str) -> bool:
@@ -85,7 +85,7 @@ def may_return(group: str, known: Knowledge, policy: Policy) -> bool:
         key.repository for each in joined(shared, group) for key, _ in shared.facts_about(each)
     }
     if returned_at(shared, group) or any(
-        shared.value("resolve", each) for each in joined(shared, group)
+        shared.read(kinds.RESOLVE, each) for each in joined(shared, group)
     ):
         repositories.update(map(policy.repository_of, services_of(group, known)))
     for repository in repositories:

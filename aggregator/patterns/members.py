@@ -11,15 +11,15 @@ from msgspec.structs import replace
 
 from aggregator.patterns.book import PatternBook, rank
 from aggregator.patterns.statement import Statement
-from aggregator.state import Decision, SharedState, canonical, joined, merge_subject
-from aggregator.state.jobs import JOB
+from aggregator.state import Decision, SharedState, canonical, joined, kinds
+from aggregator.state.declaration import Change
 from aggregator.state.lookups import joined_patterns, patterns_of
 from aggregator.state.patterns import AUTOMATIC, CORRECTED, Pattern, is_automatic, is_pattern
-from aggregator.state.settings import Change
 from aggregator.steps import Slowly
 
 MEMBERS = 1_000  # of one pattern; further errors keep their earlier counts to themselves
-DECIDING = ("pattern", "merge", "mute", "suppress")  # the kinds of decisions that this module reads
+# the kinds of decisions that this module reads
+DECIDING = (kinds.PATTERN.name, kinds.MERGE.name, kinds.MUTE.name, kinds.SUPPRESS.name)
 
 
 def read_book(shared: SharedState) -> PatternBook:
@@ -29,11 +29,11 @@ def read_book(shared: SharedState) -> PatternBook:
 
 def find_apart(shared: SharedState) -> set[str]:
     """The groups outside of patterns that people have muted, declined or split."""
-    groups = {each.subject for each in shared.decisions("mute") if each.value}
-    groups.update(each.subject.partition(" ")[0] for each in shared.decisions("suppress") if each.value)
-    for each in shared.decisions("merge"):
+    groups = {name for (name,) in shared.subjects(kinds.MUTE)}
+    groups.update(group for group, _ in shared.subjects(kinds.SUPPRESS))
+    for each in shared.decisions(kinds.MERGE.name):
         if not each.value and not is_automatic(each):
-            groups.update(each.subject.split(" "))
+            groups.update(each.names)
     wholes = {canonical(shared, group) for group in groups if not joined_patterns(shared, group)}
     return {each for whole in wholes for each in joined(shared, whole)}
 
@@ -57,7 +57,7 @@ def as_statement(pattern: Pattern) -> Statement:
 
 
 def record_pattern(pattern: Pattern) -> Decision:
-    return Decision("pattern", pattern.name, pattern.as_value(), 1, AUTOMATIC)
+    return Decision(*kinds.PATTERN.change(pattern.name, value=pattern), 1, AUTOMATIC)
 
 
 def filed_first(shared: SharedState, statements: Iterable[Statement]) -> list[Statement]:
@@ -83,13 +83,18 @@ def join_members(
     merges, added = dict[str, Decision](), Counter[str]()
     for statement in filed_first(shared, matches):
         name, whole = matches[statement], canonical(shared, statement.group)
-        subject = merge_subject(name, statement.group)
-        if whole in merges or shared.decision("merge", subject) or shared.value("mute", whole):
+        if (
+            whole in merges
+            or shared.find(kinds.MERGE, name, statement.group)
+            or shared.read(kinds.MUTE, whole)
+        ):
             continue
-        if shared.value(JOB, statement.group):  # its issue follows its own runs
+        if shared.read(kinds.JOB, statement.group):  # its issue follows its own runs
             continue
         if len(joined(shared, name)) + added[name] <= MEMBERS:
-            merges[whole] = Decision("merge", subject, True, 1, AUTOMATIC)
+            merges[whole] = Decision(
+                *kinds.MERGE.change(name, statement.group, value=True), 1, AUTOMATIC
+            )
             added[name] += 1
     return list(merges.values())
 
@@ -102,20 +107,20 @@ class Correction(NamedTuple):
 def find_corrections(shared: SharedState) -> Iterator[Correction]:
     """Withdraws the merges that a node made while it did not know of a split, a mute, a job or another pattern."""
     patterns, merges = patterns_of(shared), dict[str, list[tuple[Pattern, Decision]]]()
-    for merge in shared.decisions("merge"):
-        name, member = merge.subject.split(" ")
+    for merge in shared.decisions(kinds.MERGE.name):
+        name, member = merge.names
         if merge.value and name in patterns:
             merges.setdefault(member, []).append((patterns[name], merge))
     declined = _find_declined(shared)
     for member, found in merges.items():
         found.sort(key=lambda each: (each[0].split, is_automatic(each[1]), rank(each[0])))
         # To mute a pattern is to mute each member, and those decisions arrive in any order.
-        is_muted = shared.value("mute", member) and not shared.decision(
-            "mute", canonical(shared, member)
+        is_muted = shared.read(kinds.MUTE, member) and not shared.find(
+            kinds.MUTE, canonical(shared, member)
         )
         for place, (pattern, merge) in enumerate(found):
             is_wrong = (
-                place > 0 or pattern.split or member in declined or bool(shared.value(JOB, member))
+                place > 0 or pattern.split or member in declined or bool(shared.read(kinds.JOB, member))
             )
             if is_automatic(merge) and (is_wrong or is_muted):
                 yield Correction(replace(merge, value=None, origin=CORRECTED), is_wrong)
@@ -123,22 +128,20 @@ def find_corrections(shared: SharedState) -> Iterator[Correction]:
 
 def _find_declined(shared: SharedState) -> set[str]:
     """The groups that were declined on their own, and not as a part of their pattern."""
-    subjects = (each.subject.split(" ") for each in shared.decisions("suppress") if each.value)
     return {
         group
-        for group, repository in subjects
-        if not shared.decision("suppress", f"{canonical(shared, group)} {repository}")
+        for group, repository in shared.subjects(kinds.SUPPRESS)
+        if not shared.find(kinds.SUPPRESS, canonical(shared, group), repository)
     }
 
 
 def split_groups(shared: SharedState, group: str, other: str = "") -> list[Change]:
     """Withdraw the merge of two groups, or all merges of one. That ends it, if it is a pattern."""
     changes: list[Change] = []
-    for merge in shared.decisions("merge"):
-        groups = merge.subject.split(" ")
-        if merge.value and group in groups and (not other or other in groups):
-            changes.append(("merge", merge.subject, None))
+    for groups in shared.subjects(kinds.MERGE):
+        if group in groups and (not other or other in groups):
+            changes.append(kinds.MERGE.change(*groups, value=None))
     pattern = patterns_of(shared).get(group) if is_pattern(group) and not other else None
     if pattern and not pattern.split:
-        changes.append(("pattern", group, replace(pattern, split=True).as_value()))
+        changes.append(kinds.PATTERN.change(group, value=replace(pattern, split=True)))
     return changes

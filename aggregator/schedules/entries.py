@@ -4,27 +4,25 @@ The higher version of a decision wins, and versions usually count changes. Then 
 overwrite a later one. So this version follows the time of the latest end or removal.
 """
 
-import msgspec
 from msgspec.structs import replace
 
 from aggregator.counts.tally import counted_name
 from aggregator.redact import redact_text
 from aggregator.schedules.plans import check_schedule, plan_of
-from aggregator.state import Decision, SharedState, joined
+from aggregator.state import Decision, SharedState, joined, kinds
 from aggregator.state.check_ins import CheckIn
-from aggregator.state.jobs import JOB, JobRun, Plan, ScheduledJob, join_jobs
+from aggregator.state.jobs import JobRun, Plan, ScheduledJob, join_jobs
 
 TEXT_CHARS = 128
 
 
 def read_job(shared: SharedState, group: str) -> ScheduledJob | None:
-    value = shared.value(JOB, group)
-    return msgspec.convert(value, ScheduledJob) if value else None
+    return shared.read(kinds.JOB, group)
 
 
 def is_job(shared: SharedState, group: str) -> bool:
     """Whether this error, with all that are merged with it, stands for missed runs."""
-    return all(shared.value(JOB, each) for each in joined(shared, group))
+    return all(shared.read(kinds.JOB, each) for each in joined(shared, group))
 
 
 def find_job(shared: SharedState, group: str) -> ScheduledJob | None:
@@ -36,7 +34,7 @@ def find_job(shared: SharedState, group: str) -> ScheduledJob | None:
 
 
 def decide_job(shared: SharedState, group: str, job: ScheduledJob, origin: str) -> Decision:
-    made = shared.decide(JOB, group, msgspec.json.decode(msgspec.json.encode(job)), origin)
+    made = shared.decide(*kinds.JOB.change(group, value=job), origin)
     return replace(made, version=max(made.version, 1000 * max(job.run.ended, job.removed)))
 
 

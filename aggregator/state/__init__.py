@@ -1,4 +1,8 @@
-"""Replicated data that is not counts: which errors have issues, and the decisions of operators."""
+"""Replicated data that is not counts: which errors have issues, and the decisions of operators.
+
+Begin with `entries`, then `kinds`, which declares each kind of decision. `shared` holds them all, and `lookups`
+answers common questions. Most other files define the value of one kind.
+"""
 
 from aggregator.state.declaration import issue_subject, merge_subject
 from aggregator.state.entries import Decision, Fact, FactKey, IssueState, is_well_formed, join

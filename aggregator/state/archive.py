@@ -8,10 +8,11 @@ still answers for it when somebody asks by peer id.
 from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
 
+from aggregator.state import kinds
 from aggregator.state.entries import Decision
 from aggregator.state.sums import Sums
 
-MACHINE_KINDS = ("member", "machine", "goodbye")
+MACHINE_KINDS = (kinds.MEMBER.name, kinds.MACHINE.name, kinds.GOODBYE.name)
 CURRENT = 26 * 3600  # seconds after a sign of life
 HOUR = 3600
 
@@ -36,7 +37,7 @@ class Admission(NamedTuple):
 
 
 def peer_of(decision: Decision) -> str:
-    return decision.subject.partition(" ")[0]
+    return decision.names[0]
 
 
 class MachineArchive:

@@ -32,6 +32,7 @@ class Declared(Generic[V, *Names]):
         accepts: Callable[[Any], bool] | None = None,
     ) -> None:
         self.name, self.subject, self.accepts = name, subject, accepts or has_type(value)
+        self.count = subject.count
         # A map is read as it is stored, because converting would drop the fields of later versions.
         self._type = None if is_typeddict(value) else value
 

@@ -12,7 +12,7 @@ import msgspec
 
 from aggregator.state.check_ins import Name, Seconds
 
-JOB = "job"  # the kind of decision
+JOB = "job"  # a released name; see `kinds.JOB`
 
 
 class Plan(NamedTuple):

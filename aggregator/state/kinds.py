@@ -102,7 +102,7 @@ CI_WORKFLOW = Declared("ci-workflow", OF_TWO_NAMES, Summary)
 CI_ERROR = Declared("ci-error", OF_GROUP, CiError)  # whether it is broken, fixed or flaky
 # how often a CI failure has returned after a merged fix
 PULL_ROUND = Declared("pull-round", OF_ISSUE, PullRound)
-JOB = Declared("job", OF_NAME, ScheduledJob)  # group of its missed runs: a scheduled job
+JOB = Declared("job", OF_GROUP, ScheduledJob)  # a scheduled job, under the group of its missed runs
 MERGE = Declared("merge", OF_TWO_GROUPS, bool)  # true if they are one bug
 PATTERN = Declared("pattern", OF_NAME, Pattern)  # the messages that are counted under that name
 RULE = Declared("rule", OF_NAME, Rule)  # who hears of which errors
@@ -146,7 +146,7 @@ BREAKER = Declared("breaker", OF_NAME, int, has_type(Whole))
 PANIC = Declared("panic", OF_FLEET, str, has_type(Literal["stop", "close"]))
 
 KINDS = {
-    each.name: Kind(each.subject.count, each.accepts)
+    each.name: Kind(each.count, each.accepts)
     for each in globals().values()
     if isinstance(each, Declared)
 }

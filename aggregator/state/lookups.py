@@ -4,9 +4,9 @@ from collections.abc import Container, Iterable, Iterator, Mapping
 from itertools import chain
 from typing import NamedTuple
 
-from aggregator.state.declaration import issue_subject
+from aggregator.state import kinds
 from aggregator.state.entries import Decision
-from aggregator.state.erasures import ERASE, Erasures, index_erasures
+from aggregator.state.erasures import Erasures, index_erasures
 from aggregator.state.kinds import is_host_name
 from aggregator.state.patterns import Pattern, index_patterns, is_pattern
 from aggregator.state.rules import Rules, index_rules
@@ -16,12 +16,12 @@ from aggregator.upgrade.names import serve_old_names
 
 def is_stopped(shared: SharedState) -> bool:
     """Whether an operator has stopped everything that the fleet does on GitHub."""
-    return shared.value("panic", "fleet") is not None
+    return shared.read(kinds.PANIC) is not None
 
 
 def joined(shared: SharedState, group: str) -> frozenset[str]:
     """All groups that are one bug with `group`, itself included."""
-    merged = shared.derived("merge", _merged).get(group)
+    merged = shared.derived(kinds.MERGE.name, _merged).get(group)
     return merged.groups if merged else frozenset((group,))
 
 
@@ -36,7 +36,7 @@ def _merged(decisions: Iterator[Decision]) -> dict[str, _Merged]:
     neighbours: dict[str, list[str]] = {}
     for decision in decisions:
         if decision.value:
-            a, b = decision.subject.split(" ")
+            a, b = decision.names
             neighbours.setdefault(a, []).append(b)
             neighbours.setdefault(b, []).append(a)
     found: dict[str, _Merged] = {}
@@ -54,26 +54,26 @@ def _merged(decisions: Iterator[Decision]) -> dict[str, _Merged]:
 
 def canonical(shared: SharedState, group: str) -> str:
     """The smallest name among merged groups. Every node uses it for all of them."""
-    merged = shared.derived("merge", _merged).get(group)
+    merged = shared.derived(kinds.MERGE.name, _merged).get(group)
     return merged.smallest if merged else group
 
 
 def rules_of(state: SharedState) -> Rules:
-    return state.derived("rule", index_rules)
+    return state.derived(kinds.RULE.name, index_rules)
 
 
 def erasures_of(shared: SharedState) -> Erasures:
-    return shared.derived(ERASE, index_erasures)
+    return shared.derived(kinds.ERASE.name, index_erasures)
 
 
 def patterns_of(shared: SharedState) -> Mapping[str, Pattern]:
     """All patterns by name, also those that were split."""
-    return shared.derived("pattern", index_patterns)
+    return shared.derived(kinds.PATTERN.name, index_patterns)
 
 
 def joined_patterns(shared: SharedState, group: str) -> list[str]:
     """The names of patterns among `joined`."""
-    merged = shared.derived("merge", _merged).get(group)
+    merged = shared.derived(kinds.MERGE.name, _merged).get(group)
     return merged.patterns if merged else [group] if is_pattern(group) else []
 
 
@@ -84,7 +84,7 @@ def pattern_of(shared: SharedState, group: str) -> Pattern | None:
 
 
 def generation_of(shared: SharedState, group: str, repository: str) -> int:
-    return shared.value("generation", issue_subject(group, repository)) or 0
+    return shared.read(kinds.GENERATION, group, repository) or 0
 
 
 def is_muted(
@@ -95,7 +95,7 @@ def is_muted(
     environments: Container[str],
 ) -> bool:
     """Whether a group is muted now. `in_window`: occurrences in the busiest window. The others: where it occurred."""
-    match shared.value("mute", group):
+    match shared.read(kinds.MUTE, group):
         case None:
             return False
         case {"until": "rate", "count": int(count)}:
@@ -110,14 +110,14 @@ def is_muted(
 
 def machine_name(shared: SharedState, peer: str) -> str:
     """The host name of a machine, or `machine ` and the end of its peer id if the name is unknown."""
-    return shared.value("machine", peer) or _light_names(shared, [peer]).get(peer) or _unnamed(peer)
+    return shared.read(kinds.MACHINE, peer) or _light_names(shared, [peer]).get(peer) or _unnamed(peer)
 
 
 def machine_names(shared: SharedState, peers: Iterable[str]) -> dict[str, str]:
     """`machine_name` of many peers."""
     names = {peer: _unnamed(peer) for peer in peers}
     names |= _light_names(shared, names)
-    for each in chain(shared.kept("machine"), shared.archive.names(names)):
+    for each in chain(shared.kept(kinds.MACHINE.name), shared.archive.names(names)):
         if each.subject in names and is_host_name(each.value):
             names[each.subject] = each.value
     return names
@@ -136,7 +136,7 @@ def peers_named(shared: SharedState, name: str) -> set[str]:
     light = {each.peer for each in shared.light.like(name) if each.name.casefold() == name.casefold()}
     return light | {
         each.subject
-        for each in chain(shared.kept("machine"), shared.archive.named_like(name))
+        for each in chain(shared.kept(kinds.MACHINE.name), shared.archive.named_like(name))
         if is_host_name(each.value) and each.value.casefold() == name.casefold()
     }
 
@@ -144,7 +144,7 @@ def peers_named(shared: SharedState, name: str) -> set[str]:
 def first_name(shared: SharedState, repository: str) -> str:
     """The name that a repository had before all renamings, in lower case."""
     names = [repository.lower()]
-    while earlier := shared.value("renamed", names[-1]):
+    while earlier := shared.read(kinds.RENAMED, names[-1]):
         if earlier in names:  # it got an old name back
             return min(names[names.index(earlier) :])
         names.append(earlier)

@@ -6,8 +6,7 @@ and markers. So all outages of one cause share an issue.
 
 from collections.abc import Iterator, Mapping
 
-import msgspec
-
+from aggregator.state import kinds
 from aggregator.state.cover import Cover
 from aggregator.state.entries import Decision
 from aggregator.state.shared import SharedState
@@ -22,8 +21,7 @@ def is_outage(name: str) -> bool:
 
 
 def cover_of(shared: SharedState, group: str) -> Cover | None:
-    value = shared.value("outage", group)
-    return msgspec.convert(value, Cover) if value else None
+    return shared.read(kinds.OUTAGE, group)
 
 
 def outage_of(shared: SharedState, group: str) -> str:
@@ -39,8 +37,8 @@ def members_of(shared: SharedState, outage: str) -> Mapping[str, Cover]:
 
 def outage_title(shared: SharedState, outage: str, error_title: str) -> str:
     """The title of one of its errors must do until the cause has a name."""
-    name = shared.value("cause", outage)
-    return f"Outage: {name['words'] if name else error_title}"
+    name = shared.read(kinds.CAUSE, outage)
+    return f"Outage: {name.words if name else error_title}"
 
 
 def lasting_outages(shared: SharedState) -> dict[str, int]:
@@ -52,8 +50,8 @@ def returned_at(shared: SharedState, name: str) -> int:
     """When an outage began, if it lasts and is not the first of its cause; else 0."""
     if not (since := _began_at(shared, name)):
         return 0
-    named = shared.value("cause", name)
-    earlier = [named["since"] if named else since, *(fact.since for _, fact in shared.facts_about(name))]
+    named = shared.read(kinds.CAUSE, name)
+    earlier = [named.since if named else since, *(fact.since for _, fact in shared.facts_about(name))]
     return since if since - min(earlier) > APART else 0
 
 
@@ -70,14 +68,14 @@ def with_covered(shared: SharedState, names: set[str]) -> set[str]:
 
 
 def all_outages(shared: SharedState) -> Mapping[str, Mapping[str, Cover]]:
-    return shared.derived("outage", _by_outage)
+    return shared.derived(kinds.OUTAGE.name, _by_outage)
 
 
 def _by_outage(decisions: Iterator[Decision]) -> dict[str, dict[str, Cover]]:
     outages: dict[str, dict[str, Cover]] = {}
     for decision in decisions:
         if decision.value and not is_outage(decision.subject):
-            cover = msgspec.convert(decision.value, Cover)
+            cover = kinds.OUTAGE.parse(decision.value)
             outages.setdefault(PREFIX + cover.cause, {})[decision.subject] = cover
     return outages
 

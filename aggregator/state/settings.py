@@ -10,13 +10,13 @@ from urllib.parse import quote, unquote
 
 from msgspec.structs import replace
 
+from aggregator.state import kinds
+from aggregator.state.declaration import Change
 from aggregator.state.entries import Decision
 from aggregator.state.shared import SharedState
 
-KIND = "setting"
+KIND = kinds.SETTING.name  # a released name
 OFFERS = 2**36  # versions below this belong to offers; Unix milliseconds are above it
-
-Change = tuple[str, str, Any]  # kind, subject and value of a decision
 
 
 class FleetValue(NamedTuple):
@@ -32,7 +32,7 @@ class FleetValue(NamedTuple):
 
 def fleet_values(shared: SharedState) -> tuple[FleetValue, ...]:
     """All values in force. A table comes before its entries."""
-    return shared.derived(KIND, _read)
+    return shared.derived(kinds.SETTING.name, _read)
 
 
 def _read(decisions: Iterator[Decision]) -> tuple[FleetValue, ...]:
@@ -56,7 +56,10 @@ def plan_change(shared: SharedState, key: str, entry: str, value: Any, now: floa
     else:
         wanted[entry] = value
     return [
-        (KIND, f"{key} {quote(name)}".strip(), None if each is None else {"value": each, "at": int(now)})
+        kinds.SETTING.change(
+            f"{key} {quote(name)}".strip(),
+            value=None if each is None else {"value": each, "at": int(now)},
+        )
         for name, each in wanted.items()
     ]
 
@@ -73,5 +76,8 @@ def order_as_offer(decision: Decision, now: float) -> Decision:
 
 def may_offer(shared: SharedState, key: str, peer: str) -> bool:
     """Whether the fleet has no value yet. A machine may also correct its own offer."""
-    known = next((each for each in shared.decisions(KIND) if each.subject == key and each.value), None)
+    known = next(
+        (each for each in shared.decisions(kinds.SETTING.name) if each.subject == key and each.value),
+        None,
+    )
     return known is None or (known.origin == peer and known.version < OFFERS)

@@ -156,6 +156,10 @@ class SharedState:
             if each.value is not None:
                 yield *kind.subject.split(each.subject), kind.parse(each.value)
 
+    def subjects(self, kind: Declared[T, *Names]) -> Iterator[tuple[*Names]]:
+        """The names of each decision of a kind whose value is not empty or false."""
+        return (kind.subject.split(each.subject) for each in self.decisions(kind.name) if each.value)
+
     # The same by text, for code that handles decisions of any kind.
 
     def value(self, kind: str, subject: str) -> Any:

@@ -13,20 +13,20 @@
 
 import math
 from collections.abc import Awaitable, Callable
-from typing import Any
 
-from aggregator.cluster.membership import BAN_KIND
 from aggregator.counts.tally import counted_name
 from aggregator.issues.due.verdict import Verdict
-from aggregator.issues.triage.orders import Change, describe_end, merge_groups, mute_groups, mute_until
+from aggregator.issues.triage.orders import describe_end, merge_groups, mute_groups, mute_until
 from aggregator.reason import Reason
 from aggregator.state import (
     generation_of,
-    issue_subject,
     joined,
+    kinds,
     machine_name,
     machine_names,
 )
+from aggregator.state.declaration import Change
+from aggregator.state.kinds import Mute
 from aggregator.state.outages import is_outage
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
@@ -119,11 +119,13 @@ class Commands:
                 return mute_groups(self._state, [group], mute)
             case "unmute":
                 reason = verdicts[0].reason
-                if reason in (Reason.NOT_PLANNED, Reason.GONE) and not self._state.value("mute", group):
+                if reason in (Reason.NOT_PLANNED, Reason.GONE) and not self._state.read(
+                    kinds.MUTE, group
+                ):
                     raise BadRequestError(f"{group} is not muted: {reason.value}")
                 return mute_groups(self._state, [group], None)
             case "forget":
-                return [("forget", group, int(self._services.context.clock.now()))]
+                return [kinds.FORGET.change(group, value=int(self._services.context.clock.now()))]
             case "refile":
                 return self._refile(group, verdicts)
             case _:
@@ -147,22 +149,28 @@ class Commands:
             if verdict.repository:
                 # any of them may have an issue
                 for each in sorted(joined(self._state, group)):
-                    subject = issue_subject(each, verdict.repository)
                     generation = generation_of(self._state, each, verdict.repository) + 1
-                    changes += [("suppress", subject, None), ("generation", subject, generation)]
+                    changes += [
+                        kinds.SUPPRESS.change(each, verdict.repository, value=None),
+                        kinds.GENERATION.change(each, verdict.repository, value=generation),
+                    ]
         if not changes:
             raise BadRequestError(
                 "no repository is configured for this error: set github.repository or github.routes"
             )
         return changes + [
-            (kind, group, None) for kind in ("forget", "resolve") if self._state.value(kind, group)
+            kind.change(group, value=None)
+            for kind in (kinds.FORGET, kinds.RESOLVE)
+            if self._state.value(kind.name, group)
         ]
 
     async def panic(self, request: Panic) -> Panic:
         """Stop everything that the fleet does on GitHub, or let it continue. Raises `StoreError`."""
         value = None if request.end else "close" if request.close else "stop"
         action = "end panic" if request.end else "panic"
-        await self._services.state.decide_for_operator(action, "fleet", [("panic", "fleet", value)])
+        await self._services.state.decide_for_operator(
+            action, "fleet", [kinds.PANIC.change(value=value)]
+        )
         return request
 
     async def bundle(self, fleet: bool = False) -> Summary:
@@ -211,7 +219,7 @@ class Commands:
         # a full second: all nodes agree about it
         since = None if request.lift else math.ceil(context.clock.now())
         await self._services.state.decide_for_operator(
-            "unban" if request.lift else "ban", subject, [(BAN_KIND, subject, since)], seal
+            "unban" if request.lift else "ban", subject, [kinds.BAN.change(subject, value=since)], seal
         )
         machines = list(machine_names(self._state, banned).values())
         return Banned(
@@ -230,7 +238,7 @@ class Commands:
         return Rotated(key.generation, rfc3339(key.starts), unconfirmed, machines, told=told)
 
 
-def _end_of_mute(request: DecisionRequest, now: float) -> dict[str, Any]:
+def _end_of_mute(request: DecisionRequest, now: float) -> Mute:
     if request.until in ("time", "forever") and request.seconds:
         return mute_until(now + request.seconds)
     if request.until == "rate" and request.count:

@@ -17,13 +17,14 @@ from aggregator import limits
 from aggregator.ci.logs.analyze import Analyzer
 from aggregator.ci.logs.patterns import Matcher
 from aggregator.ci.states.health import describe_fall
-from aggregator.ci.states.shared import CURSOR, SEVERITY
+from aggregator.ci.states.shared import SEVERITY
 from aggregator.ci.watching.watch import Watch, slowdown
 from aggregator.counts.facets import Facet
 from aggregator.github import Failure
 from aggregator.notify.events import WORKFLOW, Event, with_facets
 from aggregator.reason import Reason
 from aggregator.records.sample import redact_in_steps
+from aggregator.state import kinds
 from aggregator.state.ci import Summary, service_of
 from aggregator.text import rfc3339
 from node.ci.patterns import SIMPLIFY, describe_disabled, find_patterns_file, load_matchers
@@ -84,7 +85,7 @@ class CiService:
         async with trio.open_nursery() as nursery:
             while True:
                 config = self._context.settings.config
-                earlier = (each.subject for each in self._state.shared.decisions(CURSOR) if each.value)
+                earlier = (name for (name,) in self._state.shared.subjects(kinds.CI_CURSOR))
                 for repository in {*watched_by(config), *self.watches, *earlier} - busy:
                     busy.add(repository)
                     nursery.start_soon(attend, repository)
@@ -97,8 +98,9 @@ class CiService:
         if not is_filer or repository not in watched_by(settings.config):
             self.watches.pop(repository, None)
             self.troubles.pop(repository, None)
-            if is_filer and shared.value(CURSOR, repository):
-                await self._state.decide(CURSOR, repository, None)  # turning it on again skips the past
+            if is_filer and shared.read(kinds.CI_CURSOR, repository):
+                # turning it on again skips the past
+                await self._state.decide(*kinds.CI_CURSOR.change(repository, value=None))
             return
         if is_new := repository not in self.watches:
             self.watches[repository] = Watch(repository, shared, self._new_analyzer)

@@ -12,6 +12,7 @@ import trio
 from aggregator.cluster.absence import Absence, LastHeard, find_absences, find_last_heard
 from aggregator.cluster.replica import Replica
 from aggregator.counts.history import DAY
+from aggregator.state import kinds
 from node.clock import wait_beat
 from node.cluster.network import Network
 from node.context import Context
@@ -84,8 +85,8 @@ class Attendance:
                 elapsed // SAVE_EVERY,
             )
             with suppress(StoreError):  # `status` shows it, and the next look tries again
-                if self._state.shared.value("goodbye", self._replica.peer):
-                    await self._state.decide("goodbye", self._replica.peer, None)
+                if self._state.shared.read(kinds.GOODBYE, self._replica.peer):
+                    await self._state.decide(*kinds.GOODBYE.change(self._replica.peer, value=None))
                 if current != saved:
                     self._network.set_absent(self._find_gone())
                     await self._save()
@@ -95,7 +96,9 @@ class Attendance:
     async def say_goodbye(self) -> None:
         """Call this after `run` has ended, while gossip still runs."""
         with suppress(StoreError):  # the last presence says goodbye, too
-            await self._state.decide("goodbye", self._replica.peer, int(self._clock.now()))
+            await self._state.decide(
+                *kinds.GOODBYE.change(self._replica.peer, value=int(self._clock.now()))
+            )
             await self._save()
 
     def _find_gone(self) -> set[str]:

@@ -18,7 +18,7 @@ from aggregator.cluster.membership import Member, decode_member, member_decision
 from aggregator.cluster.presence import FirstSync
 from aggregator.cluster.replica import Refusal, Replica, is_host_decision
 from aggregator.reason import Reason
-from aggregator.state import Decision
+from aggregator.state import Decision, kinds
 from node.clock import Clock, wait_beat
 from node.cluster.fleet_file import FleetFile
 from node.cluster.network import Network
@@ -217,6 +217,6 @@ class Handshake:
             incarnation=self._replica.node.origin.incarnation,
             sync=2,
             takes_light=True,
-            name=self._replica.state.decision("machine", self._replica.peer),
+            name=self._replica.state.find(kinds.MACHINE, self._replica.peer),
         )
         return encode(hello)

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from aggregator.state import SharedState
+from aggregator.state import SharedState, kinds
 from aggregator.state.kinds import LastFiler
 from node.clock import wait_beat
 from node.context import Context
@@ -31,8 +31,8 @@ async def publish_filer(context: Context, election: "Election", state: StateStor
     """Call this at a stop, too: the fleet must not miss a node whose issues were just turned off."""
     with suppress(StoreError):  # `status` shows it, and the next look tries again
         for repository, value in dict(_find_values(context, election, state.shared)).items():
-            if value != state.shared.value("filer", repository):
-                await state.decide("filer", repository, value)
+            if value != state.shared.read(kinds.FILER, repository):
+                await state.decide(*kinds.FILER.change(repository, value=value))
 
 
 def _find_values(
@@ -42,10 +42,10 @@ def _find_values(
         return
     filing = context.settings.config.filing
     own = LastFiler(peer=context.peer, paused=filing.paused)
-    for each in shared.decisions("filer"):
-        if each.value and each.value["peer"] == context.peer:
-            is_wanted = filing.issues and each.subject in context.settings.repositories
-            yield each.subject, own if is_wanted else None
+    for repository, filer in shared.items(kinds.FILER):
+        if filer["peer"] == context.peer:
+            is_wanted = filing.issues and repository in context.settings.repositories
+            yield repository, own if is_wanted else None
     for repository in election.candidates():
         if election.why_not(repository) is None:
             yield repository, own

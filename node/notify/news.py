@@ -7,7 +7,6 @@ unannounced for a while. So does a filer without a target, after it has reopened
 from contextlib import suppress
 from typing import TYPE_CHECKING, Protocol
 
-import msgspec
 import structlog
 from msgspec.structs import replace
 
@@ -31,7 +30,7 @@ from aggregator.notify.news import (
 )
 from aggregator.notify.routing import Directory
 from aggregator.reason import Reason
-from aggregator.state import Decision, canonical
+from aggregator.state import Decision, canonical, kinds
 from aggregator.state.outages import outage_of
 from aggregator.state.shared import Entry
 from aggregator.steps import Slowly
@@ -96,7 +95,7 @@ class NewsWatcher:
 
     def _on_decided(self, entry: Entry) -> None:
         if self._environments and isinstance(entry, Decision):
-            self._groups.add(entry.subject.partition(" ")[0])
+            self._groups.add(entry.names[0])
 
     def take_over(self, outcome: Outcome) -> bool:
         """Whether this is a reopening that `take` will announce, unless the fleet has done so."""
@@ -213,7 +212,7 @@ class NewsWatcher:
     async def _record(self, returns: list[Return], now: float) -> None:
         decide, me = self._known.shared.decide, self._context.peer
         made = [
-            decide("announced", each.subject, msgspec.to_builtins(each.announced(now)), me)
+            decide(*kinds.ANNOUNCED.change(*each.names, value=each.announced(now)), me)
             for each in returns
         ]
         try:

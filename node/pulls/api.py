@@ -1,7 +1,6 @@
 """The answers and decisions of the control socket about fixes."""
 
 from aggregator.issues.knowledge import known_total
-from aggregator.issues.triage.orders import Change
 from aggregator.pulls.causes.figures import FixReport
 from aggregator.pulls.causes.report import make_report, proven_causes
 from aggregator.pulls.comments.approval import approve_error, why_waiting
@@ -14,7 +13,9 @@ from aggregator.pulls.proposing.restraint import records, why_off, why_rest
 from aggregator.pulls.reverts.reverted import read_outcome
 from aggregator.state import (
     SharedState,
+    kinds,
 )
+from aggregator.state.declaration import Change
 from aggregator.text import rfc3339
 from node.api.errors.index import ErrorIndex
 from node.api.reader import Reader
@@ -32,10 +33,9 @@ class PullQueries(Reader):
     async def pulls(self) -> list[PullRow]:
         """The pull requests of all repositories, the newest last."""
         rows: list[PullRow] = []
-        for subject, record in records(self._state).items():
-            group, _, repository = subject.partition(" ")
+        for group, repository, record in list(self._state.items(kinds.PULL)):
             total = await run_in_slices(known_total(self._errors.canonical(group), self._known))
-            is_approved = record.why == self._state.value("approve", subject)
+            is_approved = record.why == self._state.read(kinds.APPROVE, group, repository)
             request = read_request(self._state, group, repository)
             standing = standing_of(record, read_standing(self._state, group, repository))
             waiting = why_waiting(self._state, group, repository)  # a further round may wait, too
@@ -84,12 +84,14 @@ async def decide_on_fix(services: Services, request: DecisionRequest, user: str)
     shared, action = services.known.shared, request.action
     if action == "reset" and (fixer := _find_fixer(shared, request.subject)):
         since = int(services.context.clock.now())
-        await services.state.decide_for_operator("reset", fixer, [("breaker", fixer, since)])
+        await services.state.decide_for_operator(
+            "reset", fixer, [kinds.BREAKER.change(fixer, value=since)]
+        )
         return Ruled("reset", fixer, since, [f"breaker {fixer}"])
     if subjects := find_requests(shared, request.subject):  # a person wrote the issue
         if len(subjects) > 1:
             raise BadRequestError("several repositories have that issue: write OWNER/REPOSITORY#NUMBER")
-        group, _, repository = subjects[0].partition(" ")
+        group, repository = kinds.PULL.subject.split(subjects[0])
     else:
         check_further(request)
         errors = ErrorIndex(services)
@@ -106,14 +108,13 @@ def _find_fixer(shared: SharedState, name: str) -> str:
 def _change_pull(shared: SharedState, group: str, action: str, repository: str = "") -> list[Change]:
     """Approve the pull requests of an error that wait, or forget why it has none."""
     changes: list[Change] = []
-    for subject, record in records(shared).items():
-        name, _, place = subject.partition(" ")
+    for name, place, record in shared.items(kinds.PULL):
         if name != group or repository not in ("", place):
             continue
         if action == "approve":
             changes += approve_error(shared, place, group)
         elif record.state in ("none", "refused", "waiting"):
-            changes.append(("pull", subject, None))
+            changes.append(kinds.PULL.change(group, place, value=None))
     if not changes:
         raise BadRequestError(
             f"{group} has no fix to {action}: `aggregator pulls list` shows the state of each fix"

@@ -5,7 +5,7 @@ from collections.abc import Collection
 from aggregator.issues.listing import DAY
 from aggregator.pulls.checks import broken_check
 from aggregator.pulls.checks.judge import CANNOT_RUN
-from aggregator.state import SharedState
+from aggregator.state import SharedState, kinds
 from node.api.schemas.status import Finding
 from node.api.services import Services
 from node.config import SetupError
@@ -103,8 +103,8 @@ def examine_agent(services: Services) -> list[Finding]:
 def check_agent_checks(shared: SharedState, config: Pulls, now: float) -> list[Finding]:
     """The repositories in which the agent's check could not run, unless a setting has changed since."""
     found: list[Finding] = []
-    for repository in sorted(each.subject for each in shared.decisions(broken_check.KIND)):
-        if (broken := broken_check.read_broken(shared, repository)) and (
+    for repository, broken in sorted(shared.items(kinds.BROKEN_CHECK)):
+        if (
             broken.settings == hash_settings(config, repository)
             if config.allows(repository)
             else now - broken.at < DAY  # only the filer knows its settings

@@ -9,8 +9,7 @@ import structlog
 import trio
 
 from aggregator.issues.knowledge import Knowledge
-from aggregator.state import Decision
-from aggregator.state.erasures import ERASE
+from aggregator.state import Decision, kinds
 from aggregator.state.lookups import erasures_of
 from node import sandbox
 from node.api.commands import Commands
@@ -211,7 +210,7 @@ def connect_eraser(eraser: Eraser, parts: Parts) -> None:
     services, shared = parts.services, parts.services.known.shared
 
     def on_commit(_facts: Facts, decisions: Sequence[Decision]) -> None:
-        if any(each.kind == ERASE for each in decisions):
+        if any(each.kind == kinds.ERASE.name for each in decisions):
             eraser.add(erasures_of(shared).cutoffs)
 
     services.ingest.batcher.obey(eraser)

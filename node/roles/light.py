@@ -9,7 +9,7 @@ import structlog
 import trio
 
 from aggregator.issues.knowledge import Knowledge
-from aggregator.state import MACHINE_CHARS, Decision, SharedState
+from aggregator.state import MACHINE_CHARS, Decision, SharedState, kinds
 from node.api.light import LightAnswers, LightMetrics
 from node.api.server import light_application
 from node.api.services import LightServices
@@ -86,7 +86,9 @@ async def run_role(
 def make_own_state(peer: str) -> SharedState:
     """A light node has no shared state besides the name of its machine."""
     shared = SharedState()
-    shared.put_decision(Decision("machine", peer, os.uname().nodename[:MACHINE_CHARS], 1, peer))
+    shared.put_decision(
+        Decision(*kinds.MACHINE.change(peer, value=os.uname().nodename[:MACHINE_CHARS]), 1, peer)
+    )
     return shared
 
 

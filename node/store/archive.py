@@ -17,7 +17,7 @@ import msgspec
 from aggregator import limits
 from aggregator.cluster.membership import MEMBER_KIND, find_members
 from aggregator.cluster.retiring import summarize
-from aggregator.state import Decision, Sums
+from aggregator.state import Decision, Sums, kinds
 from aggregator.state.archive import (
     CURRENT,
     MACHINE_KINDS,
@@ -165,7 +165,12 @@ class StoredArchive(MachineArchive):
         return chain(self._cached_names(wanted), self._visible(stored))
 
     def _cached_names(self, peers: Iterable[str]) -> list[Decision]:
-        return [each for peer in peers for each in self._proofs.get(peer, ()) if each.kind == "machine"]
+        return [
+            each
+            for peer in peers
+            for each in self._proofs.get(peer, ())
+            if each.kind == kinds.MACHINE.name
+        ]
 
     def named_like(self, name: str) -> Iterator[Decision]:
         if not name.isascii():  # SQLite knows the case of no other letters

@@ -11,7 +11,7 @@ from msgspec.msgpack import decode
 
 from aggregator.cluster.replica import is_host_decision
 from aggregator.cluster.retiring import find_extensions
-from aggregator.state import MACHINE_CHARS, Decision, Fact, FactKey, SharedState, join
+from aggregator.state import MACHINE_CHARS, Decision, Fact, FactKey, SharedState, join, kinds
 from aggregator.state.archive import peer_of
 from aggregator.state.commands import log_command
 from aggregator.state.triage import Deed
@@ -83,10 +83,10 @@ class StateStore:
     async def publish_machine_name(self) -> None:
         """Tell the fleet the host name of this machine, if that has changed. Raises nothing."""
         name = os.uname().nodename[:MACHINE_CHARS]
-        if not name.isprintable() or name in ("", self.shared.value("machine", self._peer)):
+        if not name.isprintable() or name in ("", self.shared.read(kinds.MACHINE, self._peer)):
             return
         try:
-            await self.decide("machine", self._peer, name)
+            await self.decide(*kinds.MACHINE.change(self._peer, value=name))
         except StoreError as error:
             log.warning("could not store this machine's host name", reason=str(error))
 

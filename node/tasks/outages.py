@@ -16,7 +16,7 @@ from aggregator.issues.outages.finding import Outages
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_strictly
 from aggregator.signature.cause import find_cause
-from aggregator.state import Decision
+from aggregator.state import Decision, kinds
 from aggregator.state.cover import WORDS_CHARS, CauseName, Cover
 from aggregator.state.outages import PREFIX, all_outages, members_of
 from aggregator.steps import Slowly
@@ -66,8 +66,8 @@ class OutageService:
         async with self._lock:
             with suppress(StoreError):
                 await self._state.merge([], await self._name({outage: members_of(shared, outage)}))
-        name = shared.value("cause", outage)
-        return name["words"] if name else ""
+        name = shared.read(kinds.CAUSE, outage)
+        return name.words if name else ""
 
     def _outages(self) -> Outages:
         return Outages(self._known, self._context.settings.policy, self._context.peer)
@@ -89,13 +89,13 @@ class OutageService:
         }
         with trio.move_on_after(NAMING), suppress(StoreError):
             for outage, covers in outages.items():
-                if not covers or shared.value("cause", outage) or outage in self._tried:
+                if not covers or shared.read(kinds.CAUSE, outage) or outage in self._tried:
                     continue
                 self._tried[outage] = elapsed
-                if (words := await self._read_words(covers)) and not shared.value("cause", outage):
+                if (words := await self._read_words(covers)) and not shared.read(kinds.CAUSE, outage):
                     name = CauseName(words, min(each.since for each in covers.values()))
                     names.append(
-                        shared.decide("cause", outage, msgspec.to_builtins(name), self._context.peer)
+                        shared.decide(*kinds.CAUSE.change(outage, value=name), self._context.peer)
                     )
         return names
 

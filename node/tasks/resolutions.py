@@ -12,7 +12,7 @@ from aggregator.issues.life.filed import Filed
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.triage.resolve import find_waiting, obey_order
 from aggregator.reason import Reason
-from aggregator.state import Decision, canonical
+from aggregator.state import Decision, canonical, kinds
 from aggregator.state.shared import Entry
 from aggregator.steps import Slowly
 from node.clock import run_in_slices
@@ -48,7 +48,7 @@ class Filer(Protocol):
 class ResolutionService:
     def __init__(self, context: Context, known: Knowledge, issues: Filer) -> None:
         self._context, self._known, self._issues = context, known, issues
-        self._changed = {each.subject for each in known.shared.decisions("resolve")}
+        self._changed = {each.subject for each in known.shared.decisions(kinds.RESOLVE.name)}
         # the last pause of each order, and the elapsed seconds at which it ends
         self._waiting: dict[Place, tuple[float, float]] = {}
         self._news, self._lock = trio.Event(), trio.Lock()
@@ -108,9 +108,9 @@ class ResolutionService:
 
     def _on_change(self, entry: Entry) -> None:
         """A node may hear of an order before it hears of the issue."""
-        if isinstance(entry, Decision) and entry.kind not in ("resolve", "issue-log"):
+        if isinstance(entry, Decision) and entry.kind not in (kinds.RESOLVE.name, kinds.ISSUE_LOG.name):
             return
-        group = entry.subject.partition(" ")[0] if isinstance(entry, Decision) else entry[0].group
+        group = entry.names[0] if isinstance(entry, Decision) else entry[0].group
         if isinstance(entry, Decision) or entry[1].number:
             self._changed.add(group)
             self._news.set()

@@ -9,9 +9,9 @@ from msgspec.structs import replace
 from aggregator.schedules.entries import decide_job, new_job, read_job, with_check_in, without_watch
 from aggregator.schedules.misses import group_of
 from aggregator.schedules.plans import MOST_JOBS
-from aggregator.state import Decision
+from aggregator.state import Decision, kinds
 from aggregator.state.check_ins import CheckIn
-from aggregator.state.jobs import JOB, Miss, ScheduledJob, join_jobs
+from aggregator.state.jobs import Miss, ScheduledJob, join_jobs
 from node.context import Context
 from node.store.state import StateStore
 
@@ -27,7 +27,7 @@ class ScheduleService:
         self._outdated: set[str] = set()  # groups whose entry lacks something of `jobs`
         self._has_warned = False
         self._lock = trio.Lock()
-        self._learn(state.shared.decisions(JOB))
+        self._learn(state.shared.decisions(kinds.JOB.name))
         state.on_commit(lambda _facts, decisions: self._learn(decisions))
 
     @property
@@ -75,11 +75,11 @@ class ScheduleService:
             if (whole := join_jobs(job, self.jobs.get(group, job))) != read_job(shared, group)
         ]:
             await self._state.merge([], decisions)
-            if not all(shared.value(JOB, each.subject) for each in decisions):
+            if not all(shared.read(kinds.JOB, each.subject) for each in decisions):
                 return  # a value that no node can read stays so
 
     def _learn(self, decisions: Iterable[Decision]) -> None:
-        for group in (each.subject for each in decisions if each.kind == JOB):
+        for group in (each.subject for each in decisions if each.kind == kinds.JOB.name):
             self._outdated.discard(group)
             if job := read_job(self._state.shared, group):
                 self.jobs[group] = join_jobs(job, self.jobs.get(group, job))

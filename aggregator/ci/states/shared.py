@@ -2,45 +2,42 @@
 
 from collections.abc import Iterable, Iterator
 
-import msgspec
 from msgspec.structs import replace
 
 from aggregator import limits
 from aggregator.counts.tally import Total
-from aggregator.state import SharedState
+from aggregator.state import SharedState, kinds
 from aggregator.state.ci import CiError, Cursor, Summary, service_of
 
-CURSOR, WORKFLOW, ERROR = "ci-cursor", "ci-workflow", "ci-error"  # kinds
+CURSOR, WORKFLOW, ERROR = kinds.CI_CURSOR.name, kinds.CI_WORKFLOW.name, kinds.CI_ERROR.name  # released
 SEVERITY = "high"
 
 
 def read_cursor(shared: SharedState, repository: str) -> Cursor | None:
-    return msgspec.convert(shared.value(CURSOR, repository.lower()), Cursor | None)
+    return shared.read(kinds.CI_CURSOR, repository)
 
 
 def read_summaries(shared: SharedState, repository: str) -> dict[str, Summary]:
     """By `Run.workflow`."""
-    start = f"{repository.lower()} "
+    found = (key for place, key in shared.subjects(kinds.CI_WORKFLOW) if place == repository.lower())
     return {
-        each.subject.removeprefix(start): msgspec.convert(each.value, Summary)
-        for each in shared.decisions(WORKFLOW)
-        if each.value and each.subject.startswith(start)
+        key: each for key in found if (each := shared.read(kinds.CI_WORKFLOW, repository.lower(), key))
     }
 
 
 def read_errors(shared: SharedState, repository: str) -> Iterator[tuple[str, CiError]]:
     """Each with its group."""
-    for each in shared.decisions(ERROR):
+    for each in shared.decisions(kinds.CI_ERROR.name):
         if each.value and each.value["repository"] == repository.lower():
-            yield each.subject, msgspec.convert(each.value, CiError)
+            yield each.subject, kinds.CI_ERROR.parse(each.value)
 
 
 def find_error(shared: SharedState, groups: Iterable[str]) -> CiError | None:
     """The state of merged groups, which is open while one of them is. None unless all of them come from CI."""
-    values = [shared.value(ERROR, group) for group in sorted(groups)]
+    values = [shared.read(kinds.CI_ERROR, group) for group in sorted(groups)]
     if not all(values):
         return None
-    errors = msgspec.convert(values, list[CiError])
+    errors = list(filter(None, values))
     main = max(errors, key=lambda each: (each.is_open, each.last))
     latest = max(errors, key=lambda each: each.last)
     return replace(

@@ -3,7 +3,6 @@
 from collections.abc import Iterator
 from typing import Any
 
-import msgspec
 from msgspec.structs import replace
 
 from aggregator.ci.calls import ListWorkflows, NewAnalyzer, ReadRun
@@ -11,7 +10,7 @@ from aggregator.ci.logs.record import is_superseded
 from aggregator.ci.runs import MANUAL_EVENTS, RED, TAGS, Run, Scope, workflow_key
 from aggregator.ci.states import flaky
 from aggregator.ci.states.outages import OutageFilter, end_if_over
-from aggregator.ci.states.shared import CURSOR, ERROR, WORKFLOW, read_cursor, read_errors, read_summaries
+from aggregator.ci.states.shared import read_cursor, read_errors, read_summaries
 from aggregator.ci.states.tracker import Examined, Found, Tracker
 from aggregator.ci.watching.listing import BY_ID as BY_ID
 from aggregator.ci.watching.listing import FULL_AGE, PAGES, Listed, Listing, fills_summaries
@@ -22,7 +21,7 @@ from aggregator.ci.watching.tags import Tags, has_failed_on_line, move_to_line
 from aggregator.ci.watching.unfinished import Look, Unfinished
 from aggregator.github import Failure, Steps, ask
 from aggregator.records.record import ErrorRecord
-from aggregator.state import SharedState
+from aggregator.state import SharedState, kinds
 from aggregator.state.ci import CiError, Cursor
 
 AT_ONCE = 20  # runs that are not green, in one poll
@@ -306,9 +305,9 @@ class Watch:
     def urgent_changes(self) -> Iterator[tuple[str, str, Any]]:
         """Decisions (kind, subject, value) for the errors whose issue must be opened or closed."""
         for group, error in self.tracker.errors.items():
-            stored = self._shared.value(ERROR, group)
-            if not stored or stored.get("turn") != error.turn:
-                yield ERROR, group, _plain(error)
+            stored = self._shared.read(kinds.CI_ERROR, group)
+            if not stored or stored.turn != error.turn:
+                yield kinds.CI_ERROR.change(group, value=error)
 
     def changes(self) -> Iterator[tuple[str, str, Any]]:
         """Decisions for all that differs from the shared state."""
@@ -316,13 +315,13 @@ class Watch:
         errors, summaries = dict(read_errors(shared, repository)), read_summaries(shared, repository)
         for group, error in tracker.errors.items():
             if error != errors.get(group):
-                yield ERROR, group, _plain(error)
+                yield kinds.CI_ERROR.change(group, value=error)
         for key in sorted(summaries | tracker.summaries):
             if summaries.get(key) != tracker.summaries.get(key):
-                yield WORKFLOW, f"{repository} {key}", _plain(tracker.summaries.get(key))
+                yield kinds.CI_WORKFLOW.change(repository, key, value=tracker.summaries.get(key))
         cursor = self.cursor and replace(self.cursor, counted=tuple(self._counted[-COUNTED_IN_CURSOR:]))
         if cursor != read_cursor(shared, repository):
-            yield CURSOR, repository, _plain(cursor)
+            yield kinds.CI_CURSOR.change(repository, value=cursor)
 
 
 def _needs_its_file(error: CiError) -> bool:
@@ -343,7 +342,3 @@ def _note(cursor: Cursor, run: int, read: int | None) -> Cursor:
     return replace(
         cursor, newest=max(cursor.newest, run), unfinished=tuple(sorted(unfinished)[-UNFINISHED:])
     )
-
-
-def _plain(value: object) -> Any:
-    return msgspec.msgpack.decode(msgspec.msgpack.encode(value))

@@ -45,7 +45,7 @@ from aggregator.cluster.sync2.messages import (
     Totals,
 )
 from aggregator.counts.page import FUTURE, PAGES, Page, PageKey
-from aggregator.state import BUCKETS
+from aggregator.state import BUCKETS, kinds
 from aggregator.state.archive import HOUR, peer_of
 from aggregator.state.patterns import is_automatic
 
@@ -319,7 +319,7 @@ class Follower:
 
     def _lacks_proof(self, peer: str) -> bool:
         replica = self._replica
-        return replica.roster.member(peer) is None or not replica.state.value("machine", peer)
+        return replica.roster.member(peer) is None or not replica.state.read(kinds.MACHINE, peer)
 
 
 def _ask(question: Question, kind: type[T]) -> Steps[T]:

@@ -8,12 +8,20 @@ in between, the next filer sees that the issue is unfinished.
 from collections.abc import Callable
 from functools import partial
 
-from aggregator.github import AddAssignees, AddLabels, Failure, Issue, Rejected, SaveDecision, Steps, ask
+from aggregator.github import (
+    AddAssignees,
+    AddLabels,
+    Failure,
+    Issue,
+    Rejected,
+    Steps,
+    ask,
+    save_decision,
+)
 from aggregator.issues.listing import Work, comment_once
 from aggregator.issues.task import Outcome
 from aggregator.issues.text import render
-from aggregator.state import issue_subject
-from aggregator.state.declaration import as_value
+from aggregator.state import kinds
 from aggregator.state.triage import Assigned
 from aggregator.text import exact_span
 
@@ -93,8 +101,8 @@ def _add_each(add: Callable[[Names], Steps[Names]], names: Names, is_last: bool)
 def _assign(group: str, issue: Issue, logins: Names) -> Steps[Names]:
     assigned = yield from ask(AddAssignees(issue.repository, issue.number, logins))
     if assigned:  # so that lists show them before the next run
-        value = as_value(Assigned(issue.number, assigned))
-        yield from ask(SaveDecision("assignees", issue_subject(group, issue.repository), value))
+        value = Assigned(issue.number, assigned)
+        yield from save_decision(kinds.ASSIGNEES, group, issue.repository, value=value)
     return assigned
 
 

@@ -33,18 +33,18 @@ from aggregator.github import (
     ReadClaim,
     ReadIssue,
     Rejected,
-    SaveDecision,
     SaveFact,
     Steps,
     Unsure,
     ask,
+    save_decision,
 )
 from aggregator.issues.creating.additions import begin_additions, find_lacking
 from aggregator.issues.creating.compose import compose
 from aggregator.issues.listing import OwnIssue, Work, close_duplicate, is_about, read_own_issue
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome, RetryState
 from aggregator.reason import Reason
-from aggregator.state import Fact, IssueState
+from aggregator.state import Fact, IssueState, kinds
 
 GONE = frozenset({Reason.GONE, Reason.TRANSFERRED})  # about one number, not about others
 # heads of other processes between reading and advancing a claim, before a later run tries again
@@ -260,7 +260,7 @@ def record(work: Work, number: int, reason: Reason, head: Claim | None = None) -
     if filed.generation > task.bundle.generation:  # refiled by a node that this one has not heard yet
         task, number = task.about(task.group, filed.generation), filed.number
     if filed.repository.lower() != task.repository.lower():  # a repository takes its claims along
-        yield from ask(SaveDecision("renamed", task.repository.lower(), filed.repository.lower()))
+        yield from save_decision(kinds.RENAMED, task.repository, value=filed.repository.lower())
     fact = Fact(IssueState.FILED, creation_time(work, filed.number), filed.number)
     yield from ask(SaveFact(task.bundle.key, fact))
     retry.on_recorded()

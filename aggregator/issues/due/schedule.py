@@ -35,6 +35,7 @@ from aggregator.state import (
     SharedState,
     canonical,
     generation_of,
+    kinds,
 )
 from aggregator.state.outages import outage_of
 from aggregator.steps import Slowly
@@ -46,7 +47,14 @@ WAITING = 5_000
 TO_ANOTHER = frozenset({Reason.NOT_ELECTED, Reason.NOT_SYNCED})
 LIMITS = (Reason.CAP_REACHED, Reason.SHARE_REACHED)  # the wider one first
 # decisions that may make something due
-DECIDING = ("mute", "forget", "resolve", "suppress", "generation", "merge")
+DECIDING = (
+    kinds.MUTE.name,
+    kinds.FORGET.name,
+    kinds.RESOLVE.name,
+    kinds.SUPPRESS.name,
+    kinds.GENERATION.name,
+    kinds.MERGE.name,
+)
 
 Place = tuple[str, str]  # repository, group
 
@@ -168,7 +176,7 @@ class Schedule:
     def _rules(self, tick: Tick) -> object:
         """Everything besides counts that makes errors due."""
         shared = self._known.shared
-        decisions = [list(shared.decisions(kind)) for kind in (*DECIDING, "rule")]
+        decisions = [list(shared.decisions(kind)) for kind in (*DECIDING, kinds.RULE.name)]
         return tick.policy, decisions
 
 
@@ -253,7 +261,7 @@ def end_mutes(known: Knowledge, policy: Policy) -> Slowly[list[Decision]]:
     A withdrawal keeps version and origin. So it outranks only that mute, and never a later order of an operator.
     """
     shared, ended = known.shared, list[Decision]()
-    for mute in list(shared.decisions("mute")):
+    for mute in list(shared.decisions(kinds.MUTE.name)):
         yield
         if (
             mute.value

@@ -52,8 +52,8 @@ from aggregator.state import (
     IssueState,
     generation_of,
     is_muted,
-    issue_subject,
     joined,
+    kinds,
 )
 from aggregator.state.lookups import first_name
 from aggregator.state.outages import outage_of
@@ -165,10 +165,10 @@ def _judge_in(
     """State and reason in one repository."""
     ledger, _, shared = known
     services = policy.routed_to(repository)
-    never = shared.value("suppress", issue_subject(group, repository))
+    never = shared.read(kinds.SUPPRESS, group, repository)
     if never:
         return "refused", Reason[never] if never in Reason.__members__ else Reason.DROPPED
-    if mute := shared.value("mute", group):
+    if mute := shared.read(kinds.MUTE, group):
         # the history counts too, or a mute that has ended would begin again
         has_name = mute["until"] in ("release", "environment")
         counts = services if mute["until"] == "environment" else without_excluded(shared, services)

@@ -35,7 +35,7 @@ from aggregator.issues.text.related import related_to
 from aggregator.issues.text.source import link_source
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
-from aggregator.state import SharedState, generation_of, issue_subject, joined, read_pull
+from aggregator.state import SharedState, generation_of, joined, kinds
 from aggregator.state.closing import Closing
 from aggregator.state.patterns import is_pattern
 from aggregator.steps import Slowly
@@ -116,8 +116,8 @@ class ErrorIssue(IssueKind):
         for signature in signatures_of(group, known):
             yield
             spans += find_spans([signature], known.ledger, known.history, counts)
-        names = (issue_subject(each, repository) for each in joined(known.shared, group))
-        pulls = filter(None, (read_pull(known.shared.value("pull", each)) for each in names))
+        names = joined(known.shared, group)
+        pulls = filter(None, (known.shared.read(kinds.PULL, each, repository) for each in names))
         unfixed = frozenset(release for pull in pulls for release in pull.releases)
         return Evidence(max((span.counts.last for span in spans), default=0.0), spans, unfixed)
 
@@ -147,11 +147,11 @@ class ErrorIssue(IssueKind):
 
 def _dropped_at(shared: SharedState, group: str, is_refiled: bool) -> int:
     """When an operator forgot it; 0: never. A pattern is forgotten if all its members are."""
-    own = shared.value("forget", group) or 0
+    own = shared.read(kinds.FORGET, group) or 0
     if own or is_refiled or not is_pattern(group):
         return own
     return min(
-        (shared.value("forget", each) or 0 for each in joined(shared, group) - {group}), default=0
+        (shared.read(kinds.FORGET, each) or 0 for each in joined(shared, group) - {group}), default=0
     )
 
 

@@ -21,7 +21,7 @@ from aggregator.issues.rules.counting import without_excluded
 from aggregator.issues.text.paths import read_paths
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
-from aggregator.state import canonical
+from aggregator.state import canonical, kinds
 from aggregator.state.outages import members_of
 from aggregator.steps import Slowly
 
@@ -37,12 +37,12 @@ class OutageIssue(ErrorIssue):
         outage, repository, known, services = subject
         shared = known.shared
         covers, counts = members_of(shared, outage), without_excluded(shared, services)
-        dropped_at = shared.value("forget", outage) or 0
+        dropped_at = shared.read(kinds.FORGET, outage) or 0
         for group, cover in covers.items():
             yield
             if (whole := canonical(shared, group)) != group and whole in covers:
                 continue
-            if cover.left or shared.value("mute", group) or filed_number(group, repository, shared):
+            if cover.left or shared.read(kinds.MUTE, group) or filed_number(group, repository, shared):
                 continue
             if cover.since > dropped_at and (yield from total_of_member(group, cover, known, counts)):
                 return Reason.DUE

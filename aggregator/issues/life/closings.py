@@ -14,17 +14,15 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
-import msgspec
-
 from aggregator.github import (
     DuplicateOf,
     Issue,
     ReadIssue,
     ReadReopening,
     ReadRights,
-    SaveDecision,
     Steps,
     ask,
+    save_decision,
     try_ask,
 )
 from aggregator.issues.life.filed import Filed
@@ -35,9 +33,8 @@ from aggregator.issues.listing import Work, event_of, has_comment, read_own_issu
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.triage.lookups import describe_closing, find_log
 from aggregator.reason import Reason
-from aggregator.state import joined
+from aggregator.state import joined, kinds
 from aggregator.state.closing import Closing, Meaning
-from aggregator.state.declaration import as_value
 from aggregator.state.triage import KEPT, Deed, IssueLog
 
 STEPS = 5  # the node follows this many links from a duplicate to its original
@@ -111,7 +108,7 @@ def record_closing(case: Case, issue: Issue, at: int, order: int = 0) -> Steps[C
     if filed.is_main(case.group, case.number):
         if earlier and earlier.at != at:  # no node saw it open in between
             yield from save_log(case, Progress(), [describe_closing(earlier)])
-        yield from ask(SaveDecision("closing", filed.subject(case.group), msgspec.to_builtins(closing)))
+        yield from save_decision(kinds.CLOSING, *filed.names(case.group), value=closing)
     return closing
 
 
@@ -147,7 +144,7 @@ def save_log(case: Case, progress: Progress, deeds: Sequence[Deed] = (), obeyed:
         regression=progress.is_regression,
         deeds=tuple(dict.fromkeys([*old.deeds, *deeds]))[-KEPT:],
     )
-    yield from ask(SaveDecision("issue-log", filed.subject(case.group), as_value(log)))
+    yield from save_decision(kinds.ISSUE_LOG, *filed.names(case.group), value=log)
 
 
 def progress_of(case: Case) -> Progress:
@@ -157,7 +154,7 @@ def progress_of(case: Case) -> Progress:
 
 def forget_closing(filed: Filed, group: str) -> Steps[None]:
     if filed.closing(group):
-        yield from ask(SaveDecision("closing", filed.subject(group), None))
+        yield from save_decision(kinds.CLOSING, *filed.names(group), value=None)
 
 
 def find_meaning(case: Case, issue: Issue) -> Steps[Meaning]:

@@ -5,9 +5,7 @@ a repository may be deleted and made again, and then the number belongs to a str
 one more sign.
 """
 
-from typing import Any, NamedTuple
-
-import msgspec
+from typing import NamedTuple
 
 from aggregator.counts.tally import Total
 from aggregator.github import Issue, has_marker
@@ -24,7 +22,7 @@ from aggregator.issues.life.releases import Span, find_spans
 from aggregator.issues.rules.counting import counted_in
 from aggregator.issues.task import OWN_LABEL
 from aggregator.issues.text.content import Bundle, bundle
-from aggregator.state import FactKey, SharedState, canonical, generation_of, issue_subject, joined
+from aggregator.state import FactKey, SharedState, canonical, generation_of, issue_subject, joined, kinds
 from aggregator.state.closing import Closing
 from aggregator.state.outages import outage_of
 from aggregator.state.patterns import is_pattern
@@ -100,15 +98,19 @@ class Filed:
         """Whether this issue is the one that stands for the group and all that are merged with it."""
         return number == filed_number(group, self.repository, self.shared)
 
+    def names(self, group: str) -> tuple[str, str]:
+        """Those in a decision about the group's issue."""
+        return canonical(self.shared, group), self.repository
+
     def subject(self, group: str) -> str:
-        return issue_subject(canonical(self.shared, group), self.repository)
+        return issue_subject(*self.names(group))
 
     def closing(self, group: str) -> Closing | None:
         return find_closing(self.shared, group, self.repository)
 
     def suppressed(self, group: str) -> str:
         """The name of the reason why the group is never filed again; empty: there is none."""
-        return self.shared.value("suppress", self.subject(group)) or ""
+        return self.shared.read(kinds.SUPPRESS, *self.names(group)) or ""
 
     def spans(self, group: str, *moments: float) -> list[Span]:
         """`moments`: those with which the caller compares the spans."""
@@ -119,29 +121,20 @@ class Filed:
 
 
 def find_closing(shared: SharedState, group: str, repository: str) -> Closing | None:
-    value = _find_closing(shared, group, repository)
-    return msgspec.convert(value, Closing) if value else None
-
-
-def _find_closing(shared: SharedState, group: str, repository: str) -> Any:
     """A pattern inherits the closing of its issue, because the counts that it records may have expired.
 
     Other merged errors inherit only one that a person ordered, because GitHub does not tell that.
     """
     group = canonical(shared, group)
-    subject = issue_subject(group, repository)
-    if len(joined(shared, group)) == 1 or shared.decision("closing", subject):
-        return shared.value("closing", subject)
+    if len(joined(shared, group)) == 1 or shared.find(kinds.CLOSING, group, repository):
+        return shared.read(kinds.CLOSING, group, repository)
     number = filed_number(group, repository, shared)
-    closings = (
-        shared.value("closing", issue_subject(each, repository))
-        for each in sorted(joined(shared, group))
-    )
-    found = next((each for each in closings if each and each["number"] == number), None)
-    return found if found and (is_pattern(group) or "order" in found) else None
+    closings = (shared.read(kinds.CLOSING, each, repository) for each in sorted(joined(shared, group)))
+    found = next((each for each in closings if each and each.number == number), None)
+    return found if found and (is_pattern(group) or found.order) else None
 
 
 def is_closed(shared: SharedState, group: str, repository: str) -> bool:
     """Whether the filer has last seen the group's issue closed. For a duplicate, its original counts."""
-    closing = _find_closing(shared, group, repository)
-    return closing is not None and closing["number"] == filed_number(group, repository, shared)
+    closing = find_closing(shared, group, repository)
+    return closing is not None and closing.number == filed_number(group, repository, shared)

@@ -40,7 +40,7 @@ from aggregator.issues.life.releases import (
 from aggregator.issues.rules.counting import counted_in, facets_of
 from aggregator.issues.triage.lookups import find_log, find_resolution
 from aggregator.reason import Reason
-from aggregator.state import SharedState, issue_subject
+from aggregator.state import SharedState, kinds
 from aggregator.state.lookups import rules_of
 from aggregator.steps import Slowly, finish
 
@@ -61,7 +61,7 @@ def judge_progress(
     """`find_progress` in small steps, because an outage may have thousands of errors."""
     shared = known.shared
     number = filed_number(group, repository, shared)
-    never = shared.value("suppress", issue_subject(group, repository))
+    never = shared.read(kinds.SUPPRESS, group, repository)
     closing = find_closing(shared, group, repository) if number else None
     if closing and (closing.number != number or never == Reason.GONE.name):
         closing = None
@@ -113,7 +113,7 @@ def select_returning(group: str, repository: str, shared: SharedState, policy: P
 
 def is_resolved(group: str, repository: str, known: Knowledge, policy: Policy) -> Slowly[bool]:
     """Whether a canonical group without an issue was resolved, and has not returned."""
-    if not known.shared.value("resolve", group):
+    if not known.shared.read(kinds.RESOLVE, group):
         return False
     progress = yield from judge_progress(group, repository, known, policy, grace=0.0, window=1)
     return progress.state == "resolved"
@@ -122,7 +122,7 @@ def is_resolved(group: str, repository: str, known: Knowledge, policy: Policy) -
 def is_return_excluded(group: str, repository: str, known: Knowledge, policy: Policy) -> Slowly[bool]:
     """Whether rules exclude all occurrences since a canonical group without an issue was resolved."""
     shared = known.shared
-    if not shared.value("resolve", group) or not rules_of(shared).may_exclude:
+    if not shared.read(kinds.RESOLVE, group) or not rules_of(shared).may_exclude:
         return False
     order = find_resolution(shared, group, repository)
     if not order or order.undo or order.at <= find_log(shared, group, repository).obeyed:

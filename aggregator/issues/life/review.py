@@ -8,7 +8,16 @@ label, or about the original of a duplicate. So a run reads a few of those, in t
 from collections.abc import Collection, Iterable, Mapping, MutableMapping
 from hashlib import blake2b
 
-from aggregator.github import EditIssue, Failure, Issue, ReadIssue, SaveDecision, Steps, ask, try_ask
+from aggregator.github import (
+    EditIssue,
+    Failure,
+    Issue,
+    ReadIssue,
+    Steps,
+    ask,
+    save_decision,
+    try_ask,
+)
 from aggregator.issues.knowledge import filed_number
 from aggregator.issues.life.closings import Case, is_duplicate, is_recorded, read_standing
 from aggregator.issues.life.filed import Filed, FiledIssue
@@ -17,8 +26,7 @@ from aggregator.issues.task import FilingSettings, RetryState
 from aggregator.issues.text.mute_note import shows_mute, with_mute
 from aggregator.issues.triage.lookups import find_assignees
 from aggregator.reason import Reason
-from aggregator.state import canonical, joined
-from aggregator.state.declaration import as_value
+from aggregator.state import canonical, joined, kinds
 from aggregator.state.triage import Assigned
 
 POLLED = 10  # issues of each sort that a run reads although nothing shows a change
@@ -46,7 +54,9 @@ def find_filed(
 
 def has_decision(filed: Filed, group: str) -> bool:
     shared = filed.shared
-    return bool(filed.suppressed(group) or shared.value("mute", group)) or len(joined(shared, group)) > 1
+    return (
+        bool(filed.suppressed(group) or shared.read(kinds.MUTE, group)) or len(joined(shared, group)) > 1
+    )
 
 
 def draw(issues: Collection[FiledIssue], most: int, now: float) -> list[FiledIssue]:
@@ -83,8 +93,8 @@ def review(
 
 def share_assignees(filed: Filed, group: str, number: int, issue: Issue) -> Steps[None]:
     if list(issue.assignees) != find_assignees(filed.shared, group, filed.repository):
-        value = as_value(Assigned(number, issue.assignees))
-        yield from ask(SaveDecision("assignees", filed.subject(group), value))
+        value = Assigned(number, issue.assignees)
+        yield from save_decision(kinds.ASSIGNEES, *filed.names(group), value=value)
 
 
 def has_changed(filed: Filed, known: FiledIssue, issue: Issue, settings: FilingSettings) -> bool:
@@ -100,7 +110,7 @@ def has_changed(filed: Filed, known: FiledIssue, issue: Issue, settings: FilingS
 
 
 def needs_note(filed: Filed, group: str, issue: Issue, settings: FilingSettings) -> bool:
-    if shows_mute(issue.body, filed.shared.value("mute", canonical(filed.shared, group))):
+    if shows_mute(issue.body, filed.shared.read(kinds.MUTE, canonical(filed.shared, group))):
         return False
     return may_edit(filed, issue, settings)
 
@@ -116,7 +126,7 @@ def review_issue(case: Case) -> Steps[None]:
     if issue is None:
         return
     if needs_note(filed, case.group, issue, case.settings):
-        body = with_mute(issue.body, filed.shared.value("mute", case.group))
+        body = with_mute(issue.body, filed.shared.read(kinds.MUTE, case.group))
         if body != issue.body:
             yield from try_ask(EditIssue(issue.repository, issue.number, body=body))
     standing = yield from read_standing(case, issue)
@@ -125,4 +135,4 @@ def review_issue(case: Case) -> Steps[None]:
     is_declined = standing.closing is not None and standing.closing.meaning == "declined"
     if is_declined != (filed.suppressed(case.group) == DECLINED):
         value = DECLINED if is_declined else None
-        yield from ask(SaveDecision("suppress", filed.subject(case.group), value))
+        yield from save_decision(kinds.SUPPRESS, *filed.names(case.group), value=value)

@@ -20,9 +20,9 @@ from aggregator.github import (
     ReadClaim,
     ReadIssue,
     Rejected,
-    SaveDecision,
     Steps,
     ask,
+    save_decision,
 )
 from aggregator.issues.kinds.choice import kind_of
 from aggregator.issues.kinds.interface import IssuePlan
@@ -40,8 +40,8 @@ from aggregator.issues.listing import (
 )
 from aggregator.issues.task import Outcome
 from aggregator.reason import Reason
-from aggregator.state import issue_subject
-from aggregator.state.closing import Closing
+from aggregator.state import kinds
+from aggregator.state.closing import Closing, Predecessor
 from aggregator.state.patterns import is_pattern
 
 SOON = 1.0  # seconds until an error that is filed anew is looked at again
@@ -115,8 +115,9 @@ def refile(work: Work) -> Steps[Outcome]:
     for group in sorted(bundle.groups, key=lambda each: (bundle.generation_of(each) > 0, each)):
         if is_pattern(task.group) and group != task.group and not work.listed.filed.issue_of(group):
             continue
-        subject = issue_subject(group, bundle.repository)
-        yield from ask(SaveDecision("generation", subject, bundle.generation_of(group) + 1))
+        yield from save_decision(
+            kinds.GENERATION, group, bundle.repository, value=bundle.generation_of(group) + 1
+        )
     return task.outcome("waiting", Reason.REFILED, again=SOON)
 
 
@@ -157,8 +158,8 @@ def follow_table(work: Work, issue: Issue) -> Steps[Outcome]:
     plan = yield from kind_of(task.bundle).plan(work, issue, closing)
     if work.may_write(issue) or not (plan.is_edit or plan.remark):
         return (yield from carry_out(work, issue, plan))
-    earlier = {"generation": task.bundle.generation + 1, "issue": address_of(issue)}
-    yield from ask(SaveDecision("predecessor", issue_subject(task.group, task.repository), earlier))
+    earlier = Predecessor(task.bundle.generation + 1, address_of(issue))
+    yield from save_decision(kinds.PREDECESSOR, task.group, task.repository, value=earlier)
     return (yield from refile(work))
 
 
@@ -183,8 +184,7 @@ def filed_as(work: Work, issue: Issue, reason: Reason, again: float = 0.0) -> Ou
 def never_file(work: Work, reason: Reason) -> Steps[Outcome]:
     """Decide that this group is never filed again by itself in this repository."""
     task = work.task
-    subject = issue_subject(task.group, task.repository)
-    yield from ask(SaveDecision("suppress", subject, reason.name))
+    yield from save_decision(kinds.SUPPRESS, task.group, task.repository, value=reason.name)
     return task.outcome("refused", reason, task.number)
 
 

@@ -20,7 +20,6 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from functools import cache
 
-import msgspec
 from msgspec.structs import replace
 
 from aggregator.counts.facets import select_sums
@@ -30,7 +29,7 @@ from aggregator.issues.due.verdict import judge, threshold_for
 from aggregator.issues.knowledge import Knowledge, Policy, signatures_of
 from aggregator.issues.rules.counting import without_excluded
 from aggregator.reason import Reason
-from aggregator.state import Decision, canonical, generation_of
+from aggregator.state import Decision, canonical, generation_of, kinds
 from aggregator.state.cover import Cover
 from aggregator.state.outages import PREFIX, all_outages, cover_of, members_of
 from aggregator.steps import Slowly
@@ -123,7 +122,7 @@ class Outages:
             cover = cover_of(shared, group)
             if (cover and not cover.until) or not (yield from self._lacks_issue(group)):
                 continue
-            settled = max(shared.value("forget", group) or 0, cover.until if cover else 0)
+            settled = max(shared.read(kinds.FORGET, group) or 0, cover.until if cover else 0)
             free[group] = [at for at in self._find_moments(group, cause) if at > settled]
         return free
 
@@ -163,7 +162,7 @@ class Outages:
 
     def _decide(self, covers: Covers) -> list[Decision]:
         return [
-            self._known.shared.decide("outage", group, msgspec.to_builtins(cover), self._peer)
+            self._known.shared.decide(*kinds.OUTAGE.change(group, value=cover), self._peer)
             for group, cover in sorted(covers.items())
         ]
 

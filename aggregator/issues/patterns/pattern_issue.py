@@ -21,9 +21,9 @@ from aggregator.github import (
     Failure,
     Issue,
     ReadIssue,
-    SaveDecision,
     Steps,
     ask,
+    save_decision,
     try_ask,
 )
 from aggregator.issues.bundles import Bundle
@@ -46,7 +46,7 @@ from aggregator.issues.text.late_trace import find_unedited_gap
 from aggregator.issues.text.mute_note import with_mute
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
-from aggregator.state import SharedState, canonical, issue_subject, joined, merge_subject
+from aggregator.state import SharedState, canonical, joined, kinds
 from aggregator.state.lookups import pattern_of, patterns_of
 from aggregator.state.patterns import is_automatic
 
@@ -74,15 +74,13 @@ def release_declined(filed: Filed, issues: Issues, settings: FilingSettings) -> 
     changed = set[str]()
     for group, members in _by_pattern(filed, issues, settings).items():
         for each in members:
-            issue, merge = issues[each], filed.shared.decision("merge", merge_subject(group, each.group))
+            issue, merge = issues[each], filed.shared.find(kinds.MERGE, group, each.group)
             if not (merge and is_automatic(merge) and _is_closed_alone(issue)):
                 continue
             case = Case(group, each.number, settings, filed, set())
             if (yield from find_meaning(case, issue)) == "declined":
-                yield from ask(
-                    SaveDecision("suppress", issue_subject(each.group, filed.repository), DECLINED)
-                )
-                yield from ask(SaveDecision("merge", merge.subject, None))
+                yield from save_decision(kinds.SUPPRESS, each.group, filed.repository, value=DECLINED)
+                yield from save_decision(kinds.MERGE, group, each.group, value=None)
                 changed.add(group)
     return changed
 
@@ -141,10 +139,7 @@ def _is_outdated(shared: SharedState, group: str, issue: Issue) -> bool:
     if pattern and pattern.name == shown.name:
         return pattern.split != shown.split or len(joined(shared, group)) > shown.groups
     former = patterns_of(shared).get(shown.name)
-    return bool(
-        former
-        and (pattern or former.split or shared.decision("merge", merge_subject(shown.name, group)))
-    )
+    return bool(former and (pattern or former.split or shared.find(kinds.MERGE, shown.name, group)))
 
 
 def _rewrite(filed: Filed, known: FiledIssue, settings: FilingSettings, now: float) -> Steps[None]:
@@ -162,7 +157,7 @@ def _rewrite(filed: Filed, known: FiledIssue, settings: FilingSettings, now: flo
     earlier = [replace(bundle, total=each) for each in totals]
     title = yield from ask(Compute(partial(_choose_title, issue, bundle, earlier, sample, settings)))
     body = yield from ask(Compute(partial(_write_body, issue, bundle, sample, now)))
-    body = with_mute(body, filed.shared.value("mute", bundle.group))
+    body = with_mute(body, filed.shared.read(kinds.MUTE, bundle.group))
     if len(body) <= render.BODY_CHARS:
         yield from ask(EditIssue(issue.repository, issue.number, body=body, title=title))
 

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from aggregator.counts.writer import OVERFLOW
 from aggregator.issues.knowledge import Knowledge
-from aggregator.issues.triage.orders import Change, merge_groups
+from aggregator.issues.triage.orders import merge_groups
 from aggregator.patterns.book import find_value
 from aggregator.patterns.index import StatementIndex
 from aggregator.patterns.learning import choose_values, name_text
@@ -15,7 +15,8 @@ from aggregator.patterns.members import MEMBERS, as_statement, filed_first, is_m
 from aggregator.patterns.statement import Statement
 from aggregator.patterns.words import mask_title
 from aggregator.schedules.entries import is_job
-from aggregator.state import joined
+from aggregator.state import joined, kinds
+from aggregator.state.declaration import Change
 from aggregator.state.lookups import patterns_of
 from aggregator.state.patterns import Pattern, is_pattern
 from aggregator.steps import Slowly
@@ -56,7 +57,7 @@ def plan_pattern(pattern: Pattern, known: Knowledge, index: StatementIndex) -> S
     title = name_text(kind, pattern.text.removeprefix(f"{kind or 'Error'}: "))
     pattern = replace(pattern, title=title, values=choose_values(values))
     return Plan(
-        pattern, members, len(free) - len(new), [("pattern", name, pattern.as_value()), *changes]
+        pattern, members, len(free) - len(new), [kinds.PATTERN.change(name, value=pattern), *changes]
     )
 
 

@@ -23,9 +23,8 @@ from aggregator.issues.text.related import RELATED as RELATED
 from aggregator.issues.text.related import related_to as related_to
 from aggregator.state import (
     generation_of,
-    issue_subject,
     joined,
-    read_pull,
+    kinds,
 )
 from aggregator.state.lookups import machine_names, pattern_of, rules_of
 from aggregator.steps import Slowly
@@ -60,8 +59,8 @@ def bundle(
     yield
     shared = known.shared
     generations = {each: generation_of(shared, each, repository) for each in joined(shared, group)}
-    pulls = [read_pull(shared.value("pull", issue_subject(each, repository))) for each in generations]
-    earlier = shared.value("predecessor", issue_subject(group, repository))
+    pulls = [shared.read(kinds.PULL, each, repository) for each in generations]
+    earlier = shared.read(kinds.PREDECESSOR, group, repository)
     common = Bundle(
         group=group,
         groups=frozenset(generations),
@@ -69,7 +68,7 @@ def bundle(
         generation=generations[group],
         since=since,
         total=_without_details(total),
-        predecessor=earlier["issue"] if earlier and earlier["generation"] == generations[group] else "",
+        predecessor=earlier.issue if earlier and earlier.generation == generations[group] else "",
         machines=machines,
         further_machines=further,
         generations={each: number for each, number in generations.items() if number},

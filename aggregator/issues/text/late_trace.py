@@ -18,7 +18,7 @@ from aggregator.issues.text.gap import find_gap
 from aggregator.issues.text.source import link_source
 from aggregator.records.record import ErrorRecord
 from aggregator.records.variables import withhold_variables
-from aggregator.state import canonical
+from aggregator.state import canonical, kinds
 
 SOUGHT = 20  # issues for which a run seeks a sample; the others follow in later runs
 
@@ -46,7 +46,7 @@ def lacks_trace(filed: Filed, known: FiledIssue, issue: Issue, settings: FilingS
     if not issue.open or not find_gap(issue.body) or not may_edit(filed, issue, settings):
         return False
     group = canonical(filed.shared, known.group)
-    is_muted = filed.shared.value("mute", group) or filed.suppressed(group)
+    is_muted = filed.shared.read(kinds.MUTE, group) or filed.suppressed(group)
     return not is_muted and filed.is_main(group, known.number) and filed.has_counts(group)
 
 

@@ -8,7 +8,7 @@ Comments of apps, and of people who lack the right, get no answer. Editing a com
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from aggregator.github import (
     AddComment,
@@ -18,11 +18,11 @@ from aggregator.github import (
     ReadIssue,
     ReadRights,
     Rights,
-    SaveDecision,
     SaveOrder,
     Steps,
     ask,
     event_marker,
+    save_decision,
     try_ask,
 )
 from aggregator.issues.life.closings import is_app
@@ -31,7 +31,6 @@ from aggregator.issues.task import FilingSettings
 from aggregator.issues.text.mute_note import describe_mute
 from aggregator.issues.triage.orders import (
     FOREVER,
-    Change,
     describe_end,
     groups_of_issue,
     merge_groups,
@@ -41,7 +40,9 @@ from aggregator.issues.triage.orders import (
     with_reason,
 )
 from aggregator.reason import Reason
-from aggregator.state import SharedState, canonical, issue_subject
+from aggregator.state import SharedState, canonical, kinds
+from aggregator.state.declaration import Change
+from aggregator.state.kinds import Mute
 from aggregator.state.outages import is_outage
 from aggregator.times import BadTimeError, split_time
 from aggregator.upgrade.names import serve_old_names
@@ -114,7 +115,7 @@ def mute(order: Order) -> Steps[str]:
     return f"{describe_mute(value)}. The error is still counted. To undo this, comment `/unmute`."
 
 
-def read_mute(argument: str, now: float) -> dict[str, Any]:
+def read_mute(argument: str, now: float) -> Mute:
     """The decision for `2h known vendor problem`. Raises `BadTimeError`."""
     if found := _FOREVER.match(argument):
         return with_reason(FOREVER, argument[found.end() :])
@@ -125,7 +126,7 @@ def read_mute(argument: str, now: float) -> dict[str, Any]:
 def unmute(order: Order) -> Steps[str]:
     shared, issue = order.shared, order.issue
     groups = [canonical(shared, group) for group in order.groups]
-    reasons = {shared.value("suppress", issue_subject(group, issue.repository)) for group in groups}
+    reasons = {shared.read(kinds.SUPPRESS, group, issue.repository) for group in groups}
     is_declined = Reason.NOT_PLANNED.name in reasons or issue.state_reason == "not_planned"
     if is_declined:
         yield from try_ask(EditIssue(issue.repository, issue.number, open=True))
@@ -177,7 +178,7 @@ def obey_comments(
     commands: Mapping[str, Command] = COMMANDS,
 ) -> Steps[int]:
     """Carry out the new commands, and return their number. After a failure, the next call continues there."""
-    after = max(position.after, shared.value("obeyed", repository.lower()) or 0)
+    after = max(position.after, shared.read(kinds.OBEYED, repository) or 0)
     comments, etag = yield from ask(ListNewComments(repository, after, position.etag))
     obeyed, rights = 0, dict[str, Rights]()
     for comment in comments:
@@ -213,7 +214,7 @@ def obey_once(command: Command, order: Order, comment_id: int, settings: FilingS
         answer = yield from command.obey(order)
         text = f"{event_marker(settings.marker_key, event)}\n{answer}"
         yield from try_ask(AddComment(issue.repository, issue.number, text))  # it may be locked
-    yield from ask(SaveDecision("obeyed", issue.repository.lower(), comment_id))
+    yield from save_decision(kinds.OBEYED, issue.repository, value=comment_id)
 
 
 def find_groups(shared: SharedState, repository: str, number: int) -> list[str]:

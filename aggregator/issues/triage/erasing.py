@@ -6,13 +6,12 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from aggregator.issues.knowledge import Knowledge
-from aggregator.issues.triage.orders import Change
-from aggregator.state import Decision, SharedState, canonical, joined
-from aggregator.state.erasures import ERASE, EVERYTHING, scope_of_error, scope_of_service
+from aggregator.state import Decision, SharedState, canonical, joined, kinds
+from aggregator.state.declaration import Change
+from aggregator.state.erasures import EVERYTHING, scope_of_error, scope_of_service
 from aggregator.state.lookups import patterns_of
 from aggregator.state.outages import all_outages, is_outage, members_of
 from aggregator.state.patterns import CORRECTED, is_automatic
-from aggregator.state.pull import read_pull
 from aggregator.steps import Slowly
 
 Numbered = tuple[str, int]  # a repository, and the number of an issue or pull request
@@ -61,16 +60,16 @@ def _with_merged(groups: Iterable[str], shared: SharedState) -> set[str]:
 def order_erasure(extent: Extent, cutoff: int, shared: SharedState) -> list[Change]:
     """Pass the decisions through `set_rank`."""
     changes: list[Change] = [
-        ("pattern", name, replace(pattern, values=()).as_value())
+        kinds.PATTERN.change(name, value=replace(pattern, values=()))
         for name, pattern in patterns_of(shared).items()
         if pattern.values and extent.covers(name)
     ]
-    return [*changes, *((ERASE, scope, cutoff) for scope in sorted(extent.scopes))]
+    return [*changes, *(kinds.ERASE.change(scope, value=cutoff) for scope in sorted(extent.scopes))]
 
 
 def set_rank(shared: SharedState, decision: Decision) -> Decision:
     """The later cut-off wins. A learned pattern stays automatic, so that it cannot undo a split on another machine."""
-    if decision.kind == ERASE:
+    if decision.kind == kinds.ERASE.name:
         return replace(decision, version=decision.value)
     old = shared.decision(decision.kind, decision.subject)
     return (
@@ -89,14 +88,12 @@ def find_quoting_issues(extent: Extent, shared: SharedState) -> list[Numbered]:
 
 def find_quoting_pulls(extent: Extent, shared: SharedState) -> list[Numbered]:
     found: list[Numbered] = []
-    for each in shared.decisions("pull"):
-        group, repository = each.subject.split(" ")
-        if extent.covers(group) and (pull := read_pull(each.value)):
+    for group, repository, pull in shared.items(kinds.PULL):
+        if extent.covers(group):
             found.append((repository, pull.number))
-    for each in shared.decisions("merged"):
-        number, repository = each.subject.split(" ")
-        if each.value and number.isdecimal() and extent.covers(each.value["group"]):
-            found.append((repository, int(number)))
+    for number, repository, fix in shared.items(kinds.MERGED):
+        if number and extent.covers(fix.group):
+            found.append((repository, number))
     return _distinct(found)
 
 

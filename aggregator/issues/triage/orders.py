@@ -9,12 +9,12 @@ from msgspec.structs import replace
 
 from aggregator.counts.tally import MAX_TIME
 from aggregator.redact import redact_public
-from aggregator.state import Decision, SharedState, canonical, joined, merge_subject
+from aggregator.state import Decision, SharedState, canonical, joined, kinds
+from aggregator.state.declaration import Change
+from aggregator.state.kinds import Mute
 from aggregator.text import plural, truncate
 
-Change = tuple[str, str, Any]  # kind, subject and value of a decision
-
-FOREVER = {"until": "forever"}
+FOREVER: Mute = {"until": "forever"}
 REASON_BYTES = 240
 UNITS = ((86_400, "day"), (3_600, "hour"), (60, "minute"), (1, "second"))
 _DASH = re.compile(r"\A[-:\u2013\u2014]{1,3} ")  # between the time and the reason
@@ -24,7 +24,7 @@ _ISSUE = re.compile(
 )
 
 
-def mute_until(moment: float) -> dict[str, Any]:
+def mute_until(moment: float) -> Mute:
     """Older nodes take this for a mute without an end, until a newer one withdraws it."""
     return {**FOREVER, "ends": math.ceil(moment)}
 
@@ -38,7 +38,7 @@ def end_of(mute: Any) -> int:
             return 0
 
 
-def with_reason(mute: dict[str, Any], reason: str) -> dict[str, Any]:
+def with_reason(mute: Mute, reason: str) -> Mute:
     """Older nodes ignore the reason."""
     reason = _DASH.sub("", reason.strip())
     return {**mute, "reason": truncate(redact_public(reason), REASON_BYTES)} if reason else mute
@@ -75,14 +75,14 @@ def _is_endless(mute: Any) -> bool:
 
 def expired_mutes(shared: SharedState, now: float) -> list[Decision]:
     """The withdrawals of mutes whose time is over. They keep their version, so they outrank no later order."""
-    mutes = shared.decisions("mute")
+    mutes = shared.decisions(kinds.MUTE.name)
     return [replace(each, value=None) for each in mutes if 0 < end_of(each.value) <= now]
 
 
-def mute_groups(shared: SharedState, groups: Iterable[str], mute: Any) -> list[Change]:
+def mute_groups(shared: SharedState, groups: Iterable[str], mute: Mute | None) -> list[Change]:
     """None unmutes. Each merged group gets the order, so that it survives a split."""
     every = {each for group in groups for each in joined(shared, group)}
-    return [("mute", group, mute) for group in sorted(every)]
+    return [kinds.MUTE.change(group, value=mute) for group in sorted(every)]
 
 
 def merge_groups(shared: SharedState, groups: Sequence[str]) -> list[Change]:
@@ -92,8 +92,8 @@ def merge_groups(shared: SharedState, groups: Sequence[str]) -> list[Change]:
     for other in groups[1:]:
         if other not in whole:
             whole |= joined(shared, other)
-            changes.append(("merge", merge_subject(first, other), True))
-    mutes = [mute for each in groups if (mute := shared.value("mute", canonical(shared, each)))]
+            changes.append(kinds.MERGE.change(first, other, value=True))
+    mutes = [mute for each in groups if (mute := shared.read(kinds.MUTE, canonical(shared, each)))]
     if changes and mutes:
         changes += mute_groups(
             shared, whole, max(mutes, key=lambda each: (_is_endless(each), end_of(each)))
@@ -103,11 +103,13 @@ def merge_groups(shared: SharedState, groups: Sequence[str]) -> list[Change]:
 
 def _end_resolutions(shared: SharedState, merging: set[str]) -> list[Change]:
     """An error that was resolved without an issue must not hide an active one, or close its issue."""
-    orders = {each: order for each in merging if (order := shared.value("resolve", each))}
-    unfiled = {each for each, order in orders.items() if not order.keys() & {"issues", "undo"}}
+    orders = {each: order for each in merging if (order := shared.read(kinds.RESOLVE, each))}
+    unfiled = {each for each, order in orders.items() if not (order.issues or order.undo)}
     has_issue = any(fact.number for each in unfiled for _, fact in shared.facts_about(each))
     return (
-        [("resolve", each, None) for each in sorted(unfiled)] if has_issue or unfiled != merging else []
+        [kinds.RESOLVE.change(each, value=None) for each in sorted(unfiled)]
+        if has_issue or unfiled != merging
+        else []
     )
 
 

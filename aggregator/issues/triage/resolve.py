@@ -11,7 +11,7 @@ from collections import Counter
 from msgspec.structs import replace
 
 from aggregator.counts.facets import select_sums
-from aggregator.github import Issue, ReadIssue, Rejected, SaveDecision, Steps, ask
+from aggregator.github import Issue, ReadIssue, Rejected, Steps, ask, save_decision
 from aggregator.issues.kinds.choice import find_kind
 from aggregator.issues.kinds.interface import IssuePlan
 from aggregator.issues.knowledge import Knowledge, filed_number, signatures_of
@@ -33,7 +33,7 @@ from aggregator.issues.rules.counting import without_excluded
 from aggregator.issues.text.render import with_line
 from aggregator.issues.triage.lookups import find_log, find_resolution
 from aggregator.reason import Reason
-from aggregator.state import SharedState, canonical, issue_subject, joined
+from aggregator.state import SharedState, canonical, joined, kinds
 from aggregator.state.lookups import rules_of
 from aggregator.state.triage import DETAIL_BYTES, Deed, Resolution, name_person
 from aggregator.steps import Slowly
@@ -50,7 +50,7 @@ def make_order(group: str, known: Knowledge, deed: Deed, window: int) -> Slowly[
     ledger, history, shared = known
     signatures, issues = signatures_of(group, known), _find_issues(shared, group)
     earlier = [
-        order["at"] + 1 for each in joined(shared, group) if (order := shared.value("resolve", each))
+        order.at + 1 for each in joined(shared, group) if (order := shared.read(kinds.RESOLVE, each))
     ]
     # The clock of another machine may be ahead. An occurrence that the person has seen is no return.
     at = max(deed.at, math.floor(last_seen(signatures, known) * 1000) + 1, *earlier)
@@ -93,7 +93,7 @@ def obey_order(case: Case, now: float) -> Steps[None]:
     except Rejected as failure:
         if failure.reason is not Reason.GONE:
             raise
-        yield from ask(SaveDecision("suppress", filed.subject(case.group), Reason.GONE.name))
+        yield from save_decision(kinds.SUPPRESS, *filed.names(case.group), value=Reason.GONE.name)
         return
     issue = ((yield from find_original(case, own)) or own) if own and is_duplicate(own) else own
     order = _find_order(filed.shared, case.group, filed.repository)  # it may have changed meanwhile
@@ -178,5 +178,5 @@ def _find_issues(shared: SharedState, group: str) -> dict[str, int]:
         place: number
         for place in sorted(places)
         if (number := filed_number(group, place, shared))
-        and not shared.value("suppress", issue_subject(group, place))
+        and not shared.read(kinds.SUPPRESS, group, place)
     }

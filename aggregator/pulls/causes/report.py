@@ -4,7 +4,6 @@ from collections import Counter
 from collections.abc import Mapping
 from statistics import median
 
-import msgspec
 from msgspec.structs import replace
 
 from aggregator.github import SaveDecision
@@ -14,9 +13,8 @@ from aggregator.output.categories import Category
 from aggregator.pulls.causes.classify import Model, classify
 from aggregator.pulls.causes.figures import CauseRow, FixerRow, FixReport
 from aggregator.pulls.comments.requests import TITLE_BYTES, read_request
-from aggregator.pulls.proposing import restraint
 from aggregator.pulls.reverts.reverted import is_revert
-from aggregator.state import PullRecord, SharedState, canonical
+from aggregator.state import PullRecord, SharedState, canonical, kinds
 from aggregator.state.fixes import MergedFix
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339, truncate
@@ -40,38 +38,38 @@ def note_merge(
     since = min((total.first for total in totals), default=request.at if request else 0)
     title = truncate(totals[0].title, TITLE_BYTES) if totals else ""
     fix = MergedFix(group, record.fixer, title, record.checks == "green", int(since), int(at))
-    return SaveDecision("merged", f"{record.number} {repository.lower()}", msgspec.to_builtins(fix))
+    return SaveDecision(*kinds.MERGED.change(record.number, repository, value=fix))
 
 
 def note_return(shared: SharedState, group: str, repository: str) -> list[SaveDecision]:
     """An error has reopened its issue, so its merged fixes did not last."""
     return [
-        SaveDecision("merged", subject, msgspec.to_builtins(replace(fix, came_back=True)))
-        for subject, fix in merged_fixes(shared).items()
-        if canonical(shared, fix.group) == group
-        and subject.endswith(f" {repository.lower()}")
-        and not fix.came_back
+        SaveDecision(*kinds.MERGED.change(number, place, value=replace(fix, came_back=True)))
+        for (number, place), fix in find_merged(shared).items()
+        if canonical(shared, fix.group) == group and place == repository.lower() and not fix.came_back
     ]
 
 
 def merged_fixes(shared: SharedState) -> dict[str, MergedFix]:
-    """By `number repository`. Version 0.1.0 recorded no times. A revert is no fix."""
+    """By `number repository`."""
+    return {kinds.MERGED.subject.join(*names): fix for names, fix in find_merged(shared).items()}
+
+
+def find_merged(shared: SharedState) -> dict[tuple[int, str], MergedFix]:
+    """By number and repository. Version 0.1.0 recorded no times. A revert is no fix."""
     found = {
         subject: MergedFix(group, record.fixer, "", record.checks == "green", 0, 0)
         for subject, (group, record) in _proposed(shared).items()
         if record.state in MERGED
     }
-    noted = (
-        each for each in shared.decisions("merged") if each.value and not is_revert(each.value["group"])
-    )
-    return found | {each.subject: msgspec.convert(each.value, MergedFix) for each in noted}
+    noted = shared.items(kinds.MERGED)
+    return found | {(number, place): fix for number, place, fix in noted if not is_revert(fix.group)}
 
 
-def _proposed(shared: SharedState) -> dict[str, tuple[str, PullRecord]]:
-    records = ((subject.split(" "), record) for subject, record in restraint.records(shared).items())
+def _proposed(shared: SharedState) -> dict[tuple[int, str], tuple[str, PullRecord]]:
     return {
-        f"{each.number} {place}": (group, each)
-        for (group, place), each in records
+        (each.number, place): (group, each)
+        for group, place, each in shared.items(kinds.PULL)
         if each.number and not is_revert(group)
     }
 
@@ -82,7 +80,7 @@ def make_report(known: Knowledge, model: Model) -> Slowly[FixReport]:
 
 def proven_causes(shared: SharedState) -> dict[str, Category]:
     """By the title of the error."""
-    lasting = (fix for fix in merged_fixes(shared).values() if fix.title and not fix.came_back)
+    lasting = (fix for fix in find_merged(shared).values() if fix.title and not fix.came_back)
     return {fix.title: PROVEN[fix.fixer] for fix in lasting if fix.fixer in PROVEN}
 
 
@@ -117,7 +115,7 @@ def _month(moment: float) -> str:
 
 
 def count_fixes(shared: SharedState) -> list[FixerRow]:
-    merged = merged_fixes(shared)
+    merged = find_merged(shared)
     others = [record for subject, (_, record) in _proposed(shared).items() if subject not in merged]
     rows = list[FixerRow]()
     for fixer in sorted({each.fixer for each in (*merged.values(), *others)}):

@@ -1,21 +1,19 @@
 """If the agent's check cannot run in a repository, the fleet remembers that, so other errors do not repeat it."""
 
-import msgspec
-
-from aggregator.github import SaveDecision, Steps, ask
+from aggregator.github import Steps, save_decision
 from aggregator.issues.listing import DAY
 from aggregator.pulls.fix import Fix
 from aggregator.records.record import ErrorRecord
 from aggregator.signature.s1 import digest
-from aggregator.state import SharedState
+from aggregator.state import SharedState, kinds
 from aggregator.state.fixes import BrokenCheck
 
-KIND = "broken-check"
+KIND = kinds.BROKEN_CHECK.name  # a released name
 MESSAGE_CHARS = 40  # of an error, by which a reason is known to quote it
 
 
 def read_broken(shared: SharedState, repository: str) -> BrokenCheck | None:
-    return msgspec.convert(shared.value(KIND, repository.lower()), BrokenCheck | None)
+    return shared.read(kinds.BROKEN_CHECK, repository)
 
 
 def hash_setup(fix: Fix, commit: str, peer: str) -> str:
@@ -35,8 +33,8 @@ def why_hopeless(known: BrokenCheck | None, now: BrokenCheck, sample: ErrorRecor
 def record_check(shared: SharedState, repository: str, result: BrokenCheck) -> Steps[None]:
     """A `result` without a reason says that the check has run."""
     if result.why or read_broken(shared, repository):
-        value = msgspec.to_builtins(result) if result.why else None
-        yield from ask(SaveDecision(KIND, repository.lower(), value))
+        value = result if result.why else None
+        yield from save_decision(kinds.BROKEN_CHECK, repository, value=value)
 
 
 def advise_check(repository: str) -> str:

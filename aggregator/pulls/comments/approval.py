@@ -12,10 +12,18 @@ import msgspec
 from msgspec.structs import replace
 
 from aggregator.commands import Command
-from aggregator.github import Head, ListComments, ReadIssue, SaveDecision, Steps, ask, has_event, try_ask
+from aggregator.github import (
+    Head,
+    ListComments,
+    ReadIssue,
+    Steps,
+    ask,
+    has_event,
+    save_decision,
+    try_ask,
+)
 from aggregator.issues.listing import comment_once
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome
-from aggregator.issues.triage.orders import Change
 from aggregator.pulls.comments.shown_diff import show_changes
 from aggregator.pulls.files.workflow_file import diff_workflows
 from aggregator.pulls.fix import Checked, Checkout, Fix
@@ -24,7 +32,8 @@ from aggregator.pulls.proposing.proposal import Proposal
 from aggregator.pulls.proposing.restraint import OPEN
 from aggregator.pulls.reverts.reverted import REVERT
 from aggregator.reason import Reason
-from aggregator.state import PullRecord, SharedState, issue_subject, read_pull
+from aggregator.state import PullRecord, SharedState, kinds
+from aggregator.state.declaration import Change
 from aggregator.state.fixes import ShownDiff
 
 HASH_CHARS = 16
@@ -56,12 +65,12 @@ def hash_change(proposal: Proposal) -> str:
 
 
 def read_shown(shared: SharedState, group: str, repository: str) -> ShownDiff | None:
-    return msgspec.convert(shared.value("shown", issue_subject(group, repository)), ShownDiff | None)
+    return shared.read(kinds.SHOWN, group, repository)
 
 
 def find_asked(shared: SharedState, group: str, repository: str) -> ShownDiff | None:
     """The request whose change is neither pushed nor given up. It may be approved already."""
-    record = read_pull(shared.value("pull", issue_subject(group, repository))) or PullRecord("none")
+    record = shared.read(kinds.PULL, group, repository) or PullRecord("none")
     shown = read_shown(shared, group, repository)
     if record.state == "waiting" and not record.after:
         # Version 0.2.0 records no request.
@@ -74,16 +83,15 @@ def find_asked(shared: SharedState, group: str, repository: str) -> ShownDiff | 
 def why_waiting(shared: SharedState, group: str, repository: str) -> str:
     """Why a change waits for an approval; empty: none does."""
     asked = find_asked(shared, group, repository)
-    approved = shared.value("approve", issue_subject(group, repository))
+    approved = shared.read(kinds.APPROVE, group, repository)
     return asked.why if asked and asked.why != approved else ""
 
 
 def find_waiting(shared: SharedState, repository: str, number: int) -> list[str]:
     """The groups with an open request in this issue or pull request."""
-    subjects = (each.subject.partition(" ") for each in shared.decisions("shown"))
     return sorted(
         group
-        for group, _, place in subjects
+        for group, place in shared.subjects(kinds.SHOWN)
         if place == repository.lower()
         and (asked := find_asked(shared, group, repository))
         and number in {asked.issue, asked.pull} - {0}
@@ -138,7 +146,7 @@ def withdraw(shared: SharedState, group: str, repository: str) -> Steps[None]:
 
 
 def _save(group: str, repository: str, shown: ShownDiff) -> Steps[None]:
-    return ask(SaveDecision("shown", issue_subject(group, repository), msgspec.to_builtins(shown)))
+    return save_decision(kinds.SHOWN, group, repository, value=shown)
 
 
 def find_news(
@@ -158,15 +166,15 @@ def approve_error(shared: SharedState, repository: str, group: str) -> list[Chan
     """The decisions for `aggregator pulls approve`. A revert waits in the error's issue, under a group of its own."""
     facts = shared.facts_about(group)
     numbers = {fact.number for key, fact in facts if key.repository.lower() == repository.lower()}
-    if request := shared.value("request", issue_subject(group, repository)):
-        numbers.add(request["number"])
+    if request := shared.read(kinds.REQUEST, group, repository):
+        numbers.add(request.number)
     others = (each for number in sorted(numbers) for each in find_waiting(shared, repository, number))
     return approve_groups(shared, repository, [group]) or approve_groups(shared, repository, others)
 
 
 def approve_groups(shared: SharedState, repository: str, groups: Iterable[str]) -> list[Change]:
     return [
-        ("approve", issue_subject(group, repository), asked.why)
+        kinds.APPROVE.change(group, repository, value=asked.why)
         for group in dict.fromkeys(groups)
         if (asked := find_asked(shared, group, repository))
     ]

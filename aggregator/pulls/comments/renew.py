@@ -2,17 +2,14 @@
 
 from collections.abc import Callable, Sequence
 
-import msgspec
 from msgspec.structs import replace
 
 from aggregator.github import EditIssue, Issue, ReadIssue, SaveOrder, Steps, ask, try_ask
 from aggregator.issues.task import FilingSettings
-from aggregator.issues.triage.orders import Change
 from aggregator.pulls.calls import ReadPull
 from aggregator.pulls.comments.requests import COPILOT_WORKS, issue_of, request_fix, why_unfixable
 from aggregator.pulls.fixers.engine import ENGINE
-from aggregator.pulls.proposing import budget
-from aggregator.pulls.proposing import recurring as rounds
+from aggregator.pulls.proposing import budget, recurring
 from aggregator.pulls.proposing.propose import CHECKING
 from aggregator.pulls.proposing.restraint import OPEN, PER_DAY, PER_HOUR, records
 from aggregator.pulls.rounds.conversation import (
@@ -27,8 +24,9 @@ from aggregator.pulls.rounds.conversation import (
     reply,
 )
 from aggregator.redact import redact_public
-from aggregator.state import PullRecord, SharedState, issue_subject, joined
+from aggregator.state import PullRecord, SharedState, joined, kinds
 from aggregator.state.conversation import Conversation, RoundRequest
+from aggregator.state.declaration import Change
 from aggregator.text import prose
 
 NO_ROOM = f"a repository gets at most {PER_HOUR} pull requests an hour and {PER_DAY} a day"
@@ -63,7 +61,7 @@ def admit_requests(
 
 
 def describe_end(record: PullRecord) -> str:
-    end = "merged" if record.state in rounds.MERGED else "closed"
+    end = "merged" if record.state in recurring.MERGED else "closed"
     return f"#{record.number} was {end} in the meantime. To get a new draft, comment `/fix`"
 
 
@@ -90,25 +88,25 @@ def renew(
 ) -> list[Change]:
     """The decisions that start an attempt with the words of `requests`. `is_made`: its change is stored already."""
     repository, names = issue.repository, joined(shared, group)
-    series = rounds.read_round(shared, group, repository).number
+    series = recurring.read_round(shared, group, repository).number
     ended = {
         name: each.number
         for name, each in records(shared, repository).items()
         if name in names and each.number
     }
-    changes = [each for each in request_fix(shared, issue, now) if each[0] != "pull"]
+    changes = [each for each in request_fix(shared, issue, now) if each[0] != kinds.PULL.name]
     for name in sorted({group, *ended}) if ended else ():
-        last, subject = rounds.read_round(shared, name, repository), issue_subject(name, repository)
+        last = recurring.read_round(shared, name, repository)
         changes.append(
-            (rounds.KIND, subject, msgspec.to_builtins(replace(last, number=last.number + 1)))
+            kinds.PULL_ROUND.change(name, repository, value=replace(last, number=last.number + 1))
         )
         old = read_conversation(shared, name, repository)
         earlier = (*old.earlier, *ended.values())[-REMEMBERED:]
         changes.append(note_conversation(name, repository, Conversation(0, old.rounds, earlier=earlier)))
         if name != group:
-            changes.append(("pull", subject, None))
-    made = msgspec.to_builtins(PullRecord("none", ENGINE, int(now), why=budget.RAN))
-    changes.append(("pull", issue_subject(group, repository), made if is_made else None))
+            changes.append(kinds.PULL.change(name, repository, value=None))
+    made = PullRecord("none", ENGINE, int(now), why=budget.RAN)
+    changes.append(kinds.PULL.change(group, repository, value=made if is_made else None))
     for each in requests:
         state = "taken" if each.state == "new" else each.state
         changes.append(note_request(repository, each, state=state, series=series + bool(ended)))
@@ -137,7 +135,7 @@ def answer_taken(
             ]
             yield from reply(repository, elsewhere, "end", _describe_attempt(record, number), settings)
             yield from mark_answered(shared, repository, group, requests)
-        elif not rounds.is_fixable(shared, group, repository):
+        elif not recurring.is_fixable(shared, group, repository):
             text = "There is no new draft, because this failure no longer breaks the default branch."
             yield from answer(shared, repository, requests, text, settings)
 

@@ -7,8 +7,6 @@ as they do for errors.
 import re
 from dataclasses import dataclass, field
 
-import msgspec
-
 from aggregator.ci.states.shared import find_error
 from aggregator.counts.tally import Total
 from aggregator.github import (
@@ -29,7 +27,7 @@ from aggregator.issues.task import FilingSettings
 from aggregator.issues.text.content import Bundle
 from aggregator.issues.text.render import MUTE_CHARS
 from aggregator.issues.triage.comments import Command, Order, find_groups
-from aggregator.issues.triage.orders import Change, read_issue_name
+from aggregator.issues.triage.orders import read_issue_name
 from aggregator.pulls.calls import ListLabelled, ReadPull
 from aggregator.pulls.comments.approval import approve_by_comment
 from aggregator.pulls.proposing.recurring import is_fixable
@@ -39,8 +37,9 @@ from aggregator.pulls.rounds.words import own_words
 from aggregator.records.record import ErrorRecord, parse_traceback
 from aggregator.redact import redact_public
 from aggregator.schedules.entries import is_job
-from aggregator.state import SharedState, canonical, issue_subject
+from aggregator.state import SharedState, canonical, issue_subject, kinds
 from aggregator.state.conversation import RoundRequest
+from aggregator.state.declaration import Change
 from aggregator.state.fixes import FixRequest
 from aggregator.state.outages import is_outage
 from aggregator.text import truncate
@@ -54,12 +53,11 @@ _FENCE = re.compile(r"^ {0,8}(?:```|~~~).*\n?", re.MULTILINE)
 
 
 def read_request(shared: SharedState, group: str, repository: str) -> FixRequest | None:
-    return msgspec.convert(shared.value("request", issue_subject(group, repository)), FixRequest | None)
+    return shared.read(kinds.REQUEST, group, repository)
 
 
 def requested_groups(shared: SharedState, repository: str) -> set[str]:
-    subjects = (each.subject.partition(" ") for each in shared.decisions("request") if each.value)
-    return {group for group, _, place in subjects if place == repository.lower()}
+    return {group for group, place in shared.subjects(kinds.REQUEST) if place == repository.lower()}
 
 
 def name_for_people(group: str, repository: str) -> str:
@@ -75,11 +73,9 @@ def find_requests(shared: SharedState, name: str) -> list[str]:
         "",
         0,
     )
-    decisions = (*shared.decisions("request"), *shared.decisions("pull"))
-    subjects = {each.subject.partition(" ") for each in decisions if each.value}
     return sorted(
         issue_subject(group, place)
-        for group, _, place in subjects
+        for group, place in {*shared.subjects(kinds.REQUEST), *shared.subjects(kinds.PULL)}
         if group in (f"{PREFIX}{number}", f"{REVERT_PREFIX}{number}")
         and repository.lower() in ("", place)
     )
@@ -125,10 +121,9 @@ def request_fix(shared: SharedState, issue: Issue, now: float, event: int = 0) -
     old = read_request(shared, group, repository) or FixRequest(0, "", int(now), count=0)
     title = truncate(redact_public(issue.title), TITLE_BYTES)
     request = FixRequest(issue.number, title, old.at, event or old.event, old.count + 1)
-    subject = issue_subject(group, repository)
-    changes: list[Change] = [("request", subject, msgspec.to_builtins(request))]
+    changes: list[Change] = [kinds.REQUEST.change(group, repository, value=request)]
     if find_record(shared, group, repository)[1].state in ("none", "refused"):
-        changes.append(("pull", subject, None))
+        changes.append(kinds.PULL.change(group, repository, value=None))
     return changes
 
 

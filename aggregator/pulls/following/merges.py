@@ -11,11 +11,11 @@ from aggregator.issues.knowledge import filed_number
 from aggregator.issues.listing import comment_once
 from aggregator.issues.task import FilingSettings
 from aggregator.pulls.calls import Pulls, ReadPull
-from aggregator.pulls.causes.report import merged_fixes
+from aggregator.pulls.causes.report import find_merged
 from aggregator.pulls.comments.requests import read_request
 from aggregator.pulls.proposing.restraint import OPEN
 from aggregator.pulls.reverts.reverted import hash_title, read_aftermath, revert_group, save_aftermath
-from aggregator.state import PullRecord, SharedState, canonical, issue_subject, joined, read_pull
+from aggregator.state import PullRecord, SharedState, canonical, joined, kinds
 from aggregator.state.aftermath import Aftermath
 from aggregator.state.fixes import MergedFix
 
@@ -106,18 +106,15 @@ class Merge(NamedTuple):
         return None
 
     def _read_record(self, group: str) -> PullRecord:
-        return read_pull(self.shared.value("pull", issue_subject(group, self.repository))) or PullRecord(
-            "none"
-        )
+        return self.shared.read(kinds.PULL, group, self.repository) or PullRecord("none")
 
 
 def list_merges(shared: SharedState, repository: str) -> list[Merge]:
     """The oldest first. Reverts are not among them."""
-    fixes = ((subject.split(" "), fix) for subject, fix in merged_fixes(shared).items())
     found = (
-        Merge(shared, repository, int(number), fix)
-        for (number, place), fix in fixes
-        if place == repository.lower() and number.isdecimal()
+        Merge(shared, repository, number, fix)
+        for (number, place), fix in find_merged(shared).items()
+        if number and place == repository.lower()
     )
     return sorted(found, key=lambda each: (each.fix.at, each.number))
 

@@ -1,9 +1,9 @@
 """Ask Copilot to review pull requests. Each review counts against a plan, so a pull request gets one."""
 
-from aggregator.github import NotSent, Rejected, SaveDecision, Steps, ask
+from aggregator.github import NotSent, Rejected, Steps, ask, save_decision
 from aggregator.pulls.calls import Pulls, RequestReview
 from aggregator.pulls.proposing import restraint
-from aggregator.state import SharedState
+from aggregator.state import SharedState, kinds
 
 AT_ONCE = 10
 REMEMBERED = 200  # numbers; twice as many as the list shows
@@ -14,15 +14,15 @@ def request_reviews(shared: SharedState, repository: str, listed: Pulls, of_all:
     records = restraint.records(shared, repository).values()
     wanted = {record.number for record in records if record.state in restraint.OPEN}
     wanted |= {pull.number for pull in listed.pulls if of_all and pull.open and not pull.draft}
-    asked: list[int] = list(shared.value("reviewed", repository.lower()) or ())
+    asked: list[int] = list(shared.read(kinds.REVIEWED, repository) or ())
     floor = min(asked) if len(asked) >= REMEMBERED else 0
     for number in sorted((each for each in wanted.difference(asked) if each > floor), reverse=True)[
         :AT_ONCE
     ]:
         before, asked = asked, sorted([*asked, number])[-REMEMBERED:]
-        yield from ask(SaveDecision("reviewed", repository.lower(), asked))
+        yield from save_decision(kinds.REVIEWED, repository, value=asked)
         try:
             yield from ask(RequestReview(repository, number))
         except (NotSent, Rejected):
-            yield from ask(SaveDecision("reviewed", repository.lower(), before))
+            yield from save_decision(kinds.REVIEWED, repository, value=before)
             raise

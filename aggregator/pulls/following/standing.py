@@ -2,15 +2,14 @@
 
 from collections.abc import Iterable, Sequence
 
-import msgspec
 from msgspec.structs import replace
 
-from aggregator.github import SaveDecision, Steps, ask
+from aggregator.github import Steps, save_decision
 from aggregator.pulls.calls import GOOD, CommitCheck, Pull
 from aggregator.pulls.following.readiness import judge_checks
 from aggregator.pulls.proposing.restraint import OPEN
 from aggregator.redact import redact_text
-from aggregator.state import PullRecord, SharedState, issue_subject
+from aggregator.state import PullRecord, SharedState, kinds
 from aggregator.state.standing import Standing
 from aggregator.text import escape_controls, truncate
 
@@ -20,11 +19,11 @@ UNKNOWN = Standing()
 
 def read_standing(shared: SharedState, group: str, repository: str) -> Standing:
     """It may be about an earlier pull request of that group."""
-    return msgspec.convert(shared.value("standing", issue_subject(group, repository)) or {}, Standing)
+    return shared.read(kinds.STANDING, group, repository) or Standing()
 
 
 def save_standing(group: str, repository: str, standing: Standing) -> Steps[None]:
-    return ask(SaveDecision("standing", issue_subject(group, repository), msgspec.to_builtins(standing)))
+    return save_decision(kinds.STANDING, group, repository, value=standing)
 
 
 def standing_of(record: PullRecord, stored: Standing) -> Standing:

@@ -5,11 +5,9 @@ because only the sandbox knows the real amount, and it may die before it tells. 
 corrects the amount.
 """
 
-import msgspec
-
-from aggregator.github import SaveDecision, Steps, ask
+from aggregator.github import Steps, save_decision
 from aggregator.issues.listing import DAY
-from aggregator.state import SharedState, issue_subject, read_pull
+from aggregator.state import SharedState, kinds
 from aggregator.state.fixes import AgentRun
 
 RAN = "the coding agent has run, and its result waits for GitHub; another machine would wait for a day"
@@ -20,39 +18,39 @@ KEPT = 20  # runs of one error, because other nodes refuse a large decision
 def record_run(
     shared: SharedState, group: str, repository: str, dollars: float, now: float
 ) -> Steps[None]:
-    subject = issue_subject(group, repository)
-    runs = [*_recent(shared.value("agent", subject), now), AgentRun(int(now), round(dollars * 100))]
+    runs = [
+        *_recent(shared.read(kinds.AGENT, group, repository), now),
+        AgentRun(int(now), round(dollars * 100)),
+    ]
     if len(runs) > KEPT:
         runs[:2] = [AgentRun(runs[1].at, runs[0].cents + runs[1].cents)]
-    return ask(SaveDecision("agent", subject, [list(run) for run in runs]))
+    return save_decision(kinds.AGENT, group, repository, value=runs)
 
 
 def correct_run(
     shared: SharedState, group: str, repository: str, at: float, cents: int | None
 ) -> Steps[None]:
     """Record the real cost of the run that began `at`. None: the agent has not started, so there was no run."""
-    subject = issue_subject(group, repository)
-    runs = _recent(shared.value("agent", subject), at)
+    runs = _recent(shared.read(kinds.AGENT, group, repository), at)
     if places := [place for place, run in enumerate(runs) if run.at == int(at)]:
         if cents is None:
             del runs[places[-1]]
         elif cents >= 0:
             runs[places[-1]] = AgentRun(int(at), min(cents, MOST_CENTS))
-        yield from ask(SaveDecision("agent", subject, [list(run) for run in runs]))
+        yield from save_decision(kinds.AGENT, group, repository, value=runs)
 
 
 def has_run_today(shared: SharedState, group: str, repository: str, now: float) -> bool:
     """A person who resets or approves the fix allows another run. So does the end of a pull request in its way."""
-    subject = issue_subject(group, repository)
-    record = read_pull(shared.value("pull", subject))
+    record = shared.read(kinds.PULL, group, repository)
     if record is None or record.state == "waiting":
         return False
-    return bool(_recent(shared.value("agent", subject), now))
+    return bool(_recent(shared.read(kinds.AGENT, group, repository), now))
 
 
 def why_too_costly(shared: SharedState, attempt: float, day: float, now: float) -> str:
     """Why the fleet cannot afford an attempt now; empty: it can. The limits are in dollars."""
-    spent = sum(run.cents for each in shared.decisions("agent") for run in _recent(each.value, now))
+    spent = sum(run.cents for _, _, runs in shared.items(kinds.AGENT) for run in _recent(runs, now))
     if attempt and spent + round(attempt * 100) > round(day * 100):
         return (
             f"another attempt could exceed ${day:.2f} in 24 hours, with ${spent / 100:.2f} booked; "
@@ -61,5 +59,5 @@ def why_too_costly(shared: SharedState, attempt: float, day: float, now: float) 
     return ""
 
 
-def _recent(value: object, now: float) -> list[AgentRun]:
-    return [run for run in msgspec.convert(value or [], list[AgentRun]) if now - run.at < DAY]
+def _recent(runs: list[AgentRun] | None, now: float) -> list[AgentRun]:
+    return [run for run in runs or () if now - run.at < DAY]

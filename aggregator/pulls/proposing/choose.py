@@ -20,9 +20,8 @@ from aggregator.state import (
     SharedState,
     canonical,
     generation_of,
-    issue_subject,
     joined,
-    read_pull,
+    kinds,
 )
 from aggregator.state.fixes import FixRequest
 from aggregator.steps import Slowly
@@ -57,7 +56,7 @@ def due_groups(shared: SharedState, repository: str, seen: Collection[str], now:
         if group != canonical(shared, group) or taken & joined(shared, group):
             continue  # merged errors are one bug, which gets one pull request
         record = records.get(group, PullRecord("none"))
-        approved = record.why == shared.value("approve", issue_subject(group, repository))
+        approved = record.why == shared.read(kinds.APPROVE, group, repository)
         is_free = record.after not in numbers if record.after else approved
         if record.fixer in paused or is_revert(group) or not is_fixable(shared, group, repository):
             continue
@@ -118,7 +117,7 @@ def make_task(
     fact = shared.fact(FactKey(repository, group, generation_of(shared, group, repository)))
     made = yield from bundle(group, repository, fact.since if fact else now, known, policy)
     number, request = issue_of(shared, group, repository), read_request(shared, group, repository)
-    record = read_pull(shared.value("pull", issue_subject(group, repository)))
+    record = shared.read(kinds.PULL, group, repository)
     if (
         request is None and record and record.number
     ):  # a pull request may outlast the counts of its error

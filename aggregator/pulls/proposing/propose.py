@@ -8,7 +8,6 @@ branch. So if an answer is lost, the next run finds the pull request, or does al
 import re
 from collections.abc import Iterable
 
-import msgspec
 from msgspec.structs import replace
 
 from aggregator.github import (
@@ -19,9 +18,9 @@ from aggregator.github import (
     Failure,
     ReadClaim,
     Rejected,
-    SaveDecision,
     Steps,
     ask,
+    save_decision,
 )
 from aggregator.issues.creating.create import claim_for, is_filed, put_into_claim, win
 from aggregator.issues.listing import comment_once, read_open
@@ -58,7 +57,7 @@ from aggregator.pulls.reverts.reverted import REVERT, why_reverted
 from aggregator.reason import Reason
 from aggregator.redact import redact_public, redact_strictly
 from aggregator.signature.s1 import digest
-from aggregator.state import PullRecord, SharedState, issue_subject
+from aggregator.state import PullRecord, SharedState, kinds
 from aggregator.text import (
     brief,
     code_span,
@@ -207,7 +206,7 @@ def hold_back(proposal: Proposal, shared: SharedState, protected: Iterable[str])
     name = name_for_people(bundle.group, bundle.repository)
     start = f"waits for `aggregator pulls approve {name}`, because {reason}"
     why = f"{start} (diff {hash_change(proposal)})"
-    approved = shared.value("approve", issue_subject(bundle.group, bundle.repository))
+    approved = shared.read(kinds.APPROVE, bundle.group, bundle.repository)
     # Version 0.2.0 hashes only workflows. Its approval does for a fixer, which makes the same change again.
     earlier = f"{start} (diff {digest([proposal.diff], 8)})" if proposal.diff else start
     if approved == why or (approved == own.why == earlier and proposal.fix.fixer != ENGINE):
@@ -350,6 +349,5 @@ def limit_paths(paths: Iterable[str]) -> tuple[str, ...]:
 
 def save(group: str, repository: str, record: PullRecord) -> Steps[PullRecord]:
     """Commit a record to the shared state."""
-    value = msgspec.to_builtins(record)
-    yield from ask(SaveDecision("pull", issue_subject(group, repository), value))
+    yield from save_decision(kinds.PULL, group, repository, value=record)
     return record

@@ -12,7 +12,7 @@ from aggregator.pulls.proposing.copilot import COPILOT
 from aggregator.pulls.proposing.recurring import read_round
 from aggregator.pulls.proposing.restraint import records
 from aggregator.pulls.reverts.reverted import is_revert
-from aggregator.state import PullRecord, SharedState, issue_subject, read_pull
+from aggregator.state import PullRecord, SharedState, kinds
 
 
 def find_lost(
@@ -24,7 +24,7 @@ def find_lost(
         current = branch_of(group, read_round(shared, group, repository).number)
         if pull.branch != current or pull.is_by_stranger(login):
             continue
-        old = read_pull(shared.value("pull", issue_subject(group, repository)))
+        old = shared.read(kinds.PULL, group, repository)
         has_issue = filed_number(group, repository, shared) or read_request(shared, group, repository)
         if (has_issue or is_revert(group)) and (found := resume(old or PullRecord("none"), pull)):
             yield group, found

@@ -5,22 +5,20 @@ Each further round has its own branch, and its own generation of the claim.
 
 from collections.abc import Iterable, Iterator, Mapping
 
-import msgspec
-
 from aggregator.ci.states.shared import find_error
-from aggregator.github import SaveDecision, Steps, ask
+from aggregator.github import Steps, save_decision
 from aggregator.pulls.calls import Pulls
 from aggregator.pulls.proposing.restraint import records
 from aggregator.schedules.entries import is_job
-from aggregator.state import PullRecord, SharedState, issue_subject, joined, read_pull
+from aggregator.state import PullRecord, SharedState, joined, kinds
 from aggregator.state.ci import PullRound
 
-KIND = "pull-round"
+KIND = kinds.PULL_ROUND.name  # a released name
 MERGED = ("merged", "merged-changed")
 
 
 def read_round(shared: SharedState, group: str, repository: str) -> PullRound:
-    return msgspec.convert(shared.value(KIND, issue_subject(group, repository)) or {}, PullRound)
+    return shared.read(kinds.PULL_ROUND, group, repository) or PullRound()
 
 
 def is_fixable(shared: SharedState, group: str, repository: str) -> bool:
@@ -48,7 +46,7 @@ def find_pulls_of_job(shared: SharedState, group: str, repository: str) -> Itera
 def awaits_run(shared: SharedState, group: str, repository: str, listed: Pulls) -> bool:
     """Whether a fix for the same job was merged while this one waited, and the job has not failed since."""
     error = find_error(shared, joined(shared, group))
-    record = read_pull(shared.value("pull", issue_subject(group, repository)))
+    record = shared.read(kinds.PULL, group, repository)
     if error is None or record is None or record.state != "waiting":
         return False
     numbers = {each.number for each in find_pulls_of_job(shared, group, repository)}
@@ -67,11 +65,11 @@ def find_broken(shared: SharedState, groups: Iterable[str]) -> dict[str, int]:
 def begin_rounds(shared: SharedState, repository: str, broken: Mapping[str, int]) -> Steps[None]:
     """Let the fixers look again at the errors that have returned. A rejected fix stays rejected."""
     for group, turn in broken.items():
-        last, subject = read_round(shared, group, repository), issue_subject(group, repository)
+        last = read_round(shared, group, repository)
         if turn == last.turn:
             continue
-        record = read_pull(shared.value("pull", subject)) or PullRecord("none")
+        record = shared.read(kinds.PULL, group, repository) or PullRecord("none")
         begun = PullRound(turn, last.number + (record.state in MERGED))
-        yield from ask(SaveDecision(KIND, subject, msgspec.to_builtins(begun)))
+        yield from save_decision(kinds.PULL_ROUND, group, repository, value=begun)
         if record.state in MERGED or (last.turn and record.state in ("none", "refused")):
-            yield from ask(SaveDecision("pull", subject, None))
+            yield from save_decision(kinds.PULL, group, repository, value=None)

@@ -8,7 +8,7 @@ from aggregator.pulls.calls import BRANCHES, Pulls, branch_of
 from aggregator.pulls.causes.classify import Cause
 from aggregator.pulls.fix import Change
 from aggregator.signature.s1 import digest
-from aggregator.state import PullRecord, SharedState, read_pull
+from aggregator.state import PullRecord, SharedState, issue_subject, kinds
 from aggregator.text import brief, plural, word
 
 PER_HOUR, PER_DAY = 3, 10  # new pull requests in a repository
@@ -35,11 +35,9 @@ OPEN = frozenset({"draft", "ready", "failed"})
 def records(shared: SharedState, repository: str = "") -> dict[str, PullRecord]:
     """The pull requests of `repository`, by group. Without a repository: all of them, by `group repository`."""
     found: dict[str, PullRecord] = {}
-    for decision in shared.decisions("pull"):
-        group, _, place = decision.subject.partition(" ")
-        record = read_pull(decision.value)
-        if record is not None and repository.lower() in ("", place):
-            found[group if repository else decision.subject] = record
+    for group, place, record in shared.items(kinds.PULL):
+        if repository.lower() in ("", place):
+            found[group if repository else issue_subject(group, place)] = record
     return found
 
 
@@ -148,7 +146,7 @@ def why_rest(fixer: str, shared: SharedState, now: float) -> str:
 
 def _since_reset(fixer: str, shared: SharedState, repository: str = "") -> list[PullRecord]:
     """The pull requests that count for a fixer, the oldest first."""
-    since = shared.value("breaker", fixer) or 0
+    since = shared.read(kinds.BREAKER, fixer) or 0
     every = records(shared, repository).values()
     own = [each for each in every if each.fixer == fixer and each.at > since]
     return sorted(own, key=lambda each: (each.at, each.number))

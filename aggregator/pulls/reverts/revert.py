@@ -2,21 +2,20 @@
 
 import re
 
-import msgspec
 from msgspec.structs import replace
 
 from aggregator.github import SaveDecision, Steps, ask, try_ask
 from aggregator.issues.triage.comments import Order
-from aggregator.issues.triage.orders import Change
 from aggregator.pulls.calls import ReadPull
 from aggregator.pulls.causes.report import MERGED
 from aggregator.pulls.comments.requests import group_of, read_request
 from aggregator.pulls.following.merges import Merge, list_merges
-from aggregator.pulls.proposing import recurring as rounds
+from aggregator.pulls.proposing import recurring
 from aggregator.pulls.proposing.restraint import OPEN, records
-from aggregator.pulls.reverts.reverted import is_revert, merge_key, revert_group
-from aggregator.state import SharedState, canonical, issue_subject
+from aggregator.pulls.reverts.reverted import is_revert, revert_group
+from aggregator.state import SharedState, canonical, kinds
 from aggregator.state.aftermath import RevertOrder
+from aggregator.state.declaration import Change
 from aggregator.state.fixes import MergedFix
 
 _NAMED = re.compile(r"#(\d{1,9})\b|(\d{1,9})$")
@@ -90,14 +89,12 @@ def revert_breakage(merge: Merge, evidence: str, now: float) -> Steps[None]:
 def order_revert(merge: Merge, wish: RevertOrder) -> list[Change]:
     """The decisions that make the filer propose a revert. Each further order gets its own branch and claim."""
     shared, repository, group = merge.shared, merge.repository, revert_group(merge.number)
-    request, subject = read_request(shared, merge.group, repository), issue_subject(group, repository)
+    request = read_request(shared, merge.group, repository)
     after = replace(merge.aftermath, revert=replace(wish, fix_requests=request.count if request else 0))
-    changes: list[Change] = [
-        ("aftermath", merge_key(repository, merge.number), msgspec.to_builtins(after))
-    ]
+    changes: list[Change] = [kinds.AFTERMATH.change(merge.number, repository, value=after)]
     if merge.aftermath.revert:
-        last = rounds.read_round(shared, group, repository)
+        last = recurring.read_round(shared, group, repository)
         changes.append(
-            (rounds.KIND, subject, msgspec.to_builtins(replace(last, number=last.number + 1)))
+            kinds.PULL_ROUND.change(group, repository, value=replace(last, number=last.number + 1))
         )
-    return [*changes, ("pull", subject, None)]
+    return [*changes, kinds.PULL.change(group, repository, value=None)]

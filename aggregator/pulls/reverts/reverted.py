@@ -3,16 +3,13 @@
 The revert of pull request 12 has the group `revert-12`, so that claims, branches and limits work as they do for errors.
 """
 
-import msgspec
-
-from aggregator.github import SaveDecision, Steps, ask
+from aggregator.github import Steps, save_decision
 from aggregator.pulls.fixers.engine import ENGINE
 from aggregator.pulls.proposing.proposal import Proposal, title
 from aggregator.pulls.proposing.restraint import records
 from aggregator.signature.s1 import digest
-from aggregator.state import SharedState, canonical, issue_subject, read_pull
+from aggregator.state import SharedState, canonical, kinds
 from aggregator.state.aftermath import Aftermath
-from aggregator.state.fixes import MergedFix
 
 REVERT = "revert"  # stands for the fixer
 REVERT_PREFIX = "revert-"
@@ -33,12 +30,12 @@ def merge_key(repository: str, number: int) -> str:
 
 
 def read_aftermath(shared: SharedState, repository: str, number: int) -> Aftermath | None:
-    return msgspec.convert(shared.value("aftermath", merge_key(repository, number)), Aftermath | None)
+    return shared.read(kinds.AFTERMATH, number, repository)
 
 
 def read_outcome(shared: SharedState, repository: str, number: int) -> str:
     """`reverted`, `returned` or `quiet` for a merged fix; empty if nothing is known."""
-    revert = read_pull(shared.value("pull", issue_subject(revert_group(number), repository)))
+    revert = shared.read(kinds.PULL, revert_group(number), repository)
     if revert and revert.state.startswith("merged"):
         return "reverted"
     after = read_aftermath(shared, repository, number)
@@ -46,7 +43,7 @@ def read_outcome(shared: SharedState, repository: str, number: int) -> str:
 
 
 def save_aftermath(repository: str, number: int, aftermath: Aftermath) -> Steps[None]:
-    return ask(SaveDecision("aftermath", merge_key(repository, number), msgspec.to_builtins(aftermath)))
+    return save_decision(kinds.AFTERMATH, number, repository, value=aftermath)
 
 
 def hash_title(text: str) -> str:
@@ -65,9 +62,7 @@ def why_reverted(proposal: Proposal, shared: SharedState) -> str:
         ):
             continue
         number = int(group.removeprefix(REVERT_PREFIX))
-        fix = msgspec.convert(
-            shared.value("merged", merge_key(task.repository, number)), MergedFix | None
-        )
+        fix = shared.read(kinds.MERGED, number, task.repository)
         after = read_aftermath(shared, task.repository, number)
         if after is None or after.revert is None:
             continue

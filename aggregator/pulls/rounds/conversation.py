@@ -3,13 +3,11 @@
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-import msgspec
 from msgspec.structs import replace
 
 from aggregator.github import ReadIssue, Rejected, SaveDecision, Steps, ask
 from aggregator.issues.listing import comment_once
 from aggregator.issues.task import FilingSettings
-from aggregator.issues.triage.orders import Change
 from aggregator.pulls.calls import ListReviews
 from aggregator.pulls.following.readiness import find_change_requests
 from aggregator.pulls.proposing.recurring import read_round
@@ -19,14 +17,14 @@ from aggregator.state import (
     PullRecord,
     SharedState,
     canonical,
-    issue_subject,
     joined,
-    read_pull,
+    kinds,
 )
 from aggregator.state.conversation import Conversation, RoundRequest
+from aggregator.state.declaration import Change
 from aggregator.state.kinds import is_valid_decision
 
-KIND = "round-request"
+KIND = kinds.ROUND_REQUEST.name  # a released name
 AT_ONCE = 10  # requests in one round; further ones get the next round
 REMEMBERED = 10  # earlier requests that the agent gets, and earlier pull requests that take commands
 
@@ -34,7 +32,7 @@ REMEMBERED = 10  # earlier requests that the agent gets, and earlier pull reques
 def find_record(shared: SharedState, group: str, repository: str) -> tuple[str, PullRecord]:
     """Errors that were merged share one pull request. Returns the group that has it, too."""
     found = [
-        (each, read_pull(shared.value("pull", issue_subject(each, repository))) or PullRecord("none"))
+        (each, shared.read(kinds.PULL, each, repository) or PullRecord("none"))
         for each in (group, *sorted(joined(shared, group)))
     ]
     return max(found, key=lambda each: (each[1].state in OPEN, each[1].number > 0))
@@ -45,25 +43,23 @@ def group_of_pull(shared: SharedState, repository: str, number: int) -> str:
     for group, record in records(shared, repository).items():
         if record.number == number:
             return canonical(shared, group)
-    for decision in shared.decisions("conversation"):
-        group, _, place = decision.subject.partition(" ")
-        if place == repository.lower() and number in read_conversation(shared, group, place).earlier:
+    for group, place, conversation in shared.items(kinds.CONVERSATION):
+        if place == repository.lower() and number in conversation.earlier:
             return canonical(shared, group)
-    merged = shared.value("merged", f"{number} {repository.lower()}")
-    return canonical(shared, merged["group"]) if merged else ""
+    merged = shared.read(kinds.MERGED, number, repository)
+    return canonical(shared, merged.group) if merged else ""
 
 
 def read_conversation(shared: SharedState, group: str, repository: str, number: int = 0) -> Conversation:
     """With a `number`, it is about that pull request."""
-    value: Any = shared.value("conversation", issue_subject(group, repository)) or {}
-    found = msgspec.convert(value, Conversation)
+    found = shared.read(kinds.CONVERSATION, group, repository) or Conversation()
     if number in (0, found.number):
         return found
     return Conversation(number, found.rounds, earlier=found.earlier)
 
 
 def note_conversation(group: str, repository: str, conversation: Conversation) -> Change:
-    return "conversation", issue_subject(group, repository), msgspec.to_builtins(conversation)
+    return kinds.CONVERSATION.change(group, repository, value=conversation)
 
 
 # Requests
@@ -73,10 +69,9 @@ def list_requests(shared: SharedState, repository: str, group: str = "") -> list
     """The oldest first. Without a `group`: those of all groups."""
     groups = joined(shared, group) if group else None
     found = (
-        msgspec.convert(each.value, RoundRequest)
-        for each in shared.decisions(KIND)
-        if each.value and each.subject.endswith(f" {repository.lower()}")
-        if groups is None or each.value["group"] in groups
+        each
+        for _, place, each in shared.items(kinds.ROUND_REQUEST)
+        if place == repository.lower() and (groups is None or each.group in groups)
     )
     return sorted(found, key=lambda each: (each.at, each.id))
 
@@ -97,18 +92,21 @@ def list_earlier(shared: SharedState, repository: str, group: str) -> list[Round
 
 
 def is_new_request(decision: Decision) -> bool:
-    if decision.kind != KIND or not decision.value or not is_valid_decision(decision):
+    if (
+        decision.kind != kinds.ROUND_REQUEST.name
+        or not decision.value
+        or not is_valid_decision(decision)
+    ):
         return False
-    return msgspec.convert(decision.value, RoundRequest).state == "new"
+    return kinds.ROUND_REQUEST.parse(decision.value).state == "new"
 
 
 def is_recorded(shared: SharedState, repository: str, request: RoundRequest) -> bool:
-    return shared.value(KIND, issue_subject(request.name, repository)) is not None
+    return shared.read(kinds.ROUND_REQUEST, request.name, repository) is not None
 
 
 def note_request(repository: str, request: RoundRequest, **changes: Any) -> Change:
-    value = msgspec.to_builtins(replace(request, **changes))
-    return KIND, issue_subject(request.name, repository), value
+    return kinds.ROUND_REQUEST.change(request.name, repository, value=replace(request, **changes))
 
 
 def record_reviews(shared: SharedState, repository: str, group: str, number: int) -> Steps[None]:

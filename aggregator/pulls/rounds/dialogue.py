@@ -35,7 +35,7 @@ from aggregator.pulls.rounds.red_checks import read_red_checks
 from aggregator.pulls.rounds.revision import Briefing, with_diagnosis
 from aggregator.pulls.rounds.words import read_words
 from aggregator.signature.s1 import digest
-from aggregator.state import PullRecord, SharedState, canonical, issue_subject, read_pull
+from aggregator.state import PullRecord, SharedState, canonical, kinds
 from aggregator.state.conversation import Conversation, Round, RoundRequest
 
 NO_AGENT = "only a coding agent can follow such a request. Set `pulls.model`, or push to the branch"
@@ -52,12 +52,8 @@ def find_due(shared: SharedState, repository: str, red: Collection[str] = ()) ->
     asked = {
         find_record(shared, group, repository)[0] for group in group_requests(shared, repository, "new")
     }
-    running = (
-        each.subject.partition(" ")
-        for each in shared.decisions("conversation")
-        if each.value and each.value.get("running")
-    )
-    due = [group for group, _, place in running if place == repository.lower()]
+    conversations = shared.items(kinds.CONVERSATION)
+    due = [group for group, place, each in conversations if each.running and place == repository.lower()]
     for group, record in records(shared, repository).items():
         if record.state in OPEN and (group in asked or group in red) and group not in due:
             due.append(group)
@@ -74,8 +70,7 @@ class Dialogue(NamedTuple):
 
     @property
     def record(self) -> PullRecord:
-        value = self.shared.value("pull", issue_subject(self.group, self.repository))
-        return read_pull(value) or PullRecord("none")
+        return self.shared.read(kinds.PULL, self.group, self.repository) or PullRecord("none")
 
     @property
     def this(self) -> OpenPull:
@@ -120,8 +115,10 @@ class Dialogue(NamedTuple):
         return approval.why_waiting(self.shared, self.group, self.repository)
 
     def hash_runs(self) -> str:
-        subjects = (issue_subject(each, self.repository) for each in (self.group, self.successor))
-        return digest([json.dumps(self.shared.value("agent", each) or []) for each in subjects], 8)
+        runs = (
+            self.shared.read(kinds.AGENT, each, self.repository) for each in (self.group, self.successor)
+        )
+        return digest([json.dumps(each or []) for each in runs], 8)
 
     def read_head(self, pull: Pull) -> Steps[str]:
         """The head of a pull request lags behind that of its branch."""

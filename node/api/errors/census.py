@@ -8,6 +8,7 @@ from aggregator.counts.tally import Total
 from aggregator.issues.due.thresholds import find_thresholds, is_ruled, threshold_for
 from aggregator.issues.knowledge import Knowledge, Policy, known_total, signatures_of
 from aggregator.reason import Reason
+from aggregator.state import kinds
 from aggregator.steps import Slowly
 from node.api.errors.index import ErrorIndex, OwnErrors
 from node.api.schemas.errors import Listed
@@ -21,7 +22,7 @@ def count_listed(errors: OwnErrors) -> Slowly[Listed]:
     """This looks only at errors that are merged, muted or part of an outage."""
     ledger, _, shared = errors.known
     rows = yield from errors.find_shared_rows()
-    mutes = {each.subject for each in shared.decisions("mute") if each.value}
+    mutes = {name for (name,) in shared.subjects(kinds.MUTE)}
     sizes, active = Counter[str](), dict[str, bool]()  # by row
     for group in mutes.union(rows):
         yield

@@ -16,7 +16,7 @@ from aggregator.issues.knowledge import Policy, filed_number, find_issue, servic
 from aggregator.issues.triage.orders import groups_of_issue, read_issue_name
 from aggregator.reason import Reason
 from aggregator.schedules.entries import is_job
-from aggregator.state import FactKey, canonical, generation_of, is_stopped, issue_subject, joined
+from aggregator.state import FactKey, canonical, generation_of, is_stopped, joined, kinds
 from aggregator.state.lookups import patterns_of, rules_of
 from aggregator.state.outages import all_outages, cover_of, members_of, outage_of
 from aggregator.state.patterns import is_pattern
@@ -77,8 +77,8 @@ class OwnErrors:
     def find_resolved(self, groups: Set[str]) -> Slowly[set[str]]:
         """Those of these groups that are resolved, and the ones that share their rows."""
         shared, resolved = self.known.shared, set[str]()
-        subjects = [each.subject for kind in ENDING for each in shared.decisions(kind) if each.value]
-        for whole in {self.canonical(each.partition(" ")[0]) for each in subjects}:
+        subjects = [each.names[0] for kind in ENDING for each in shared.decisions(kind) if each.value]
+        for whole in set(map(self.canonical, subjects)):
             names = set[str]()
             for each in set(map(self.canonical, members_of(shared, whole))) or [whole]:
                 yield
@@ -133,14 +133,14 @@ class OwnErrors:
         """The outage that stands for a canonical group; empty if it is muted or has an issue of its own."""
         shared = self.known.shared
         outage = outage_of(shared, group)
-        if not outage or shared.value("mute", group) or generation_of(shared, group, repository):
+        if not outage or shared.read(kinds.MUTE, group) or generation_of(shared, group, repository):
             return ""
         return "" if filed_number(group, repository, shared) else outage
 
     def find_shared_rows(self) -> Slowly[dict[str, str]]:
         """The name of its row, for each group that shares one."""
-        merges = [each.subject for each in self.known.shared.decisions("merge") if each.value]
-        rows = {group: self.canonical(group) for each in merges for group in each.split(" ")}
+        merges = self.known.shared.subjects(kinds.MERGE)
+        rows = {group: self.canonical(group) for each in merges for group in each}
         repositories = {self.policy.repository, *self.policy.routes.values()}
         for outage, members in all_outages(self.known.shared).items():
             for name in set(map(self.canonical, members)):
@@ -214,12 +214,12 @@ class ErrorIndex(OwnErrors):
         groups = self.known.ledger.frequent_groups(
             [min(lowest, policy.by_severity.get(severity, lowest)) for severity in limits.SEVERITIES]
         )
-        for kind in (*schedule.DECIDING, "outage"):
+        for kind in (*schedule.DECIDING, kinds.OUTAGE.name):
             for decision in state.decisions(kind):
-                groups.update(decision.subject.split(" "))
+                groups.update(decision.names)
         groups.update(
             each.subject
-            for each in state.decisions("job")
+            for each in state.decisions(kinds.JOB.name)
             if each.subject in self.known.ledger.summaries
         )
         return groups | {OVERFLOW_NAME}
@@ -228,15 +228,15 @@ class ErrorIndex(OwnErrors):
         """A covered error shows the state of its outage. To judge that for each of its errors would take too long."""
         shared = self.known.shared
         outage, cover = outage_of(shared, group), cover_of(shared, group)
-        if never := shared.value("suppress", issue_subject(outage, repository)):
+        if never := shared.read(kinds.SUPPRESS, outage, repository):
             return Verdict("refused", Reason.__members__.get(never, Reason.DROPPED), repository)
-        if shared.value("mute", outage):
+        if shared.read(kinds.MUTE, outage):
             return Verdict("muted", Reason.OUTAGE, repository)
         if filed_number(outage, repository, shared):
             return self._with_outcome(outage, Verdict("filed", Reason.OUTAGE, repository))
         if self._progress.is_outage_resolved(outage, repository):
             return Verdict("refused", Reason.RESOLVED, repository)
-        if cover and cover.since <= (shared.value("forget", outage) or 0):
+        if cover and cover.since <= (shared.read(kinds.FORGET, outage) or 0):
             return Verdict("refused", Reason.DROPPED, repository)
         if not repository:
             return Verdict("refused", Reason.NO_ROUTE)

@@ -11,7 +11,7 @@ from aggregator.issues.due.verdict import find_repositories
 from aggregator.issues.knowledge import Knowledge, signatures_of
 from aggregator.issues.life.returns import Progress, is_resolved, judge_progress
 from aggregator.reason import Reason
-from aggregator.state import Decision, canonical
+from aggregator.state import Decision, canonical, kinds
 from aggregator.state.shared import Entry
 from aggregator.steps import Slowly, finish
 
@@ -20,8 +20,9 @@ if TYPE_CHECKING:
     from node.tasks.issues import IssueService
 
 REMEMBERED = 20_000  # errors; further ones are judged each time
-ENDING = ("closing", "resolve", "suppress")  # without one of these decisions, no error is resolved
-ABOUT_MANY = ("merge", "outage", "rule", "renamed")
+# without one of these decisions, no error is resolved
+ENDING = (kinds.CLOSING.name, kinds.RESOLVE.name, kinds.SUPPRESS.name)
+ABOUT_MANY = (kinds.MERGE.name, kinds.OUTAGE.name, kinds.RULE.name, kinds.RENAMED.name)
 
 # The last run gave one of these reasons, and the error or its issue may have changed since.
 WAS_CLOSED = (Reason.CLOSED_QUIET, Reason.OLD_RELEASE, Reason.FLAPPING)
@@ -92,7 +93,7 @@ class ProgressIndex:
 
     def is_outage_resolved(self, outage: str, repository: str) -> bool:
         """For an outage without an issue. A list asks this for each of its errors."""
-        if not self._known.shared.value("resolve", outage):
+        if not self._known.shared.read(kinds.RESOLVE, outage):
             return False
         if (key := (outage, repository)) not in self._outages:
             self._outages[key] = finish(is_resolved(*key, self._known, self._services.filers.policy))
@@ -109,7 +110,7 @@ class ProgressIndex:
         if isinstance(entry, Decision) and entry.kind in ABOUT_MANY:
             self._answers.clear()
         elif self._answers:
-            group = entry.subject.partition(" ")[0] if isinstance(entry, Decision) else entry[0].group
+            group = entry.names[0] if isinstance(entry, Decision) else entry[0].group
             self._answers.pop(canonical(self._known.shared, group), None)
 
 

@@ -28,7 +28,7 @@ from aggregator.reason import Reason
 from aggregator.records.record import BadRecord, ErrorRecord, decode
 from aggregator.redact import redact_value
 from aggregator.schedules.entries import find_job
-from aggregator.state import joined
+from aggregator.state import joined, kinds
 from aggregator.state.erasures import milliseconds
 from aggregator.state.lookups import pattern_of, patterns_of, rules_of
 from aggregator.state.outages import is_outage, outage_title
@@ -380,7 +380,7 @@ class ErrorList:
             errors=await run_in_slices(self._detail_rows(signatures, group, verdicts)),
             joined=sorted(joined(self._state, group) - {group}),
             related=[other.group for other in related],
-            mute=self._state.value("mute", group),
+            mute=self._state.value(kinds.MUTE.name, group),
             records=[await trio.to_thread.run_sync(redact_value, each) for each in plain],
             title=outage.title if outage else "",
             hours=hours,

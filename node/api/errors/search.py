@@ -15,6 +15,7 @@ from aggregator.counts.tally import counted_name
 from aggregator.counts.trend import HOUR, Bins, Scope
 from aggregator.search.query import WORDS as WORDS
 from aggregator.search.query import Pair
+from aggregator.state import kinds
 from aggregator.state.lookups import joined, peers_named
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
@@ -149,7 +150,7 @@ class Search:
             return state in states or ("unmuted" in states and state != "muted")
 
         if {"muted", "unmuted"}.issuperset(states):
-            doubtful = {each.subject for each in self._known.shared.decisions("mute") if each.value}
+            doubtful = {name for (name,) in self._known.shared.subjects(kinds.MUTE)}
         else:
             doubtful = self._errors.notable()
         doubtful.update((yield from self._errors.find_shared_rows()))

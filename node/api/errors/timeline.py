@@ -8,7 +8,7 @@ from aggregator.counts.history import DAY, KEPT_DAYS
 from aggregator.counts.tally import OTHER
 from aggregator.counts.trend import HOUR, Bins, Part, most_frequent
 from aggregator.issues.knowledge import Knowledge
-from aggregator.state import Decision, SharedState, canonical, machine_name
+from aggregator.state import Decision, SharedState, canonical, kinds, machine_name
 from aggregator.state.lookups import machine_names
 from aggregator.state.patterns import is_automatic, is_pattern
 from aggregator.steps import Slowly
@@ -18,7 +18,15 @@ from node.api.triage.deeds import deed_text, deeds_of, with_author
 
 RELEASES = 5  # that the events of an error name: the newest ones
 STEPS = 5  # of filing that they name: so many of the oldest, and of the newest
-BY_PEOPLE = ("mute", "merge", "forget", "suppress", "approve", "panic", "ban")  # kinds of decisions
+BY_PEOPLE = (
+    kinds.MUTE.name,
+    kinds.MERGE.name,
+    kinds.FORGET.name,
+    kinds.SUPPRESS.name,
+    kinds.APPROVE.name,
+    kinds.PANIC.name,
+    kinds.BAN.name,
+)  # kinds of decisions
 
 
 def series_of(parts: Sequence[Part], now: float, horizon: int) -> tuple[Series, Series]:
@@ -103,11 +111,13 @@ def events_of(parts: Sequence[Part], groups: Iterable[str], shared: SharedState)
 def decisions_of(shared: SharedState, groups: Container[str] | None = None) -> list[DecisionRow]:
     """The patterns and the decisions of people that are in force: about these groups, or all."""
     rows = [
-        DecisionRow(kind, each.subject, None if kind == "ban" else each.value, author_of(shared, each))
-        for kind in ("pattern", *BY_PEOPLE)
+        DecisionRow(
+            kind, each.subject, None if kind == kinds.BAN.name else each.value, author_of(shared, each)
+        )
+        for kind in (kinds.PATTERN.name, *BY_PEOPLE)
         for each in shared.decisions(kind)
         if each.value
-        and (groups is None or any(name in groups for name in each.subject.split(" ")))
+        and (groups is None or any(name in groups for name in each.names))
         and not _is_about_member(shared, each)
     ]
     return [with_author(shared, row) for row in rows]
@@ -120,8 +130,10 @@ def author_of(shared: SharedState, decision: Decision) -> str:
 
 def _is_about_member(shared: SharedState, decision: Decision) -> bool:
     """A pattern stands for its merges, and its mute for those of its members. There may be a thousand of each."""
-    group = decision.subject.partition(" ")[0]
-    if decision.kind == "merge":
+    group = decision.names[0]
+    if decision.kind == kinds.MERGE.name:
         return is_pattern(group)
     whole = canonical(shared, group)
-    return decision.kind in ("mute", "suppress") and group != whole and is_pattern(whole)
+    return (
+        decision.kind in (kinds.MUTE.name, kinds.SUPPRESS.name) and group != whole and is_pattern(whole)
+    )

@@ -2,9 +2,8 @@
 
 import re
 
-from aggregator.cluster.membership import BAN_KIND
 from aggregator.cluster.replica import Replica
-from aggregator.state import machine_names, peers_named
+from aggregator.state import kinds, machine_names, peers_named
 from node.api.errors.index import UnknownNameError
 from node.config.values import is_peer_id
 
@@ -15,7 +14,7 @@ INVITATION_ID = re.compile("[0-9a-f]{64}")
 
 def find_subject(replica: Replica, name: str, lift: bool) -> str:
     """The peer id or the invitation that `name` stands for. Raises `UnknownNameError`."""
-    if replica.state.value(BAN_KIND, name) is not None:
+    if replica.state.read(kinds.BAN, name) is not None:
         return name
     found = _find_hosts(replica, name)
     if not found and len(name) >= SHORTEST:
@@ -36,7 +35,7 @@ def find_subject(replica: Replica, name: str, lift: bool) -> str:
 
 def find_affected(replica: Replica, subject: str) -> list[str]:
     """The known machines with this peer id or invitation."""
-    named = [subject] if replica.state.value("machine", subject) else []
+    named = [subject] if replica.state.read(kinds.MACHINE, subject) else []
     return sorted(_search(replica, subject).get(subject, named))
 
 

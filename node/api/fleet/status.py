@@ -11,7 +11,7 @@ from aggregator.issues.due.verdict import Verdict
 from aggregator.notify.routing import destination_of
 from aggregator.reason import Reason
 from aggregator.redact import redact_command
-from aggregator.state import is_stopped
+from aggregator.state import is_stopped, kinds
 from aggregator.text import plural, rfc3339
 from node import features
 from node.api.errors.census import count_listed
@@ -148,7 +148,11 @@ class StatusQueries(Reader):
         if problems := find_join_problems(self._services.joiner):
             filing = problems[0].found
         errors = plural(self._known.ledger.count_groups(), "error")
-        if any(each.value for kind in ("merge", "outage") for each in self._state.decisions(kind)):
+        if any(
+            each.value
+            for kind in (kinds.MERGE.name, kinds.OUTAGE.name)
+            for each in self._state.decisions(kind)
+        ):
             errors += " before merging"  # the watchdog cannot wait for `count_listed`
         return f"{plural(machines, 'machine')}; {errors}; {filing}"
 

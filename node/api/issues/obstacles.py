@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 
 from aggregator.cluster.messages import Presence
 from aggregator.reason import Reason
-from aggregator.state import machine_name
+from aggregator.state import kinds, machine_name
 from node.api.schemas.issues import Obstacle
 from node.api.schemas.status import Finding
 from node.api.words.answers import name_machines, obstacle_text
@@ -54,7 +54,7 @@ def _read_causes(presence: Presence) -> Mapping[str, str]:
 def _find_missing(cluster: "Cluster") -> Iterable[tuple[str, str, str]]:
     """Repository, peer id and cause, for the machines that could file and are absent or paused now."""
     seen = cluster.replica.peers.seen
-    filers = [each.value["peer"] for each in cluster.replica.state.decisions("filer") if each.value]
+    filers = [filer["peer"] for _, filer in cluster.replica.state.items(kinds.FILER)]
     absences = cluster.attendance.absences_of(
         [*filers, *(peer for peer in seen if seen[peer].presence.candidate)]
     )
@@ -64,11 +64,11 @@ def _find_missing(cluster: "Cluster") -> Iterable[tuple[str, str, str]]:
             return "unknown"  # it may have returned while this node was down
         return "left" if absences[peer].state == "left" else "away"
 
-    for each in cluster.replica.state.decisions("filer"):
-        if each.value and each.value["paused"]:
-            yield each.subject, each.value["peer"], "paused"
-        elif each.value and each.value["peer"] in absences:
-            yield each.subject, each.value["peer"], why_absent(each.value["peer"])
+    for repository, filer in cluster.replica.state.items(kinds.FILER):
+        if filer["paused"]:
+            yield repository, filer["peer"], "paused"
+        elif filer["peer"] in absences:
+            yield repository, filer["peer"], why_absent(filer["peer"])
     for peer in sorted(absences.keys() & seen.keys()):  # standbys, and filers of earlier releases
         for name in () if absences[peer].former else seen[peer].presence.candidate:
             yield name.lower(), peer, why_absent(peer)

@@ -3,14 +3,12 @@
 import heapq
 from collections.abc import Collection, Iterator
 
-import msgspec
 from msgspec.structs import replace
 
 from aggregator.issues.triage.lookups import describe_closing
-from aggregator.state import SharedState, canonical, issue_subject, machine_name
-from aggregator.state.closing import Closing
+from aggregator.state import SharedState, canonical, issue_subject, kinds, machine_name
 from aggregator.state.commands import find_commands
-from aggregator.state.triage import Deed, IssueLog, make_deed, name_person
+from aggregator.state.triage import Deed, make_deed, name_person
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
 from node.api.schemas.errors import DecisionRow
@@ -52,7 +50,7 @@ def deeds_of(shared: SharedState, groups: Collection[str]) -> list[Deed]:
     places = {key.repository for group in groups for key, _ in shared.facts_about(group)}
     deeds = {deed for group in groups for deed in find_commands(shared, group)}
     for subject in {issue_subject(group, place) for group in groups for place in places}:
-        for kind in ("closing", "issue-log"):
+        for kind in (kinds.CLOSING.name, kinds.ISSUE_LOG.name):
             deeds.update(_read_deeds(kind, shared.value(kind, subject)))
     return sorted(deeds)[-SHOWN:]
 
@@ -65,9 +63,9 @@ def deed_text(deed: Deed) -> str:
 
 def with_author(shared: SharedState, row: DecisionRow) -> DecisionRow:
     """A decision that is in force, with the time and person of its command. An older node records neither."""
-    action = "merge" if row.kind == "pattern" and not row.value.get("split") else row.kind
+    action = "merge" if row.kind == kinds.PATTERN.name and not row.value.get("split") else row.kind
     names = row.subject.split(" ")
-    if row.kind == "merge":
+    if row.kind == kinds.MERGE.name:
         deeds = find_commands(shared, names[0]) & find_commands(shared, names[1])
     else:
         deeds = find_commands(shared, names[0]) | find_commands(shared, canonical(shared, names[0]))
@@ -79,12 +77,12 @@ def with_author(shared: SharedState, row: DecisionRow) -> DecisionRow:
 
 def list_deeds(shared: SharedState, in_force: Collection[DecisionRow]) -> Slowly[list[DecisionRow]]:
     """The latest deeds about all errors, except those that `in_force` shows."""
-    shown = {("merge" if each.kind == "pattern" else each.kind, each.at) for each in in_force}
+    shown = {("merge" if each.kind == kinds.PATTERN.name else each.kind, each.at) for each in in_force}
     found = set[tuple[Deed, str]]()
-    for kind in ("commands", "closing", "issue-log"):
+    for kind in (kinds.COMMANDS.name, kinds.CLOSING.name, kinds.ISSUE_LOG.name):
         for decision in list(shared.decisions(kind)):
             yield
-            group = canonical(shared, decision.subject.partition(" ")[0])
+            group = canonical(shared, decision.names[0])
             found.update((deed, group) for deed in _read_deeds(kind, decision.value))
             if len(found) > 10 * LISTED:
                 found = set(heapq.nlargest(LISTED, found))
@@ -110,9 +108,9 @@ def _name_action(deed: Deed) -> str:
 def _read_deeds(kind: str, value: object) -> Iterator[Deed]:
     if not value:
         return
-    if kind == "closing":
-        yield describe_closing(msgspec.convert(value, Closing))
-    elif kind == "issue-log":
-        yield from msgspec.convert(value, IssueLog).deeds
+    if kind == kinds.CLOSING.name:
+        yield describe_closing(kinds.CLOSING.parse(value))
+    elif kind == kinds.ISSUE_LOG.name:
+        yield from kinds.ISSUE_LOG.parse(value).deeds
     else:
-        yield from msgspec.convert(value, list[Deed])
+        yield from kinds.COMMANDS.parse(value)

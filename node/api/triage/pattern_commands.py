@@ -5,7 +5,7 @@ from aggregator.issues.patterns.pattern_plan import Plan
 from aggregator.issues.triage.orders import groups_of_issue, read_issue_name
 from aggregator.patterns.members import split_groups
 from aggregator.patterns.words import BadPattern
-from aggregator.state import SharedState, canonical, generation_of, issue_subject, joined
+from aggregator.state import SharedState, canonical, generation_of, joined, kinds
 from aggregator.state.lookups import pattern_of, patterns_of
 from node.api.errors.index import ErrorIndex
 from node.api.refusals import BadRequestError
@@ -49,14 +49,14 @@ class PatternCommands:
         wholes = {canonical(state, each) for each in (name, *(match.group for match in matches))}
         issues = _find_issues(state, wholes)
         oldest = {f"{place}#{min(found)}": found[min(found)] for place, found in sorted(issues.items())}
-        mutes = (value for kind, _, value in plan.changes if kind == "mute")
+        mutes = (value for kind, _, value in plan.changes if kind == kinds.MUTE.name)
         return PatternMerge(
             pattern=self._list.describe(plan.pattern),
             dry_run=dry_run,
             changed=bool(plan.changes),
             matches=sorted(matches, key=lambda each: (-each.total, each.title)),
             left=plan.left,
-            mute=next(mutes, state.value("mute", canonical(state, name))),
+            mute=next(mutes, state.value(kinds.MUTE.name, canonical(state, name))),
             issues=list(oldest),
             declined=[issue for issue, is_declined in oldest.items() if is_declined],
             duplicates=sum(len(found) - 1 for found in issues.values()),
@@ -82,7 +82,7 @@ class PatternCommands:
             [group, second or canonical(state, group)],
         )
         await self._services.state.decide_for_operator("split", group, changes, deed=deed, groups=groups)
-        if any(kind == "pattern" for kind, _, _ in changes):
+        if any(kind == kinds.PATTERN.name for kind, _, _ in changes):
             pattern = patterns_of(state)[group]
         decisions = [f"{kind} {about}" for kind, about, _ in changes]
         return Ruled("split", group, None, decisions, pattern and self._list.describe(pattern))
@@ -109,6 +109,6 @@ def _find_issues(shared: SharedState, wholes: set[str]) -> dict[str, dict[int, b
                 if fact.number and key.generation == generation_of(shared, group, place):
                     found = issues.setdefault(place, {})
                     found[fact.number] = found.get(fact.number) or any(
-                        shared.value("suppress", issue_subject(each, place)) for each in (group, whole)
+                        shared.read(kinds.SUPPRESS, each, place) for each in (group, whole)
                     )
     return issues

@@ -11,7 +11,7 @@ from aggregator.patterns.book import find_value
 from aggregator.patterns.statement import Statement, read_statement
 from aggregator.records.record import ErrorRecord
 from aggregator.signature.values import Q
-from aggregator.state import joined
+from aggregator.state import joined, kinds
 from aggregator.state.lookups import pattern_of, patterns_of
 from aggregator.state.patterns import VALUE_CHARS, VALUES, Pattern, is_pattern
 from aggregator.steps import Slowly
@@ -70,7 +70,7 @@ class PatternList:
 
     def describe(self, pattern: Pattern) -> PatternRow:
         name = pattern.name
-        decision, widest = self._state.decision("pattern", name), pattern_of(self._state, name)
+        decision, widest = self._state.find(kinds.PATTERN, name), pattern_of(self._state, name)
         ever = self._known.ledger.brief(signatures_of(name, self._known), ever=True)
         return PatternRow(
             name=name,
@@ -79,7 +79,7 @@ class PatternList:
             service=pattern.service,
             learned=pattern.is_learned,
             split=pattern.split,
-            muted=bool(self._state.value("mute", name)),
+            muted=bool(self._state.read(kinds.MUTE, name)),
             values=list(map(_readable, pattern.values)),
             created=rfc3339(pattern.at),
             machine=author_of(self._state, decision) if decision else "",

@@ -5,11 +5,10 @@ from typing import NamedTuple
 
 from aggregator.issues.kinds.choice import find_kind
 from aggregator.issues.life.filed import is_closed
-from aggregator.issues.triage.orders import Change
 from aggregator.issues.triage.resolve import make_order
 from aggregator.reason import Reason
-from aggregator.state import is_stopped, machine_name
-from aggregator.state.declaration import as_value
+from aggregator.state import is_stopped, kinds, machine_name
+from aggregator.state.declaration import Change
 from aggregator.state.triage import Deed
 from aggregator.steps import Slowly
 from node.api.errors.index import ErrorIndex
@@ -68,7 +67,7 @@ def _plan(services: Services, groups: list[str], deed: Deed) -> Slowly[ResolvePl
                 f"the issue of {group[:NAME]} was closed as not planned: reopen it on GitHub"
             )
         order = yield from make_order(group, services.known, deed, services.issues.window)
-        plan.changes.append(("resolve", group, as_value(order)))
+        plan.changes.append(kinds.RESOLVE.change(group, value=order))
         plan.issues.extend(
             each
             for each in index.issues_of(group, changing)
@@ -84,7 +83,7 @@ def _describe_return(services: Services, group: str) -> Iterable[str]:
     shared = services.known.shared
     if hint := find_kind(shared, group).return_hint:
         yield hint
-    if shared.value("mute", group):
+    if shared.read(kinds.MUTE, group):
         yield "A muted error stays muted, also if it returns."
 
 

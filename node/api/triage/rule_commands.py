@@ -6,6 +6,7 @@ import msgspec
 
 from aggregator.issues.rules.matches import find_matches
 from aggregator.issues.rules.reading import BadRule, read_rule
+from aggregator.state import kinds
 from aggregator.state.lookups import rules_of
 from aggregator.state.rules import PREFIX, RULES, Rule
 from node.api.errors.index import UnknownNameError
@@ -43,7 +44,7 @@ class RuleCommands:
                 raise BadRequestError(
                     f"a fleet has at most {RULES} rules: end one with `aggregator rules remove`"
                 )
-            decision = ("rule", rule.name, rule.as_value())
+            decision = kinds.RULE.change(rule.name, value=rule)
             await services.state.decide_for_operator("add rule", rule.name, [decision])
         matches = await run_in_slices(find_matches(rule, services.known))
         return RuleAdded(
@@ -60,9 +61,9 @@ class RuleCommands:
         """Raises `UnknownNameError`, `BadRequestError` and `StoreError`."""
         start = PREFIX + asked.name.strip().lower().removeprefix(PREFIX)
         found = {  # by subject: a later release may name its rules in another way
-            each.subject: rule
-            for each in self._state.decisions("rule")
-            if each.value and (rule := msgspec.convert(each.value, Rule)).name.startswith(start)
+            subject: rule
+            for subject, rule in self._state.items(kinds.RULE)
+            if rule.name.startswith(start)
         }
         # `remove 2` probably means the second in the list, and not the one that begins with 2
         if not found or len(start) < len(PREFIX) + SHORTEST:
@@ -70,6 +71,6 @@ class RuleCommands:
         rule, *others = found.values()
         if any(each.name != rule.name for each in others):
             raise BadRequestError(f"several rules begin with {start}: give the whole name")
-        decisions = [("rule", subject, None) for subject in found]
+        decisions = [kinds.RULE.change(subject, value=None) for subject in found]
         await self._services.state.decide_for_operator("remove rule", rule.name, decisions)
         return describe_rule(rule)

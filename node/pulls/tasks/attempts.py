@@ -21,8 +21,14 @@ from aggregator.pulls.proposing.propose import CHECKING, NO_SAMPLE, WHY_BYTES, P
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_public
-from aggregator.state import Decision, PullRecord, SharedState, is_stopped, issue_subject, read_pull
-from aggregator.state.erasures import ERASE
+from aggregator.state import (
+    Decision,
+    PullRecord,
+    SharedState,
+    is_stopped,
+    issue_subject,
+    kinds,
+)
 from aggregator.state.fixes import BrokenCheck
 from aggregator.text import truncate
 from node.config import SetupError
@@ -69,7 +75,7 @@ class Attempts:
         return self._stored.find(repository, group) is not None
 
     def on_commit(self, decisions: Sequence[Decision]) -> None:
-        if any(each.kind in (ERASE, "pull") for each in decisions):
+        if any(each.kind in (kinds.ERASE.name, kinds.PULL.name) for each in decisions):
             self._stored.sweep()
 
     def must_wait(self, group: str, record: PullRecord | None, fixing: Fixing) -> bool:
@@ -131,8 +137,9 @@ class Attempts:
 
     def _is_reset(self, task: FilingTask) -> bool:
         subject = issue_subject(task.group, task.repository)
-        return self._shared.value("pull", subject) is None and (
-            task.request > 0 or any(each.subject == subject for each in self._shared.decisions("pull"))
+        return self._shared.read(kinds.PULL, task.group, task.repository) is None and (
+            task.request > 0
+            or any(each.subject == subject for each in self._shared.decisions(kinds.PULL.name))
         )
 
     async def _read_sample(self, task: FilingTask) -> ErrorRecord | None:
@@ -205,7 +212,7 @@ class Attempts:
 
     async def _show(self, task: FilingTask, fix: Fix, why: str) -> None:
         """Let `pulls list` show the attempt on all machines. A fix that waited gets only one run of the agent."""
-        before = read_pull(self._shared.value("pull", issue_subject(task.group, task.repository)))
+        before = self._shared.read(kinds.PULL, task.group, task.repository)
         if (
             before is None
             or before.state == "none"

@@ -15,7 +15,7 @@ from aggregator.pulls.comments import approval
 from aggregator.pulls.following.follow import OpenPull
 from aggregator.pulls.proposing.choose import make_task
 from aggregator.reason import Reason
-from aggregator.state import PullRecord, issue_subject, read_pull
+from aggregator.state import PullRecord, kinds
 from node.clock import run_in_slices
 from node.config.schema import Pulls
 from node.context import Context
@@ -75,7 +75,7 @@ class PullTools:
         return await self.issues.performer.perform(self.github, call)
 
     def record(self, repository: str, group: str) -> PullRecord | None:
-        return read_pull(self.shared.value("pull", issue_subject(group, repository)))
+        return self.shared.read(kinds.PULL, group, repository)
 
     def has_agent(self, repository: str) -> bool:
         config = self.config

@@ -27,6 +27,7 @@ from aggregator.reason import Reason
 from aggregator.state import (
     Decision,
     is_stopped,
+    kinds,
 )
 from node.config import SetupError
 from node.context import Context
@@ -85,11 +86,11 @@ class PullService:
     def on_commit(self, _facts: object, decisions: Sequence[Decision]) -> None:
         """Follow the orders of operators and new requests at once."""
         for decision in decisions:
-            is_reset = decision.kind == "pull" and decision.value is None
+            is_reset = decision.kind == kinds.PULL.name and decision.value is None
             if is_reset:
-                group, _, repository = decision.subject.partition(" ")
+                group, repository = kinds.PULL.subject.split(decision.subject)
                 self._tools.attempts.forget(repository, group)
-            if is_reset or decision.kind in ("approve", "breaker", "panic"):
+            if is_reset or decision.kind in (kinds.APPROVE.name, kinds.BREAKER.name, kinds.PANIC.name):
                 self._proposer.look_again()
                 self._swept.clear()
                 self._wake.set()
@@ -154,7 +155,7 @@ class PullService:
             self._proposer.look_again()
         for repository in self._settings.config.github.repositories:
             try:
-                if self._shared.value("panic", "fleet") == "close":
+                if self._shared.read(kinds.PANIC) == "close":
                     await self._close_all(repository)
                 elif self._is_filer(repository):
                     await self._work(repository)

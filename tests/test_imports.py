@@ -1,34 +1,74 @@
-"""Rules for imports: the layers of `aggregator`, the parts of `node`, and one folder for each library."""
+"""Rules for imports: the core reads alone, layers go down, and there are no circles. Imports for types count."""
 
 import ast
 import sys
-from collections.abc import Iterator
 from functools import cache
 from graphlib import TopologicalSorter
-from importlib import import_module
 from pathlib import Path
 
-ROOT = Path(__file__).parent.parent
+from tests.surface.old_paths import OLD_PATHS
 
-# A package imports only from its own layer and from those above it in this list.
-LAYERS = (
-    {"limits", "reason", "shapes", "text", "times", "steps", "upgrade"},
-    {"redact", "output"},
-    {"records", "counts", "state"},
-    {"signature", "cluster", "github"},
-    {"ci", "patterns", "schedules"},
-    {"issues"},
-    {"pulls", "probes", "search"},
-    {"notify"},
+ROOT = Path(__file__).parent.parent
+FILES = {
+    ".".join(path.relative_to(ROOT).with_suffix("").parts).removesuffix(".__init__"): path
+    for package in ("aggregator", "node")
+    for path in sorted((ROOT / package).rglob("*.py"))
+}
+
+FIXES = ("aggregator.pulls", "node.pulls", "node.sandbox")
+CI = ("aggregator.ci", "node.ci")
+# Only these lists and front ends name fixes or CI.
+LISTS = (
+    "aggregator.issues.kinds.choice",
+    "node.api.client",
+    "node.api.queries",
+    "node.api.services",
+    "node.cli.app",
+    "node.cli.settings.config_import",  # these two take over patterns for CI logs
+    "node.cli.settings.other_tools",
+    "node.features",
+    "node.github.handlers",
+    "node.ops.doctor.full",
+    "node.ops.live.run",
+    "node.roles.full",
 )
-# These only keep released import paths working. They belong to no layer, because the product never imports them.
-FORMER = {
+# Released methods of core classes, which import when they are called.
+WRAPPERS = {"node.github.access": {"download_archive", "read_date", "read_history"}}
+# These only serve released names. They belong to no layer, because the product never imports them.
+FORMER = (
     "aggregator.upgrade.ci_issue",
     "aggregator.upgrade.clues",
     "aggregator.upgrade.phases",
     "aggregator.upgrade.functions",
     "node.upgrade.functions",
+)
+# Running programs load the library's files after an upgrade, so no name moves between them. These imports close
+# a circle there.
+LIBRARY_CIRCLES = {
+    ("aggregator.client.build", "aggregator"): "the version stands beside the public functions",
+    ("aggregator.client.frameworks", "aggregator.client.hooks"): "only the type of its owner",
+    ("aggregator.client.hooks", "aggregator.client.client"): "only the type of its owner",
+    ("aggregator.client.sender", "aggregator.client.worker"): "only the type of a request",
+    (
+        "aggregator.__main__",
+        "node.cli",
+    ): "the command hands all other verbs to the node, if it is installed",
+    ("aggregator.__main__", "node.cli.report"): "`exec --config` reads the settings of a node",
+    ("aggregator.client.dry_run", "node.cli.namer"): "an installed node gives better names",
 }
+
+# A package of `aggregator` imports only from its own layer and from those above it in this list.
+LAYERS = (
+    {"commands", "limits", "reason", "shapes", "text", "times", "steps", "upgrade"},
+    {"redact", "output"},
+    {"records", "counts", "state"},
+    {"signature", "cluster", "github"},
+    {"patterns", "schedules"},
+    {"issues"},
+    {"notify", "probes", "search"},
+    {"ci"},
+    {"pulls"},
+)
 PURE = {
     "__future__", "abc", "aggregator", "ast", "base64", "binascii", "bisect", "codecs",
     "collections", "configparser", "dataclasses",
@@ -37,7 +77,6 @@ PURE = {
     "re", "regex", "shlex", "statistics", "tomllib", "types", "typing", "unicodedata", "urllib.parse", "zlib",
     "cronsim", "zoneinfo",
 }  # fmt: skip
-CLIENT = ("aggregator/client/", "aggregator/__init__.py", "aggregator/__main__.py")
 CLIENT_USES = {
     "aggregator.client",
     "aggregator.limits",
@@ -50,129 +89,140 @@ CLIENT_USES = {
 }
 
 FOR_ALL = {"clock", "config", "context", "http_server", "identity", "patterns", "store", "upgrade"}
-SERVICES = {"api", "cluster", "github", "ingest", "jobs", "notify", "sandbox"}
-FRONT_ENDS = (
-    "node/__main__.py",
-    "node/app.py",
-    "node/ports.py",
-    "node/roles/",
-    "node/cli/",
-    "node/ops/",
-)
+SERVICES = {"api", "cluster", "github", "ingest", "notify", "sandbox", "tasks"}
+# These may use all services.
+ON_TOP = {"__main__", "app", "ci", "cli", "features", "ops", "ports", "pulls", "roles"}
 
 OWNERS = {
-    "libp2p": "node/cluster/network/",
-    "multiaddr": "node/cluster/network/",
-    "github": ("node/github/", "node/ci/actions.py", "node/ci/refs.py", "node/pulls/github/"),
-    "sqlite3": ("node/store/", "node/upgrade/"),
+    "libp2p": ["node.cluster.network"],
+    "multiaddr": ["node.cluster.network"],
+    "github": ["node.github", "node.ci.actions", "node.ci.refs", "node.pulls.github"],
+    "sqlite3": ["node.store", "node.upgrade"],
 }
 
 
 @cache
-def modules(name: str) -> set[str]:
-    """The modules that a file imports at run time, including imports within functions."""
-    found = set[str]()
-    for node in executed(ast.parse((ROOT / name).read_text())):
-        if isinstance(node, ast.Import):
-            found |= {alias.name for alias in node.names}
-        elif isinstance(node, ast.ImportFrom) and node.module:
-            found |= {
-                f"{node.module}.{alias.name}"
-                for alias in node.names
-                if node.module in ("aggregator", "node") or f"{node.module}.{alias.name}" in FORMER
-            }
-            found |= {node.module} - {"aggregator", "node"}
-    return found
+def read_imports(module):
+    """Each imported module, also within functions, and whether only the type checker needs it."""
+
+    def walk(parent, for_types):
+        for each in ast.iter_child_nodes(parent):
+            if isinstance(each, ast.Import):
+                yield from ((alias.name, for_types) for alias in each.names)
+            elif isinstance(each, ast.ImportFrom):
+                for inner in (f"{each.module}.{alias.name}" for alias in each.names):
+                    yield inner if inner in FILES or inner in OLD_PATHS else each.module, for_types
+            elif not isinstance(each, ast.expr) and getattr(each, "name", "") not in WRAPPERS.get(
+                module, ()
+            ):
+                is_guard = isinstance(each, ast.If) and ast.unparse(each.test) == "TYPE_CHECKING"
+                yield from walk(each, for_types or is_guard)
+
+    return set(walk(ast.parse(FILES[module].read_text()), False))
 
 
-def executed(node: ast.AST) -> Iterator[ast.AST]:
-    """All syntax nodes below `node`, except imports for the type checker only."""
-    for child in ast.iter_child_nodes(node):
-        if not (isinstance(child, ast.If) and ast.unparse(child.test) == "TYPE_CHECKING"):
-            yield child
-            yield from executed(child)
+def loaded_by(module):
+    return {used for used, for_types in read_imports(module) if not for_types}
 
 
-def files(package: str) -> list[str]:
-    return sorted(str(path.relative_to(ROOT)) for path in (ROOT / package).rglob("*.py"))
-
-
-def within(module: str, packages: set[str]) -> bool:
+def within(module, packages):
     return any(module == each or module.startswith(f"{each}.") for each in packages)
 
 
-def domain() -> list[str]:
-    return [name for name in files("aggregator") if not name.startswith(CLIENT)]
+def is_library(module):
+    return module == "aggregator" or within(module, ["aggregator.client", "aggregator.__main__"])
 
 
-def test_domain_uses_no_io_clock_or_event_loop() -> None:
-    for name in domain():
-        allowed = PURE | {"importlib", "sys"} if name == "aggregator/upgrade/names.py" else PURE
-        assert not [each for each in modules(name) if not within(each, allowed)], name
+def part_of(module):
+    return f"{module}.".split(".")[1]
 
 
-def is_former(name: str) -> bool:
-    return within(name.removesuffix(".py").replace("/", "."), FORMER)
+def own_imports():
+    """Each pair of a module of today's product, and a module of ours that it imports."""
+    for module in FILES.keys() - set(FORMER):
+        yield from (
+            (module, used) for used, _ in read_imports(module) if within(used, ["aggregator", "node"])
+        )
 
 
-def uses() -> Iterator[tuple[str, str, set[str]]]:
-    """Each file of the domain, its package, and the other packages that it imports."""
-    for name in domain():
-        if not is_former(name):
-            own = name.split("/")[1].removesuffix(".py")
-            used = {each.split(".")[1] for each in modules(name) if each.startswith("aggregator.")}
-            yield name, own, used - {own, "__version__"}
+def without_lists():
+    for module, used in own_imports():
+        if not (module in LISTS and within(used, FIXES + CI)) and used != "node.features":
+            yield module, used
 
 
-def test_domain_imports_only_lower_layers() -> None:
-    for name, own, used in uses():
-        level = next(number for number, layer in enumerate(LAYERS) if own in layer)
-        allowed = set[str]().union(*LAYERS[: level + 1])
-        assert used <= allowed, f"{name} imports {sorted(used - allowed)}"
+def check_no_circle(pairs):
+    order = TopologicalSorter()
+    for user, used in pairs:
+        if user != used:
+            order.add(user, used)
+    order.prepare()  # its error names the circle
 
 
-def test_packages_of_the_domain_form_no_circle() -> None:
-    packages = TopologicalSorter[str]()
-    for _, own, used in uses():
-        packages.add(own, *used)
-    packages.prepare()  # its error names the circle
+def test_core_names_fixes_and_ci_only_in_its_lists():
+    users = {module for module, used in own_imports() if within(used, FIXES + CI)}
+    assert {each for each in users if not within(each, FIXES + CI)} == set(LISTS)
 
 
-def test_product_imports_no_former_path() -> None:
-    for name in files("aggregator") + files("node"):
-        assert is_former(name) or not modules(name) & FORMER, name
+def test_ci_does_not_import_fixes():
+    assert not [
+        (module, used) for module, used in own_imports() if within(module, CI) and within(used, FIXES)
+    ]
 
 
-def test_former_paths_can_be_imported() -> None:
-    for module in FORMER:
-        import_module(module)
+def test_files_form_no_circle():
+    assert LIBRARY_CIRCLES.keys() <= set(own_imports())
+    check_no_circle(set(own_imports()) - LIBRARY_CIRCLES.keys())
 
 
-def test_client_imports_only_the_standard_library() -> None:
-    for name in files("aggregator"):
-        if name.startswith((*CLIENT, "aggregator/output/")):
-            foreign = {
-                each for each in modules(name) if each.split(".")[0] not in sys.stdlib_module_names
-            }
-            foreign -= {"aggregator", "aggregator.__version__"}
-            assert not [each for each in foreign if not within(each, CLIENT_USES)], name
+def test_packages_form_no_circle():
+    """`node.upgrade` has a file for each of several packages, so its files count one by one."""
+
+    def package_of(module):
+        return module if within(module, ["node.upgrade"]) else ".".join(module.split(".")[:2])
+
+    pairs = set(without_lists()) - LIBRARY_CIRCLES.keys()
+    check_no_circle((package_of(module), package_of(used)) for module, used in pairs if "." in used)
 
 
-def test_each_library_is_used_only_in_its_folder() -> None:
-    for name in files("aggregator") + files("node"):
-        for module in modules(name):
-            owner = OWNERS.get(module.split(".")[0])
-            assert owner is None or name.startswith(owner), f"{name}: {module} belongs to {owner}"
+def test_domain_uses_no_io_clock_or_event_loop():
+    for module in FILES:
+        if within(module, ["aggregator"]) and not is_library(module):
+            allowed = PURE | {"importlib", "sys"} if module == "aggregator.upgrade.names" else PURE
+            assert not [each for each, _ in read_imports(module) if not within(each, allowed)], module
 
 
-def test_services_of_the_node_do_not_import_each_other() -> None:
-    found: dict[str, set[str]] = {}
-    for name in files("node"):
-        own = name.split("/")[1].removesuffix(".py")
-        if name.startswith(FRONT_ENDS) or own == "__init__" or is_former(name):
-            continue
-        allowed = FOR_ALL | ({"api", "web"} if own == "web" else SERVICES & {own})
-        used = {each.split(".")[1] for each in modules(name) if each.startswith("node.")}
-        if used - allowed:
-            found[name] = used - allowed
-    assert not found
+def test_domain_imports_only_lower_layers():
+    levels = {part: level for level, layer in enumerate(LAYERS) for part in layer}
+    for module, used in without_lists():
+        if within(module, ["aggregator"]) and not is_library(module) and used != "aggregator":
+            assert levels[part_of(used)] <= levels[part_of(module)], f"{module} imports {used}"
+
+
+def test_product_imports_no_former_path():
+    assert not [(module, used) for module, used in own_imports() if used in FORMER or used not in FILES]
+
+
+def test_client_imports_only_the_standard_library():
+    allowed = {*CLIENT_USES, *sys.stdlib_module_names}
+    for module in FILES:
+        if is_library(module) or within(module, ["aggregator.output"]):
+            assert not [
+                each for each in loaded_by(module) - {"aggregator"} if not within(each, allowed)
+            ], module
+
+
+def test_each_library_is_used_only_in_its_folder():
+    for module in FILES:
+        for used in loaded_by(module):
+            owners = OWNERS.get(used.split(".")[0])
+            assert owners is None or within(module, owners), f"{module}: {used} belongs to {owners}"
+
+
+def test_services_of_the_node_do_not_load_each_other():
+    """The wiring passes one to another, so each may name another's type."""
+    for module, used in without_lists():
+        own = part_of(module)
+        if module.startswith("node.") and used.startswith("node.") and own not in ON_TOP:
+            allowed = FOR_ALL | ({"api", "web"} if own == "web" else SERVICES & {own})
+            assert part_of(used) in allowed or used not in loaded_by(module), f"{module} imports {used}"

@@ -361,7 +361,7 @@ def add_operation(verbs: Verbs) -> None:
     )
     verb = verbs.add(
         "disable",
-        "settings.disable.disable",
+        "settings.turn_off.disable",
         "stop creating issues, or turn off only what an option names",
     )
     verb.flag("--ci", "stop watching GitHub Actions, in the whole fleet")

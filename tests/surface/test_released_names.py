@@ -61,6 +61,8 @@ def find_broken(source):
             except (ImportError, AttributeError):
                 yield f"{module}:{name}"
                 continue
+            if inspect.ismodule(found):  # a new file hides it
+                yield f"{module}:{name}"
             function = getattr(found, "__func__", found)
             if (
                 hasattr(old, "args")

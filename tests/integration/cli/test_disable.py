@@ -3,7 +3,7 @@
 import pytest
 
 from node.cli.settings import config as settings
-from node.cli.settings.disable import disable
+from node.cli.settings.turn_off import disable
 from node.config import load
 from tests.integration.command_line import CommandLine
 

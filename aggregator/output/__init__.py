@@ -1,5 +1,12 @@
 """Reads what a command printed: its stack traces, and the line that says why it failed. Standard library only.
 
-`lines` decodes, `wrappers` unwraps and separates the sources, and `log_line` and `traces` find levels and stack traces.
-For a running log, `stream` gathers `entries`. For a command or a step of CI, `ranking` chooses the reason.
+A running `exec` loads these files after an upgrade, so they never move. Each topic begins with its first file:
+
+- from bytes to a program's lines: lines, wrappers, prefixes
+- level and message: log_line, levels, formats, structured, kernel, databases
+- stack traces: traces, raised, statement, exception_objects
+- their languages: python, pretty, indented, faulthandler, at_frames, java, javascript, dotnet, go, php, ruby, rust
+- the errors of a running log: stream, entries, finding, supervisors, launchers, wrapped
+- why a command or a step of CI failed: failure, ranking, clue, reason, forms, headings, noise, docker, categories
+- failed tests: failed_tests, reports, runners
 """

@@ -1,4 +1,7 @@
-"""Scheduled jobs: when the next run is expected, and the error of a run that did not come."""
+"""Scheduled jobs: when the next run is expected, and the error of a run that did not come.
+
+Begin with `plans`, then `misses`.
+"""
 
 from aggregator.schedules.plans import check_schedule, combine
 

@@ -1,6 +1,8 @@
 """The name of an error: `s1-` and 32 hex digits, which depend only on the record.
 
 The names must not change after a release, because every known error would be filed again.
+
+Begin with `s1`, which hashes `frames` and `message`. `title` words the error for people.
 """
 
 from aggregator.signature.explain import explain

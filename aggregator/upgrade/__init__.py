@@ -1,6 +1,6 @@
-"""Everything that reads a format or serves a name of an earlier release. Today's code needs only `formats`.
+"""Everything that reads a format or serves a name of an earlier release.
 
-`names` serves old import paths from the table in `moved`, and old functions from the other files.
+Begin with `names`. It serves old import paths from the table in `moved`, and old `functions`.
 """
 
 from aggregator.upgrade.names import serve_old_names

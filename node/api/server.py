@@ -1,6 +1,6 @@
 """The control server: HTTP with JSON over a Unix socket that only the owner and root may use.
 
-Every answer is a struct of `schemas.py`, or `{"error": text}`. Then the status names the cause: 400 the request, 404 an
+Every answer is a struct of `schemas`, or `{"error": text}`. Then the status names the cause: 400 the request, 404 an
 unknown name, 409 the settings, 421 it needs a full node, 507 the disk, 500 a bug.
 A request that fails ends no other one.
 """

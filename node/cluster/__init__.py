@@ -1,4 +1,7 @@
-"""The other nodes: handshake, gossip, sync and samples. Only `network` imports libp2p."""
+"""The other nodes: handshake, gossip, sync and samples. Only `network` imports libp2p.
+
+Begin with `service`. A machine becomes a member in `join`, or `unattended`.
+"""
 
 
 class NetworkError(OSError):

@@ -2,6 +2,8 @@
 
 `start` opens a sandbox, of systemd or of bubblewrap. `runner` is the program that runs inside.
 `steps` tells it what to do, through a `connection`.
+
+This folder belongs to fixes, and stands apart because a unit starts `runner` by its name. Begin with `check`.
 """
 
 from node.sandbox.check import check, read_checkout, why_not

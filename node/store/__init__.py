@@ -1,4 +1,7 @@
-"""The store: everything that this node must not forget, in one SQLite database with one writer."""
+"""The store: everything that this node must not forget, in one SQLite database with one writer.
+
+Begin with `schema.sql` and `store`. `counts` and `state` keep memory and disk equal, and `eraser` deletes samples.
+"""
 
 from sqlite3 import Connection
 

@@ -1,4 +1,4 @@
-"""The words in which the issue of a CI outage differs from that of a failed job (see `ci_text`)."""
+"""The words in which the issue of a CI outage differs from that of a failed job (see `text`)."""
 
 from aggregator.state.ci import CiError, CiOutage
 from aggregator.text import clock_time, code_span, join_with_and, plural, word

@@ -1,4 +1,7 @@
-"""Functions that repair one kind of cause each, if they are certain of it."""
+"""Functions that repair one kind of cause each, if they are certain of it.
+
+This file lists them. Begin with `yaml_tabs`, the shortest. `engine` hands all other errors to a coding agent.
+"""
 
 from collections.abc import Callable, Mapping
 from itertools import product

@@ -2,7 +2,7 @@
 
 | since the merge | the issue hears |
 |---|---|
-| code that may have the fix has failed (see `issues/returns.py`) | that the error returned, unless it is muted |
+| code that may have the fix has failed (see `issues/life/returns.py`) | that the error returned, unless it is muted |
 | only old releases or flaky runs fail, or the fix needs a person's step | nothing yet |
 | the error has not occurred for seven days | that |
 | the fix was reverted or replaced, or a person wrote the issue | nothing |

@@ -1,6 +1,8 @@
 """Peer to peer, behind a few methods. Nothing outside this folder imports libp2p.
 
 The names below are loaded at their first use, because a light node needs only `call`, which works without libp2p.
+
+Begin with `network`.
 """
 
 from importlib import import_module

@@ -1,1 +1,4 @@
-"""The parts of the runner. They run inside of the sandbox, and use only the standard library."""
+"""The parts of the runner. They run inside of the sandbox, and use only the standard library.
+
+Begin with `workplace`.
+"""

@@ -13,15 +13,7 @@ from aggregator.counts.summary import Brief
 from aggregator.counts.tally import OTHER, ServiceFilter, Total, combine
 from aggregator.issues.due.periods import total_after, total_during
 from aggregator.issues.life.releases import earliest_release, find_spans
-from aggregator.state import (
-    FactKey,
-    IssueState,
-    SharedState,
-    canonical,
-    generation_of,
-    joined,
-    kinds,
-)
+from aggregator.state import FactKey, IssueState, SharedState, canonical, generation_of, joined, kinds
 from aggregator.state.cover import Cover
 from aggregator.state.lookups import pattern_of
 from aggregator.state.outages import is_outage, members_of, outage_of, outage_title

@@ -18,13 +18,7 @@ from aggregator.counts.tally import counted_name
 from aggregator.issues.due.verdict import Verdict
 from aggregator.issues.triage.orders import describe_end, merge_groups, mute_groups, mute_until
 from aggregator.reason import Reason
-from aggregator.state import (
-    generation_of,
-    joined,
-    kinds,
-    machine_name,
-    machine_names,
-)
+from aggregator.state import generation_of, joined, kinds, machine_name, machine_names
 from aggregator.state.declaration import Change
 from aggregator.state.kinds import Mute
 from aggregator.state.outages import is_outage

@@ -19,12 +19,7 @@ import structlog
 import trio
 from github import Github, GithubException
 
-from aggregator.github import (
-    Call,
-    Failure,
-    OldFile,
-    Rejected,
-)
+from aggregator.github import Call, Failure, OldFile, Rejected
 from aggregator.issues.creating.election import Troubles
 from aggregator.issues.task import Outcome
 from aggregator.reason import Reason

@@ -42,14 +42,7 @@ from node.config.live import issue_address
 from node.context import Context
 from node.notify.alerts import STORED as ALERTS
 from node.notify.alerts import Alerts
-from node.notify.courier import (
-    DELIVER,
-    TOPIC,
-    TRY,
-    Courier,
-    HandedOver,
-    Letters,
-)
+from node.notify.courier import DELIVER, TOPIC, TRY, Courier, HandedOver, Letters
 from node.notify.courier import HANDING_OVER as HANDING_OVER
 from node.notify.courier import TEST as TEST
 from node.notify.news import SUBJECT, NewsWatcher

@@ -11,10 +11,7 @@ from aggregator.pulls.fixers.ci.workflow import WORKFLOW_FIXERS
 from aggregator.pulls.following.standing import read_standing, standing_of
 from aggregator.pulls.proposing.restraint import records, why_off, why_rest
 from aggregator.pulls.reverts.reverted import read_outcome
-from aggregator.state import (
-    SharedState,
-    kinds,
-)
+from aggregator.state import SharedState, kinds
 from aggregator.state.declaration import Change
 from aggregator.text import rfc3339
 from node.api.errors.index import ErrorIndex

@@ -28,10 +28,7 @@ from node.config import Config, Places
 from node.config.live import LiveSettings
 from node.context import Context
 from node.github.access import GitHubAccess
-from node.identity import (
-    MARKER_KEY,
-    load_or_make_marker_key,
-)
+from node.identity import MARKER_KEY, load_or_make_marker_key
 from node.ingest.otlp import SdkReceiver
 from node.ingest.service import IngestService
 from node.ingest.sockets import Passed

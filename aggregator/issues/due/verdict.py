@@ -48,13 +48,7 @@ from aggregator.issues.text.content import (
     sketch,
 )
 from aggregator.reason import Reason
-from aggregator.state import (
-    IssueState,
-    generation_of,
-    is_muted,
-    joined,
-    kinds,
-)
+from aggregator.state import IssueState, generation_of, is_muted, joined, kinds
 from aggregator.state.lookups import first_name
 from aggregator.state.outages import outage_of
 from aggregator.steps import Slowly

@@ -7,9 +7,7 @@ from msgspec.structs import replace
 
 from aggregator.counts.sums import Sum
 from aggregator.counts.tally import UserRelease
-from aggregator.issues.knowledge import (
-    Knowledge,
-)
+from aggregator.issues.knowledge import Knowledge
 from aggregator.issues.life.releases import (
     ROLLOUT,
     Span,

@@ -16,13 +16,7 @@ from aggregator.counts.facets import Excluding
 from aggregator.counts.tally import ServiceFilter
 from aggregator.issues.kinds.choice import find_kind
 from aggregator.issues.kinds.interface import Subject
-from aggregator.issues.knowledge import (
-    Knowledge,
-    Policy,
-    filed_number,
-    known_brief,
-    signatures_of,
-)
+from aggregator.issues.knowledge import Knowledge, Policy, filed_number, known_brief, signatures_of
 from aggregator.issues.life.endings import (
     Ending,
     Evidence,
@@ -34,9 +28,7 @@ from aggregator.issues.life.endings import (
 )
 from aggregator.issues.life.endings import judge_return as judge_return
 from aggregator.issues.life.filed import find_closing
-from aggregator.issues.life.releases import (
-    is_after,
-)
+from aggregator.issues.life.releases import is_after
 from aggregator.issues.rules.counting import counted_in, facets_of
 from aggregator.issues.triage.lookups import find_log, find_resolution
 from aggregator.reason import Reason

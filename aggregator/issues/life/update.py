@@ -14,30 +14,13 @@ The list of the run is good enough to see that nothing is to be done. Before a w
 
 from msgspec.structs import replace
 
-from aggregator.github import (
-    Elapsed,
-    Issue,
-    ReadClaim,
-    ReadIssue,
-    Rejected,
-    Steps,
-    ask,
-    save_decision,
-)
+from aggregator.github import Elapsed, Issue, ReadClaim, ReadIssue, Rejected, Steps, ask, save_decision
 from aggregator.issues.kinds.choice import kind_of
 from aggregator.issues.kinds.interface import IssuePlan
 from aggregator.issues.life import recurrence
-from aggregator.issues.life.closings import (
-    address_of,
-    case_of,
-    is_recorded,
-    read_standing,
-)
+from aggregator.issues.life.closings import address_of, case_of, is_recorded, read_standing
 from aggregator.issues.life.turns import follow_plan
-from aggregator.issues.listing import (
-    Work,
-    with_numbers,
-)
+from aggregator.issues.listing import Work, with_numbers
 from aggregator.issues.task import Outcome
 from aggregator.reason import Reason
 from aggregator.state import kinds

@@ -14,15 +14,7 @@ from aggregator.pulls.comments.requests import bundle_of, issue_of, read_request
 from aggregator.pulls.proposing import copilot, restraint
 from aggregator.pulls.proposing.recurring import is_fixable, read_round
 from aggregator.pulls.reverts.reverted import is_revert
-from aggregator.state import (
-    FactKey,
-    PullRecord,
-    SharedState,
-    canonical,
-    generation_of,
-    joined,
-    kinds,
-)
+from aggregator.state import FactKey, PullRecord, SharedState, canonical, generation_of, joined, kinds
 from aggregator.state.fixes import FixRequest
 from aggregator.steps import Slowly
 

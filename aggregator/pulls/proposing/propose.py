@@ -58,15 +58,7 @@ from aggregator.reason import Reason
 from aggregator.redact import redact_public, redact_strictly
 from aggregator.signature.s1 import digest
 from aggregator.state import PullRecord, SharedState, kinds
-from aggregator.text import (
-    brief,
-    code_span,
-    fenced,
-    plain,
-    prose,
-    truncate,
-    word,
-)
+from aggregator.text import brief, code_span, fenced, plain, prose, truncate, word
 
 MANUAL = "needs-manual-fix"  # label
 NO_FIXER = "no fixer is certain of the cause"

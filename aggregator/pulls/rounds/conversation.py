@@ -12,14 +12,7 @@ from aggregator.pulls.calls import ListReviews
 from aggregator.pulls.following.readiness import find_change_requests
 from aggregator.pulls.proposing.recurring import read_round
 from aggregator.pulls.proposing.restraint import OPEN, records
-from aggregator.state import (
-    Decision,
-    PullRecord,
-    SharedState,
-    canonical,
-    joined,
-    kinds,
-)
+from aggregator.state import Decision, PullRecord, SharedState, canonical, joined, kinds
 from aggregator.state.conversation import Conversation, RoundRequest
 from aggregator.state.declaration import Change
 from aggregator.state.kinds import is_valid_decision

@@ -18,11 +18,7 @@ from aggregator.commands import show
 from aggregator.redact import redact_lines, redact_text
 from aggregator.text import escape_controls
 from node.ci.cli.address import read_address
-from node.ci.patterns import (
-    find_patterns_file,
-    load_matchers,
-    warn_of_disabled,
-)
+from node.ci.patterns import find_patterns_file, load_matchers, warn_of_disabled
 from node.cli.command import Answer, Cli, Problem, Usage
 
 TESTS = 10  # that people see

@@ -11,9 +11,7 @@ from github import Github, GithubException, UnknownObjectException
 from github.Repository import Repository
 
 from aggregator.github import Rejected, Unsure
-from aggregator.pulls.calls import (
-    PushCommit,
-)
+from aggregator.pulls.calls import PushCommit
 from aggregator.reason import Reason
 from aggregator.text import rfc3339
 from node.github.claims import AUTHOR, create_object

@@ -21,14 +21,7 @@ from aggregator.pulls.proposing.propose import CHECKING, NO_SAMPLE, WHY_BYTES, P
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_public
-from aggregator.state import (
-    Decision,
-    PullRecord,
-    SharedState,
-    is_stopped,
-    issue_subject,
-    kinds,
-)
+from aggregator.state import Decision, PullRecord, SharedState, is_stopped, issue_subject, kinds
 from aggregator.state.fixes import BrokenCheck
 from aggregator.text import truncate
 from node.config import SetupError

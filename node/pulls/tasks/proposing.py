@@ -34,9 +34,7 @@ from aggregator.pulls.rounds.conversation import answer, group_requests, list_ea
 from aggregator.pulls.rounds.revision import Briefing, read_merged_diff
 from aggregator.pulls.rounds.words import read_words
 from aggregator.reason import Reason
-from aggregator.state import (
-    PullRecord,
-)
+from aggregator.state import PullRecord
 from aggregator.text import brief
 from node.clock import run_in_slices
 from node.pulls.tasks.attempts import NoProposal

@@ -24,11 +24,7 @@ from aggregator.pulls.proposing.recurring import begin_rounds, find_broken
 from aggregator.pulls.rounds.conversation import is_new_request, list_requests
 from aggregator.pulls.rounds.dialogue import find_due
 from aggregator.reason import Reason
-from aggregator.state import (
-    Decision,
-    is_stopped,
-    kinds,
-)
+from aggregator.state import Decision, is_stopped, kinds
 from node.config import SetupError
 from node.context import Context
 from node.pulls.classifier import load_model as load_model

@@ -19,11 +19,7 @@ from aggregator.pulls.fix import (
 )
 from aggregator.pulls.fixers.guesses import read_guess
 from aggregator.pulls.fixers.python.distributions import DISTRIBUTIONS, TABLE_PYTHON, Distribution
-from aggregator.pulls.fixers.python.elsewhere import (
-    find_extras,
-    find_other_way,
-    is_part_of_extra,
-)
+from aggregator.pulls.fixers.python.elsewhere import find_extras, find_other_way, is_part_of_extra
 from aggregator.pulls.fixers.python.evidence import (
     Evidence,
     find_evidence,
@@ -32,19 +28,9 @@ from aggregator.pulls.fixers.python.evidence import (
 )
 from aggregator.pulls.fixers.python.import_names import EXTRAS, PROVIDERS, REMOVED_MODULES
 from aggregator.pulls.fixers.python.lock import plan_check
-from aggregator.pulls.fixers.python.manifest import (
-    Manner,
-    Unreadable,
-    add_dependency,
-    normalize,
-)
+from aggregator.pulls.fixers.python.manifest import Manner, Unreadable, add_dependency, normalize
 from aggregator.pulls.fixers.python.poetry_optional import find_optional, make_required
-from aggregator.pulls.fixers.python.project import (
-    Manifest,
-    Project,
-    find_project,
-    list_names,
-)
+from aggregator.pulls.fixers.python.project import Manifest, Project, find_project, list_names
 from aggregator.pulls.fixers.python.versions import ask_for_versions
 from aggregator.records.record import ErrorRecord
 from aggregator.text import join_with_and

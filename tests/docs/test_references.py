@@ -21,3 +21,19 @@ def test_code_units_and_examples_name_existing_pages():
         for path in ROOT.glob(pattern):
             for name in re.findall(r"\b(?:docs|doc/error-aggregator)/([\w-]+\.md)", path.read_text()):
                 assert (ROOT / "docs" / name).exists(), f"{path}: {name}"
+
+
+def test_map_has_a_line_for_each_folder():
+    mapped, parents = set(), []
+    for indent, name in re.findall(r"(?m)^( *)(\w+)/  ", (ROOT / "docs/architecture.md").read_text()):
+        parents[len(indent) // 2 :] = [name]
+        mapped.add(ROOT.joinpath(*parents))
+    assert mapped == {
+        each.parent for top in ("aggregator", "node") for each in (ROOT / top).rglob("__init__.py")
+    }
+
+
+def test_map_and_recipes_name_existing_files():
+    for page in ("docs/architecture.md", "CONTRIBUTING.md"):
+        for path in re.findall(r"`((?:aggregator|node|tests)/[\w./]+)`", (ROOT / page).read_text()):
+            assert (ROOT / path).exists(), f"{page}: {path}"

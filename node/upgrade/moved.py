@@ -102,6 +102,7 @@ MOVED: dict[str, list[str]] = {
     "github.refs": ["ci.refs"],
     "github.reviews": ["pulls.github.reviews"],
     "github.timeline": ["pulls.github.labels"],
+    "github.trees": ["pulls.github.trees"],
     "jobs": [],
     "jobs.aftermath": ["pulls.tasks.aftermath"],
     "jobs.agent": ["pulls.agent.setup"],

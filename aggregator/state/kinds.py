@@ -7,7 +7,7 @@ All numbers in a value are integers, because they have one encoding in every lan
 """
 
 from collections.abc import Callable
-from typing import Annotated, Any, Literal, NamedTuple, NotRequired, TypedDict
+from typing import Annotated, Any, Literal, NamedTuple, NotRequired, TypedDict, cast
 
 import msgspec
 
@@ -44,6 +44,7 @@ from aggregator.state.triage import Assigned, Deed, IssueLog, Resolution
 MACHINE_CHARS = 64  # of a host name: what Linux allows
 
 Whole = Annotated[int, msgspec.Meta(ge=0, lt=2**40)]
+Stop = Literal["stop", "close"]
 
 
 class Kind(NamedTuple):
@@ -143,8 +144,9 @@ REVIEWED = Declared("reviewed", OF_REPOSITORY, list[int])
 # fixer: Unix seconds; earlier pull requests of this fixer do not count against it
 BREAKER = Declared("breaker", OF_NAME, int, has_type(Whole))
 # with `stop` no node changes anything on GitHub; `close` also closes our pull requests
-PANIC = Declared("panic", OF_FLEET, str, has_type(Literal["stop", "close"]))
+PANIC: Declared[Stop, *tuple[()]] = Declared("panic", OF_FLEET, cast("type[Stop]", Stop))
 
+# All that are declared above, by name.
 KINDS = {
     each.name: Kind(each.count, each.accepts)
     for each in globals().values()

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from aggregator.state import PullRecord, SharedState, kinds
+from aggregator.state.declaration import Declared
 from aggregator.state.fixes import AgentRun, MergedFix
 
 ROOT = Path(__file__).parents[3]
@@ -61,3 +62,9 @@ def test_source_names_no_kind_by_text():
     by_text = re.compile(r'(?:\.value|\.decisions?|\.kept|\.derived|\bdecide|Decision)\(\s*"[\w-]+"')
     for path in (*ROOT.glob("aggregator/**/*.py"), *ROOT.glob("node/**/*.py")):
         assert "upgrade" in path.relative_to(ROOT).parts or not by_text.findall(path.read_text()), path
+
+
+def test_each_kind_is_declared_once_and_above_the_table():
+    assert [each.name for each in vars(kinds).values() if isinstance(each, Declared)] == list(
+        kinds.KINDS
+    )

@@ -1,6 +1,6 @@
 """Functions that repair one kind of cause each, if they are certain of it.
 
-This file lists them. Begin with `yaml_tabs`, the shortest. `engine` hands all other errors to a coding agent.
+This file lists them. Begin with `yaml_tabs`, a short one. `engine` hands all other errors to a coding agent.
 """
 
 from collections.abc import Callable, Mapping

@@ -38,7 +38,7 @@ def source(tmp_path_factory):
     folder = tmp_path_factory.mktemp("source")
     for name in ("aggregator", "node", "systemd"):
         shutil.copytree(ROOT / name, folder / name, symlinks=True, ignore=lambda *_: ["__pycache__"])
-    for name in ("pyproject.toml", "README.md"):
+    for name in ("pyproject.toml", "setup.py", "README.md"):
         shutil.copy(ROOT / name, folder)
     git = (
         "git",
@@ -56,8 +56,16 @@ def source(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def wheel(source):
+    (source / "build/lib/node").mkdir(parents=True)
+    (source / "build/lib/node/of_an_earlier_build.py").touch()
     run(sys.executable, "-m", "pip", "wheel", *OFFLINE, ".", cwd=source)
     return next(source.glob("*.whl"))
+
+
+@pytest.mark.long
+def test_wheel_has_no_file_of_an_earlier_build(wheel):
+    with zipfile.ZipFile(wheel) as archive:
+        assert "node/of_an_earlier_build.py" not in archive.namelist()
 
 
 @pytest.mark.long

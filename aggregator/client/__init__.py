@@ -17,10 +17,10 @@ It never raises into the program, never blocks it, uses bounded memory, and coun
 Running programs load these files after an upgrade, so they never move. Each topic begins with its first file:
 
 - the calls of a program: api, client, settings, watch, counters, access, aliases, pytest_plugin
-- hooks and context: hooks, frameworks, logs, origin, marks, reraise
+- hooks and context: hooks, log_call, printed, frameworks, logs, origin, marks, reraise
 - from exception to record: capture, queue, build
 - delivery: worker, sender, outbox, spool, transport, connection
-- `aggregator exec`: exec, relay, job, ending, python_names, reported; for schedules: check_in, time_zone
+- `aggregator exec`: exec, relay, job, ending, python_names, reported, shown; for schedules: check_in, time_zone
 - `exec` in a unit: main_process, notify_relay, witness, cgroup
 - `aggregator follow`: follow, folding, excerpt, dry_run, journal_tail, cursor
 - failed units: unit_watcher, unit_choice, unit_runs, failed_unit, journal, once

@@ -36,7 +36,7 @@ NO_VARIABLES: dict[str, str] = {}
 
 PACKAGES = ("site-packages", "dist-packages")
 STANDARD_LIBRARY = ("<frozen ", os.path.dirname(os.__file__) + os.sep)
-LOGGERS = ("aggregator", "contextlib", "logging", "loguru", "structlog")
+LOGGERS = ("aggregator", "contextlib", "logging", "loguru", "structlog", "traceback")
 
 
 def is_library(file: str) -> bool:

@@ -30,6 +30,7 @@ from aggregator.client.marks import MARK, find_report, inherit_report, read_mark
 from aggregator.client.origin import find_origin
 from aggregator.client.reported import FinalAnswer, mark_reported
 from aggregator.client.reraise import is_raised_next
+from aggregator.client.shown import ShownExceptions
 from aggregator.client.worker import Worker
 
 TYPE_CHECKING = False
@@ -52,7 +53,7 @@ class Client:
         self._hooks = Hooks(self)
         self._removed = False
         self._begin()
-        atexit.register(self._at_exit)
+        atexit.register(self._end_program)
         self._exit, os._exit = os._exit, self._exit_at_once
         os.register_at_fork(after_in_child=self._after_fork)
 
@@ -62,6 +63,7 @@ class Client:
         # it did not answer in time, so the end of the program does not wait again
         self._is_node_silent = False
         self._final: FinalAnswer | None = None
+        self.shown = ShownExceptions()
 
     def configure(self, settings: Settings) -> None:
         """Use `settings` from now on."""
@@ -70,11 +72,17 @@ class Client:
         self._hooks.set(settings.hooks)
 
     def capture(self, exception: BaseException | None, explicit: bool = False, **options: Any) -> str:
-        """See `api.capture`. `explicit`: the program asks for it, and not a hook."""
+        """See `api.capture`. `explicit`: the program asks for it, and not a hook.
+
+        A hook sets the option `shown_as_final` if the traceback is in the output: whether the program exits next.
+        """
         try:
             if not isinstance(exception, BaseException):
                 self.worker.counters.drop("not an exception")
                 return ""
+            message = read_message(exception)
+            if (is_final := options.pop("shown_as_final", None)) is not None:
+                self.shown.add(type(exception).__name__, message, is_final)
             # it changes when the exception is raised further out
             place = id(exception.__traceback__) if explicit else 0
             record_id = find_report(exception)
@@ -85,13 +93,11 @@ class Client:
                 return record_id
             chain = follow_chain(exception)
             extra = options.pop("extra", {})
-            messages = tuple([read_message(linked[0]) for linked in chain])
+            messages = (message, *[read_message(linked[0]) for linked in chain[1:]])
             key = (hash_places(chain), _grouping(options), messages)
             record_id = self.worker.repeat(key, 1)
             if not record_id:
-                capture = self._new_capture(
-                    messages[0], type(exception).__qualname__, options, exception
-                )
+                capture = self._new_capture(message, type(exception).__qualname__, options, exception)
                 origin, user = find_origin(exception, options["handled"], extra)
                 capture.context = {**origin, **capture.context}
                 capture.user = user if capture.user is None else capture.user
@@ -180,9 +186,15 @@ class Client:
         self._hooks.set(frozenset())
         self._at_exit()
         self._removed = True
-        atexit.unregister(self._at_exit)
+        atexit.unregister(self._end_program)
         if os._exit == self._exit_at_once:
             os._exit = self._exit
+
+    def _end_program(self) -> None:
+        answer = self._hooks.capture_crash()
+        self._at_exit()
+        if answer and answer.accepted:
+            self.print_notice(answer)
 
     def _at_exit(self) -> None:
         with contextlib.suppress(Exception):
@@ -190,11 +202,13 @@ class Client:
             final, self._final = self._final, None
             if final and (final.accepted or (self.worker.has_handed_over and not final.is_lost)):
                 mark_reported(final.status)
+            if self.worker.has_handed_over and not self.worker.counters.lost():
+                self.shown.tell_supervisor()
 
     def _exit_at_once(self, status: int) -> None:
         """Children of `multiprocessing` and RQ end with `os._exit`, which calls no function of `atexit`."""
         if not self._removed:
-            self._at_exit()
+            self._end_program()
         self._exit(status)
 
     def _after_fork(self) -> None:

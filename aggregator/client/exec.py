@@ -17,6 +17,7 @@ from aggregator.client import api
 from aggregator.client.cgroup import count_memory_kills
 from aggregator.client.relay import ERRORS, OUTPUT, Relay, write_all
 from aggregator.client.reported import BY_SIGNAL, REPORTED, as_exit_status, mark_reported, take_status
+from aggregator.client.shown import SHOWN, leave_out_shown, take_names
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -58,8 +59,9 @@ def run(
     kills = count_memory_kills()
     # A program that reports its own failure creates this file. Nobody can guess the name.
     reported = f"{os.environ.get('TMPDIR') or '/tmp'}/aggregator-{os.urandom(16).hex()}"  # noqa: S108
+    variables = {REPORTED: reported, SHOWN: f"{reported}-shown"}
     try:
-        status = _run(arguments, relay, {REPORTED: reported}, unit)
+        status = _run(arguments, relay, variables, unit)
     except OSError as error:
         if error.filename is None:  # no descriptor, process or memory left
             raise
@@ -75,6 +77,7 @@ def run(
     # systemd would take SIGPIPE for a clean stop, and not restart the service.
     own_status = status if unit and status != -signal.SIGPIPE else exit_status
     is_reported = take_status(reported) == exit_status
+    shown = take_names(variables[SHOWN])
     if status and not _was_stopped(status, unit):
         try:
             if is_reported:
@@ -88,7 +91,10 @@ def run(
                 if problem:
                     failure = failure._replace(reason=problem, trace=None, logs=[*failure.logs, problem])
                 job = Job(arguments, status, seconds, count_memory_kills() > kills)
-                report_job(job, failure, service, severity, own_status)
+                if rest := leave_out_shown(failure, shown, status):
+                    report_job(job, rest, service, severity, own_status)
+                else:
+                    mark_reported(own_status)
         except Exception as error:  # the exit status matters more
             _print(f"could not report how {name} ended: {type(error).__name__}: {error}")
     if schedule:

@@ -12,6 +12,7 @@ from aggregator.client.ending import BY_SIGNAL, choose_stack_trace, describe, na
 from aggregator.client.job import prepare_trace, read_outputs
 from aggregator.client.journal import Entry, name_service
 from aggregator.client.once import OnceReporter
+from aggregator.client.shown import leave_out_shown
 from aggregator.output.structured import remove_locals
 
 RECENT_SECONDS = 300.0  # before the last line; a service may have survived older errors
@@ -51,6 +52,10 @@ def report_unit(
     failure = read_outputs(
         [_STEP.sub("cannot start ", line) for entry in recent for line in entry.lines]
     )
+    if ending.result not in _RESULTS:
+        shown = {name for entry in entries for name in entry.reported.split()}
+        if not (failure := leave_out_shown(failure, shown, status)):
+            return False
     name = service = name_service(ending.unit)
     if command:
         name = name_program(command) or name_job(command) or os.path.basename(command[0])

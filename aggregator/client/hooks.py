@@ -9,20 +9,20 @@ from __future__ import annotations
 import contextlib
 import logging
 import os
-import re
 import select
 import sys
 import threading
 import time
-from itertools import islice
-from traceback import walk_stack
-from types import FrameType, TracebackType
+from traceback import TracebackException
+from types import TracebackType
 
-from aggregator.client.capture import LogLine, find_caller, is_library, members_of
+from aggregator.client.capture import LogLine, find_caller, is_library, members_of, read_message
 from aggregator.client.frameworks import Frameworks
+from aggregator.client.log_call import LogCall, find_exception
 from aggregator.client.marks import find_report, inherit_report, mark_line, take_line
+from aggregator.client.printed import find_crash, find_printed
 from aggregator.client.reraise import (
-    find_told,
+    is_exit_next,
     is_raised_again,
     is_raised_next,
     is_wrapped_next,
@@ -43,13 +43,11 @@ PLACES: dict[str, tuple[Any, str]] = {
     "threads": (threading, "excepthook"),
     "unraisable": (sys, "unraisablehook"),
     "logging": (logging.Logger, "callHandlers"),
+    "printed": (TracebackException, "print"),  # `print_exc` and `print_exception` end here
 }
 REPEATED = ("django.server", "celery.redirected")  # these loggers repeat what others have said
 # these loggers may get a substitute for the exception, which Celery can pickle
 SUBSTITUTING = ("celery.app.trace", "celery.worker.request")
-VALUES = r"%(?:\(\w+\))?[^a-zA-Z%]*[a-zA-Z]|\{[^{}]*\}"  # in the template of a message
-FRAMES_OF_STRUCTLOG = 12  # between the program and `logging`
-TRACEBACK = "Traceback (most recent call last)"
 
 
 class Error(Exception):
@@ -103,9 +101,11 @@ class Hooks:
             "threads": self._on_thread_end,
             "unraisable": self._on_unraisable,
             "logging": self._make_method(),
+            "printed": self._make_print(),
         }
         self._frameworks = Frameworks(self)
         self._logged = LoggedMessage()
+        self._crash: BaseException | None = None  # a hook has seen it
 
     def set(self, wanted: frozenset[str]) -> None:
         """Set the hooks `wanted`, and remove all others. A hook that somebody has replaced is left alone."""
@@ -127,6 +127,7 @@ class Hooks:
         self, kind: type[BaseException], exception: BaseException, traceback: TracebackType | None
     ) -> None:
         answer = self.capture_end(exception)
+        self._crash = exception if exception is getattr(sys, "last_value", None) else None
         self._previous["main"](kind, exception, traceback)
         self.client.print_notice(answer)
 
@@ -138,6 +139,32 @@ class Hooks:
             return self.client.capture_end(exception)
         except Exception:
             return None
+
+    def capture_crash(self) -> Answer | None:
+        """Report the exception that has ended the program, if another `sys.excepthook` has replaced ours."""
+        with contextlib.suppress(Exception):
+            crash = find_crash()
+            if crash is not None and crash is not self._crash:
+                self._crash, answer = crash, self.capture_end(crash)
+                if find_report(crash):  # that hook may choose any exit status
+                    self.client.shown.add(type(crash).__name__, read_message(crash), is_final=True)
+                return answer
+        return None
+
+    def _make_print(self) -> Callable[..., None]:
+        def report_and_print(summary: TracebackException, **options: Any) -> None:
+            exception = None
+            with contextlib.suppress(Exception):
+                if "printed" in self._wanted:
+                    exception = find_printed(summary, options.get("file"), sys._getframe(1))  # pyright: ignore[reportPrivateUsage]
+            if exception is None or is_stop(exception):
+                self._previous["printed"](summary, **options)
+                return
+            text = f"{type(exception).__name__}: {read_message(exception)}"
+            with self.log_error(text, arguments=(exception,), hook="printed"):
+                self._previous["printed"](summary, **options)
+
+        return report_and_print
 
     def _on_thread_end(self, args: threading.ExceptHookArgs) -> None:
         self.capture("threads", args.exc_value)
@@ -183,7 +210,7 @@ class Hooks:
             line = LogLine(record)
             if record.levelno >= logging.ERROR and not _is_repeated(record):
                 error = line
-            self.client.log.append(line, _find_exception(record.exc_info, line.text))
+            self.client.log.append(line, find_exception(record.exc_info, line.text))
         if error is None:
             handle(logger, record)
             return
@@ -202,59 +229,68 @@ class Hooks:
         exc_info: Any = None,
         extra: Mapping[str, Any] | None = None,
         is_new: bool = True,
+        *,
+        arguments: Any = (),
+        hook: str = "logging",
     ) -> Generator[None]:
         """Report an error that the program logs, and let it be logged. Another library may pass it on meanwhile."""
         outer = self._logged.text
-        if is_new and (not outer or outer not in text):
-            self._report_logged(text, template, exc_info, extra or {})
+        if is_new and hook in self._wanted and (not outer or outer not in text):
+            self._report_logged(LogCall(text, template, exc_info, arguments, extra or {}), hook)
         self._logged.text = text
         try:
             yield
         finally:
             self._logged.text = outer
 
-    def _report_logged(self, text: str, template: str, exc_info: Any, extra: Mapping[str, Any]) -> None:
+    def _report_logged(self, call: LogCall, hook: str) -> None:
         if self._logged.is_busy:  # the text of an exception logs an error itself
             self.client.worker.counters.drop("logged while reporting another error")
             return
         self._logged.is_busy = True
         try:
-            if "structlog" in sys.modules and (event := _find_event()):
-                text, template, exc_info = event
-            caller = find_caller()
-            options: dict[str, Any] = {
-                "handled": not is_library(caller.f_code.co_filename),
-                "extra": extra,
-            }
-            exception = _find_exception(exc_info, text)
-            told = find_told(text) if exception is None else None
-            if told is not None and is_raised_again(told):
-                with with_callers(told):
-                    self.capture("logging", told, extra=extra, held_since=time.monotonic())
-                return
-            if told is not None and inherit_report(told):
-                return
-            if told is not None and (line_id := take_line(told)):  # an inner handler has logged it
-                mark_line(told, line_id)
-                return
-            failure = told if exception is None else exception
-            if failure is not None and is_raised_next(failure):
-                options["held_since"] = time.monotonic()
-            if exception is not None and is_wrapped_next(exception):  # it stands for the wrapper
-                options["handled"] = False
-            if exception is None:
-                place = TracebackType(None, caller, caller.f_lasti, caller.f_lineno)
-                exception = Error(text).with_traceback(place)
-                # without words, as in "%s: %s", only the text says which error it is
-                if re.search(r"\w", re.sub(VALUES, "", template)):
-                    options["fingerprint"] = (template, _name_place(caller))
-            self.capture("logging", exception, **options)
-            if told is not None:
-                mark_line(told, find_report(exception))
+            if "structlog" in sys.modules and hook == "logging":
+                call.read_structlog()
+            self._report_call(call, hook)
         except Exception:
             return
         finally:
             self._logged.is_busy = False
+
+    def _report_call(self, call: LogCall, hook: str) -> None:
+        exception, told = call.find_exceptions()
+        caller = find_caller()
+        options: dict[str, Any] = {
+            "handled": not is_library(caller.f_code.co_filename),
+            "extra": call.extra,
+        }
+        failure = told if exception is None else exception
+        if failure is not None and failure is sys.exc_info()[1] and is_raised_next(failure):
+            options["held_since"] = time.monotonic()
+        if exception is not None:
+            self._report_exception(exception, hook, options)
+        elif told is not None and is_raised_again(told):
+            with with_callers(told):
+                self._report_exception(told, hook, options | {"handled": False})
+        elif told is not None and inherit_report(told):
+            return
+        elif told is not None and (line_id := take_line(told)):  # an inner handler has logged it
+            mark_line(told, line_id)
+        else:
+            line = Error(call.text).with_traceback(
+                TracebackType(None, caller, caller.f_lasti, caller.f_lineno)
+            )
+            self.capture(hook, line, fingerprint=call.make_fingerprint(caller), **options)
+            if told is not None:
+                mark_line(told, find_report(line))
+
+    def _report_exception(self, exception: BaseException, hook: str, options: dict[str, Any]) -> None:
+        if exception is find_crash():  # the program's own `sys.excepthook` shows it
+            self.capture_crash()
+        is_final = is_exit_next(exception)
+        if is_final or is_wrapped_next(exception):  # it stands for the exit, or for the wrapper
+            options["handled"] = False
+        self.capture(hook, exception, shown_as_final=is_final, **options)
 
 
 def _is_repeated(record: logging.LogRecord) -> bool:
@@ -262,31 +298,3 @@ def _is_repeated(record: logging.LogRecord) -> bool:
     if record.process not in (None, os.getpid()) or record.name in REPEATED:
         return True
     return record.name == "django.request" and not record.exc_info  # the program answers 500 on purpose
-
-
-def _find_exception(exc_info: Any, text: str) -> BaseException | None:
-    """The exception that an error was logged with. RQ and many programs write the traceback into the text."""
-    if isinstance(exc_info, BaseException):
-        return exc_info
-    if hasattr(exc_info, "__getitem__"):
-        return exc_info[1]
-    return sys.exc_info()[1] if exc_info or TRACEBACK in text else None
-
-
-def _name_place(frame: FrameType) -> str:
-    module = str(frame.f_globals.get("__name__"))
-    if module in ("__main__", "__mp_main__"):  # a script is known by its file
-        module = os.path.basename(frame.f_code.co_filename)
-    return f"{module}.{frame.f_code.co_qualname}"
-
-
-def _find_event() -> tuple[str, str, Any] | None:
-    """Message, template and exception as the program gave them to structlog, which makes other text of them."""
-    caller = sys._getframe(1)  # pyright: ignore[reportPrivateUsage] - `inspect` takes 10 ms to import
-    for frame, _ in islice(walk_stack(caller), FRAMES_OF_STRUCTLOG):
-        if frame.f_code.co_name == "_proxy_to_logger":
-            event, fields = frame.f_locals["event"], frame.f_locals["event_kw"]
-            arguments = fields.get("positional_args")
-            text = event % arguments if arguments else str(event)
-            return text, str(event), fields.get("exc_info")
-    return None

@@ -47,8 +47,11 @@ def name_service(unit: str) -> str:
     return unit.partition("@")[0].removesuffix(".service")
 
 
-def note_reported(invocation: str, status: int) -> None:
-    """Tell `aggregator units report` that this run of a unit has reported its failure. Raises `OSError`."""
+def note_reported(invocation: str, status: int | str) -> None:
+    """Tell `aggregator units report` that this run of a unit has reported its failure. Raises `OSError`.
+
+    `status` is an exit status, or the names of `shown`.
+    """
     entry = (
         "MESSAGE=Reported the failure to the error aggregator\nPRIORITY=7\nSYSLOG_IDENTIFIER=aggregator\n"
         f"AGGREGATOR_INVOCATION={invocation}\nAGGREGATOR_STATUS={status}\n"

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import sys
-from types import TracebackType
+from itertools import takewhile
+from types import CodeType, TracebackType
 
 from aggregator.client.capture import read_message
 
@@ -12,6 +14,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Generator
 
+_EXITS = frozenset(("exit", "_exit", "SystemExit", "Exit"))
 _VARIABLE = ("LOAD_FAST", "LOAD_NAME", "LOAD_DEREF")
 
 
@@ -44,6 +47,23 @@ def is_wrapped_next(exception: BaseException) -> bool:
 def is_raised_next(exception: BaseException) -> bool:
     """Whether `exception` goes on after its handler, alone or within another one."""
     return is_raised_again(exception) or is_wrapped_next(exception)
+
+
+def is_exit_next(exception: BaseException) -> bool:
+    """Whether the handler of `exception` goes on to call something like `sys.exit`."""
+    if exception.__traceback__ is None or exception is not sys.exc_info()[1]:
+        return False
+    frame = exception.__traceback__.tb_frame
+    return not _EXITS.isdisjoint(frame.f_code.co_names) and _names_exit(frame.f_code, frame.f_lasti)
+
+
+@functools.lru_cache(maxsize=32)
+def _names_exit(code: CodeType, start: int) -> bool:
+    from dis import get_instructions, hasname  # few programs get here
+
+    following = (each for each in get_instructions(code) if each.offset > start)
+    handler = takewhile(lambda each: each.opname != "POP_EXCEPT", following)
+    return any(each.opcode in hasname and each.argval in _EXITS for each in handler)
 
 
 def _find_raises(exception: BaseException) -> Generator[tuple[int, bool]]:

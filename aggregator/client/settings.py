@@ -13,10 +13,10 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
     from typing import Any, Literal
 
-    Hook = Literal["main", "threads", "unraisable", "logging", "asyncio"]
+    Hook = Literal["main", "threads", "unraisable", "logging", "asyncio", "printed"]
     OnAbsent = Literal["spool", "drop"]
 
-HOOKS = ("main", "threads", "unraisable", "logging")
+HOOKS = ("main", "threads", "unraisable", "logging", "printed")
 LOG_LINES = 100
 SYSTEM_SPOOL = "/var/spool/error-aggregator"
 SYSTEM_SOCKET = "/run/error-aggregator/ingest.sock"

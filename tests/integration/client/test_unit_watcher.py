@@ -7,6 +7,7 @@ import time
 import pytest
 
 from aggregator.client.cursor import Cursor
+from aggregator.client.shown import ShownExceptions
 from aggregator.client.unit_choice import DROP_IN, WATCHER
 from aggregator.client.unit_runs import EXITED, FAILED, Manager
 from aggregator.client.unit_watcher import UnitWatcher
@@ -207,3 +208,20 @@ def test_enabling_again_starts_the_watcher_and_keeps_the_time(machine, tmp_path)
 def test_doctor_says_how_to_start_the_watcher(machine, script, remedy):
     machine.install("systemctl", script)
     assert check_watcher(user=True).mend == remedy
+
+
+def test_traceback_that_the_library_has_reported_does_not_count_again(machine, records, monkeypatch):
+    def note(_, names):
+        machine.log(1, "Reported", _PID="7", _COMM="mill", AGGREGATOR_STATUS=names)
+
+    monkeypatch.setenv("INVOCATION_ID", "1")
+    monkeypatch.setattr("aggregator.client.journal.note_reported", note)
+    trace = 'Traceback (most recent call last):\n  File "mill.py", line 3, in grind\nKeyError: 17'
+    for run in (1, 2):
+        machine.log(run, trace, _PID="7", _COMM="mill")
+        machine.crash(run)
+    shown = ShownExceptions()
+    shown.add("KeyError", "17", is_final=True)
+    shown.tell_supervisor()
+    machine.watch()
+    assert len(records) == 1

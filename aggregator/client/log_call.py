@@ -1,0 +1,83 @@
+"""One call that logs an error. An exception names the error if the call has one, and else its format does."""
+
+from __future__ import annotations
+
+import os
+import re
+import sys
+from itertools import islice
+from traceback import walk_stack
+
+from aggregator.client.reraise import find_told, is_raised_next
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+    from types import FrameType
+    from typing import Any
+
+VALUES = r"%(?:\(\w+\))?[^a-zA-Z%]*[a-zA-Z]|\{[^{}]*\}"  # in the template of a message
+FRAMES_OF_STRUCTLOG = 12  # between the program and `logging`
+TRACEBACK = "Traceback (most recent call last)"
+ARGUMENTS = 32  # that are searched
+
+
+class LogCall:
+    """`arguments` fill the `template`, as a sequence or a map. `extra` has the fields of a log record."""
+
+    def __init__(
+        self, text: str, template: str, exc_info: Any, arguments: Any, extra: Mapping[str, Any]
+    ) -> None:
+        self.text = text
+        self.template = template
+        self.exc_info = exc_info
+        self.arguments = arguments
+        self.extra = extra
+
+    def read_structlog(self) -> None:
+        """Take the call as the program made it, if structlog has made other text of it."""
+        caller = sys._getframe(1)  # pyright: ignore[reportPrivateUsage] - `inspect` takes 10 ms to import
+        for frame, _ in islice(walk_stack(caller), FRAMES_OF_STRUCTLOG):
+            if frame.f_code.co_name == "_proxy_to_logger":
+                event, fields = frame.f_locals["event"], frame.f_locals["event_kw"]
+                arguments = fields.get("positional_args") or ()
+                self.text = event % arguments if arguments else str(event)
+                self.template, self.exc_info = str(event), fields.get("exc_info")
+                return
+
+    def find_exceptions(self) -> tuple[BaseException | None, BaseException | None]:
+        """The exception that is the error. Without one, the handled exception of which the text tells."""
+        exception = find_exception(self.exc_info, self.text)
+        if exception is not None:
+            return exception, None
+        given = self._find_argument()
+        if given is None:
+            return None, find_told(self.text)
+        # Whatever catches it further out has more frames, and perhaps a wrapper.
+        is_raised_further = given is sys.exc_info()[1] and is_raised_next(given)
+        return (None, given) if is_raised_further else (given, None)
+
+    def _find_argument(self) -> BaseException | None:
+        return next((each for each in self.arguments if isinstance(each, BaseException)), None)
+
+    def make_fingerprint(self, caller: FrameType) -> tuple[str, ...]:
+        """Empty if the template has no words, as in `%s: %s`. Then only the text says which error it is."""
+        if not re.search(r"\w", re.sub(VALUES, "", self.template)):
+            return ()
+        return self.template, _name_place(caller)
+
+
+def find_exception(exc_info: Any, text: str) -> BaseException | None:
+    """The exception that an error was logged with. RQ and many programs write the traceback into the text."""
+    if isinstance(exc_info, BaseException):
+        return exc_info
+    if hasattr(exc_info, "__getitem__"):
+        return exc_info[1]
+    return sys.exc_info()[1] if exc_info or TRACEBACK in text else None
+
+
+def _name_place(frame: FrameType) -> str:
+    module = str(frame.f_globals.get("__name__"))
+    if module in ("__main__", "__mp_main__"):  # a script is known by its file
+        module = os.path.basename(frame.f_code.co_filename)
+    return f"{module}.{frame.f_code.co_qualname}"

@@ -1,0 +1,54 @@
+"""Finds the exceptions that a framework prints by itself, so that neither `sys.excepthook` nor `logging` sees them.
+
+Typer replaces the hook, but Python still keeps the exception in `sys.last_value`. Hydra catches it, prints it with
+`traceback`, and exits.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from traceback import TracebackException
+    from types import FrameType
+
+# These print a failure of the log itself, or of what a person has typed.
+IGNORED = ("logging", "loguru", "code", "pdb", "IPython")
+
+
+def is_trial() -> bool:
+    """Whether this is a prompt, a notebook or pytest. People cause exceptions there on purpose."""
+    # A child of a test inherits the variables, and some programs import pytest without running it.
+    is_test = "PYTEST_VERSION" in os.environ or "PYTEST_CURRENT_TEST" in os.environ
+    return hasattr(sys, "ps1") or (is_test and "_pytest" in sys.modules)
+
+
+def find_crash() -> BaseException | None:
+    """The exception that has ended the program. Consoles, tests and Tkinter set `last_value` too, and go on."""
+    traceback = getattr(sys, "last_traceback", None)
+    has_left_main = traceback is not None and traceback.tb_frame.f_back is None
+    return getattr(sys, "last_value", None) if has_left_main and not is_trial() else None
+
+
+def find_printed(summary: TracebackException, file: object, caller: FrameType) -> BaseException | None:
+    """The exception that `caller` prints with `summary.print(file=file)`, if it is to be reported."""
+    if (file is not None and file is not sys.stderr and file is not sys.__stderr__) or is_trial():
+        return None
+    handled = sys.exc_info()[1]
+    exception = handled if str(handled) == str(summary) else None
+    while _name_package(caller) == "traceback":
+        if caller.f_code.co_name == "_print_exception_bltin":  # Python's own hooks, from 3.13 on
+            return None
+        if caller.f_code.co_name == "print_exception":
+            exception = caller.f_locals.get("value")
+        if caller.f_back is None:
+            break
+        caller = caller.f_back
+    is_ignored = _name_package(caller) in IGNORED or caller.f_code.co_name == "handleError"
+    return None if is_ignored else exception
+
+
+def _name_package(frame: FrameType) -> str:
+    return str(frame.f_globals.get("__name__")).partition(".")[0]

@@ -1,6 +1,6 @@
 """The library that workers import. It needs only the standard library.
 
-It never raises into the program, never blocks it, uses bounded memory, and counts what it dropped.
+It never raises into the program, waits only within a small budget, uses bounded memory, and counts what it dropped.
 
     api, watch, hooks, exec    the program calls these, or Python does
         │ capture              in the caller's thread: types, short texts, code objects, line numbers; microseconds
@@ -19,7 +19,7 @@ Running programs load these files after an upgrade, so they never move. Each top
 - the calls of a program: api, client, settings, watch, counters, access, aliases, pytest_plugin
 - hooks and context: hooks, log_call, printed, frameworks, logs, origin, marks, reraise
 - from exception to record: capture, queue, build
-- delivery: worker, sender, outbox, spool, transport, connection
+- delivery: worker, sender, handover, outbox, spool, transport, connection
 - `aggregator exec`: exec, relay, job, ending, python_names, reported, shown; for schedules: check_in, time_zone
 - `exec` in a unit: main_process, notify_relay, witness, cgroup
 - `aggregator follow`: follow, folding, excerpt, dry_run, journal_tail, cursor

@@ -156,6 +156,9 @@ class Connection:
     def send(self, frame: bytes) -> None:
         self._out += frame
 
+    def has_written_all(self) -> bool:
+        return not self._out
+
     def takes_more(self) -> bool:
         return not self.closed and len(self._out) < OUT_BYTES
 

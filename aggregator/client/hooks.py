@@ -235,13 +235,18 @@ class Hooks:
     ) -> Generator[None]:
         """Report an error that the program logs, and let it be logged. Another library may pass it on meanwhile."""
         outer = self._logged.text
-        if is_new and hook in self._wanted and (not outer or outer not in text):
-            self._report_logged(LogCall(text, template, exc_info, arguments, extra or {}), hook)
+        call = LogCall(text, template, exc_info, arguments, extra or {})
+        is_new = is_new and hook in self._wanted and (not outer or outer not in text)
+        if is_new:
+            self._report_logged(call, hook)
         self._logged.text = text
         try:
             yield
         finally:
             self._logged.text = outer
+        if is_new and "wait" in self._wanted and not call.is_held:
+            with contextlib.suppress(Exception):
+                self.client.worker.hand_over()
 
     def _report_logged(self, call: LogCall, hook: str) -> None:
         if self._logged.is_busy:  # the text of an exception logs an error itself
@@ -266,7 +271,7 @@ class Hooks:
         }
         failure = told if exception is None else exception
         if failure is not None and failure is sys.exc_info()[1] and is_raised_next(failure):
-            options["held_since"] = time.monotonic()
+            options["held_since"], call.is_held = time.monotonic(), True
         if exception is not None:
             self._report_exception(exception, hook, options)
         elif told is not None and is_raised_again(told):

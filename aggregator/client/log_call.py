@@ -33,6 +33,7 @@ class LogCall:
         self.exc_info = exc_info
         self.arguments = arguments
         self.extra = extra
+        self.is_held = False  # its exception is raised further, so its report waits for the outcome
 
     def read_structlog(self) -> None:
         """Take the call as the program made it, if structlog has made other text of it."""

@@ -10,6 +10,7 @@ import time
 from aggregator import limits
 from aggregator.client.access import is_spool_read
 from aggregator.client.build import Builder
+from aggregator.client.handover import SPOOLED_AT_ONCE, Handover
 from aggregator.client.transport import Transport
 
 TYPE_CHECKING = False
@@ -38,6 +39,7 @@ class Sender:
         self._transport = Transport(settings, counters)
         self._outbox = self._transport.outbox
         self._flushes: list[Flush] = []
+        self._handovers: list[Handover] = []
         self._has_waited_longer = False
 
     def is_idle(self) -> bool:
@@ -49,15 +51,18 @@ class Sender:
         seconds = self._transport.due(now)
         for flush in self._flushes:
             seconds = min(seconds, max(0.0, flush.deadline - now))
+        for handover in self._handovers:
+            seconds = min(seconds, max(0.0, handover.spool_at - now))
         if self._waiting:
             takes_more = self._transport.is_connected() and not self._outbox.is_full()
             held = 0.0 if self._flushes else self._waiting.seconds_held(now)
             seconds = min(seconds, held if takes_more else held or RETRY_SECONDS)
         return 0.0 if self._transport.wait_answer(min(seconds, SLICE_SECONDS)) else seconds
 
-    def step(self, flushes: Sequence[Flush], now: float) -> None:
+    def step(self, flushes: Sequence[Flush | Handover], now: float) -> None:
         """Number the errors that wait, and exchange messages with the node."""
-        if flushes:
+        self._handovers += [each for each in flushes if isinstance(each, Handover)]
+        if flushes := [each for each in flushes if not isinstance(each, Handover)]:
             self._flushes += flushes
             self._outbox.is_ending |= any(flush.closing for flush in flushes)
             self._transport.retry_now()
@@ -71,11 +76,25 @@ class Sender:
                 if flush.target is None:
                     flush.target = self._outbox.added
         self._flushes = [flush for flush in self._flushes if not self._finish(flush, now)]
+        if self._handovers:
+            self._hand_over(now)
+
+    def _hand_over(self, now: float) -> None:
+        """Let the threads go on if the socket has all records. If the node is slow, the disk takes them."""
+        if not self._transport.has_written_all():
+            is_prompt = self._transport.is_connected() and self._outbox.spool is None
+            if is_prompt and now < self._handovers[0].spool_at:
+                return
+            self._transport.spill(now)
+        while self._handovers:
+            self._handovers.pop().done.set()
 
     def _take_records(self, now: float) -> bool:
         """Returns whether there was room for all."""
         hurry = any(now >= flush.deadline for flush in self._flushes)
         is_away = not self._transport.is_connected() and self._outbox.held() > 0
+        if self._handovers and self._outbox.held() < SPOOLED_AT_ONCE:
+            is_away = False
         for _ in range(len(self._waiting)):
             if not self._transport.has_room(now, hurry):
                 return False

@@ -13,10 +13,10 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
     from typing import Any, Literal
 
-    Hook = Literal["main", "threads", "unraisable", "logging", "asyncio", "printed"]
+    Hook = Literal["main", "threads", "unraisable", "logging", "asyncio", "printed", "wait"]
     OnAbsent = Literal["spool", "drop"]
 
-HOOKS = ("main", "threads", "unraisable", "logging", "printed")
+HOOKS = ("main", "threads", "unraisable", "logging", "printed", "wait")
 LOG_LINES = 100
 SYSTEM_SPOOL = "/var/spool/error-aggregator"
 SYSTEM_SOCKET = "/run/error-aggregator/ingest.sock"

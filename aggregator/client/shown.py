@@ -81,7 +81,7 @@ def leave_out_shown(failure: Failure, names: Container[str], status: int) -> Fai
         return failure._replace(reason="", trace=None)
     if name + FINAL in names:
         return None
-    logs = failure.logs
+    logs = [line for line in failure.logs if "HYDRA_FULL_ERROR" not in line]  # advice, not a reason
     ends = [each.numbers[-1] for each in find_traces(logs, is_running=True)]
     ends += [index for index, line in enumerate(logs) if line and _name("", line) in names]
     later = read_failure(logs[max(ends, default=len(logs)) + 1 :])

@@ -54,6 +54,12 @@ class Transport:
     def is_connected(self) -> bool:
         return self._link is not None
 
+    def has_written_all(self) -> bool:
+        """Whether the node can read all records, even if this process ends now."""
+        link, held = self._link, self.outbox.held()
+        is_flushed = link is not None and link.ready and link.has_written_all()
+        return not held or (is_flushed and self.outbox.in_flight() == held)
+
     def has_room(self, now: float, hurry: bool) -> bool:
         """Whether the outbox takes one more record. `hurry`: use the disk even if the node may take some soon."""
         if self.outbox.is_full() and (hurry or self._link is None):

@@ -16,6 +16,7 @@ from _thread import start_new_thread  # if gevent replaces threads later, it mus
 from queue import Empty, SimpleQueue
 
 from aggregator.client.counters import Counters
+from aggregator.client.handover import Handover, WaitBudget, is_in_event_loop
 from aggregator.client.queue import RecordQueue
 
 TYPE_CHECKING = False
@@ -58,7 +59,9 @@ class Worker:
         self._has_checked_access = False
         self._lock = threading.RLock()
         self._waiting = RecordQueue(self._lock, self.counters)
-        self._requests: SimpleQueue[Flush | None] = SimpleQueue()  # None: a new error waits
+        self._requests: SimpleQueue[Flush | Handover | None] = SimpleQueue()  # None: a new error
+        self._budget = WaitBudget()
+        self._thread = 0  # the id of the one that sends
         self._running = False
         self._lost = 0  # errors that an earlier flush has answered for
         # the program ends, and an error may wait so many seconds for the node
@@ -96,6 +99,20 @@ class Worker:
 
     def withdraw(self, id: str) -> None:
         self._waiting.withdraw(id)
+
+    def hand_over(self) -> None:
+        """Wait until the socket or the spool has all errors that are not held, if this thread may wait."""
+        began = time.monotonic()
+        seconds = self._budget.seconds_left(began)
+        if seconds <= 0 or self._thread == threading.get_ident() or is_in_event_loop():
+            return
+        handover = Handover(began + seconds / 2)
+        with self._lock:
+            if not self._running:
+                return
+            self._requests.put(handover)
+        handover.done.wait(seconds)
+        self._budget.spend(time.monotonic() - began)
 
     def flush(self, seconds: float, closing: bool = False) -> bool:
         """See `api.flush`. `closing`: the program ends, so the node gets the spool."""
@@ -157,14 +174,15 @@ class Worker:
 
     def _run(self, only: Flush | None = None) -> None:
         """Work until nothing is left. In a thread of the program, work until the flush `only` is over."""
+        self._thread = threading.get_ident()
         try:
             if self._sender is None:
                 from aggregator.client.sender import Sender
 
                 self._sender = Sender(self._settings, self.counters, self._waiting)
             while not (only.done.is_set() if only else self._end_if_idle()):
-                flushes = self._wait(self._sender.wait_answer())
-                self._sender.step(flushes, time.monotonic())
+                requests = self._wait(self._sender.wait_answer())
+                self._sender.step(requests, time.monotonic())
         except Exception:  # a bug of ours must not reach the program
             self._restart()
             if only:
@@ -173,11 +191,13 @@ class Worker:
     def _end_if_idle(self) -> bool:
         with self._lock:  # so that nobody adds a record between the look and the end
             self._running = not self._is_idle()
+            if not self._running:
+                self._thread = 0  # a new thread may get the same id
             return not self._running
 
-    def _wait(self, seconds: float) -> list[Flush]:
-        """Wait at most `seconds` for requests. Returns the flushes among them."""
-        requests: list[Flush | None] = []
+    def _wait(self, seconds: float) -> list[Flush | Handover]:
+        """Wait at most `seconds` for requests. Returns those that somebody waits for."""
+        requests: list[Flush | Handover | None] = []
         try:
             requests.append(self._requests.get(timeout=seconds))
             while True:

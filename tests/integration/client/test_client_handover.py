@@ -1,0 +1,74 @@
+"""A thread that logs an error waits until the socket or the spool has it."""
+
+import pytest
+
+from aggregator.client.handover import WaitBudget
+from tests.integration.fake_node import FakeNode, read_spool
+from tests.integration.programs import run
+
+KILLED = """
+import logging, os, aggregator, aggregator.client.handover as handover
+aggregator.install("mill")
+handover.ONCE_SECONDS, handover.MINUTE_SECONDS = {}, 600
+for sack in range({}):
+    logging.error("sack %d is torn", sack)
+os.kill(os.getpid(), 9)
+"""
+WAITS = """
+import asyncio, logging, sys, aggregator, aggregator.client.handover as handover
+aggregator.install("mill")
+handover.WaitBudget.spend = lambda *_: print("waited")
+async def grind():
+    logging.error("the sack is torn")
+"""
+
+
+def count_spooled(folder):
+    return sum(len(read_spool(path)[1]) for path in (folder / "spool").iterdir())
+
+
+def test_logged_errors_reach_the_node_before_a_signal_ends_the_program(tmp_path):
+    with FakeNode(tmp_path / "ingest.sock") as node:
+        node.manners.hold_acks = True
+        assert run(tmp_path, KILLED.format(60, 5)).returncode == -9
+        assert len(node.wait_records(5)) == 5
+
+
+def test_spool_takes_the_first_errors_at_once_but_a_storm_does_not_fill_it(tmp_path):
+    run(tmp_path, KILLED.format(60, 400))
+    assert 128 <= count_spooled(tmp_path) <= 129
+
+
+@pytest.mark.long
+def test_spool_takes_the_errors_if_the_node_hangs(tmp_path):
+    with FakeNode(tmp_path / "ingest.sock") as node:
+        node.manners.hang = True
+        run(tmp_path, KILLED.format(6, 5))
+    assert count_spooled(tmp_path) == 5
+
+
+@pytest.mark.parametrize(
+    ("code", "has_waited"),
+    [
+        ("logging.error('the sack is torn')", True),
+        ("asyncio.run(asyncio.to_thread(logging.error, 'the sack is torn'))", True),
+        ("asyncio.run(grind())", False),
+        ("import trio; trio.run(grind)", False),
+        ("sys.modules['gevent'] = sys; logging.error('the sack is torn')", False),
+        ("try: 1 / 0\nexcept Exception: logging.exception('no flour'); raise", False),
+        ("aggregator.install(hooks='logging'); logging.error('the sack is torn')", False),
+    ],
+    ids=range(7),
+)
+@pytest.mark.long
+def test_only_a_plain_thread_waits(tmp_path, code, has_waited):
+    assert ("waited" in run(tmp_path, WAITS + code).stdout) is has_waited
+    assert count_spooled(tmp_path) == 1
+
+
+def test_process_waits_half_a_second_in_a_minute():
+    budget, waits = WaitBudget(), []
+    for now in (0, 1, 2, 59, 60):
+        waits.append(budget.seconds_left(now))
+        budget.spend(waits[-1])
+    assert waits == pytest.approx([0.2, 0.2, 0.1, 0, 0.2])

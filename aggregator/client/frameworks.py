@@ -43,6 +43,8 @@ class Frameworks:
             "structlog._output": self._hook_structlog,
             "multiprocessing.util": self._hook_end_of_children,
             "multiprocessing.spawn": self._hook_start_of_children,
+            "joblib.externals.loky.backend.spawn": self._hook_start_of_children,
+            "loky.backend.spawn": self._hook_start_of_children,
             "starlette.applications": lambda module: share_with_tasks(module.Starlette),
             "django.core.handlers.asgi": lambda module: share_with_tasks(module.ASGIHandler),
             "asyncio.base_events": share_with_loops,
@@ -202,8 +204,8 @@ class Frameworks:
         get_data = spawn.get_preparation_data
 
         @functools.wraps(get_data)
-        def get_preparation_data(name: str) -> dict[str, Any]:
-            return {**get_data(name), "aggregator": Installation(self._hooks.client.settings)}
+        def get_preparation_data(*args: Any, **kwargs: Any) -> dict[str, Any]:
+            return {**get_data(*args, **kwargs), "aggregator": Installation(self._hooks.client.settings)}
 
         spawn.get_preparation_data = get_preparation_data
 

@@ -60,6 +60,8 @@ def run(
     # A program that reports its own failure creates this file. Nobody can guess the name.
     reported = f"{os.environ.get('TMPDIR') or '/tmp'}/aggregator-{os.urandom(16).hex()}"  # noqa: S108
     variables = {REPORTED: reported, SHOWN: f"{reported}-shown"}
+    # So Python prints its frames at a segfault. An empty value turns that off.
+    variables["PYTHONFAULTHANDLER"] = os.environ.get("PYTHONFAULTHANDLER", "1")
     try:
         status = _run(arguments, relay, variables, unit)
     except OSError as error:

@@ -227,3 +227,15 @@ def test_stack_traces_with_the_same_message_are_two_errors() -> None:
         "panic: no key in main.load",
         "panic: no key in main.save",
     ]
+
+
+@pytest.mark.long
+def test_segfault_of_python_has_its_frames_unless_the_user_has_chosen(tmp_path, node):
+    code = (
+        "import ctypes, resource; resource.setrlimit(resource.RLIMIT_CORE, (0, 0))\n"
+        "def decode(): ctypes.string_at(0)\ndecode()"
+    )
+    for chosen in ({}, {"PYTHONFAULTHANDLER": ""}):
+        assert run(tmp_path, EXEC.format(argv=[sys.executable, "-c", code]), **chosen).returncode == 139
+    found = [("decode" in each.get("stack_trace", ""), each["severity"]) for each in node.records]
+    assert found == [(True, "critical"), (False, "critical")]

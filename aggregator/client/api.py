@@ -6,6 +6,8 @@ None of them raises an `Exception`, whatever its arguments are, and only `flush`
 
 from __future__ import annotations
 
+import contextlib
+import functools
 import os
 import sys
 
@@ -74,6 +76,9 @@ def install(
     arguments = dict(locals())
     if not enabled or disabled():
         return
+    if sys.platform == "win32" or os.name == "nt":
+        _explain_windows()
+        return
     try:
         settings = Settings(**arguments)
         if _client is None:
@@ -83,6 +88,12 @@ def install(
         sys.stderr.write(
             f"error-aggregator: install() failed, so nothing is reported: {type(error).__name__}: {error}\n"
         )
+
+
+@functools.cache  # once
+def _explain_windows() -> None:
+    with contextlib.suppress(OSError, ValueError, AttributeError):  # pythonw has no stderr
+        sys.stderr.write("error-aggregator: Windows is not supported, so no errors are reported.\n")
 
 
 def uninstall() -> None:

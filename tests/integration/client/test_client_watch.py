@@ -227,3 +227,19 @@ def test_wrong_arguments_raise_nothing(node: FakeNode) -> None:
     assert not aggregator.flush(PATIENCE)  # some had no text, or options that cannot be sent
     assert aggregator.flush(PATIENCE)
     assert node.wait_records(1)[-1]["message"] == "still here"
+
+
+def test_library_prints_one_line_on_windows_and_does_nothing(tmp_path):
+    code = """
+        import logging, os, select, sys
+        sys.platform = "win32"
+        sys.modules.update(fcntl=None, pwd=None, grp=None, resource=None)
+        del os.register_at_fork, os.uname, os.geteuid, select.poll
+        import aggregator
+        aggregator.install()
+        with aggregator.watch():
+            print(repr(aggregator.report("no flour")), aggregator.flush(), sys.excepthook is sys.__excepthook__)
+    """
+    done = run(tmp_path, code)
+    assert done.stdout == "'' True True\n"
+    assert done.stderr == "error-aggregator: Windows is not supported, so no errors are reported.\n"

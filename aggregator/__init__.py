@@ -7,11 +7,11 @@ under `watch`) no hook is set, nothing is captured and nothing is sent.
 # type checkers know the bare name; importing typing would cost more than all of this file
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from aggregator.client.api import capture, flush, install, report, statistics
+    from aggregator.client.api import capture, flush, install, report, scope, statistics
     from aggregator.client.watch import watch
 
 __version__ = "0.3.1"
-__all__ = ["__version__", "capture", "flush", "install", "report", "statistics", "watch"]
+__all__ = ["__version__", "capture", "flush", "install", "report", "scope", "statistics", "watch"]
 
 
 def __getattr__(name: str) -> object:

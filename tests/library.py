@@ -74,7 +74,7 @@ them on to `logging`.
 
 FIRST = ("install", "watch", "capture", "report")  # the functions that most programs need, in that order
 # How many paragraphs of a docstring the page shows, if more than one. None: all.
-PARAGRAPHS = {"install": None, "watch": None, "capture": 2, "flush": None}
+PARAGRAPHS = {"install": None, "watch": None, "capture": 2, "flush": None, "scope": None}
 
 
 def page() -> str:

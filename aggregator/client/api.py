@@ -12,6 +12,7 @@ import os
 import sys
 
 from aggregator.client.client import Client
+from aggregator.client.logs import Scope
 from aggregator.client.settings import NO, Settings, read_word
 
 TYPE_CHECKING = False
@@ -67,7 +68,9 @@ def install(
     with_variables     True: also send your own functions' local variables and nearby lines, without secrets
     env_allow          names of environment variables that may be sent; those that look like secrets never are
     host               a name to send instead of the machine's; "pseudonym" makes a stable one
-    hooks              which of "main", "threads", "unraisable", "logging"; default all. Frameworks need "logging".
+    hooks              which of "main", "threads", "unraisable", "logging", "printed", "wait"; default all.
+                       Frameworks need "logging". "printed" reports what `traceback` prints to standard error.
+                       With "wait", a thread that logs an error waits until the socket or the spool has it.
                        "asyncio" is the part of "logging" that reports failed tasks which nobody awaits
     enabled            False: as if this had not been called
     environment_allow  another name for `env_allow`
@@ -176,6 +179,15 @@ def report(
         release=release,
         logs=logs,
     )
+
+
+def scope(**tags: object) -> Scope:
+    """Give one job its own log lines and tags: `with aggregator.scope(order=17): …`.
+
+    An error in the block carries them, even if it is caught and logged further out. Tags do not change its name.
+    A scope within another one has the tags of both. It also covers its tasks, and work in a `ThreadPoolExecutor`.
+    """
+    return Scope(tags)
 
 
 def flush(timeout: float = 2.0) -> bool:

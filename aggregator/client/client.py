@@ -145,7 +145,10 @@ class Client:
             if value is not None:
                 setattr(capture, name, value)
         capture.context = {name: _cut(value) for name, value in capture.context.items()}
-        capture.logs = self.log.read(exception) if options.get("logs") is None else tuple(capture.logs)
+        lines, tags = self.log.read_with_tags(exception)
+        capture.logs = lines if options.get("logs") is None else tuple(capture.logs)
+        if tags and isinstance(own := capture.context.get("tags", {}), dict):
+            capture.context["tags"] = {**tags, **own}
         return capture
 
     def capture_end(self, exception: BaseException) -> Answer | None:

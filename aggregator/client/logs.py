@@ -8,6 +8,7 @@ But a request or job is always one call of some function. So we look for that ca
 its local variables. The log is made when it is first needed, and is freed with the call. A traceback still leads to it.
 
 Only work that runs on another stack needs a hook: tasks, another thread's event loop, thread pools and new threads.
+For any other job, the program opens a `Scope`.
 """
 
 from __future__ import annotations
@@ -19,6 +20,8 @@ import sys
 import threading
 from collections import deque
 from contextvars import Context, ContextVar, copy_context
+
+from aggregator.client.capture import VARIABLE_CHARS, follow_chain
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -46,7 +49,7 @@ ROLES: dict[str, tuple[str, str | tuple[str, ...]]] = {
     "run_asgi": (WHOLE, "uvicorn.protocols."),
     "_handle": (WHOLE, ("hypercorn.asyncio.task_group", "hypercorn.trio.task_group")),
     "_handle_request": (WHOLE, "aiohttp.web_protocol"),
-    "_execute": (WHOLE, "tornado.web"),
+    "_execute": (WHOLE, ("tornado.web", "huey.api")),
     "trace_task": (WHOLE, "celery.app.trace"),
     "perform_job": (WHOLE, "rq."),
     # Before and after a job, these log its arguments or its failure.
@@ -76,11 +79,13 @@ ACCESS_LOGGERS = (
 class Log:
     """The lines of one request, job, thread or process. When it is full, the oldest line goes."""
 
-    __slots__ = ("era", "lines")
+    __slots__ = ("era", "lines", "tags", "within")
 
     def __init__(self) -> None:
         self.era: object = None  # see `Logs.clear`
         self.lines: deque[LogLine] = deque()
+        self.tags: dict[str, str] = {}  # only a scope has them
+        self.within: Log | None = None  # the request or job in which a scope was opened
 
 
 _of_task: ContextVar[Log | None] = ContextVar(KEY, default=None)
@@ -104,9 +109,15 @@ class Logs:
         if self.length and ((log := find_log(exception)) or line.logger not in ACCESS_LOGGERS):
             self._open(log).append(line)
 
+    def read_with_tags(
+        self, exception: BaseException | None
+    ) -> tuple[tuple[LogLine, ...], dict[str, str]]:
+        log = find_log(exception) or self._of_process
+        return tuple(self._open(log)), log.tags
+
     def read(self, exception: BaseException | None = None) -> tuple[LogLine, ...]:
         """The lines for an error that the caller reports."""
-        return tuple(self._open(find_log(exception)))
+        return self.read_with_tags(exception)[0]
 
     def _open(self, log: Log | None) -> deque[LogLine]:
         log = log or self._of_process
@@ -117,11 +128,56 @@ class Logs:
         return log.lines
 
 
+class Scope:
+    """See `api.scope`. It is for one task or thread at a time."""
+
+    def __init__(self, tags: dict[str, object]) -> None:
+        self._tags: dict[str, str] = {}
+        for name, value in tags.items():
+            with contextlib.suppress(Exception):  # its text cannot be shown
+                self._tags[name] = str(value)[:VARIABLE_CHARS]
+
+    def __enter__(self) -> None:
+        self._outer, self._log = _of_task.get(), Log()
+        self._log.tags = (find_log() or self._log).tags | self._tags
+        with contextlib.suppress(Exception):
+            self._log.within = _search(_walk_stack())
+        _of_task.set(self._log)
+
+    def __exit__(self, kind: object, exception: BaseException | None, traceback: object) -> None:
+        if _of_task.get() is self._log:  # the garbage collector may close a coroutine in any task
+            _of_task.set(self._outer)
+        with contextlib.suppress(Exception):
+            if exception is not None and not _find_left_scope(exception):
+                left = vars(exception)[KEY] = _LeftScope()
+                left.log = self._log
+
+
+class _LeftScope(str):
+    """On an exception, for whatever reports it later. To `pickle` and `json` it is an empty text."""
+
+    log: Log
+
+    def __reduce__(self) -> tuple[type[str], tuple[()]]:
+        return str, ()
+
+
+def _find_left_scope(exception: BaseException) -> Log | None:
+    """The innermost scope that the exception, or one that it wraps, has left."""
+    for each, link, _ in follow_chain(exception):
+        if link == "context":  # the next job may run while this one is handled
+            break
+        if isinstance(left := getattr(each, "__dict__", {}).get(KEY), _LeftScope):
+            return left.log
+    return None
+
+
 def find_log(exception: BaseException | None = None) -> Log | None:
-    """The log of the request or job that runs now, or else of the one that `exception` has ended."""
+    """The log of a scope that `exception` has left, of the request or job that runs now, or of one that it ended."""
     try:
         return (
-            _search(_walk_stack(), _of_task.get())
+            (_find_left_scope(exception) if exception is not None else None)
+            or _search(_walk_stack(), _of_task.get())
             or (_search(_walk_traceback(exception)) if exception is not None else None)
             or _find_log_of_thread()
         )
@@ -137,7 +193,7 @@ def _search(frames: Iterator[FrameType], inherited: Log | None = None) -> Log | 
         if not role:
             continue
         if role is WHOLE:
-            return frame.f_locals.setdefault(KEY, Log())
+            return _prefer_scope(frame.f_locals.setdefault(KEY, Log()), inherited)
         if role is PART:
             outermost = frame
         elif role is STRAY:
@@ -145,7 +201,7 @@ def _search(frames: Iterator[FrameType], inherited: Log | None = None) -> Log | 
             interrupted = _search(iter(callers), inherited)
             return _find_log_of_task([frame, *callers]) or (Log() if interrupted else None)
         elif log := getattr(frame.f_locals.get("self"), KEY, None):
-            return log
+            return _prefer_scope(log, inherited)
     if inherited or outermost is None:
         return inherited
     variables = outermost.f_locals
@@ -153,6 +209,10 @@ def _search(frames: Iterator[FrameType], inherited: Log | None = None) -> Log | 
     if scope.get("type") == "lifespan":  # the start and end of the program
         return None
     return scope.get(KEY) or variables.setdefault(KEY, Log())
+
+
+def _prefer_scope(log: Log, inherited: Log | None) -> Log:
+    return inherited if inherited and inherited.within is log else log
 
 
 def _learn_role(frame: FrameType) -> tuple[str, CodeType]:

@@ -145,10 +145,19 @@ class Frameworks:
                 return
             is_new = REPORTED not in record  # each sink has its own handler
             record[REPORTED] = True
-            # before version 0.8, only the caller has the template
-            given = record.get("template") or sys._getframe(1).f_locals.get("message")  # pyright: ignore[reportPrivateUsage]
+            # only the caller has the arguments, and before version 0.8 the template
+            call = sys._getframe(1).f_locals  # pyright: ignore[reportPrivateUsage]
+            given = record.get("template") or call.get("message")
             template = given if isinstance(given, str) else ""
-            with self._hooks.log_error(record["message"], template, record["exception"], is_new=is_new):
+            arguments = (*call.get("args", ()), *call.get("kwargs", {}).values())
+            with self._hooks.log_error(
+                record["message"],
+                template,
+                record["exception"],
+                {"msg": call.get("message")},
+                is_new,
+                arguments=arguments,
+            ):
                 emit(handler, record, *args)
 
         module.Handler.emit = emit_record

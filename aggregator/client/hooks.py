@@ -218,7 +218,7 @@ class Hooks:
         exc_info = record.exc_info
         if exc_info and record.name in SUBSTITUTING:
             exc_info = sys.exc_info()[1] or exc_info
-        with self.log_error(error.text, template, exc_info, vars(record)):
+        with self.log_error(error.text, template, exc_info, vars(record), arguments=record.args):
             handle(logger, record)
 
     @contextlib.contextmanager

@@ -8,6 +8,7 @@ import sys
 from itertools import islice
 from traceback import walk_stack
 
+from aggregator.client.capture import read_message
 from aggregator.client.reraise import find_told, is_raised_next
 
 TYPE_CHECKING = False
@@ -44,6 +45,9 @@ class LogCall:
                 arguments = fields.get("positional_args") or ()
                 self.text = event % arguments if arguments else str(event)
                 self.template, self.exc_info = str(event), fields.get("exc_info")
+                # the default logger has filled in its arguments already
+                filled = frame.f_back.f_locals.get("args", ()) if frame.f_back else ()
+                self.arguments = (*arguments, *filled, *fields.values())
                 return
 
     def find_exceptions(self) -> tuple[BaseException | None, BaseException | None]:
@@ -59,7 +63,20 @@ class LogCall:
         return (None, given) if is_raised_further else (given, None)
 
     def _find_argument(self) -> BaseException | None:
-        return next((each for each in self.arguments if isinstance(each, BaseException)), None)
+        """`str(error)` and `repr(error)` stand for the exception that is being handled."""
+        given: Any = self.arguments or ()
+        arguments = list(islice(given.values() if hasattr(given, "values") else given, ARGUMENTS))
+        for each in (*arguments, *self.extra.values()):
+            # `isinstance` would wake a lazy object of the program
+            if issubclass(type(each), Exception):
+                return each
+        handled, texts = sys.exc_info()[1], [each for each in arguments if type(each) is str and each]
+        if texts and isinstance(handled, Exception):
+            is_shown = read_message(handled) in texts or any(
+                each.startswith(f"{type(handled).__name__}(") for each in texts
+            )
+            return handled if is_shown else None
+        return None
 
     def make_fingerprint(self, caller: FrameType) -> tuple[str, ...]:
         """Empty if the template has no words, as in `%s: %s`. Then only the text says which error it is."""

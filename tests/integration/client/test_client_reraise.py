@@ -32,7 +32,7 @@ def test_exception_that_is_logged_and_raised_again_is_the_error_of_the_crash(tmp
             run(tmp_path, PROGRAM.format(handler, depot))
         *crashes, logged = (msgspec.convert(each, ErrorRecord) for each in node.records)
     assert [sign(each).name for each in crashes] == [sign(crashes[0]).name] * 3
-    assert (logged.type, logged.handled) == ("Error", True)
+    assert (logged.type, logged.handled) == ("OSError", True)
 
 
 WRAPPING = """

@@ -1,0 +1,52 @@
+"""One log call may tell of many bugs. They stay apart."""
+
+import msgspec
+import pytest
+
+from aggregator.records.record import ErrorRecord, complete
+from aggregator.signature import sign
+from tests.integration.fake_node import FakeNode
+from tests.integration.programs import run
+
+LOOP = """
+def label(): dict()["caption"]
+def save(): raise OSError(28, "No space left on device")
+for step in (label, save, label):
+    try: step()
+    except Exception as error: {}
+"""
+
+
+def find_titles(folder, code):
+    """One for each error."""
+    with FakeNode(folder / "ingest.sock") as node:
+        done = run(folder, f"import logging, aggregator\naggregator.install()\n{code}")
+    assert done.returncode == 0, done.stderr
+    signed = [sign(complete(msgspec.convert(each, ErrorRecord))) for each in node.records]
+    return sorted({each.name: each.title for each in signed}.values())
+
+
+@pytest.mark.parametrize(
+    "call",
+    [
+        "logging.error('step %d failed: %s', 7, error)",
+        "logging.error('step failed: %(why)r', {'why': error})",
+        "logging.error('step failed: %s', str(error))",
+        "logging.error('step failed: %s', repr(error))",
+        "logging.error('step failed', extra={'why': error})",
+        "logging.error(error)",
+        "kept = error\n    logging.error('step failed: %s', kept)",
+        "import structlog; structlog.get_logger().error('step failed', error=error)",
+        "import structlog; structlog.get_logger().error('step failed: %s', error)",
+    ],
+    ids=range(9),
+)
+def test_exception_among_the_arguments_is_the_error(tmp_path, call):
+    assert find_titles(tmp_path, LOOP.format(call)) == [
+        "KeyError: 'caption' in program.label",
+        "OSError: [Errno 28] No space left on device in program.save",
+    ]
+
+
+def test_call_without_the_exception_stays_one_error(tmp_path):
+    assert len(find_titles(tmp_path, LOOP.format("logging.error('%s failed', step.__name__)"))) == 1

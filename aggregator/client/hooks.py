@@ -263,6 +263,9 @@ class Hooks:
             self._logged.is_busy = False
 
     def _report_call(self, call: LogCall, hook: str) -> None:
+        if lines := call.find_quoted_traceback():
+            self._report_traceback(lines)
+            return
         exception, told = call.find_exceptions()
         caller = find_caller()
         options: dict[str, Any] = {
@@ -288,6 +291,12 @@ class Hooks:
             self.capture(hook, line, fingerprint=call.make_fingerprint(caller), **options)
             if told is not None:
                 mark_line(told, find_report(line))
+
+    def _report_traceback(self, lines: list[str]) -> None:
+        end = next(index for index, line in enumerate(lines) if index and not line.startswith(" "))
+        type, _, message = lines[end].partition(": ")
+        stack_trace = lines if self.client.settings.stack_trace else ()
+        self.client.report(message, type, place=hash(tuple(lines[:end])), stack_trace=stack_trace)
 
     def _report_exception(self, exception: BaseException, hook: str, options: dict[str, Any]) -> None:
         if exception is find_crash():  # the program's own `sys.excepthook` shows it

@@ -10,6 +10,7 @@ from traceback import walk_stack
 
 from aggregator.client.capture import read_message
 from aggregator.client.reraise import find_told, is_raised_next
+from aggregator.output import dask
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -49,6 +50,15 @@ class LogCall:
                 filled = frame.f_back.f_locals.get("args", ()) if frame.f_back else ()
                 self.arguments = (*arguments, *filled, *fields.values())
                 return
+
+    def find_quoted_traceback(self) -> list[str]:
+        """Dask logs the exception of a task only as text."""
+        if not self.text.startswith(dask.START):
+            return []
+        has_whole = self.template and self.arguments is self.extra.get("args")  # `text` may be cut
+        return dask.restore_traceback(
+            self.template % self.arguments if has_whole else self.text
+        ).splitlines()
 
     def find_exceptions(self) -> tuple[BaseException | None, BaseException | None]:
         """The exception that is the error. Without one, the handled exception of which the text tells."""

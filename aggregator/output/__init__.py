@@ -4,7 +4,7 @@ A running `exec` loads these files after an upgrade, so they never move. Each to
 
 - from bytes to a program's lines: lines, wrappers, prefixes
 - level and message: log_line, levels, formats, structured, kernel, databases
-- stack traces: traces, raised, statement, exception_objects
+- stack traces: traces, raised, statement, exception_objects, dask
 - their languages: python, pretty, indented, faulthandler, at_frames, java, javascript, dotnet, go, php, ruby, rust
 - the errors of a running log: stream, entries, finding, supervisors, launchers, wrapped
 - why a command or a step of CI failed: failure, ranking, clue, reason, forms, headings, noise, docker, categories

@@ -12,6 +12,7 @@ from collections.abc import Iterator, Sequence
 from functools import lru_cache
 from typing import NamedTuple
 
+from aggregator.output import dask
 from aggregator.output.log_line import LogLine, may_be_error, read_log_line
 from aggregator.output.noise import is_other, says_error
 from aggregator.output.prefixes import split_sources
@@ -119,7 +120,11 @@ class Gatherer:
             self._taken.update(own)
             if logged.is_header and own[1:]:
                 logged = logged._replace(message=self._texts[own[1]].strip())
-            trace = find_last_trace(logged.stack.split("\n")) if logged.stack else None
+            stack = logged.stack
+            if dask.START in logged.message:
+                entry = "\n".join([logged.message, *(self._texts[n] for n in own[1:])])
+                stack = dask.restore_traceback(entry) or stack
+            trace = find_last_trace(stack.split("\n")) if stack else None
             if trace or logged.message:
                 yield Entry(own, logged, trace, own)
 
@@ -243,7 +248,9 @@ class Gatherer:
                 if not first.process:
                     return
                 continue
-            if text.startswith(_INDENT) and not is_other(text):
+            if first.message.endswith(dask.START) and text.startswith(dask.FIELDS):
+                is_own = True
+            elif text.startswith(_INDENT) and not is_other(text):
                 if self._match and any(each in text for each in self._match):
                     return
                 if not text.startswith("\t") and not first.is_header and self._read(index).level:

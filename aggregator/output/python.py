@@ -194,6 +194,9 @@ def count_foreign_lines(raised: Raised, is_running: bool) -> int:
         line, above = lines[index], lines[index - 1]
         if not line or _DETAIL.match(line) or above.endswith(":") or not lines[0]:
             continue
+        # The message quotes the traceback of a worker, and this is its exception.
+        if above.startswith("  ") and _RAISED.match(line) and HEADERS[0] in raised.message:
+            continue
         is_heading = (
             index + 1 < len(lines)
             and lines[index + 1].startswith("  ")

@@ -10,6 +10,7 @@ from aggregator.output.levels import LogLine, is_debug, read_level
 
 Fields = dict[str, Any]
 
+DEPTH = 5  # levels of fields in which a stack trace is searched
 CUT_CHARS = 900  # a shorter line that is no valid JSON was not cut
 
 # The first key that a line has counts. A new key goes last, or it would rename errors.
@@ -50,6 +51,8 @@ _PAIR = re.compile(
     r'(?<!\S)([\w.@\-]{1,64})=("(?>(?:[^"\\]|\\.){0,32768})"|\'[^\']{0,999}+\'(?!\S)|\S*+)'
 )
 _JSON_PAIR = re.compile(r'"([\w.@\-]{1,64}+)": ?(?:("(?>(?:[^"\\]++|\\.)*))|(\d{1,9}+))')
+# of Python; of JavaScript, Java and .NET; of Go
+_FRAME = re.compile(r'\n(?:[ |]{2,9}File "|[ \t]{1,9}at \S|goroutine \d)')
 _LOCAL = re.compile(r"(?:    |│ )└ |(?:    |\| )-> (?! )|│ │ ")
 _SPEAKER = re.compile(r"^(?:(?:\[[^\]]{1,99}\]:?|\S{1,99}:) ){1,3}(?=(?:time|ts|t|level|lvl|at)=)")
 
@@ -160,6 +163,8 @@ def _read_fields(fields: Fields) -> LogLine | None:
     message, cause, stack = (_pick(fields, keys) for keys in (_MESSAGE_KEYS, _CAUSE_KEYS, _STACK_KEYS))
     stack = _repair(render_exception(fields, stack)) or stack
     stack = stack or next((text for text in (cause, message) if "\n" in text), "")
+    if level in ("error", "fatal") and not _FRAME.search(stack):
+        stack = _find_traceback(fields) or stack
     if level and not message and not cause:
         message = _pick(fields, _RARE_MESSAGE_KEYS)
     if not cause and not stack:
@@ -172,6 +177,20 @@ def _read_fields(fields: Fields) -> LogLine | None:
     has_data = not _DATA_KEYS.isdisjoint(fields) or shows_statement(message, origin)
     process = str(pid) if isinstance(pid := fields.get("pid"), int | str) else ""
     return LogLine(level, message, True, stack, is_debug(mark), process, has_data=has_data)
+
+
+def _find_traceback(value: Any, depth: int = DEPTH) -> str:
+    """A stack trace in a field of any name. It may be a list of lines."""
+    if isinstance(value, str):
+        if "\n" not in value or not _FRAME.search(value):
+            return ""
+        return _repair(value.strip())
+    if not depth or not isinstance(value, dict | list):
+        return ""
+    items = [*cast("Fields", value).values()] if isinstance(value, dict) else cast("list[Any]", value)
+    if isinstance(value, list) and all(isinstance(each, str) for each in items):
+        items = ["\n".join(each.rstrip("\n") for each in items)]
+    return next(filter(None, (_find_traceback(each, depth - 1) for each in items)), "")
 
 
 def _pick(fields: Fields, keys: tuple[str, ...]) -> str:

@@ -6,6 +6,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from aggregator import limits
+from aggregator.output.dask import restore_traceback
 from aggregator.records.fields import Map, as_list, as_long_text, as_map, as_text
 
 GAPS = 32  # of a format; further ones stay empty
@@ -52,6 +53,8 @@ def read_message(event: Map) -> Message:
 
 
 def _find_stack_trace(text: object) -> str:
+    if isinstance(text, str) and (restored := restore_traceback(text)):
+        return restored[-limits.STACK_TRACE_CHARS :]
     if not isinstance(text, str) or not any(mark in text for mark in _STACK_TRACES):
         return ""
     return text[max(text.find(_STACK_TRACES[0]), 0) :][-limits.STACK_TRACE_CHARS :]

@@ -5,6 +5,7 @@ import re
 from msgspec.structs import replace
 
 from aggregator import limits
+from aggregator.output.dask import read_repr
 from aggregator.records.record import ErrorRecord, bare_name, parse_traceback
 
 _TRACEBACK = "Traceback (most recent call last):\n"
@@ -31,6 +32,8 @@ def with_worker_frames(record: ErrorRecord) -> ErrorRecord:
     """`record` with the exception of a worker process as a cause. A pool hands over its traceback only as text."""
     for index, exception in enumerate(record.exceptions):
         message = record.message_of(index)
+        if message.startswith("Caught KeyError in ", 1):  # a KeyError shows the `repr` of its text
+            message = read_repr(message)
         if _TRACEBACK not in message:
             continue
         if index and exception.type.endswith("RemoteTraceback"):

@@ -50,3 +50,13 @@ def test_exception_among_the_arguments_is_the_error(tmp_path, call):
 
 def test_call_without_the_exception_stays_one_error(tmp_path):
     assert len(find_titles(tmp_path, LOOP.format("logging.error('%s failed', step.__name__)"))) == 1
+
+
+def test_failed_task_of_dask_is_named_after_its_exception(tmp_path):
+    frames = '  File "/srv/mill.py", line 3, in grind\n'
+    template = "Compute Failed\nTask:  %s\nException: %r\nTraceback: %r\n"
+    call = f"logging.error({template!r}, 'x' * 3000, repr(error), {frames!r})"
+    assert find_titles(tmp_path, LOOP.format(call)) == [
+        "KeyError: 'caption' in mill.grind",
+        "OSError: [Errno 28] No space left on device in mill.grind",
+    ]

@@ -9,6 +9,7 @@ import re
 
 from msgspec.structs import replace
 
+from aggregator.output.http_status import PHRASES, has_phrase, is_labelled
 from aggregator.patterns.statement import read_statement
 from aggregator.records.record import BadRecord, ErrorRecord, complete
 from aggregator.records.severity import severity_of
@@ -36,6 +37,8 @@ _PROBES = [
         ),
     )
 ]
+_ONE_WORD_STATUSES = [code for code, phrase in PHRASES if " " not in phrase]
+_BEFORE_PHRASE = re.compile(rf"\b(?:{'|'.join(_ONE_WORD_STATUSES)})\b")
 _SECRET = rf"(?:{'|'.join(map(re.escape, NEEDLES))})[\w.\-]{{0,200}}+(?<!error)(?<!exception)"
 _MONTH = r"(?:Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec)[a-z]{0,6}+"
 _DATE = re.compile(rf"{_MONTH}\.?\s++\d[\d\s,:.+\-A-Z]{{0,50}}+|\d{{1,40}}+\s++{_MONTH}[\-/]")
@@ -61,6 +64,7 @@ def find_freedom(sent: ErrorRecord, shape: Shape) -> Slowly[Freedom | None]:
     reserved = yield from _find_reserved(record)
     if reserved is None:
         return None
+    reserved |= _reserve_statuses(shape)
     places = yield from _find_places(record, shape, len(sent.messages))
     masked = Freedom(places, reserved).mask(shape.values)
     free = [index for index in places if not masked[index]]
@@ -117,6 +121,16 @@ def _find_reserved(record: ErrorRecord) -> Slowly[frozenset[str] | None]:
     return reserved if len(reserved) <= RESERVED else None
 
 
+def _reserve_statuses(shape: Shape) -> set[str]:
+    """The numbers that would be an HTTP status: the text has their phrase, or a quoted word may become it."""
+    text = "".join(shape.texts)
+    quotes = [quote for quote in QUOTES if quote in shape.kinds]
+    codes = {code for code, phrase in PHRASES if has_phrase(text, phrase)}
+    if quotes and len(shape.values) > 1:
+        codes.update(_ONE_WORD_STATUSES)
+    return {f"{quote}{code}{quote}" for code in codes for quote in ("", *quotes)}
+
+
 def _find_places(record: ErrorRecord, shape: Shape, messages: int) -> Slowly[tuple[int, ...]]:
     """The indexes of the values where no special value has a rule. `messages`: how many further ones were sent."""
     text = "".join(map(str.__add__, shape.texts, (*shape.values, "")))
@@ -132,9 +146,11 @@ def _find_places(record: ErrorRecord, shape: Shape, messages: int) -> Slowly[tup
         if kind in QUOTES:
             key = _KEY_END.match(text[end:])
             is_special = has_command or _ASSIGNED.search(before) or (key and (key[1] or has_secret))
+            is_special = is_special or _BEFORE_PHRASE.search(text)
         else:
             is_date = any(first - 2 <= end and start < last for first, last in dates)
             is_special = is_date or _BEFORE_CODE.search(before.rstrip())
+        is_special = is_special or is_labelled(text, start + (kind in QUOTES))
         is_in_trace = text.count(BREAK, 0, start) > 1 + messages
         if not is_special and (not is_in_trace or _is_in_message(record, text, start)):
             places.append(index)

@@ -11,6 +11,7 @@ from traceback import walk_stack
 from aggregator.client.capture import read_message
 from aggregator.client.reraise import find_told, is_raised_next
 from aggregator.output import dask
+from aggregator.output.http_status import find_status
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -92,7 +93,8 @@ class LogCall:
         """Empty if the template has no words, as in `%s: %s`. Then only the text says which error it is."""
         if not re.search(r"\w", re.sub(VALUES, "", self.template)):
             return ()
-        return self.template, _name_place(caller)
+        status = find_status(self.text, self.template)
+        return self.template, _name_place(caller), *([status] if status else [])
 
 
 def find_exception(exc_info: Any, text: str) -> BaseException | None:

@@ -3,7 +3,7 @@
 A running `exec` loads these files after an upgrade, so they never move. Each topic begins with its first file:
 
 - from bytes to a program's lines: lines, wrappers, prefixes
-- level and message: log_line, levels, formats, structured, kernel, databases
+- level and message: log_line, levels, formats, structured, kernel, databases, http_status
 - stack traces: traces, raised, statement, exception_objects, dask
 - their languages: python, pretty, indented, faulthandler, at_frames, java, javascript, dotnet, go, php, ruby, rust
 - the errors of a running log: stream, entries, finding, supervisors, launchers, wrapped

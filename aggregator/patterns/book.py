@@ -14,7 +14,8 @@ def find_value(pattern: Pattern, statement: Statement) -> str | None:
     A learned pattern must match the whole message, because nobody has said that a longer one is the same bug.
     """
     if pattern.is_learned:
-        if statement.is_fixed or (pattern.service, pattern.frames) != statement.scope:
+        has_frames = pattern.frames in (statement.frames, statement.former_frames)
+        if statement.is_fixed or pattern.service != statement.service or not has_frames:
             return None
         return match_whole(pattern.text, statement.message)
     if pattern.service not in ("", statement.service):
@@ -47,5 +48,6 @@ class PatternBook:
 
     def find_all(self, statement: Statement) -> list[Pattern]:
         """All that match, also those that were split."""
-        candidates = (*self._typed, *self._by_scope.get(statement.scope, ()))
+        former = self._by_scope.get((statement.service, statement.former_frames), ())
+        candidates = (*self._typed, *former, *self._by_scope.get(statement.scope, ()))
         return [each for each in candidates if find_value(each, statement) is not None]

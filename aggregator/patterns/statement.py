@@ -23,6 +23,8 @@ class Statement(msgspec.Struct, frozen=True, gc=False):
     message: str  # masked, with a line for each exception of the chain
     # A fingerprint, as that of a CI failure, or a missing module groups it. No pattern renames it.
     is_fixed: bool = False
+    # `frames` without the HTTP status, if there is one. Patterns that were learned before 0.4.0 have this hash.
+    former_frames: str = ""
 
     @property
     def scope(self) -> Scope:
@@ -38,6 +40,7 @@ def read_statement(record: ErrorRecord, service: str) -> Slowly[tuple[Signed, St
     signed, described = yield from sign_and_describe(record)
     messages = [text for label, text in described.lines if label == "message"]
     rest = [f"{label} {text}" for label, text in described.lines if label != "message"]
+    former = [line for line in rest if not line.startswith("status ")]
     return signed, Statement(
         signature=signed.name,
         group=signed.group,
@@ -47,4 +50,5 @@ def read_statement(record: ErrorRecord, service: str) -> Slowly[tuple[Signed, St
         frames=digest(rest, FRAMES_BYTES),
         message="\n".join(messages)[:MESSAGE_CHARS].replace("*", ASTERISK),
         is_fixed=bool(described.missing) or any(map(str.strip, record.fingerprint)),
+        former_frames="" if former == rest else digest(former, FRAMES_BYTES),
     )

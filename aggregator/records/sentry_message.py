@@ -7,6 +7,7 @@ import msgspec
 
 from aggregator import limits
 from aggregator.output.dask import restore_traceback
+from aggregator.output.http_status import find_status
 from aggregator.records.fields import Map, as_list, as_long_text, as_map, as_text
 
 GAPS = 32  # of a format; further ones stay empty
@@ -15,6 +16,7 @@ _GAP = re.compile(
     r"%%|%(?:\((?P<key>\w{1,64}+)\)|(?P<place>[1-9])\$)?[\-+#\d.]{0,8}+[a-zA-Z]"
     r"|\{[@$]?(?P<name>\w{0,64}+)(?:[:!,][^{}\"']{1,16}+)?\}"
 )
+_EXCEPTION = re.compile(r"\A(?:OSError\(\d{1,5}+|\w{0,80}(?:Error|Exception|Timeout)(?=\())")
 _WORD = re.compile(r"[^\W\d_]++")
 # A format of only these words, such as `job failed: %s`, serves many different errors.
 _GENERAL = frozenset(
@@ -47,9 +49,18 @@ def read_message(event: Map) -> Message:
         text = _fill(format, parameters) if parameters else fields.get("message")
     if stack_trace := _find_stack_trace(text):
         return Message(as_long_text(text), [], stack_trace)
-    return Message(
-        as_long_text(text), [as_text(format), as_text(event.get("logger"))] if is_call else [], ""
-    )
+    text = as_long_text(text)
+    if not is_call:
+        return Message(text, [], "")
+    reasons = _name_exception(parameters), find_status(text, format)
+    return Message(text, [as_text(format), as_text(event.get("logger")), *filter(None, reasons)], "")
+
+
+def _name_exception(parameters: Any) -> str:
+    """Type and errno of an exception among the arguments. Python's SDK sends only its `repr`."""
+    values = as_list(parameters) or list(as_map(parameters).values())
+    found = (_EXCEPTION.match(each) for each in values[:GAPS] if isinstance(each, str))
+    return next((each[0] for each in found if each), "")
 
 
 def _find_stack_trace(text: object) -> str:

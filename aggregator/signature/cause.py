@@ -17,6 +17,7 @@ from aggregator.redact import redact_text
 from aggregator.signature.frames import place_of
 from aggregator.signature.s1 import (
     CI_FINGERPRINT,
+    describe_status,
     digest,
     find_chain,
     find_missing,
@@ -126,4 +127,5 @@ def _hash_exception(record: ErrorRecord, index: int) -> str:
         return ""
     place = place_of(exception.frames[-1])
     parts = [type_of(exception), template_of(record, index), place.module, place.function]
+    parts += [status for _, status in describe_status(record, index)]
     return digest(parts, HASH_BYTES)

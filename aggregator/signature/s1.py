@@ -4,9 +4,9 @@
     exceptions with frames     ->  types and templates of the chain, frames of the root exception
     neither                    ->  type and template of the message
 
-Source lines, absolute paths and values in messages are never hashed. Neither are frames of libraries if the program has
-frames of its own. A line number counts only in a Rust panic that names no function, and a column only in
-a function whose name was minified.
+Source lines, absolute paths and values in messages are never hashed, except an HTTP status. Neither are frames of
+libraries if the program has frames of its own. A line number counts only in a Rust panic that names no function, and a
+column only in a function whose name was minified.
 
 The chain runs from the exception that was raised to its explicit causes (`raise … from …`), and then to contexts. The
 last cause is the *root exception*, which says where the error is. If it has no frame of the program, the nearest
@@ -25,6 +25,7 @@ from unicodedata import normalize
 
 import msgspec
 
+from aggregator.output.http_status import find_status
 from aggregator.records.record import MESSAGE, ErrorRecord, ExceptionInfo, Frame, bare_name
 from aggregator.redact import REDACTED, redact_for_signature, redact_text
 from aggregator.signature import browsers, minified
@@ -118,6 +119,7 @@ def describe(record: ErrorRecord) -> Slowly[Description]:
         is_phrase = " " in record.type
         kind = record.type if is_phrase else type_of(ExceptionInfo(record.type_name))
         lines = [("type", kind), ("message", template_of(record, 0))]
+        lines += describe_status(record, 0)
         lines += _describe_subject(ExceptionInfo(record.type), record.message)
         described = Description(lines, NOWHERE, find_missing(record.type, record.message, ()))
     if described.missing:
@@ -152,15 +154,15 @@ def sign_and_describe(record: ErrorRecord) -> Slowly[tuple[Signed, Description]]
     if module or function:
         related_key = digest([bare_name(record.type_name), module, function], RELATED_KEY_BYTES)
     yield
-    title, where = _choose_title(unwrap_celery(record), described.place)
+    title, where = _choose_title(unwrap_celery(record), described)
     return Signed(name, group, title, related_key, where), described
 
 
-def _choose_title(record: ErrorRecord, place: Place) -> tuple[str, str]:
+def _choose_title(record: ErrorRecord, described: Description) -> tuple[str, str]:
     """The title, and the place that it names."""
     if is_ci_job(record):
         return make_ci_title(record.type_name, record.message), ""
-    index = find_telling(record)
+    index, place = find_telling(record), described.place
     kind = record.exceptions[index].type if index else record.type_name
     if index and (path := locate(record, find_chain(record.exceptions, index))[1]):
         place = path[-1] if path[-1].rank >= place.rank else place
@@ -169,7 +171,8 @@ def _choose_title(record: ErrorRecord, place: Place) -> tuple[str, str]:
         message, where = message[: broken.start()], name_file(broken[1])
     elif record.exceptions and (frame := _find_bare_panic(record.exceptions[index])):
         where = name_file(f"{frame.file}:{frame.line}")
-    return make_title(kind, _redact_for_title(message), where), where
+    status = next((text for label, text in described.lines if label == "status"), "")
+    return make_title(kind, _redact_for_title(message), where, status), where
 
 
 def digest(parts: list[str], size: int) -> str:
@@ -219,6 +222,7 @@ def _describe_chain(record: ErrorRecord, chain: Chain) -> Slowly[Description]:
         is_firefox = (types[index], record.message_of(index)) == ("InternalError", "too much recursion")
         lines.append(("type", "RangeError" if is_firefox else types[index]))
         lines.append(("message", template_of(record, index)))
+        lines += describe_status(record, index)
         lines += _describe_subject(record.exceptions[index], record.message_of(index))
         if index != root:
             raised = _last_place(_path_of(record, index))
@@ -242,6 +246,16 @@ def _describe_chain(record: ErrorRecord, chain: Chain) -> Slowly[Description]:
         if missing := find_missing(exception.type, record.message_of(index), exception.frames):
             return Description(lines, place, missing)
     return Description(lines, place, None)
+
+
+def describe_status(record: ErrorRecord, index: int) -> Lines:
+    """The HTTP status. It is not in the template, so that the text of a pattern matches any."""
+    message = record.message_of(index)
+    if not find_status(message, "") or find_command(message):
+        return []
+    kind = record.exceptions[index].type if index else record.type_name
+    status = find_status(_redact(message[:READ]), f"{kind} {template_of(record, index)}")
+    return [("status", status)] if status else []
 
 
 def _describe_subject(exception: ExceptionInfo, message: str) -> Lines:

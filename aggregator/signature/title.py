@@ -8,6 +8,7 @@ become `<n>`, as in `order <n> not found`. A number that says what went wrong st
 import re
 from functools import lru_cache
 
+from aggregator.output.http_status import PHRASES, find_status
 from aggregator.redact import REDACTED, hide_personal, redact_public, redact_strictly
 from aggregator.signature.message import FROM_MYSQL, SAID, Value, find_values, unquote
 from aggregator.signature.structures import find_words
@@ -108,6 +109,7 @@ _HTTP_STATUSES = (
     *("408 Request Timeout", "409 Conflict", "422 Unprocessable", "429 Too Many Requests"),
     *("500 Internal Server Error", "502 Bad Gateway", "503 Service Unavailable", "504 Gateway Time"),
 )
+_QUOTED_STATUSES = {text for code, phrase in PHRASES for text in (phrase, f"{code} {phrase}")}
 _CODE_CHARS = 5
 _WORD_CHARS = 16  # a longer word with digits was made by a program
 _SEPARATOR = re.compile(r"([\-_/+])")
@@ -127,15 +129,25 @@ _SAME = re.compile(r"<n>(?:[\-_/+]<n>)+")
 
 
 @lru_cache(maxsize=1_024)
-def make_title(type_name: str, message: str, place: str) -> str:
-    """`<Type>: <message> in <place>` in at most `BYTES` bytes. `message` must be redacted."""
+def make_title(type_name: str, message: str, place: str, status: str = "") -> str:
+    """`<Type>: <message> in <place>` in at most `BYTES` bytes. `message` must be redacted.
+
+    It always shows the HTTP `status`, even if that is in a cause or at the end of a long message.
+    """
+    title = _compose(type_name, message, place, "")
+    return title if status in title else _compose(type_name, message, place, f"HTTP {status}: ")
+
+
+def _compose(type_name: str, message: str, place: str, start: str) -> str:
     is_command = " " in type_name and not place  # `backup.sh failed`, as `aggregator exec` says
     name = type_name if is_command else _name_type(type_name)
     kind = _cut(_escape_name(name) or "Error", COMMAND_CHARS if is_command else PART_CHARS)
     end = f" in {place}" if place else ""
     message = message.replace("%40", "@")  # an e-mail address from a URL
     text = _replace_values(_choose_words((find_words(message) or message)[:READ]), with_paths=is_command)
-    text = one_line(hide_personal(text) if _MAY_BE_PERSONAL.search(text) else text).rstrip(".:;, ")
+    text = (start + one_line(hide_personal(text) if _MAY_BE_PERSONAL.search(text) else text)).rstrip(
+        ".:;, "
+    )
     if not text:
         return _cut_bytes(f"{kind}{end}")
     room = min(MESSAGE_CHARS, BYTES - len(kind) - len(end) - 2)
@@ -263,7 +275,7 @@ def _replace_quoted(text: str) -> str:
     quote = text[-1]
     start = text.index(quote) if quote in text[:-1] else 0
     inner = text[start + 1 : -1]
-    if inner.isalpha() and len(inner) <= PART_CHARS:
+    if (inner.isalpha() and len(inner) <= PART_CHARS) or inner in _QUOTED_STATUSES:
         return text[start:]
     if len(inner) > PART_CHARS or (" " in inner and inner != inner.lower()):
         inner = "…"
@@ -276,6 +288,7 @@ def _is_code(text: str, value: Value) -> bool:
         text.endswith(_BEFORE_CODE, 0, value.start)
         or text.startswith(_AFTER_CODE, value.end)
         or text.startswith(_HTTP_STATUSES, value.start)
+        or value.text == find_status(text, "")
     )
 
 

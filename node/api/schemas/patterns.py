@@ -24,6 +24,7 @@ class MatchRequest(msgspec.Struct, frozen=True, kw_only=True):
     frames: str
     message: str
     is_fixed: bool = False
+    former_frames: str = ""
 
 
 class PatternRow(msgspec.Struct, frozen=True, kw_only=True):

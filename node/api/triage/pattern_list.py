@@ -48,7 +48,15 @@ class PatternList:
         """The pattern to which a further occurrence would belong, if there is one."""
         service = counted_name(asked.service or self._settings.config.node.service_default)
         statement = Statement(
-            "", asked.group, "", service, asked.type, asked.frames, asked.message, asked.is_fixed
+            "",
+            asked.group,
+            "",
+            service,
+            asked.type,
+            asked.frames,
+            asked.message,
+            asked.is_fixed,
+            asked.former_frames,
         )
         found = self._naming and self._naming.book.find(statement)
         pattern = pattern_of(self._state, asked.group) or found

@@ -169,6 +169,7 @@ def find_pattern(cli: Cli, record: ErrorRecord) -> PatternRow | None:
         frames=read.frames,
         message=read.message,
         is_fixed=read.is_fixed,
+        former_frames=read.former_frames,
     )
     return next(iter(cli.node.match_pattern(request)), None)
 

@@ -60,3 +60,8 @@ def test_failed_task_of_dask_is_named_after_its_exception(tmp_path):
         "KeyError: 'caption' in mill.grind",
         "OSError: [Errno 28] No space left on device in mill.grind",
     ]
+
+
+def test_http_status_among_the_arguments_splits_a_call(tmp_path):
+    code = "for values in (('ann', 404), ('bob', 404), ('bob', 503)): logging.error('%s got HTTP %d', *values)"
+    assert find_titles(tmp_path, code) == [f"Error: … got HTTP {each} in program" for each in (404, 503)]

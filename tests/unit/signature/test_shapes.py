@@ -22,11 +22,11 @@ from tests.unit.secrets import SHAPES
 
 ROUNDS = range(int(os.environ.get("SHAPE_ROUNDS", "1")))
 ASK = {"want": True, "shape": shapes.VERSION}
-NUMBERS = "0 1 2 3 5 9 10 11 13 28 007 112 137 404 503 1054 2024 5432 10061 4111111111111111".split()  # noqa: SIM905
+NUMBERS = "0 1 2 3 5 9 10 11 13 28 007 112 137 403 404 503 1054 2024 5432 10061 4111111111111111".split()  # noqa: SIM905
 WORDS = """
     ida Zoë 李 x _ 5 404 a1234 a-b a_b a.b price id name value type port code message not None true main git push sudo
     python curl mysql sshpass login localhost db.internal a.py Jan tmpabcd1234 password api_key Authorization Bearer
-    ENOSPC EIO SIGSEGV ECONNREFUSED SQLITE_CORRUPT KeyError round ERROR FAILED panic warning Traceback at
+    Forbidden ENOSPC EIO SIGSEGV ECONNREFUSED SQLITE_CORRUPT KeyError round ERROR FAILED panic warning Traceback at
     ghp_abcdefghij0123456789 AKIAABCDEFGHIJKLMNOP a1b2c3d4e5f6a7b8c9d0e1f2
 """.split()  # noqa: SIM905
 # N is a number, D a decimal, U a UUID, and W a word.
@@ -39,6 +39,7 @@ PHRASES = """
     Command '['W', 'W', 'W']' returned non-zero exit status N.|['W', '-p', 'W']|'W' -p abc|password 'W'|password=N
     NoSuchKey: N|key: 'W'|key 'W'|token U|token: U|secret=('W')|max_tokens=D|Bearer N|{'W': 'token', 'W': abc}|it's|'|"
     in position N|bytes in position U|(expected N, got N)|base N: 'a@b'|Guest(name='W', age=N)|user=U|(a.py, line N)
+    HTTP N|status='W'|N, message='W'|N 'Not Found'|status N not found|'W': 403
     (N sub-exceptions)|index 'W' is corrupt|--token N|name='W' value=abc|Cookie: N|can't access property "W" of null
 """
 TRACES = (
@@ -162,6 +163,9 @@ def test_both_paths_agree_on_the_records_of_the_grouping_tests(seed):
         ("cannot connect to db port @ for 1", "1", "80", {}),
         ("NoSuchKey: @ for 1", "123", "404", {}),
         ("due Jan @ 10:00 for order 1", "123", "12", {}),
+        ("order 1 not found: HTTP @", "200", "503", {}),
+        ("got @, message='Bad Gateway'", "17", "502", {}),
+        ("got 403, message='@'", "ida", "Forbidden", {}),
         ("write gave '@'", "ida", "ENOSPC", {}),
         ("got '@': abc", "ida", "password", {}),
         ("got {'@': 'no luck'}", "ida", "reason", {}),

@@ -21,6 +21,10 @@ _TOKEN = re.compile(rf"{_QUOTED}|(?P<word>{_WORD.pattern})")
 _EXCEPTION = re.compile(
     r"(?:[Ee]rror|Exception|Warning|Timeout)\Z|\.[A-Z][a-z]++[A-Z]|\A[A-Z]++[a-z](?:[a-z]++|[A-Z][a-z]++)[A-Z]"
 )
+# `reason=`, `error: `, `exit_code ` and `statusCode=`, but not `zipcode `
+_BEFORE_REASON = re.compile(
+    r"(?:(?i:(?<![a-z])(?:reason|error|code|status))|(?<=[a-z])(?:Reason|Code|Status))[ :=(\[]{1,4}\Z"
+)
 _PLACEHOLDER = re.compile(r"<[a-z]{1,8}>")
 _PLURAL_END = re.compile(r"(?<=[a-z]{3})s\b")
 _VALUE_IN_TITLE = re.compile(r"<n>|<id>|(?<!\w)…")
@@ -47,7 +51,7 @@ def generalise(message: str) -> dict[str, str]:
             word, before = token[0], line[: token.start()]
             is_first = token is tokens[0] or " " not in before  # a logger may put `name:` before it
             is_reason = token is tokens[-1] and before.rstrip(" ([{").endswith(":")
-            if is_first or is_reason or not token["word"]:
+            if is_first or is_reason or _BEFORE_REASON.search(before[-20:]) or not token["word"]:
                 barred.add(word)
             spans.setdefault(word, []).append(offset + token.start())
         count, offset = count + len(tokens), offset + len(line) + 1

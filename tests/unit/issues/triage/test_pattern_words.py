@@ -9,7 +9,7 @@ from aggregator.patterns.index import StatementIndex
 from aggregator.patterns.learning import learn
 from aggregator.patterns.members import record_pattern
 from aggregator.patterns.statement import read_statement
-from aggregator.patterns.words import BadPattern, read_text
+from aggregator.patterns.words import BadPattern, generalise, match_whole, read_text
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.state.patterns import Pattern
 from aggregator.steps import finish
@@ -167,3 +167,10 @@ def test_typed_pattern_matches_anywhere(typed, message, value):
 def test_useless_pattern_is_refused(typed):
     with pytest.raises(BadPattern):
         read_text(typed)
+
+
+@pytest.mark.parametrize("label", ["reason=", "Error: ", "exit_code ", "statusCode=", "status ("])
+def test_learning_spares_a_reason_but_an_existing_pattern_still_matches(label):
+    message = f"job for zipcode ann ended with {label}evicted on the main queue"
+    assert generalise(message).keys() & {"ann", "evicted"} == {"ann"}
+    assert match_whole(message.replace("evicted", "*"), message) == "evicted"

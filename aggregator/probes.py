@@ -46,11 +46,15 @@ _COMMAND = re.compile(
     r"(?:ommand|The process):? ['\"`]|Cannot run program|xecutable|[\0\s'\"]--?[A-Za-z]"
 )
 _KEY_END = re.compile(r"\A\s*+(?::|=>?)\s*+(['\"])?")
-# These two read small letters.
+# These three read small letters.
 _BEFORE_CODE = re.compile(rf"(?:errno|winerror|\bbase|{_SECRET}:)\Z")
 _ASSIGNED = re.compile(rf"{_SECRET}[\\'\"`\]]{{0,6}}+\s*+(?:[:=]|%3d)|connection option")
+# `utf-8` is a name. In the names of pods, temporary files and devices, a number has a certain length.
+_BEFORE_NAME = re.compile(
+    r"(?:utf|latin|sha|aes|(?:tmp|-[a-z]{0,9}\d)\w{0,9}|-[a-f]{2,4})[\-_]\Z|http/\Z"
+)
 _IN_QUOTES = re.compile(r"(?<=['\"])[\w.\-]++(?=['\"])")
-_BARE = re.compile(r"(?<!\w)(?:[0-9a-f\-]{36}|\d++(?:\.\d++)?)")
+_BARE = re.compile(r"(?<![^\W_])(?:[0-9a-f\-]{36}|\d++(?:\.\d++)?)")
 # In a format with BREAK for each gap: a text beside a gap that may be a part of a value.
 _SPLITS_VALUE = re.compile(
     r"\0(?:[\w.\-]++['\"\0]|[.\-]?[0-9a-f]++(?:m?s)?\b)|(?:['\"][\w.\-]++|\b[0-9a-f]++[.\-]?)\0"
@@ -150,6 +154,13 @@ def _find_places(record: ErrorRecord, shape: Shape, messages: int) -> Slowly[tup
         else:
             is_date = any(first - 2 <= end and start < last for first, last in dates)
             is_special = is_date or _BEFORE_CODE.search(before.rstrip())
+        if shape.is_joined(index):  # the source may name a whole key
+            is_special = (
+                is_special
+                or _BEFORE_NAME.search(before)
+                or before.startswith("'")
+                or "keyerror: '" in before
+            )
         is_special = is_special or is_labelled(text, start + (kind in QUOTES))
         is_in_trace = text.count(BREAK, 0, start) > 1 + messages
         if not is_special and (not is_in_trace or _is_in_message(record, text, start)):

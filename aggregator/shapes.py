@@ -1,5 +1,7 @@
 """The shape of a record: its texts without the numbers, UUIDs and quoted words that stand alone.
 
+A number may also be joined to a word, as in `/orders/17` and `job_17`.
+
 Equal shapes need not be one error, as `[Errno 5]` and `[Errno 6]` show. The node finds out which values are free.
 Two records are one error if their `Shape.key`, their `Freedom.mask` and their other fields are equal.
 
@@ -10,7 +12,8 @@ import re
 from collections.abc import Hashable, Sequence
 from typing import Any, NamedTuple
 
-VERSION = 1  # raise it with each change of a rule here: a node confirms shapes only in its own version
+# Raise it with each change of a rule here. Version 1 has no joined values, and a node confirms no other versions.
+VERSION = 2
 VALUES = 16  # of a record; further ones are part of its text
 TEXT_CHARS = 3_000  # of all messages; a record with more has no values
 TRACE_CHARS = 24_000
@@ -18,15 +21,18 @@ DIGITS = 19
 WORD_CHARS = 40
 INTEGER, DECIMAL, UUID = "n", "d", "u"  # kinds of values; that of a word is its quote
 QUOTES = "'\""
+JOINERS = "/_-"  # between a word and its number
 BREAK = "\0"  # before each message
 
 _WORD = rf"\w[\w.\-]{{0,{WORD_CHARS - 1}}}+"
+_INTEGER = rf"(?<=[0-9])[0-9]{{0,{DIGITS - 1}}}+"
+_UUID = r"(?<=\w)[0-9a-f]{7}-[0-9a-f]{4}-[0-9][0-9a-f]{3}-[0-9a-f]{4}-[0-9a-f]{12}"
 # It begins with a set of characters, because a search skips all others quickly.
 _VALUE = re.compile(
-    r"([0-9a-f'\"](?<=[\0\n (\[{=#].)(?:"
-    rf"(?<=[0-9])[0-9]{{0,{DIGITS - 1}}}+(?:\.[0-9]{{1,{DIGITS}}}+)?|(?<='){_WORD}'|(?<=\"){_WORD}\""
-    r"|(?<=\w)[0-9a-f]{7}-[0-9a-f]{4}-[0-9][0-9a-f]{3}-[0-9a-f]{4}-[0-9a-f]{12}"
-    r"))(?=(?:(?<=[0-9])(?<![0-9a-f]{12})(?:m?s|%))?[)\]},;:.!?]{0,4}+(?![^\0\n ]))"
+    rf"([0-9a-f'\"](?<=[\0\n (\[{{=#{JOINERS}].)(?:(?<![{JOINERS}].)(?:"
+    rf"{_INTEGER}(?:\.[0-9]{{1,{DIGITS}}}+)?|(?<='){_WORD}'|(?<=\"){_WORD}\"|{_UUID}"
+    r")(?=(?:(?<=[0-9])(?<![0-9a-f]{12})(?:m?s|%))?[)\]},;:.!?]{0,4}+(?![^\0\n ]))"
+    rf"|(?<=[A-Za-z][{JOINERS}].)(?:{_INTEGER}|(?<=/.){_UUID})(?![\w@+=%\-]|[.,:/][0-9])))"
 )
 _INDENTED = re.compile(r"(\n[ \t].*+(?:\n[ \t].*+)*)")
 # Wherever a word with one of these stands, it may name a secret, or decide severity or cause.
@@ -43,6 +49,9 @@ class Shape(NamedTuple):
     kinds: str  # one character for each value
     texts: list[str]  # before, between and after the values
     frames: list[str]  # the blocks of indented lines in the stack trace
+
+    def is_joined(self, index: int) -> bool:
+        return self.texts[index][-1] in JOINERS
 
     def fill(self, values: Sequence[str]) -> tuple[str, list[str], str]:
         """Message, messages and stack trace with other values."""

@@ -93,3 +93,10 @@ def shape_of(sent: Sent, frame: memoryview, json: bool) -> shapes.Shape | None:
     except UNREADABLE:
         return None
     return shapes.read_shape(sent.message, rest.messages, rest.stack_trace)
+
+
+def shares_shape(sent: Sent, frame: memoryview, json: bool) -> bool:
+    """Whether the sender asks for the shape, and finds the same values in the record as this node."""
+    if sent.asks_version(1, json) and (shape := shape_of(sent, frame, json)):
+        return not any(map(shape.is_joined, range(len(shape.values))))
+    return sent.asks_shape(json)

@@ -29,7 +29,10 @@ class Sent(Head, frozen=True, kw_only=True, gc=False):
 
     def asks_shape(self, json: bool) -> bool:
         """Whether the answer should say which values are free."""
-        return self.want and bytes(self.shape) == (b"%d" if json else b"%c") % shapes.VERSION
+        return self.asks_version(shapes.VERSION, json) or self.asks_version(1, json)
+
+    def asks_version(self, version: int, json: bool) -> bool:
+        return self.want and bytes(self.shape) == (b"%d" if json else b"%c") % version
 
 
 class _Hello(msgspec.Struct, frozen=True):

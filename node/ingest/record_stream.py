@@ -13,6 +13,7 @@ from aggregator.text import UNREADABLE
 from node.clock import Slice
 from node.ingest.batcher import Batcher, Reply
 from node.ingest.check_ins import answer_check_in, read_check_in
+from node.ingest.keys import shares_shape
 from node.ingest.messages import (
     JSON_STARTS,
     Answer,
@@ -178,7 +179,7 @@ class RecordStream:
             self._repeating = has_head or error.freedom is not None
         if sent.want:
             self._reply().wanted.append((self._last, error))
-            if error.freedom and sent.asks_shape(self.json is True):
+            if error.freedom and shares_shape(sent, frame, self.json is True):
                 self._reply().shapes[self._last] = error.freedom
             self._batcher.batch.room -= 1
 

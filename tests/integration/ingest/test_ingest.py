@@ -13,7 +13,7 @@ import pytest
 import trio
 import trio.lowlevel
 
-from aggregator import limits, shapes
+from aggregator import limits
 from aggregator.counts.affected import estimate
 from aggregator.counts.tally import OTHER
 from aggregator.records.record import ErrorRecord, decode
@@ -240,19 +240,20 @@ async def test_a_client_can_ask_for_signature_and_issue(tmp_path: Path) -> None:
         assert known["issue"] == f"issue of {known['signature'][:6]}"
 
 
-@pytest.mark.parametrize("version", [shapes.VERSION, shapes.VERSION + 1, "round"])
-async def test_the_node_confirms_a_shape_only_in_its_own_version(
-    tmp_path: Path, version: object
+@pytest.mark.parametrize(
+    ("version", "joiner", "is_confirmed"),
+    [(2, "/", True), (1, " ", True), (1, "/", False), (3, " ", False), ("round", " ", False)],
+)
+async def test_the_node_confirms_a_shape_only_if_the_sender_finds_the_same_values(
+    tmp_path: Path, version: object, joiner: str, is_confirmed: bool
 ) -> None:
     async with ingesting(tmp_path) as node:
         talker = await node.talk()
         await talker.hello()
-        record = {"message": "[Errno 5] cannot save order 123", "want": True, "shape": version}
+        record = {"message": f"[Errno 5] cannot save order{joiner}123", "want": True, "shape": version}
         await talker.send(*numbered([record]))
         (known,) = (await talker.answer())["known"]
-        assert known.get("shape") == (
-            {"free": [1], "reserved": []} if version == shapes.VERSION else None
-        )
+        assert known.get("shape") == ({"free": [1], "reserved": []} if is_confirmed else None)
 
 
 async def test_a_shell_can_report_with_one_line_of_json(tmp_path: Path) -> None:

@@ -22,7 +22,31 @@ from tests.unit.secrets import SHAPES
 
 ROUNDS = range(int(os.environ.get("SHAPE_ROUNDS", "1")))
 ASK = {"want": True, "shape": shapes.VERSION}
-NUMBERS = "0 1 2 3 5 9 10 11 13 28 007 112 137 403 404 503 1054 2024 5432 10061 4111111111111111".split()  # noqa: SIM905
+NUMBERS = [
+    "0",
+    "1",
+    "2",
+    "3",
+    "5",
+    "8",
+    "9",
+    "10",
+    "11",
+    "13",
+    "28",
+    "007",
+    "112",
+    "137",
+    "403",
+    "404",
+    "503",
+    "256",
+    "1054",
+    "2024",
+    "5432",
+    "10061",
+    "4111111111111111",
+]
 WORDS = """
     ida Zoë 李 x _ 5 404 a1234 a-b a_b a.b price id name value type port code message not None true main git push sudo
     python curl mysql sshpass login localhost db.internal a.py Jan tmpabcd1234 password api_key Authorization Bearer
@@ -39,6 +63,9 @@ PHRASES = """
     Command '['W', 'W', 'W']' returned non-zero exit status N.|['W', '-p', 'W']|'W' -p abc|password 'W'|password=N
     NoSuchKey: N|key: 'W'|key 'W'|token U|token: U|secret=('W')|max_tokens=D|Bearer N|{'W': 'token', 'W': abc}|it's|'|"
     in position N|bytes in position U|(expected N, got N)|base N: 'a@b'|Guest(name='W', age=N)|user=U|(a.py, line N)
+    GET /orders/N|'/a/N'|a/N/b|/a/N.pdf|https://a.example/b/U/c|ORD-N|job_7|a/U|utf-N|sha-N|web-a1bcdefgh-N
+    tmp_7|HTTP/N N|Key_7=abc
+    5-Jan-N|sk-N|token/N|connect failed db-N port N|a-very-long-name-of/N|attribute 'a b_7'|No module named a_7
     HTTP N|status='W'|N, message='W'|N 'Not Found'|status N not found|'W': 403
     (N sub-exceptions)|index 'W' is corrupt|--token N|name='W' value=abc|Cookie: N|can't access property "W" of null
 """
@@ -203,6 +230,8 @@ class Listening(Naming):
         raised("order @ of 'user@' took @.5s", source='f"order {id} of {name!r} took {time}s"'),
         raised("status 503 for job 0000@-0000-4000-8000-000000000000"),
         raised("[Errno 28] cannot save order @", variables={"order": "@"}),
+        raised("GET /orders/@/lines failed for ORD-@ in job_@"),
+        raised("[Errno 2] No such file or directory: '/srv/invoices/@.pdf'"),
         raised("authentication failed for user 'user@'"),
         raised("'user@'", "KeyError", "carts[name]['price']"),
         raised("cannot connect to db port 5432 for order @"),

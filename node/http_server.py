@@ -204,6 +204,8 @@ class Request:
         if keep_alive:
             rest = self._rest or await self._read_some()
             return Request(self._stream, self.user, self._turns, rest) if rest else None
+        if self.may_continue and not self._rest:  # all is read
+            return None
         # With unread data, closing would reset the connection, and the client might never see the answer.
         with contextlib.suppress(trio.BrokenResourceError):
             await self._stream.send_eof()
@@ -259,8 +261,13 @@ class Request:
             await trio.lowlevel.wait_readable(handle)
 
     async def _send(self, data: bytes) -> None:
+        with contextlib.suppress(
+            OSError
+        ):  # an answer usually fits, which saves a round of the event loop
+            data = data[os.write(self._stream.socket.fileno(), data) :]
         with contextlib.suppress(trio.BrokenResourceError):  # the client has gone
-            await self._stream.send_all(data)
+            if data:
+                await self._stream.send_all(data)
 
 
 class HttpServer:

@@ -9,6 +9,7 @@ method without its class.
 """
 
 import re
+from collections.abc import Callable
 from datetime import UTC, datetime
 from hashlib import blake2b
 from itertools import islice
@@ -51,6 +52,7 @@ LINE_HEAD_CHARS = 300  # of a log line, before its message
 SOURCE_LINES = 10  # after the line of a frame; the SDK sends 5
 SOURCE_CHARS = 1_024  # of each
 SNIPPETS = 3  # frames of the first exception that keep the source around their line
+KNOWN_FRAMES = 8_192  # that a `HeadReader` remembers; then it forgets all
 USER_BYTES = 8
 # SDKs add these contexts by themselves. All others come from the program.
 USUAL_CONTEXTS = frozenset(
@@ -58,6 +60,9 @@ USUAL_CONTEXTS = frozenset(
 )
 FATAL = ("fatal", "critical")
 WANTED_LOSSES = ("before_send", "event_processor", "ignored", "sample_rate")
+
+# It gets the frames, how many to keep, the event, and how many keep their snippet.
+ReadFrames = Callable[[list[Map], int, Map, int], list[Frame]]
 
 _INSTALLED = re.compile(r"[\\/](?:dist|site)-packages[\\/]")
 # SDKs leave the frames of Python's standard library unmarked.
@@ -81,6 +86,36 @@ def read_event(event: Map, service: str = "", salt: bytes = b"") -> ErrorRecord:
 
     Raises `BadRecord`.
     """
+    record = _read_event(event, service, salt, _read_whole_frames)
+    return replace(record, logs=_read_breadcrumbs(event), context=_read_context(event)).check().cut()
+
+
+class HeadReader:
+    """Reads only what `shorten` leaves of an event, which is all that counting needs. It remembers the last stacks."""
+
+    def __init__(self) -> None:
+        self._stacks: dict[int, list[Frame]] = {}
+        self._frames = 0
+
+    def read(self, event: Map, service: str, salt: bytes) -> ErrorRecord:
+        """Raises `BadRecord`."""
+        return _read_event(event, service, salt, self._recall_frames).check().cut()
+
+    def _recall_frames(self, frames: list[Map], most: int, event: Map, _snippets: int) -> list[Frame]:
+        # Of the variables, only the class of `self` or `cls` goes into a frame.
+        places = [{**each, "pre_context": 0, "vars": _add_class("", each)} for each in frames]
+        key = hash(msgspec.json.encode((places, most, event.get("platform"), event.get("debug_meta"))))
+        if key not in self._stacks:
+            if self._frames >= KNOWN_FRAMES:
+                self._stacks, self._frames = {}, 0
+            self._stacks[key] = [
+                replace(each, variables={}) for each in _read_frames(frames, most, event)
+            ]
+            self._frames += 1 + len(self._stacks[key])
+        return self._stacks[key]
+
+
+def _read_event(event: Map, service: str, salt: bytes, read_frames: ReadFrames) -> ErrorRecord:
     message = read_message(event)
     raised = _find_raised(event, message.text)
     first = as_map(raised[0] if raised else None)
@@ -98,7 +133,7 @@ def read_event(event: Map, service: str = "", salt: bytes = b"") -> ErrorRecord:
         message=message.text if is_message else _read_value(first, event),
         type=as_text(exception.get("type")) or ("Error" if raised else ""),
         messages=[as_long_text(each.get("value"), share) for each in raised[1:]],
-        exceptions=[] if stack_trace else _read_exceptions(raised, stacks, event),
+        exceptions=[] if stack_trace else _read_exceptions(raised, stacks, event, read_frames),
         stack_trace=stack_trace,
         severity="low" if event.get("level") in ("warning", "info", "log", "debug") else None,
         service=as_text(tags_of(event).get("service")) or service or package or _program(event),
@@ -110,15 +145,13 @@ def read_event(event: Map, service: str = "", salt: bytes = b"") -> ErrorRecord:
         ended=ended,
         at_least=_drops_repeats(as_map(event.get("sdk"))),
         time=_read_time(event.get("timestamp")),
-        logs=_read_breadcrumbs(event),
-        context=_read_context(event),
         id=as_text(event.get("event_id")),
     )
     if not record.severity and is_native_crash(event, first, ended):
         record = replace(record, severity="critical", ended=True)
     elif event.get("level") in FATAL and severity_of(record) == "low":
         record = replace(record, severity="medium")
-    return record.check().cut()
+    return record
 
 
 def shorten(record: ErrorRecord) -> ErrorRecord:
@@ -216,7 +249,9 @@ def _read_value(exception: Map, event: Map) -> str:
     return as_long_text(as_map(as_map(event.get("extra")).get("__serialized__")).get("message")) or value
 
 
-def _read_exceptions(raised: list[Map], stacks: list[list[Map]], event: Map) -> list[ExceptionInfo]:
+def _read_exceptions(
+    raised: list[Map], stacks: list[list[Map]], event: Map, read_frames: ReadFrames
+) -> list[ExceptionInfo]:
     """`raised`: parents come before their children."""
     exceptions: list[ExceptionInfo] = []
     places: dict[object, int] = {}  # indexes by Sentry's ids
@@ -231,8 +266,7 @@ def _read_exceptions(raised: list[Map], stacks: list[list[Map]], event: Map) -> 
             parent = max(index - 1, 0)
         places[as_text(mechanism.get("exception_id"))] = index
         link = _find_link(source, raised[parent], is_python)
-        frames = _read_frames(stacks[index], share, event)
-        _add_snippets(frames, stacks[index][-share:], 1 if index else SNIPPETS)
+        frames = read_frames(stacks[index], share, event, 1 if index else SNIPPETS)
         exceptions.append(
             ExceptionInfo(
                 type=as_text(each.get("type")) or "Error",
@@ -271,6 +305,12 @@ def _raises_from(frame: Map) -> bool:
         if depth <= 0:
             return bool(_CAUSE.search(code))
     return False
+
+
+def _read_whole_frames(sent: list[Map], most: int, event: Map, snippets: int) -> list[Frame]:
+    frames = _read_frames(sent, most, event)
+    _add_snippets(frames, sent[-most:], snippets)
+    return frames
 
 
 def _read_frames(frames: list[Map], most: int, event: Map) -> list[Frame]:

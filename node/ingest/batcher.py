@@ -32,7 +32,7 @@ from node.clock import Clock, Load, Slice
 from node.config.schema import Client as ClientSettings
 from node.ingest.check_ins import SentCheckIn, accept_check_in
 from node.ingest.known_errors import KnownError, KnownErrors, Reservoir
-from node.ingest.latest_records import LatestRecords, Received
+from node.ingest.latest_records import LatestRecords, Received, Unread
 from node.ingest.messages import LENGTH, Answer, Sent, decode
 from node.ingest.repeats import LARGEST, Repeats, decode_head
 from node.ingest.sampler import Sampler
@@ -183,8 +183,9 @@ class Batcher:
     def _sample_again(self, orders: Erasures) -> None:
         self._forget_errors()
         self.sampler.renew_quota()
-        for error, frame, json, sender, at in self._latest.take(orders):
-            self.sampler.choose(error, Reservoir(passed=1), self._day, frame, json, sender, at)
+        for error, frame, json, sender, at, unread in self._latest.take(orders):
+            whole = unread.read() if unread else frame
+            self.sampler.choose(error, Reservoir(passed=1), self._day, whole, json, sender, at)
         self._changed.set()
 
     def begin_round(self) -> None:
@@ -202,7 +203,13 @@ class Batcher:
         self.repeats.expire(self._now)
 
     def take(
-        self, sent: Sent, frame: memoryview, json: bool, sender: dict[str, Any], time: Slice
+        self,
+        sent: Sent,
+        frame: memoryview,
+        json: bool,
+        sender: dict[str, Any],
+        time: Slice,
+        unread: Unread | None = None,
     ) -> KnownError | None:
         """Count one record in the growing batch. All entrances call this. Raises `BadRecord`: then it is not counted.
 
@@ -230,7 +237,7 @@ class Batcher:
             at = min(max(sent.seconds(self._now), self.oldest), self._now)
         if error.batch != batch.number:
             self._add_to_batch(error, at)
-            self._latest.put(Received(error.template, bytes(frame), json, sender, at))
+            self._latest.put(Received(error.template, bytes(frame), json, sender, at, unread))
         elif at > error.last:
             error.last = at
         elif at < error.first:
@@ -243,7 +250,8 @@ class Batcher:
         reservoir = error.reservoir
         reservoir.passed += 1
         if reservoir.passed >= reservoir.due:
-            self.sampler.choose(error.template, reservoir, self._day, bytes(frame), json, sender, at)
+            whole = unread.read() if unread else bytes(frame)
+            self.sampler.choose(error.template, reservoir, self._day, whole, json, sender, at)
         return error
 
     def take_repeats(self, data: memoryview, enough: int, session: Session, user: int) -> int:

@@ -13,6 +13,7 @@ from aggregator.records.record import ErrorRecord
 from aggregator.records.sentry import shorten
 from node.clock import Slice
 from node.ingest.batcher import Batcher, Reply
+from node.ingest.latest_records import Unread
 from node.ingest.messages import decode_json
 
 Step = Callable[[], AbstractAsyncContextManager[None]]
@@ -23,6 +24,7 @@ class Packed(NamedTuple):
 
     head: bytes
     whole: bytes
+    unread: Unread | None = None  # then `whole` is only the head
 
 
 def pack(record: ErrorRecord) -> Packed:
@@ -60,7 +62,7 @@ async def deliver(
         await batcher.wait_room()
         async with step():
             batcher.begin_round()
-            if error := batcher.take(sent, frame, True, {"uid": delivery.user}, Slice()):
+            if error := batcher.take(sent, frame, True, {"uid": delivery.user}, Slice(), record.unread):
                 batcher.reply_to(delivery)
                 return error.template
         await trio.lowlevel.checkpoint()

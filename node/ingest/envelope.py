@@ -29,6 +29,8 @@ EVENT_BYTES = 1024 * 1024  # of all wanted items; SDKs send one event at a time,
 HEADER_BYTES = 2_048  # of an item; it may name a file
 FIRST_LINE_BYTES = 16 * 1024  # that are read without a key
 LINES = 1_000  # of an envelope, without payloads; SDKs send a few items at a time
+SMALL_BROTLI_BYTES = 128 * 1024  # are decompressed without a thread
+NOT_BROTLI = "body cannot be decompressed: it is not valid Brotli"
 WANTED = ("event", "client_report", "check_in")
 
 Unpack = Callable[[bytes], Iterator[bytes]]
@@ -146,12 +148,15 @@ async def read_pieces(request: Request) -> AsyncGenerator[bytes]:
     encoding = request.headers.get("content-encoding", "").strip().lower()
     unpack = _find_unpacker(encoding)
     received = unpacked = 0
+    needs_thread = False
     try:
         async with aclosing(request.read_body()) as stream:
             async for data in stream:
+                if not received:
+                    needs_thread = encoding == "br" and not is_small_brotli(data)
                 received += len(data)
                 pieces = unpack(data)
-                while some := await _unpack_some(pieces, encoding, request):
+                while some := await _unpack_some(pieces, needs_thread, request):
                     unpacked += sum(map(len, some))
                     if received > BODY_BYTES or unpacked > UNPACKED_BYTES:
                         raise BadRequest(
@@ -165,16 +170,31 @@ async def read_pieces(request: Request) -> AsyncGenerator[bytes]:
                         break
     except zlib.error as error:
         raise BadRequest(400, f"body cannot be decompressed: {error}") from None
+    except brotli.error:
+        raise BadRequest(400, NOT_BROTLI) from None
 
 
-async def _unpack_some(pieces: Iterator[bytes], encoding: str, request: Request) -> list[bytes]:
-    if encoding != "br":
+def is_small_brotli(start: bytes) -> bool:
+    """Whether a stream is one small block, as that of an ordinary event is. The decoder refuses to make more of it.
+
+    RFC 7932, 9.1 and 9.2: it begins with the size of the window, two flags, and the length of the block.
+    """
+    bits = int.from_bytes(start[:5], "little")
+    bits >>= 1 if not bits & 1 else 4 if bits & 0b1110 else 7
+    is_last, nibbles = bits & 0b11 == 0b01, 4 + (bits >> 2 & 0b11)
+    return (
+        len(start) >= 5 and is_last and nibbles <= 5 and (bits >> 4) % 16**nibbles < SMALL_BROTLI_BYTES
+    )
+
+
+async def _unpack_some(pieces: Iterator[bytes], needs_thread: bool, request: Request) -> list[bytes]:
+    if not needs_thread:
         return list(islice(pieces, 1))
     # Brotli fills its whole window before it returns a piece. So 24 bytes can take 0.15 s.
     async with request.take_turn():
         some = await trio.to_thread.run_sync(_take_brotli, pieces)
     if some is None:
-        raise BadRequest(400, "body cannot be decompressed: it is not valid Brotli")
+        raise BadRequest(400, NOT_BROTLI)
     return some
 
 

@@ -5,6 +5,7 @@ By then the sampler has passed over that occurrence. It finds the record here.
 """
 
 from collections import OrderedDict
+from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from aggregator.counts.tally import Key, Seen
@@ -14,12 +15,24 @@ BYTES = 1024 * 1024  # then the error that occurred longest ago is forgotten
 ENTRY_BYTES = 1024  # beside its frame
 
 
+class Unread(NamedTuple):
+    """An event of which only the head was read. Few events become samples, and the rest costs most."""
+
+    size: int  # bytes that it holds
+    read: Callable[[], bytes]  # the whole record as JSON
+
+
 class Received(NamedTuple):
     error: Seen
     frame: bytes
     json: bool
     sender: dict[str, Any]
     at: float  # Unix seconds
+    unread: Unread | None = None  # then `frame` is only its head
+
+    @property
+    def size(self) -> int:
+        return len(self.frame) + ENTRY_BYTES + (self.unread.size if self.unread else 0)
 
 
 class LatestRecords:
@@ -32,7 +45,7 @@ class LatestRecords:
         if key in self._records:
             self._pop(key)
         self._records[key] = record
-        self._bytes += len(record.frame) + ENTRY_BYTES
+        self._bytes += record.size
         while self._bytes > BYTES:
             self._pop(next(iter(self._records)))
 
@@ -46,5 +59,5 @@ class LatestRecords:
 
     def _pop(self, key: Key) -> Received:
         record = self._records.pop(key)
-        self._bytes -= len(record.frame) + ENTRY_BYTES
+        self._bytes -= record.size
         return record

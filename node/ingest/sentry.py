@@ -24,9 +24,9 @@ import trio
 
 from aggregator.counts.tally import Seen
 from aggregator.output.wrapped import RECENT, RecentFailures
-from aggregator.records.fields import as_text
+from aggregator.records.fields import as_map, as_text
 from aggregator.records.record import BadRecord
-from aggregator.records.sentry import count_dropped, hash_causes, read_event
+from aggregator.records.sentry import HeadReader, count_dropped, hash_causes, read_event
 from aggregator.records.severity import severity_of
 from aggregator.text import UNREADABLE, brief
 from node.http_server import BadRequest, Request, Response
@@ -34,6 +34,7 @@ from node.identity import KEY_BYTES, read_key, write_key
 from node.ingest.batcher import Batcher
 from node.ingest.delivery import Delivery, Packed, deliver, pack
 from node.ingest.envelope import Body, read_dsn, read_items, read_pieces
+from node.ingest.latest_records import Unread
 from node.ingest.sentry_check_ins import FailedRuns, find_trace, read_sentry_check_in
 
 KEY_FILE = "sentry.key"
@@ -43,6 +44,7 @@ WAITING = 500  # further requests of that user, fewer than connections may be op
 PATIENCE = 10.0  # seconds, for a place and then for the request; SDKs wait for 30
 RETRY_AFTER = 5  # seconds
 LARGE_BYTES = 64 * 1024  # of an event
+READ_TWICE_BYTES = 128 * 1024  # of a smaller event, only the head is read unless it becomes a sample
 LONGEST_BREAK = 0.05  # seconds that a step waits for breaks after the long steps of others
 BRACKETS = 30_000  # of an event: to read so many takes 20 ms
 STRINGS = 60_000  # of an event: to read so many takes 40 ms
@@ -95,6 +97,7 @@ class SentryReceiver:
         self._salt = salt if callable(salt) else lambda: salt
         self._places = defaultdict[int, trio.Semaphore](lambda: trio.Semaphore(READ_AT_ONCE))  # by user
         self._events = OrderedDict[tuple[int, str], Delivery | None]()  # by user and id; None: counted
+        self._heads = HeadReader()
         self._recent = RecentFailures()
         self._counted = OrderedDict[int, Seen]()  # the latest events, by their innermost cause
 
@@ -163,10 +166,13 @@ class SentryReceiver:
         places = self._places[user]
         if places.statistics().tasks_waiting >= WAITING:
             raise BadRequest(BUSY, "too many requests are waiting")
-        with trio.move_on_after(PATIENCE) as waiting:
-            await places.acquire()
-        if waiting.cancelled_caught:
-            raise BadRequest(BUSY, "too many requests are waiting")
+        if places.value:
+            places.acquire_nowait()
+        else:
+            with trio.move_on_after(PATIENCE) as waiting:
+                await places.acquire()
+            if waiting.cancelled_caught:
+                raise BadRequest(BUSY, "too many requests are waiting")
         try:
             yield
         finally:
@@ -177,10 +183,10 @@ class SentryReceiver:
         """Take a step that may be long. It first waits for the break after another long step."""
         load = self._batcher.load
         async with request.take_turn():
-            is_costly = size > LARGE_BYTES or load.is_heavy(request.user)
-            with trio.move_on_after(LONGEST_BREAK):
-                while is_costly and load.break_left:  # noqa: ASYNC110 - another break may begin
-                    await trio.sleep(load.break_left)
+            if load.break_left and (size > LARGE_BYTES or load.is_heavy(request.user)):
+                with trio.move_on_after(LONGEST_BREAK):
+                    while load.break_left:  # noqa: ASYNC110 - another break may begin
+                        await trio.sleep(load.break_left)
             with load.step(request.user):
                 yield
 
@@ -265,7 +271,8 @@ class SentryReceiver:
         event = decode_map(payload)
         if event.get("type") == "transaction":
             return "", None, 0
-        record = read_event(event, service, self._salt())
+        salt, is_small = self._salt(), len(payload) <= READ_TWICE_BYTES
+        record = (self._heads.read if is_small else read_event)(event, service, salt)
         name = record.id.replace("-", "").lower()
         if not _ID.fullmatch(name):
             name = secrets.token_hex(16)
@@ -277,7 +284,11 @@ class SentryReceiver:
             self._remember(key, None)  # its cause was counted
             if cause := self._counted.get(root):
                 self._batcher.escalate(cause, record.severity or severity_of(record), record.ended)
-        return name, pack(record), root
+        if not is_small:
+            return name, pack(record), root
+        head = msgspec.json.encode(record)
+        unread = Unread(len(payload), partial(_read_whole, payload, service, salt, head))
+        return name, Packed(head, head, unread), root
 
     def _remember(self, key: tuple[int, str], delivery: Delivery | None) -> None:
         self._events[key] = delivery
@@ -292,6 +303,13 @@ class SentryReceiver:
         """Keep only the id, even if the request has failed. Many deliveries would slow down the garbage collector."""
         if key in self._events:
             self._events[key] = None
+
+
+def _read_whole(payload: bytes, service: str, salt: bytes, head: bytes) -> bytes:
+    try:
+        return pack(read_event(decode_map(payload), service, salt)).whole
+    except (BadRequest, *UNREADABLE):  # it is nested too deeply, but counted already
+        return head
 
 
 async def _wait_committed(delivery: Delivery) -> None:
@@ -321,6 +339,9 @@ def repair_characters(data: bytes) -> bytes:
 
 def decode_map(data: bytes) -> Map:
     """The JSON map in `data`. Raises `BadRequest`."""
+    if len(data) <= 2 * BRACKETS:  # too small to pass a limit, and most events need no repair
+        with contextlib.suppress(*UNREADABLE):
+            return cast("Map", as_map(_decoder.decode(data)))
     if data.count(b"{") + data.count(b"[") > BRACKETS:
         raise BadRequest(413, f"event is too large: at most {BRACKETS} lists and maps")
     decoder = _text_decoder if data.count(b",") > NUMBERS else _decoder

@@ -32,6 +32,7 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from aggregator.records.record import ErrorRecord, decode
+from aggregator.records.sentry import HeadReader, shorten
 from node import http_server, ports
 from node.api.queries import Queries
 from node.api.server import serve
@@ -612,6 +613,7 @@ async def test_events_of_a_request_are_read_one_by_one(
 
     monkeypatch.setattr(sentry, "decode_map", decode_map)
     monkeypatch.setattr(sentry, "read_event", read_event)
+    monkeypatch.setattr(sentry, "READ_TWICE_BYTES", 0)  # as for large events
     monkeypatch.setattr("node.clock.SECONDS", 0)
     async with receiving(tmp_path) as shop, trio.open_nursery() as nursery:
         nursery.start_soon(work_on)
@@ -909,9 +911,29 @@ async def test_brotli_does_not_block_the_event_loop(
 
     monkeypatch.setattr(brotli, "Decompressor", lambda: Mock(process=process))
     async with receiving(tmp_path) as shop:
-        answer = await shop.send(brotli.compress(event()), **{"Content-Encoding": "br"})
+        body = event() + item("attachment", b"a" * envelope.SMALL_BROTLI_BYTES)
+        answer = await shop.send(brotli.compress(body, quality=4), **{"Content-Encoding": "br"})
     assert answer.json() == {"id": ID}
     assert threading.current_thread() not in threads
+
+
+@pytest.mark.parametrize("window", [10, 16, 17, 18, 22, 24])
+def test_only_brotli_that_cannot_grow_needs_no_thread(window: int) -> None:
+    def is_small(size: int) -> bool:
+        return envelope.is_small_brotli(brotli.compress(b"a" * size, quality=4, lgwin=window))
+
+    assert is_small(40_000)
+    assert not any(map(is_small, (envelope.SMALL_BROTLI_BYTES + 1, 2**20 + 1, 2**22)))
+    stream = brotli.Compressor(lgwin=window)  # a small block, after which any other may follow
+    assert not envelope.is_small_brotli(stream.process(b"a" * 100) + stream.flush())
+
+
+def test_head_of_an_event_equals_its_shortened_record() -> None:
+    heads = HeadReader()
+    for path in sorted(ENVELOPES.iterdir()):
+        for name in ("Cart", "Cart", "Basket"):
+            sent = json.loads(path.read_text().splitlines()[2].replace("Cart", name))
+            assert heads.read(sent, "", b"") == shorten(sentry.read_event(sent))
 
 
 @pytest.mark.parametrize(

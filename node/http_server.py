@@ -143,6 +143,9 @@ class Request:
         self.method = self.path = self.query = ""
         self.headers: dict[str, str] = {}  # with names in lower case
         self.may_continue = False  # another request may follow on the connection
+        self.is_answered = False
+        self._kept = bytearray()  # the start of the body
+        self._unread: AsyncGenerator[bytes] | None = None  # its rest
         self._stream = stream
         self._turns = turns
         self._version = ""
@@ -154,6 +157,10 @@ class Request:
     def take_turn(self) -> contextlib.AbstractAsyncContextManager[None]:
         return self._turns.take(self.user)
 
+    def charging(self) -> contextlib.AbstractContextManager[None]:
+        """For another task that works on this request."""
+        return self._turns.charging(self.user)
+
     async def read_head(self) -> None:
         await self.wait_turn()  # the request may have come with the previous one
         first = _REQUEST_LINE.fullmatch(await self._read_line(REQUEST_LINE_BYTES))
@@ -162,8 +169,24 @@ class Request:
         self.method, self.path, self.query, self._version = first.groups("")
         self.headers = await self._read_headers()
 
+    async def keep_body(self, most: int) -> int | None:
+        """Receive the body, so that it can be read after the answer. Returns the bytes held; None: too many."""
+        self._unread = self._receive_body()
+        async for piece in self._unread:
+            self._kept += piece
+            if len(self._kept) > most:
+                return None
+        return sum(map(len, (self._kept, self._rest, *self.headers, *self.headers.values())))
+
     async def read_body(self) -> AsyncGenerator[bytes]:
         """The body in small pieces."""
+        async with contextlib.aclosing(self._unread or self._receive_body()) as pieces:
+            for start in range(0, len(self._kept), READ_BYTES):
+                yield bytes(self._kept[start : start + READ_BYTES])
+            async for piece in pieces:
+                yield piece
+
+    async def _receive_body(self) -> AsyncGenerator[bytes]:
         if self.headers.get("expect", "").lower() == "100-continue":
             await self._send(b"HTTP/1.1 100 Continue\r\n\r\n")
         is_chunked = self.headers.get("transfer-encoding", "").lower() == "chunked"
@@ -189,6 +212,7 @@ class Request:
     async def respond(self, response: Response, keep_alive: bool) -> "Request | None":
         """Send the answer. Then wait for the next request, or until the client closes the connection."""
         await self.wait_turn()  # many requests may run out of time at once
+        self.is_answered = True
         content = response.content
         body = content if isinstance(content, bytes) else msgspec.json.encode(content)
         headers = {

@@ -103,7 +103,10 @@ class HeadReader:
 
     def _recall_frames(self, frames: list[Map], most: int, event: Map, _snippets: int) -> list[Frame]:
         # Of the variables, only the class of `self` or `cls` goes into a frame.
-        places = [{**each, "pre_context": 0, "vars": _add_class("", each)} for each in frames]
+        places = [
+            {**each, "pre_context": 0, "vars": _has_class(each) and _add_class("", each)}
+            for each in frames
+        ]
         key = hash(msgspec.json.encode((places, most, event.get("platform"), event.get("debug_meta"))))
         if key not in self._stacks:
             if self._frames >= KNOWN_FRAMES:
@@ -368,6 +371,10 @@ def _read_source(frame: Map) -> str:
         return line
     following = (as_long_text(each, SOURCE_CHARS) for each in as_list(frame.get("post_context")))
     return as_long_text(join_statement(line, following), limits.NAME_CHARS)
+
+
+def _has_class(frame: Map) -> bool:
+    return type(names := frame.get("vars")) is dict and ("self" in names or "cls" in names)
 
 
 def _add_class(function: str, frame: Map) -> str:

@@ -155,6 +155,7 @@ class Batcher:
         self.repeats = Repeats()
         self.node = counts.origin.peer
         self.oldest = 0.0  # nothing before this time is believed
+        self.is_failing = False  # the last commit has failed
         self._now = 0.0
         self._day = 0
         self._counts = counts
@@ -453,6 +454,7 @@ class Batcher:
                 await self._naming.save()
                 await self._counts.count(seen, marks, samples)
                 self.counters["batches"] += 1
+                self.is_failing = False
             else:
                 await trio.lowlevel.checkpoint()
             self.counters["acknowledged"] += batch.records
@@ -472,6 +474,7 @@ class Batcher:
         self.counters["records"] += grown.records
         self.counters["not_stored"] += batch.records + grown.records
         self.counters["failed_batches"] += 1
+        self.is_failing = True
         self._forget_errors()  # they name samples that are lost
         for session in (*batch.sessions, *grown.sessions):
             self.sessions.take_back(session)

@@ -38,6 +38,7 @@ class Delivery:
     def __init__(self, user: int, on_stored: Callable[[], None] = lambda: None) -> None:
         self.user = user
         self.failure = ""
+        self.may_wait = False  # no program waits for it, so its batch may grow
         self.done = trio.Event()
         self._on_stored = on_stored
 
@@ -63,6 +64,6 @@ async def deliver(
         async with step():
             batcher.begin_round()
             if error := batcher.take(sent, frame, True, {"uid": delivery.user}, Slice(), record.unread):
-                batcher.reply_to(delivery)
+                batcher.reply_to(delivery).has_backlog = delivery.may_wait
                 return error.template
         await trio.lowlevel.checkpoint()

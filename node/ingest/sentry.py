@@ -1,13 +1,14 @@
 """The HTTP endpoint for the SDKs of Sentry (`docs/sentry.md`).
 
 An SDK forgets an event as soon as it has an answer, whatever that is. So a request waits while the node is busy, and is
-refused only if that takes too long. The answer comes when the event is counted on disk.
+refused only if that takes too long. The answer comes when the event is counted on disk, except in a burst (`backlog`).
 
 Each user of the machine has a queue of their own, so nobody can keep the SDKs of others out.
 """
 
 import contextlib
 import hmac
+import math
 import os
 import re
 import secrets
@@ -20,6 +21,7 @@ from typing import Any, cast
 from urllib.parse import unquote
 
 import msgspec
+import structlog
 import trio
 
 from aggregator.counts.tally import Seen
@@ -31,11 +33,14 @@ from aggregator.records.severity import severity_of
 from aggregator.text import UNREADABLE, brief
 from node.http_server import BadRequest, Request, Response
 from node.identity import KEY_BYTES, read_key, write_key
+from node.ingest.backlog import BODY_BYTES, Backlog
 from node.ingest.batcher import Batcher
 from node.ingest.delivery import Delivery, Packed, deliver, pack
 from node.ingest.envelope import Body, read_dsn, read_items, read_pieces
 from node.ingest.latest_records import Unread
 from node.ingest.sentry_check_ins import FailedRuns, find_trace, read_sentry_check_in
+
+log = structlog.get_logger("ingest")
 
 KEY_FILE = "sentry.key"
 KEY_CHARS = 32  # as in other DSNs
@@ -54,6 +59,8 @@ REMEMBERED = 100_000  # ids of events
 Map = dict[str, Any]
 Salt = bytes | Callable[[], bytes]
 
+KINDS = ("envelope", "store")
+TOO_SLOW = "request took too long"
 UNKNOWN = "address is unknown: this node accepts only envelopes, events and OTLP"
 BUSY, NOT_STORED = 429, 503  # the SDK is not at fault
 
@@ -90,6 +97,7 @@ class SentryReceiver:
         self, batcher: Batcher, directory: Path, salt: Salt, runs: FailedRuns | None = None
     ) -> None:
         self.trouble = ""  # why SDKs cannot connect now
+        self.backlog = Backlog(batcher)
         self._batcher = batcher
         self._runs = runs or FailedRuns(batcher)
         self._directory = directory
@@ -106,45 +114,76 @@ class SentryReceiver:
         self._key = load_key(self._directory).encode()
 
     async def answer(self, request: Request) -> Response:
-        path, user = _PATH.fullmatch(unquote(request.path)), request.user
+        with self.backlog.answering(request.user):
+            return await self._answer(request)
+
+    async def _answer(self, request: Request) -> Response:
+        path = _PATH.fullmatch(unquote(request.path))
         if not path or request.method != "POST":
             return _refuse(BadRequest(404, UNKNOWN))
-        service = ""  # a program without the key cannot blame a service
+        service, kind = "", path["kind"]  # a program without the key cannot blame a service
         self._batcher.begin_round()
         try:
             key = find_key(request)
-            if key or path["kind"] != "envelope":
+            if key or kind != "envelope":
                 service = self._admit(key, path)
-            async with self._take_place(user), aclosing(read_pieces(request)) as pieces:
+            async with self._take_place(request.user), aclosing(read_pieces(request)) as pieces:
                 body, deadline = Body(pieces), trio.current_time() + PATIENCE
                 if not key:  # a tunnel passes on only the envelope
                     dsn = _DSN.fullmatch(await read_dsn(body, deadline))
                     service = self._admit(dsn["key"] if dsn else "", path, dsn)
-                events = await self._read_events(request, body, path["kind"], service, deadline)
-                taken = [
-                    await self._take(event, service, request)
-                    for type, event in events
-                    if type == "event"
-                ]
-                runs = [
-                    await self._take_check_in(run, service, request)
-                    for type, run in events
-                    if type == "check_in"
-                ]
-            for delivery in runs:
+                elif kind in KINDS and await self._put_off(request, kind, service, deadline):
+                    return Response(200, {})
+                names, deliveries = await self._take_all(request, body, kind, service, deadline)
+            for delivery in deliveries:
                 await _wait_committed(delivery)
-            names = [name for name in taken if name]
-            for name in names:
-                await self._wait_stored((user, name))
         except (BadRecord, BadRequest) as error:
-            status = error.status if isinstance(error, BadRequest) else 400
-            await request.wait_turn()  # many requests may fail at once, and counting redacts the name
-            if status == BUSY:
-                self._batcher.count_dropped(service, 1)  # SDKs do not report these losses
-            elif status != NOT_STORED:
-                self._batcher.count_refused(str(error), service)
-            return _refuse(BadRequest(status, str(error)))
+            return _refuse(await self._count_refusal(request, error, service))
         return Response(200, {"id": names[0]} if names else {})
+
+    async def _put_off(self, request: Request, kind: str, service: str, deadline: float) -> bool:
+        """If the node is behind, leave the request to the backlog. Returns whether that has taken it."""
+        if not self.backlog.is_behind(request.user):
+            return False
+        with trio.move_on_at(deadline):
+            size = await request.keep_body(BODY_BYTES)
+            count = partial(self._count_later, request, kind, service)
+            return size is not None and self.backlog.add(request.user, size, count)
+        raise BadRequest(408, TOO_SLOW)
+
+    async def _count_later(self, request: Request, kind: str, service: str) -> list[Delivery]:
+        with request.charging():
+            try:
+                async with aclosing(read_pieces(request)) as pieces:
+                    return (await self._take_all(request, Body(pieces), kind, service, math.inf))[1]
+            except (BadRecord, BadRequest) as error:
+                await self._count_refusal(request, error, service)
+            except Exception as error:  # a bug in one request must not end the others
+                log.error("request failed", reason=type(error).__name__, exc_info=True)
+        return []
+
+    async def _take_all(
+        self, request: Request, body: Body, kind: str, service: str, deadline: float
+    ) -> tuple[list[str], list[Delivery]]:
+        """Count a request in the growing batch. Returns the ids of its events, and what is not on disk yet."""
+        items = await self._read_events(request, body, kind, service, deadline)
+        taken = [await self._take(each, service, request) for type, each in items if type == "event"]
+        runs = [
+            await self._take_check_in(each, service, request)
+            for type, each in items
+            if type == "check_in"
+        ]
+        names = [name for name in taken if name]
+        return names, [*runs, *filter(None, (self._events.get((request.user, name)) for name in names))]
+
+    async def _count_refusal(self, request: Request, error: Exception, service: str) -> BadRequest:
+        status = error.status if isinstance(error, BadRequest) else 400
+        await request.wait_turn()  # many requests may fail at once, and counting redacts the name
+        if status == BUSY:
+            self._batcher.count_dropped(service, 1)  # SDKs do not report these losses
+        elif status != NOT_STORED:
+            self._batcher.count_refused(str(error), service)
+        return BadRequest(status, str(error))
 
     def _admit(self, key: str, *addresses: re.Match[str] | None) -> str:
         """Check the key. Returns the service that the first of the addresses names."""
@@ -204,7 +243,7 @@ class SentryReceiver:
                 case _:
                     raise BadRequest(404, UNKNOWN)
         if reading.cancelled_caught:
-            raise BadRequest(408, "request took too long")
+            raise BadRequest(408, TOO_SLOW)
         events: list[tuple[str, bytes]] = []
         for type, payload in items:
             if type != "client_report":
@@ -256,6 +295,7 @@ class SentryReceiver:
         if key in self._events and not (known and known.failure):
             return None
         delivery = Delivery(request.user, partial(self._mark_stored, key))
+        delivery.may_wait = request.is_answered
         self._remember(key, delivery)
         try:
             return await deliver(

@@ -236,6 +236,7 @@ async def keep_running(parts: Parts) -> AsyncGenerator[trio.Nursery]:
                 await inner.start(cluster.handover.run)
                 inner.start_soon(keep_publishing, services.context, cluster.election, services.state)
             yield inner
+            await parts.sentry.backlog.drain()
             deadline = await stop_listening(inner, services.ingest)
         if cluster and cluster.is_running:
             await publish_filer(services.context, cluster.election, services.state)
@@ -268,6 +269,7 @@ async def start_listening(nursery: trio.Nursery, parts: Parts, passed: Passed) -
     control = control_application(parts.queries, commands, metrics)
     await serve_control(nursery, settings, parts.paths, passed, control, metrics)
     await nursery.start(services.ingest.run, passed, parts.pulls.may_fix)
+    nursery.start_soon(parts.sentry.backlog.run)
     await nursery.start(serve_sentry, settings, parts.sentry, passed.get("sentry"))
     nursery.start_soon(parts.ci.run)
     nursery.start_soon(parts.misses.run)

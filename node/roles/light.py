@@ -76,8 +76,10 @@ async def run_role(
             nursery, settings, paths, passed, light_application(answers, metrics), metrics
         )
         await nursery.start(ingest.run, passed)
+        nursery.start_soon(sentry.backlog.run)
         await nursery.start(serve_sentry, settings, sentry, passed.get("sentry"))
         yield Running(nursery, identity.peer, answers, answers.summary_line)
+        await sentry.backlog.drain()
         deadline = await stop_listening(nursery, ingest)
     if sender:  # all accepted records are stored by now
         await sender.finish(deadline)

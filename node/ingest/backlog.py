@@ -1,0 +1,109 @@
+"""Requests of Sentry SDKs that have their answer, but are not counted yet.
+
+An SDK sends one event at a time, and drops new ones while 100 wait. If the answer waits for the disk on a machine whose
+programs all fail, it drops many. So a node that is behind answers at once, and keeps the undecoded body here.
+
+If a user has no room here, or the disk fails, requests wait for the disk as usual. A kill loses what is here.
+"""
+
+import contextlib
+from collections import Counter, deque
+from collections.abc import Awaitable, Callable, Generator
+from typing import NamedTuple
+
+import structlog
+import trio
+
+from node.ingest.batcher import Batcher
+from node.ingest.delivery import Delivery
+
+log = structlog.get_logger("ingest")
+
+BYTES = 16 * 1024 * 1024
+BODY_BYTES = 256 * 1024  # of one request
+LEAST_BYTES = 4 * 1024  # that a request counts for, so that a stop has time for all
+LEFT_FREE = 1 / 3  # of what a user holds must stay free for others
+BEHIND = 3  # unanswered requests of a heavy user
+AT_ONCE = 128  # requests that are counted before it waits for the disk
+GATHER = 0.02  # seconds; to count many requests together costs less
+RETRY = 1.0  # seconds after the disk has failed
+LAST_SECONDS = 20.0  # for counting the rest at a stop
+
+# Counts a request in the growing batch. It may be called again if a delivery has failed.
+Count = Callable[[], Awaitable[list[Delivery]]]
+
+
+class _Entry(NamedTuple):
+    size: int
+    count: Count
+
+
+class Backlog:
+    """It takes requests only while `run` runs. Call `drain` before you cancel that."""
+
+    def __init__(self, batcher: Batcher) -> None:
+        self._batcher = batcher
+        self._queues: dict[int, deque[_Entry]] = {}  # by user; each has a task
+        self._bytes = Counter[int]()  # by user, until they are on disk
+        self._unanswered = Counter[int]()
+        self._nursery: trio.Nursery | None = None
+        self._emptied = trio.lowlevel.ParkingLot()
+
+    async def run(self) -> None:
+        async with trio.open_nursery() as self._nursery:
+            try:
+                await trio.sleep_forever()
+            finally:
+                self._nursery = None
+
+    async def drain(self) -> None:
+        """Take no further requests, and count the rest."""
+        self._nursery = None
+        with trio.move_on_after(LAST_SECONDS):
+            while self._queues:
+                await self._emptied.park()
+        if self._queues:
+            log.error("could not store the last events of Sentry SDKs", bytes=self._bytes.total())
+
+    @contextlib.contextmanager
+    def answering(self, user: int) -> Generator[None]:
+        self._unanswered[user] += 1
+        try:
+            yield
+        finally:
+            self._unanswered[user] -= 1
+
+    def is_behind(self, user: int) -> bool:
+        if self._nursery is None or self._batcher.is_failing:
+            return False
+        is_crowded = self._unanswered[user] >= BEHIND and self._batcher.load.is_heavy(user)
+        return is_crowded or user in self._queues
+
+    def add(self, user: int, size: int, count: Count) -> bool:
+        """Returns whether there was room."""
+        size = max(size, LEAST_BYTES)
+        free = BYTES - self._bytes.total() - size
+        if self._nursery is None or free < (self._bytes[user] + size) * LEFT_FREE:
+            return False
+        if user not in self._queues:
+            self._queues[user] = deque()
+            self._nursery.start_soon(self._count_all, user)
+        self._queues[user].append(_Entry(size, count))
+        self._bytes[user] += size
+        return True
+
+    async def _count_all(self, user: int) -> None:
+        queue = self._queues[user]
+        while queue:
+            await trio.sleep(RETRY if self._batcher.is_failing else GATHER)
+            entries = [queue.popleft() for _ in range(min(len(queue), AT_ONCE))]
+            counted = [(entry, await entry.count()) for entry in entries]
+            for entry, deliveries in reversed(counted):
+                for each in deliveries:
+                    await each.done.wait()
+                if any(each.failure for each in deliveries):
+                    queue.appendleft(entry)
+                else:
+                    self._bytes[user] -= entry.size
+        del self._queues[user]
+        self._emptied.unpark_all()

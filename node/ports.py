@@ -81,6 +81,8 @@ async def serve_sentry(
     task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
 ) -> None:
     """Serve Sentry SDKs on the port that the settings name now. If it cannot be opened, try again and again."""
+    sentry.accept_key(settings.config.sentry.key_hash)
+    settings.on_reload(lambda: sentry.accept_key(settings.config.sentry.key_hash))
     reloaded = trio.lowlevel.ParkingLot()
     settings.on_reload(reloaded.unpark_all)
     while True:

@@ -7,7 +7,8 @@ import os
 import sys
 import textwrap
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Generator, Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
@@ -149,6 +150,24 @@ def close_output() -> None:
 def complain(error: object, code: int) -> int:
     print(f"aggregator: {error}", file=sys.stderr)
     return code
+
+
+@contextmanager
+def acting_as_owner(directory: Path) -> Generator[None]:
+    """Like `become_owner`, for a command that needs root again afterwards."""
+    if os.geteuid() != 0 or not directory.exists() or (owner := directory.stat()).st_uid == 0:
+        yield
+        return
+    groups, group = os.getgroups(), os.getegid()
+    os.setgroups([])
+    os.setegid(owner.st_gid)
+    os.seteuid(owner.st_uid)
+    try:
+        yield
+    finally:
+        os.seteuid(0)
+        os.setegid(group)
+        os.setgroups(groups)
 
 
 def become_owner(directory: Path) -> None:

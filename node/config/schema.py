@@ -39,6 +39,8 @@ RepositoryOrNone = Annotated[
     str, Meta(pattern=r"^([A-Za-z0-9][A-Za-z0-9-]{0,38}/[A-Za-z0-9._-]{1,100})?\Z")
 ]
 LoopbackPort = Annotated[str, Meta(pattern=r"^((localhost|127\.[0-9.]+|\[::1\]):[0-9]{1,5})?\Z")]
+AnyPort = Annotated[str, Meta(pattern=r"^((localhost|[0-9.]{7,15}|\[[0-9a-f:]{2,39}\]):[0-9]{1,5})?\Z")]
+KeyHash = Annotated[str, Meta(pattern=r"^([0-9a-f]{64})?\Z")]
 ModelName = Annotated[str, Meta(pattern=r"^(\w[\w.:@+/-]{0,200})?\Z")]
 Dollars = Annotated[float, Meta(ge=0.01, le=100_000)]
 Threshold = Annotated[int, Meta(ge=1, le=2**31)]
@@ -107,6 +109,11 @@ class Sentry(Struct, frozen=True):
     listen: Annotated[
         LoopbackPort,
         f'Loopback address, such as "{SENTRY_ADDRESS}". Empty: none. `aggregator enable --sentry` sets it.',
+    ] = ""
+    key_hash: Annotated[
+        KeyHash,
+        "SHA-256 of a key that the node accepts beside its own, as 64 hex digits. So one DSN serves all machines of an "
+        "image. `aggregator enable --sentry` sets it if it is empty.",
     ] = ""
 
 

@@ -9,7 +9,16 @@ from collections.abc import Mapping
 from typing import Annotated, Any, Literal, cast, get_args, get_origin
 
 from aggregator.client.settings import NO, YES, trim
-from node.config.schema import ChatName, LoopbackPort, Repository, RepositoryOrNone, Severity, Text
+from node.config.schema import (
+    AnyPort,
+    ChatName,
+    KeyHash,
+    LoopbackPort,
+    Repository,
+    RepositoryOrNone,
+    Severity,
+    Text,
+)
 
 MARKS = (  # the mark of UTF-32 begins with that of UTF-16
     ((codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE), "utf-32"),
@@ -55,7 +64,7 @@ def _clean_word(kind: Any, bare: Any, text: str) -> object:
         return clean_repository(text)
     if _is_kind(kind, ChatName):
         return lower
-    if get_origin(bare) is Literal or _is_kind(kind, Severity, LoopbackPort):
+    if get_origin(bare) is Literal or _is_kind(kind, Severity, LoopbackPort, AnyPort, KeyHash):
         return SYNONYMS.get(lower, lower)
     if bare is bool and lower in YES + NO:
         return lower in YES

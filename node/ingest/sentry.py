@@ -7,7 +7,6 @@ Each user of the machine has a queue of their own, so nobody can keep the SDKs o
 """
 
 import contextlib
-import hmac
 import math
 import os
 import re
@@ -16,6 +15,7 @@ from collections import OrderedDict, defaultdict
 from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing, asynccontextmanager
 from functools import partial
+from hashlib import sha256
 from pathlib import Path
 from typing import Any, cast
 from urllib.parse import unquote
@@ -90,6 +90,10 @@ def load_key(directory: Path) -> str:
     return read_key(path, name, "remove it to get a new one").hex()[:KEY_CHARS]
 
 
+def hash_key(key: str) -> str:
+    return sha256(key.encode(errors="replace")).hexdigest()
+
+
 class SentryReceiver:
     """Call `load_key`, then `answer` each request. `salt`: hides the users of programs."""
 
@@ -101,7 +105,7 @@ class SentryReceiver:
         self._batcher = batcher
         self._runs = runs or FailedRuns(batcher)
         self._directory = directory
-        self._key = b""
+        self._key_hash = self._other_hash = ""
         self._salt = salt if callable(salt) else lambda: salt
         self._places = defaultdict[int, trio.Semaphore](lambda: trio.Semaphore(READ_AT_ONCE))  # by user
         self._events = OrderedDict[tuple[int, str], Delivery | None]()  # by user and id; None: counted
@@ -111,7 +115,11 @@ class SentryReceiver:
 
     def load_key(self) -> None:
         """Raises `IdentityError`."""
-        self._key = load_key(self._directory).encode()
+        self._key_hash = hash_key(load_key(self._directory))
+
+    def accept_key(self, key_hash: str) -> None:
+        """Accept one more key, in place of the last such one. Empty: none."""
+        self._other_hash = key_hash
 
     async def answer(self, request: Request) -> Response:
         with self.backlog.answering(request.user):
@@ -197,7 +205,8 @@ class SentryReceiver:
         return ""
 
     def _check_key(self, key: str, reason: str) -> None:
-        if not hmac.compare_digest(key.encode(errors="replace"), self._key):
+        # The time that a comparison of hashes takes tells nothing about the key.
+        if not key or hash_key(key) not in (self._key_hash, self._other_hash):
             raise BadRequest(403, reason)
 
     @asynccontextmanager

@@ -17,7 +17,7 @@ import msgspec
 
 from node.api.client import Refused, Silent, Unreachable
 from node.api.schemas.fleet import FleetSetting
-from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage, become_owner
+from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage, acting_as_owner
 from node.cli.fleet.role import require_full_node, why_file_is_not_full, why_no_effect
 from node.cli.settings.fleet_settings import (
     change_fleet,
@@ -38,6 +38,10 @@ from node.upgrade.settings import explain_retired
 
 RELOADED, NOT_RUNNING = "reloaded", "not running"
 SENTRY_UNIT = Path("/etc/systemd/system/sockets.target.wants/error-aggregator-sentry.socket")
+OTHER_KEY = (
+    "the key below works only on this machine, and the one of sentry.key_hash still works, too. "
+    "To replace that one, run `aggregator config unset sentry.key_hash`, and then this command again"
+)
 PORT_NOT_KEPT = "other users can take the port while the node restarts: see 'Access' in docs/sentry.md"
 NOT_STORED = (
     "the token from --github-token was not stored, and the node does not have it. Give it to the node in one of these "
@@ -235,7 +239,7 @@ def has_token(cli: Cli) -> bool:
 
 def enable_sentry(cli: Cli, sentry: bool = True, otlp: bool = False) -> Answer:
     """Open the port for SDKs, and print the variables for those of Sentry or OpenTelemetry."""
-    from node.ingest.sentry import load_key  # takes a moment
+    from node.ingest.sentry import hash_key, load_key  # takes a moment
     from node.ingest.sockets import SocketError, bind_loopback
 
     address = cli.loaded.config.sentry.listen
@@ -246,13 +250,14 @@ def enable_sentry(cli: Cli, sentry: bool = True, otlp: bool = False) -> Answer:
         except SocketError as error:
             flag = "--sentry" if sentry else "--otlp"
             raise Problem(f"{error}. Then run `aggregator enable {flag}` again") from None
-    answer = change(cli, {"sentry.listen": address})
+    directory, key_hash = cli.places.directory, cli.loaded.config.sentry.key_hash
+    with acting_as_owner(directory):
+        directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+        key = load_key(directory)
+    values = {"sentry.listen": address} | ({} if key_hash else {"sentry.key_hash": hash_key(key)})
+    answer = change(cli, values, [] if key_hash in ("", hash_key(key)) else [OTHER_KEY])
     if answer.value.path == str(SYSTEM_FILE) and not let_systemd_keep_port(address):
         answer.value.warnings.append(PORT_NOT_KEPT)
-    directory = cli.places.directory
-    become_owner(directory)
-    directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-    key = load_key(directory)
     variables = {
         "OTEL_EXPORTER_OTLP_ENDPOINT": f"http://{address}",
         "OTEL_EXPORTER_OTLP_PROTOCOL": "http/protobuf",

@@ -3,6 +3,7 @@
 import dataclasses
 import gc
 import gzip
+import hashlib
 import json
 import os
 import socket
@@ -732,6 +733,16 @@ def test_enable_prints_the_dsn_and_names_a_port_that_is_taken(
     config = load(home.config, {}).config
     assert (config.sentry.listen, config.filing.issues) == (address, False)
     assert home.do(settings.enable, sentry=True, github_repo="acme/shop").code == 2
+
+
+def test_enable_stores_the_hash_of_its_key_only_once(tmp_path, monkeypatch, address):
+    home = CommandLine(tmp_path)
+    monkeypatch.setattr(settings, "SENTRY_ADDRESS", address)
+    assert "warning" not in home.do(settings.enable, sentry=True).out
+    first = hashlib.sha256(load_key(home.state).encode()).hexdigest()
+    (home.state / KEY_FILE).unlink()
+    assert "config unset sentry.key_hash" in home.do(settings.enable, sentry=True).out
+    assert load(home.config, {}).config.sentry.key_hash == first
 
 
 def test_enable_lets_systemd_keep_the_port_of_the_service_or_warns(

@@ -20,7 +20,7 @@ import trio
 
 from node import clock
 from node.clock import Slice
-from node.identity import user_of_tcp
+from node.identity import UNKNOWN_USER, user_of_tcp
 
 log = structlog.get_logger("http")
 
@@ -34,6 +34,7 @@ SHARE = 0.5  # of the node's time, for all users of a port together
 CREDIT = 0.05  # seconds of rest that a user may owe; enough for a large event
 PRESENT = 1.0  # seconds after which an idle user has left the port
 BUFFER_BYTES = 128 * 1024  # of a connection in the kernel, which would let tiny segments take 20 MiB
+STRANGER = -2  # stands for the remote callers that have shown no key; the others are `UNKNOWN_USER`
 READ_BYTES = 32 * 1024  # at once
 
 _REQUEST_LINE = re.compile(r"([A-Z]+) ([^ ?]+)(?:\?([^ ]*))? HTTP/(1\.[01])")
@@ -79,6 +80,10 @@ class Turns(trio.abc.Instrument):
             yield
         finally:
             self._charge(self._users.pop(task))
+
+    def change_user(self, user: int) -> None:
+        """From now on, `user` pays for this task."""
+        self._users[trio.lowlevel.current_task()] = user
 
     async def wait(self, user: int) -> None:
         """Return at once if the user has time left, because each round of a busy event loop delays the answer."""
@@ -138,7 +143,14 @@ class Turns(trio.abc.Instrument):
 class Request:
     """Call `read_head` first. All reading raises `BadRequest`. `rest`: bytes that came with the previous request."""
 
-    def __init__(self, stream: trio.SocketStream, user: int, turns: Turns, rest: bytes = b"") -> None:
+    def __init__(
+        self,
+        stream: trio.SocketStream,
+        user: int,
+        turns: Turns,
+        rest: bytes = b"",
+        on_trust: Callable[[], None] = lambda: None,
+    ) -> None:
         self.user = user
         self.method = self.path = self.query = ""
         self.headers: dict[str, str] = {}  # with names in lower case
@@ -148,8 +160,16 @@ class Request:
         self._unread: AsyncGenerator[bytes] | None = None  # its rest
         self._stream = stream
         self._turns = turns
+        self._on_trust = on_trust
         self._version = ""
         self._rest: bytes = rest
+
+    def trust(self) -> None:
+        """The caller has shown a key, so it does not wait with strangers any more."""
+        if self.user == STRANGER:
+            self.user = UNKNOWN_USER
+            self._turns.change_user(self.user)
+            self._on_trust()
 
     async def wait_turn(self) -> None:
         await self._turns.wait(self.user)
@@ -295,13 +315,20 @@ class Request:
 
 
 class HttpServer:
-    """Use `run`. `answer` gets each request when its headers have arrived. `most` limits the connections."""
+    """Use `run`. `answer` gets each request when its headers have arrived. `most` limits the connections.
+
+    `is_remote`: the callers are not users of this machine. Each is a `STRANGER` until `answer` trusts it.
+    """
 
     def __init__(
-        self, answer: Callable[[Request], Awaitable[Response]], most: int = CONNECTIONS
+        self,
+        answer: Callable[[Request], Awaitable[Response]],
+        most: int = CONNECTIONS,
+        is_remote: bool = False,
     ) -> None:
         self._answer = answer
         self._most = most
+        self._is_remote = is_remote
         self._displaced: dict[int, float] = {}  # by user: when they last lost a connection
         self._connections: dict[trio.CancelScope, int] = {}  # with user id; the oldest first
         self._turns = Turns()
@@ -337,7 +364,7 @@ class HttpServer:
         accepting, greedy = Slice(), set[int]()
         while not accepting.is_over():
             sock, _ = listening.accept()
-            user = user_of_tcp(sock)
+            user = STRANGER if self._is_remote else user_of_tcp(sock)
             if user in greedy:
                 sock.close()
                 continue
@@ -350,12 +377,18 @@ class HttpServer:
             self._turns.add(user, clock.SECONDS)
 
     async def _serve(self, sock: socket.socket, user: int, scope: trio.CancelScope) -> None:
+        def on_trust() -> None:
+            if scope in self._connections:
+                self._connections[scope] = UNKNOWN_USER
+
         with self._turns.charging(user), scope, trio.socket.from_stdlib_socket(sock) as connection:
-            request = Request(trio.SocketStream(connection), user, self._turns)
+            request = Request(trio.SocketStream(connection), user, self._turns, on_trust=on_trust)
             while request:
                 response = await self._find_response(request)
                 scope.deadline = trio.current_time() + SECONDS
-                request = await request.respond(response, request.may_continue and self._is_victim(user))
+                request = await request.respond(
+                    response, request.may_continue and self._is_victim(request.user)
+                )
         self._connections.pop(scope, None)
 
     def _is_victim(self, user: int) -> bool:
@@ -384,7 +417,8 @@ class HttpServer:
         del self._connections[oldest]
         oldest.cancel()
         if greedy not in self._displaced:
-            reason = f"user {greedy} has the most connections, and the port allows {self._most}"
+            who = "remote callers have" if self._is_remote else f"user {greedy} has"
+            reason = f"{who} the most connections, and the port allows {self._most}"
             log.warning("closing connections", reason=reason)
         self._displaced[greedy] = trio.current_time()
         return greedy

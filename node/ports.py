@@ -14,12 +14,14 @@ from node.api.metrics import CommonMetrics
 from node.api.server import serve
 from node.config import Places, SetupError
 from node.config.live import LiveSettings
+from node.config.schema import value_of
 from node.http_server import HttpServer
 from node.ingest.sentry import SentryReceiver
-from node.ingest.sockets import CONTROL_MODE, Bound, Passed, bind, bind_loopback
+from node.ingest.sockets import CONTROL_MODE, Bound, Passed, bind, bind_loopback, bind_port
 
 log = structlog.get_logger("node")
 
+REMOTE = "sentry.remote_listen"
 LOOK = 2.0  # seconds between two attempts to open the port for Sentry SDKs
 
 
@@ -80,28 +82,46 @@ async def serve_sentry(
     passed: Bound | None,
     task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
 ) -> None:
-    """Serve Sentry SDKs on the port that the settings name now. If it cannot be opened, try again and again."""
+    """Serve SDKs on the addresses that the settings name now."""
     sentry.accept_key(settings.config.sentry.key_hash)
     settings.on_reload(lambda: sentry.accept_key(settings.config.sentry.key_hash))
-    reloaded = trio.lowlevel.ParkingLot()
+    troubles: dict[str, str] = {}
+    async with trio.open_nursery() as nursery:
+        for setting in ("sentry.listen", REMOTE):
+            await nursery.start(_serve_address, setting, settings, sentry, passed, troubles)
+        task_status.started()
+
+
+async def _serve_address(
+    setting: str,
+    settings: LiveSettings,
+    sentry: SentryReceiver,
+    passed: Bound | None,
+    troubles: dict[str, str],
+    task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
+) -> None:
+    """If it cannot be opened, try again and again: Docker may make its bridge after the node has started."""
+    reloaded, is_remote = trio.lowlevel.ParkingLot(), setting == REMOTE
     settings.on_reload(reloaded.unpark_all)
     while True:
-        address = settings.config.sentry.listen
+        address = value_of(settings.config, setting)
         async with trio.open_nursery() as nursery:
             trouble = ""
             try:
                 if address:
                     sentry.load_key()
-                    await nursery.start(HttpServer(sentry.answer).run, open_port(address, passed))
+                    bound = bind_port(address, setting) if is_remote else open_port(address, passed)
+                    await nursery.start(HttpServer(sentry.answer, is_remote=is_remote).run, bound)
             except SetupError as error:
                 trouble = str(error)
-                if trouble != sentry.trouble:
+                if trouble != troubles.get(setting):
                     log.error("Sentry SDKs cannot report", reason=trouble)
-            sentry.trouble = trouble
+            troubles[setting] = trouble
+            sentry.trouble = next(filter(None, troubles.values()), "")
             task_status.started()
             task_status = trio.TASK_STATUS_IGNORED
             with trio.move_on_after(LOOK if trouble else math.inf):
-                while settings.config.sentry.listen == address:
+                while value_of(settings.config, setting) == address:
                     await reloaded.park()
             nursery.cancel_scope.cancel()
 

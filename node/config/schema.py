@@ -110,6 +110,11 @@ class Sentry(Struct, frozen=True):
         LoopbackPort,
         f'Loopback address, such as "{SENTRY_ADDRESS}". Empty: none. `aggregator enable --sentry` sets it.',
     ] = ""
+    remote_listen: Annotated[
+        AnyPort,
+        'A second address, for containers or a reverse proxy, such as "172.17.0.1:9465" or "0.0.0.0:9466". It has no '
+        "TLS, and anybody who has the key can cause issues. Empty: none.",
+    ] = ""
     key_hash: Annotated[
         KeyHash,
         "SHA-256 of a key that the node accepts beside its own, as 64 hex digits. So one DSN serves all machines of an "

@@ -74,6 +74,7 @@ class SdkReceiver(SentryReceiver):
         try:
             bearer = request.headers.get("authorization", "").replace("%20", " ").rpartition(" ")[2]
             self._check_key(find_key(request) or bearer, WRONG_KEY)
+            request.trust()
             if is_json and kind != JSON:
                 raise BadRequest(415, f"content type is not supported: use {PROTOBUF} or {JSON}")
             return Response(200, await self._export(request, SIGNALS[path], is_json), headers)

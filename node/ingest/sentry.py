@@ -122,24 +122,24 @@ class SentryReceiver:
         self._other_hash = key_hash
 
     async def answer(self, request: Request) -> Response:
-        with self.backlog.answering(request.user):
-            return await self._answer(request)
-
-    async def _answer(self, request: Request) -> Response:
         path = _PATH.fullmatch(unquote(request.path))
         if not path or request.method != "POST":
             return _refuse(BadRequest(404, UNKNOWN))
         service, kind = "", path["kind"]  # a program without the key cannot blame a service
         self._batcher.begin_round()
+        unanswered = contextlib.ExitStack()
         try:
             key = find_key(request)
             if key or kind != "envelope":
                 service = self._admit(key, path)
+                request.trust()
+                unanswered.enter_context(self.backlog.answering(request.user))
             async with self._take_place(request.user), aclosing(read_pieces(request)) as pieces:
                 body, deadline = Body(pieces), trio.current_time() + PATIENCE
                 if not key:  # a tunnel passes on only the envelope
                     dsn = _DSN.fullmatch(await read_dsn(body, deadline))
                     service = self._admit(dsn["key"] if dsn else "", path, dsn)
+                    request.trust()
                 elif kind in KINDS and await self._put_off(request, kind, service, deadline):
                     return Response(200, {})
                 names, deliveries = await self._take_all(request, body, kind, service, deadline)
@@ -147,6 +147,8 @@ class SentryReceiver:
                 await _wait_committed(delivery)
         except (BadRecord, BadRequest) as error:
             return _refuse(await self._count_refusal(request, error, service))
+        finally:
+            unanswered.close()
         return Response(200, {"id": names[0]} if names else {})
 
     async def _put_off(self, request: Request, kind: str, service: str, deadline: float) -> bool:

@@ -6,6 +6,7 @@ second node away, and any other program is noticed because it answers.
 """
 
 import contextlib
+import errno
 import fcntl
 import grp
 import os
@@ -110,6 +111,11 @@ def adopt(sock: socket.socket, path: Path) -> Bound:
 
 def bind_loopback(address: str, setting: str = "control.metrics") -> socket.socket:
     """A listening socket at a loopback "host:port", as `setting` allows one. Raises `SocketError`."""
+    return bind_port(address, setting)
+
+
+def bind_port(address: str, setting: str) -> socket.socket:
+    """The same at any address."""
     host, _, port = address.rpartition(":")
     family = socket.AF_INET6 if host.startswith("[") else socket.AF_INET
     if int(port) > LAST_PORT:
@@ -117,7 +123,9 @@ def bind_loopback(address: str, setting: str = "control.metrics") -> socket.sock
     try:
         sock = socket.create_server((host.strip("[]"), int(port)), family=family, backlog=BACKLOG)
     except OSError as error:
-        remedy = f"choose another port with `aggregator config set {setting} 127.0.0.1:PORT`"
+        remedy = f"choose another port with `aggregator config set {setting} {host}:PORT`"
+        if error.errno == errno.EADDRNOTAVAIL or isinstance(error, socket.gaierror):
+            remedy = f"set {setting} to an address of this machine, as `ip address` lists them"
         why = os.strerror(error.errno) if error.errno else str(error)  # Python repeats the address
         raise SocketError(f"{setting}: cannot listen on {address} ({why}): {remedy}") from None
     sock.setblocking(False)

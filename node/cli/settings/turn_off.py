@@ -41,7 +41,8 @@ def stop_watching(cli: Cli) -> Answer:
 
 def close_port(cli: Cli) -> Answer:
     address = cli.loaded.config.sentry.listen
-    answer = change(cli, {"sentry.listen": ""})
+    remote = cli.loaded.config.sentry.remote_listen
+    answer = change(cli, {"sentry.listen": ""} | ({"sentry.remote_listen": ""} if remote else {}))
     if answer.value.path == str(settings.SYSTEM_FILE) and not release_port():
         answer.value.warnings.append(
             "systemd still holds the port, so SDKs wait in vain. "
@@ -52,6 +53,8 @@ def close_port(cli: Cli) -> Answer:
         is_usual = address == settings.SENTRY_ADDRESS
         undo = "enable --sentry --otlp" if is_usual else f"config set sentry.listen {address}"
         lines.append(f"To undo this: aggregator {undo}")
+    if remote:
+        lines.append(f"For remote programs: aggregator config set sentry.remote_listen {remote}")
     return Answer(answer.value, "\n".join(lines), answer.code)
 
 

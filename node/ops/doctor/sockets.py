@@ -101,13 +101,14 @@ def check_folder(folder: Path, mode: int, case: Case) -> list[Finding]:
 
 def check_sentry(case: Case) -> Finding | None:
     """Whether Sentry SDKs can connect, if the port for them is switched on."""
-    address = case.config.sentry.listen
+    sentry = case.config.sentry
+    address = ", ".join(filter(None, (sentry.listen, sentry.remote_listen)))
     if not address:
         return None
     trouble = case.node.sentry if case.node else ""
-    if case.node is None:
+    if case.node is None and sentry.listen:
         try:
-            bind_loopback(address, "sentry.listen").close()
+            bind_loopback(sentry.listen, "sentry.listen").close()
         except SocketError as error:
             trouble = str(error)
     if trouble:

@@ -25,7 +25,7 @@ Run CMD, report an error if it fails, and exit with its status.
 For a scheduled job, the fleet also reports an error if a run is missing:
 
   --every PERIOD      how often it runs, such as 15m or 1d
-  --schedule CRON     or when, such as '0 3 * * *', in this machine's time zone
+  --schedule CRON     or when, such as '0 3 * * *' or a timer's 'Mon 03:00'
   --grace PERIOD      how late a run may end (default: a tenth of the period,
                       at least 10m, plus the duration of the last run)
   --name NAME         the name of the job (default: that of its script)

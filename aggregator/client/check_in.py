@@ -74,7 +74,9 @@ def _hand_over(job: Map, run: Map, settings: Settings) -> str:
     frame = JsonLines().frame({"hello": 1, "session": make_session(), "check_in": job | run})
     answer = _ask(frame, settings)
     if "checked_in" in answer:
-        return f"schedule ignored: {answer['problem']}" if "problem" in answer else ""
+        return (
+            f"schedule ignored: {answer['problem']}" if "problem" in answer else answer.get("note", "")
+        )
     problem = OLD_NODE if "hello" in answer else explain_denial(settings).removeprefix("aggregator: ")
     if settings.on_absent == "drop":
         return problem

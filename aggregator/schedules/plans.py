@@ -143,7 +143,7 @@ def _next_by_cron(plan: Plan, after: int) -> tuple[int, int]:
         reason = "bad field"
     raise BadScheduleError(
         f"cannot use the schedule {plan.schedule!r} ({reason}): "
-        "write five fields as in a crontab, such as '0 3 * * *', or use --every"
+        "write five fields as in a crontab, such as '0 3 * * *', a timer's 'Mon..Fri 03:00', or use --every"
     )
 
 

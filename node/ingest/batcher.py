@@ -30,7 +30,7 @@ from aggregator.state.erasures import Erasures
 from aggregator.text import UNREADABLE
 from node.clock import Clock, Load, Slice
 from node.config.schema import Client as ClientSettings
-from node.ingest.check_ins import SentCheckIn, accept_check_in
+from node.ingest.check_ins import ScheduleNotes, SentCheckIn, accept_check_in
 from node.ingest.known_errors import KnownError, KnownErrors, Reservoir
 from node.ingest.latest_records import LatestRecords, Received, Unread
 from node.ingest.messages import LENGTH, Answer, Sent, decode
@@ -152,6 +152,7 @@ class Batcher:
         self.ended_at: dict[str, float] = {}  # by reason: when a client was last sent away
         self.losses = Losses()
         self.load = Load()
+        self.notes = ScheduleNotes()
         self.repeats = Repeats()
         self.node = counts.origin.peer
         self.oldest = 0.0  # nothing before this time is believed
@@ -172,9 +173,13 @@ class Batcher:
         self._round_began = trio.Event()
         self.begin_round()
 
-    def on_check_ins(self, record: RecordCheckIns) -> None:
+    def on_check_ins(
+        self, record: RecordCheckIns, is_known: Callable[[CheckIn], bool] | None = None
+    ) -> None:
         """Call `record` with the check-ins of each batch, before its clients get their answers."""
         self._recorders.append(record)
+        if is_known:
+            self.notes = ScheduleNotes(is_known)
 
     def obey(self, eraser: Eraser) -> None:
         """Sample no occurrence that an order covers, but the first one after it."""

@@ -3,6 +3,7 @@
 `exec` sends `hello` and `session` beside `check_in`, so an earlier release answers a hello and counts nothing.
 """
 
+from collections.abc import Callable
 from typing import Annotated, Literal
 
 import msgspec
@@ -12,6 +13,8 @@ from aggregator.counts.tally import counted_name
 from aggregator.records.record import BadRecord
 from aggregator.redact import redact_text
 from aggregator.schedules import check_schedule
+from aggregator.schedules.plans import MOST_JOBS
+from aggregator.schedules.timers import explain_reading, translate_timer
 from aggregator.state.check_ins import CheckIn
 from aggregator.text import UNREADABLE, brief
 from node.ingest.messages import Answer
@@ -59,6 +62,7 @@ def accept_check_in(sent: SentCheckIn, service: str, oldest: float, now: float) 
     """A bad schedule stays, so that the fleet can warn of it. `service`: the default. Raises `BadRecord`."""
     if not sent.name.strip():
         raise BadRecord("check-in has an empty name: give the job a name")
+    schedule, zone = translate_timer(sent.schedule, sent.zone)
     return CheckIn(
         service=_clean(sent.service or service),
         name=_clean(sent.name),
@@ -68,8 +72,8 @@ def accept_check_in(sent: SentCheckIn, service: str, oldest: float, now: float) 
         seconds=round(min(sent.seconds, LONGEST_RUN)),
         machine=_clean(sent.machine),
         every=_fit(sent.every),
-        schedule=_fit(sent.schedule),
-        zone=_fit(sent.zone),
+        schedule=_fit(schedule),
+        zone=_fit(zone),
         grace=_fit(sent.grace),
     )
 
@@ -77,6 +81,25 @@ def accept_check_in(sent: SentCheckIn, service: str, oldest: float, now: float) 
 def answer_check_in(check_in: CheckIn) -> Answer:
     problem = check_schedule(check_in)
     return {"checked_in": True, **({"problem": problem} if problem else {})}
+
+
+class ScheduleNotes:
+    """Tells a job once how its schedule was read, because cron mails all output.
+
+    `is_known`: whether the fleet has its schedule already. A light node cannot know, and tells it after each start.
+    """
+
+    def __init__(self, is_known: Callable[[CheckIn], bool] = lambda _: False) -> None:
+        self._is_known = is_known
+        self._told: set[object] = set()
+
+    def answer(self, check_in: CheckIn) -> Answer:
+        answer, key = answer_check_in(check_in), (check_in.job, check_in.schedule)
+        note = "" if "problem" in answer else explain_reading(check_in.schedule)
+        if not note or key in self._told or len(self._told) >= MOST_JOBS or self._is_known(check_in):
+            return answer
+        self._told.add(key)
+        return answer | {"note": note}
 
 
 def _fit(text: str) -> str:

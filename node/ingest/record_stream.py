@@ -12,7 +12,7 @@ from aggregator.records.typed import BOM
 from aggregator.text import UNREADABLE
 from node.clock import Slice
 from node.ingest.batcher import Batcher, Reply
-from node.ingest.check_ins import answer_check_in, read_check_in
+from node.ingest.check_ins import read_check_in
 from node.ingest.keys import shares_shape
 from node.ingest.messages import (
     JSON_STARTS,
@@ -218,7 +218,7 @@ class RecordStream:
         except BadRecord as error:
             self._refuse(str(error))
         else:
-            self._reply().single.append(answer_check_in(check_in))
+            self._reply().single.append(self._batcher.notes.answer(check_in))
         return True
 
     def _accepts(self, session: Session, seq: int | None) -> bool:

@@ -15,7 +15,7 @@ from aggregator import limits
 from aggregator.records.fields import Map, as_map, as_text, drop_empty
 from aggregator.records.record import BadRecord, ErrorRecord
 from aggregator.records.sentry import read_event
-from aggregator.schedules.plans import PLUS_RUN
+from aggregator.schedules.plans import LEAST_GRACE, PLUS_RUN
 from node.ingest.batcher import Batcher
 from node.ingest.check_ins import LONGEST_RUN, SentCheckIn
 from node.ingest.delivery import Delivery, Packed, deliver
@@ -78,7 +78,9 @@ def _read_schedule(given: object) -> tuple[str, str]:
 def _read_grace(config: Map) -> str:
     """Sentry's margin is for the start of a run, and our grace for its end."""
     margin, longest = (_read_number(config.get(name)) for name in ("checkin_margin", "max_runtime"))
-    return f"{math.ceil(margin + longest)}m{'' if longest else PLUS_RUN}" if margin else ""
+    if longest:
+        return f"{math.ceil((margin or LEAST_GRACE / 60) + longest)}m"
+    return f"{math.ceil(margin)}m{PLUS_RUN}" if margin else ""
 
 
 def _read_number(value: object) -> float:

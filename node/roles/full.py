@@ -126,7 +126,7 @@ async def build(
     issues = IssueService(context, known, state, others, github, issue_key)
     patterns = PatternService(known, state, store, clock)
     ingest = IngestService(config, paths, store, counts, clock, issues.url_of, naming=patterns)
-    ingest.batcher.on_check_ins(schedules.record)
+    ingest.batcher.on_check_ins(schedules.record, schedules.has_schedule)
     notifier = Notifier(context, known, window, cluster, issues.outages.name_cause, issue_key)
     search_fix = with_own_fixers(lambda: context.settings.loaded)
     workshop = Workshop(sandbox.read_checkout, search_fix, sandbox.check, sandbox.SandboxError)

@@ -35,6 +35,10 @@ class ScheduleService:
         """For further jobs."""
         return max(0, MOST_JOBS - sum(job.is_watched for job in self.jobs.values()))
 
+    def has_schedule(self, check_in: CheckIn) -> bool:
+        job = self.jobs.get(group_of(new_job(check_in)))
+        return job is not None and job.plan.schedule == check_in.schedule
+
     async def record(self, check_ins: Sequence[CheckIn]) -> None:
         """Ignores new jobs that find no room."""
         async with self._lock:

@@ -203,3 +203,22 @@ async def test_node_that_stops_counts_the_runs_that_wait_for_an_exception(tmp_pa
         await post(http, key, run("error", contexts=TRACE))
         assert not node.counted("acknowledged")
     assert node.counted("acknowledged") == 1
+
+
+async def test_longest_run_counts_without_a_margin(tmp_path):
+    config = {"schedule": {"type": "crontab", "value": "0 * * * *"}, "max_runtime": 50}
+    async with sdk_port(tmp_path) as (node, http, key):
+        found = collect(node)
+        await post(http, key, run("in_progress", monitor_config=config))
+    assert found[0].grace == "60m"
+
+
+@pytest.mark.long
+async def test_timer_is_stored_as_cron_and_only_a_new_job_hears_how_it_was_read(tmp_path):
+    async with ingesting(tmp_path) as node:
+        found = collect(node)
+        assert not await run_job(tmp_path, "--schedule", "*-*-* 03:00:00 Asia/Tokyo")
+        for schedule, word in (("weekly", "Sunday"), ("0 0 3 * * *", "second")):
+            assert word in (await run_job(tmp_path, "--schedule", schedule))[0]
+            assert not await run_job(tmp_path, "--schedule", schedule)
+    assert (found[0].schedule, found[0].zone, found[1].schedule) == ("0 3 * * *", "Asia/Tokyo", "weekly")

@@ -77,8 +77,9 @@ compatibility: $(FRAMEWORKS) ## count errors from real frameworks and SDKs (15 m
 	@$(if $(SITUATION),,$(BIN)/python -m tests.compatibility.issues)
 	@$(if $(SITUATION),,$(MAKE) --no-print-directory compatibility-servers compatibility-chat)
 
-compatibility-servers: $(STAMP) $(VENV)/servers/bin/postgres ## follow the logs of real PostgreSQL, nginx and Redis
+compatibility-servers: $(STAMP) $(VENV)/servers/bin/postgres ## follow the logs of real PostgreSQL, nginx and Redis, and report through nginx
 	@PATH="$(abspath $(VENV))/servers/bin:$$PATH" $(BIN)/python -m tests.compatibility.servers
+	@PATH="$(abspath $(VENV))/servers/bin:$$PATH" $(BIN)/python -m tests.compatibility.servers.proxy
 
 $(VENV)/servers/bin/postgres: | $(STAMP)
 	@command -v micromamba >/dev/null || { echo "install micromamba: it fetches PostgreSQL, nginx and Redis"; exit 1; }

@@ -100,6 +100,8 @@ def count_with_library(situation: Situation, folder: Path) -> int:
             situation, folder, lambda: sum(each.get("count", 1) for each in node.records), **variables
         )
         assert SECRET not in node.bytes, f"{situation.title}: the value of a query was sent"
+        types = tuple(sorted(each["type"] for each in node.records))
+        assert situation.types in ((), types), f"{situation.title}: the errors are {types}"
         if situation in WEB + TASKS:
             check_log_lines(situation, node)
         return found

@@ -14,6 +14,7 @@ class Situation:
     serves: bool = False  # it runs until it is stopped
     note: str = ""  # why the libraries differ
     debug: bool = False
+    types: tuple[str, ...] = ()  # of the errors, sorted, if they are not obvious
 
 
 ORDER = ("/", "/orders/7?card=4711", "/forbidden", "/missing")
@@ -136,5 +137,26 @@ TASKS = (
     ),
     Situation("RQ", "rq_worker.py fork"),
     Situation("RQ without child processes", "rq_worker.py simple"),
+    Situation("Huey", "huey_app.py", serves=True),
 )
-SECTIONS = {"Programs": PLAIN, "Logs": LOGS, "Web applications": WEB, "Background tasks": TASKS}
+HYDRA = "hydra_app.py hydra.run.dir=${{oc.env:FOLDER}}"
+WORKERS = (
+    Situation("A Typer command fails", "typer_app.py"),
+    Situation("A Hydra job fails", HYDRA),
+    Situation("Workers of `with Pool()` log errors", "pool_log.py", errors=6),
+    Situation("Workers of joblib log errors", "joblib_app.py", errors=4),
+    Situation("Tasks of Dask fail", "dask_app.py", errors=2, types=("KeyError", "ZeroDivisionError")),
+    Situation(
+        "One call of loguru gets two exceptions",
+        "log_arguments.py",
+        errors=2,
+        types=("KeyError", "OSError"),
+    ),
+)
+SECTIONS = {
+    "Programs": PLAIN,
+    "Logs": LOGS,
+    "Web applications": WEB,
+    "Background tasks": TASKS,
+    "Workers": WORKERS,
+}

@@ -76,7 +76,9 @@ class LogCall:
     def _find_argument(self) -> BaseException | None:
         """`str(error)` and `repr(error)` stand for the exception that is being handled."""
         given: Any = self.arguments or ()
-        arguments = list(islice(given.values() if hasattr(given, "values") else given, ARGUMENTS))
+        arguments: list[Any] = list(
+            islice(given.values() if hasattr(given, "values") else given, ARGUMENTS)
+        )
         for each in (*arguments, *self.extra.values()):
             # `isinstance` would wake a lazy object of the program
             if issubclass(type(each), Exception):

@@ -35,7 +35,7 @@ Count = Callable[[], Awaitable[list[Delivery]]]
 
 class _Entry(NamedTuple):
     size: int
-    count: Count
+    take: Count
 
 
 class Backlog:
@@ -97,7 +97,7 @@ class Backlog:
         while queue:
             await trio.sleep(RETRY if self._batcher.is_failing else GATHER)
             entries = [queue.popleft() for _ in range(min(len(queue), AT_ONCE))]
-            counted = [(entry, await entry.count()) for entry in entries]
+            counted = [(entry, await entry.take()) for entry in entries]
             for entry, deliveries in reversed(counted):
                 for each in deliveries:
                     await each.done.wait()

@@ -9,7 +9,7 @@ import tempfile
 from pathlib import Path
 from statistics import mean, median
 
-from tests.benchmarks import rsyslog, storm
+from tests.benchmarks import rsyslog, sdk_port, storm
 from tests.benchmarks.cpu import cpu, cpu_at_rest
 from tests.benchmarks.fleet_idle import idle_fleet
 from tests.benchmarks.ingest import against_ceiling, against_node, pipelined
@@ -18,7 +18,8 @@ from tests.fleet.harness import ROOT, DaemonProcess
 
 REFERENCE = "125679bd"  # a release that signs every message with new values
 STORM = 100_000  # occurrences
-SLOW_STORM = 4_000  # for the reference, and for the Sentry port
+SLOW_STORM = 4_000  # for the reference
+SDK_EVENTS, SDK_BURST = 1_600, 4_000
 LOADS = (("1 KB", SMALL, 200_000, 1.5), ("4.5 KB", WIDE, 70_000, 1.0))  # with the goal against rsyslog
 NEW_ERRORS = 2_000  # so few that the node keeps a sample of each
 IDLE_SECONDS = 30.0
@@ -37,11 +38,13 @@ def compare(name: str, ours: list[float], theirs: list[float], unit: str, goal: 
 
 def measure_socket(rounds: int) -> str:
     """Like the other parts, it returns a note about what it could not measure."""
-    varied, identical = [], []
+    varied, identical, paths = [], [], []
     for _ in range(rounds):
         identical.append(storm.cost_at_socket(STORM, is_identical=True))
         varied.append(storm.cost_at_socket(STORM))
+        paths.append(storm.cost_at_socket(STORM, in_paths=True))
     compare("storm at socket, identical", varied, identical, " µs", "5 or less")
+    compare("storm with paths, storm", paths, varied, " µs", "3 or less")
     return ""
 
 
@@ -61,8 +64,10 @@ def measure_follow(rounds: int) -> str:
 
 
 def measure_sentry(rounds: int) -> str:
-    rate = median(storm.rate_at_sentry_port(SLOW_STORM) for _ in range(rounds))
-    show("storm at Sentry port", f"{rate:,.0f}/s", "", "", "")
+    requests = sdk_port.record_requests(SDK_EVENTS)
+    ours, least = zip(*(sdk_port.compare_costs(requests) for _ in range(rounds)), strict=True)
+    compare("SDK event, only decoding", ours, least, " µs", "3 or less")
+    compare("SDK burst counted, sent", [sdk_port.count_burst(SDK_BURST)], [SDK_BURST], "", "1")
     return ""
 
 

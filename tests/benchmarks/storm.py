@@ -1,4 +1,4 @@
-"""A storm of 200 errors with values in their messages: at the socket, through `follow`, and at the Sentry port.
+"""A storm of 200 errors with values in their messages: at the socket, and through `follow`.
 
 Each measurement starts a node, lets it meet every error, and sends the storm. It fails unless every count is exact.
 
@@ -6,25 +6,22 @@ The figures leave out the start and new errors, but include the samples. So the 
 longer storm.
 """
 
-import json
+import re
 import subprocess
 import sys
 import tempfile
 import time
 from collections import Counter
 from collections.abc import Iterator
-from contextlib import ExitStack, closing, contextmanager
-from http.client import HTTPConnection
+from contextlib import contextmanager
 from pathlib import Path
 from random import Random
 from typing import NamedTuple
-from uuid import UUID, uuid4
+from uuid import UUID
 
-from node.ingest.sentry import load_key
 from tests.benchmarks.cpu import cpu_at_rest
 from tests.benchmarks.ingest import pipelined
 from tests.benchmarks.loads import as_sent, record
-from tests.fleet.founding import HOST, reserve
 from tests.fleet.harness import PATIENCE, ROOT, DaemonProcess
 from tests.integration.programs import environment
 
@@ -121,16 +118,6 @@ def as_log(storm: list[Occurrence]) -> bytes:
     return "".join(lines).encode()
 
 
-def as_envelope(occurrence: Occurrence) -> bytes:
-    frames = [
-        {"function": each["function"], "module": each["module"], "lineno": each["line"], "in_app": True}
-        for each in record(occurrence.error, frames=4, logs=0)["exceptions"][0]["frames"]
-    ]
-    exception = {"type": "PricingError", "value": occurrence.message, "stacktrace": {"frames": frames}}
-    event = {"event_id": uuid4().hex, "platform": "python", "exception": {"values": [exception]}}
-    return f'{{}}\n{{"type":"event"}}\n{json.dumps(event)}\n'.encode()
-
-
 @contextmanager
 def counting(
     storm: list[Occurrence], source: Path = ROOT, settings: str = ""
@@ -147,9 +134,13 @@ def counting(
     assert sorted(counts.values()) == sorted(sent.values()), "the counts are not exact"
 
 
-def cost_at_socket(count: int, is_identical: bool = False) -> float:
-    """The node's CPU time for one occurrence, in microseconds."""
+def cost_at_socket(count: int, is_identical: bool = False, in_paths: bool = False) -> float:
+    """The node's CPU time for one occurrence, in microseconds. `in_paths`: `17` becomes `/orders/17`."""
     storm = make_storm(count, is_identical)
+    if in_paths:
+        storm = [
+            Occurrence(error, re.sub(r" (?=\d+(?: |$))", " /orders/", text)) for error, text in storm
+        ]
     with counting(storm) as node:
         pipelined(node.socket, as_frames(storm[:WARM_UP]), WARM_UP, hello=True)
         data, began = as_frames(storm[WARM_UP:]), cpu_at_rest(node)
@@ -184,27 +175,3 @@ def wait_counted(node: DaemonProcess, count: int) -> None:
     while (counted := sum(node.counts().values())) < count:
         assert time.monotonic() < deadline, f"the node has counted {counted} of {count} occurrences"
         time.sleep(0.1)
-
-
-def rate_at_sentry_port(count: int) -> float:
-    """Events a second. Like an SDK, the sender waits for the answer to each."""
-    storm = make_storm(count)[WARM_UP - len(MESSAGES) :]
-    envelopes = [as_envelope(each) for each in storm]
-    with ExitStack() as stack:
-        port = reserve(stack)
-        node = stack.enter_context(counting(storm, settings=f'[sentry]\nlisten = "{HOST}:{port}"\n'))
-        cpu_at_rest(node)  # the port opens after the socket
-        path = f"/api/1/envelope/?sentry_key={load_key(node.directory / 'state')}"
-        connection = stack.enter_context(closing(HTTPConnection(HOST, port, timeout=PATIENCE)))
-        post(connection, path, envelopes[:-count])
-        began = time.perf_counter()
-        post(connection, path, envelopes[-count:])
-        return count / (time.perf_counter() - began)
-
-
-def post(connection: HTTPConnection, path: str, envelopes: list[bytes]) -> None:
-    for envelope in envelopes:
-        connection.request("POST", path, envelope)
-        answer = connection.getresponse()
-        text = answer.read()
-        assert answer.status == 200, text

@@ -19,7 +19,8 @@ aggregator.install(service="shop", release="1.4.2")
 
 The program then reports
 
-- every uncaught exception, including those in threads, asyncio tasks and child processes of `multiprocessing`
+- every uncaught exception, including those in threads, asyncio tasks, and workers of `multiprocessing` or joblib
+- a crash that a framework such as Typer or Hydra prints itself, and whatever `traceback.print_exc()` prints
 - every error that it logs with `logging`, loguru or structlog: `logger.error("…")`, `logger.exception("…")`
 - every request and background task that fails
 
@@ -32,22 +33,28 @@ library reports the expected number of errors in all of them, sentry-sdk 2.78.0 
 logged errors as log lines.
 
 - **Not reported:** Ctrl-C, `sys.exit()`, cancelled tasks, and HTTP responses such as 404 and 403.
+  Neither are tracebacks that a prompt, a notebook, pytest or `logging` itself prints.
+- **Signals need [`exec` or `units`](jobs.md).** The library cannot report a segfault, or a kill for lack of memory.
 - **An exception counts once**, even if it is logged, raised again, logged by the framework, and ends the program.
   The same holds if it is wrapped with `raise … from error`: the first report with a stack trace counts.
   Such a report waits up to two seconds for the outcome. After that, a crash does not raise its severity, and a mere
   log line counts, too. A signal that kills the program meanwhile loses the report.
+- **An exception among the arguments is the error**, as in `logger.error("task failed: %s", error)`.
+- **A failed task of Dask** is named after its exception. If the client then dies of it, that is a second error.
 - **A logged error without an exception** is named after its format string. So write
   `logger.error("order %s failed", id)` rather than `logger.error(f"order {id} failed")`.
 - **A failed request** is sent with its method, its route such as `/orders/<id>`, and its status.
   The values in its URL are not sent, but its own log lines may show the path.
   If the framework has loaded the user already, a short hash of the user's id is sent, too. Anybody who sees the hash
   can test whether it matches a given id.
-- **Requests that succeed cost almost nothing.** A log line or an error costs the program microseconds, and a background
-  thread sends the error. If no node runs, errors wait on disk, in a directory called the spool: 16 MiB while
+- **Requests that succeed cost almost nothing.** A log line costs the program microseconds, and a background thread
+  sends each error. A thread that logs an error [waits a moment](promises.md#6-your-programs-are-safe) for that.
+  If no node runs, errors wait on disk, in a directory called the spool: 16 MiB while
   the program runs, and 48 MiB when it ends.
 
 The functions below never raise an exception, and only `flush` waits. Python's `help()` shows more about each.
 
+On Windows, `install()` prints one line, and the library does nothing.
 Programs in other languages use [`aggregator exec`](jobs.md#commands-and-scripts) or a [Sentry SDK](sentry.md).
 
 ## Log lines
@@ -57,7 +64,8 @@ them on to `logging`.
 
 | an error in | carries the lines of |
 |---|---|
-| a request, or a job of Celery or RQ | that one, with its coroutines, stream and work in a `ThreadPoolExecutor` |
+| a request, or a job of Celery, RQ or Huey | that one, with its coroutines, stream and work in a `ThreadPoolExecutor` |
+| a block of [`with aggregator.scope(order=17):`](#scope) | that block, in the same way |
 | a thread that a request or job has made | that thread |
 | anything else, such as a script | the whole process since its start or fork, without the lines above |
 

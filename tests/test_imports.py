@@ -62,7 +62,7 @@ LAYERS = (
     {"commands", "limits", "reason", "shapes", "text", "times", "steps", "upgrade"},
     {"redact", "output"},
     {"records", "counts", "state"},
-    {"signature", "cluster", "github"},
+    {"signature", "cluster", "github", "occurrences"},
     {"patterns", "schedules"},
     {"issues"},
     {"notify", "probes", "search"},

@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from node.patterns.naming import Naming
     from node.patterns.service import PatternService
     from node.store.eraser import Eraser
+    from node.store.occurrences import OccurrenceStore
     from node.store.state import StateStore
     from node.tasks.issues import IssueService
     from node.tasks.schedules import ScheduleService
@@ -45,6 +46,7 @@ class Services:
     patterns: "PatternService | None" = None
     schedules: "ScheduleService | None" = None
     eraser: "Eraser | None" = None
+    occurrences: "OccurrenceStore | None" = None
 
     @cached_property
     def filers(self) -> "Filers":
@@ -72,6 +74,7 @@ class LightServices:
     joiner: "Joiner"
     seeds: Sequence[str]  # addresses of full nodes
     eraser: "Eraser | None" = None
+    occurrences: "OccurrenceStore | None" = None
 
     @property
     def patterns(self) -> "Naming | None":

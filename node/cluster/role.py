@@ -21,6 +21,7 @@ FLEET_FILES = (
     f"{NAME}.*.backup",
     "addresses.json",
     "classifier.json",
+    "occurrences.db*",
 )  # they have data of the fleet, too
 
 

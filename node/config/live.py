@@ -96,7 +96,9 @@ def issue_address(config: Config, repository: str, number: int) -> str:
 
 # Reloading
 
-LIVE_SECTIONS = frozenset({"filing", "bundle", "github", "pulls", "ci", "notify", "sentry", "web"})
+LIVE_SECTIONS = frozenset(
+    {"filing", "bundle", "github", "pulls", "ci", "notify", "occurrences", "sentry", "web"}
+)
 AT_START = frozenset({"bundle.window", "bundle.lookback"})  # of these sections
 
 

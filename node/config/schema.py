@@ -24,6 +24,7 @@ from node.config.values import (
     NodeAddress,
     Pause,
     Price,
+    Room,
     Secret,
     Size,
     TransportAddress,
@@ -364,7 +365,7 @@ class Web(Struct, frozen=True):
         str,
         Meta(pattern=r"^(https?://[A-Za-z0-9\[][A-Za-z0-9._:\]-]{0,200}/?)?\Z"),
         'Where people open the page, such as "https://errors.example.org", without a path or a secret. '
-        "Notifications link to it.",
+        "Notifications and issues link to it.",
     ] = ""
 
 
@@ -387,6 +388,18 @@ class Retention(Struct, frozen=True):
         Size,
         "Database size above which the node deletes stack traces and log lines. Counts are kept.",
     ] = Size("1GiB")
+
+
+class Occurrences(Struct, frozen=True):
+    """The single occurrences that this machine keeps for seven days, beside its samples."""
+
+    size: Annotated[
+        Room, "Room for them on disk; on a light node at most 4MiB. 0: keep none, and delete their file."
+    ] = Room("256MiB")
+    requests: Annotated[
+        bool,
+        "Those from an SDK also keep the request's path, query and body, and the user's id and e-mail address.",
+    ] = False
 
 
 class Log(Struct, frozen=True):
@@ -434,6 +447,7 @@ class Config(Struct, frozen=True):
     notify: Notify = Notify()
     client: Client = Client()
     retention: Retention = Retention()
+    occurrences: Occurrences = Occurrences()
     log: Log = Log()
     network: Network = Network()
     web: Web = Web()

@@ -185,6 +185,19 @@ class Size(int):
         return f"{self // BYTES.get(unit, 1)}{unit}"
 
 
+class Room(Size):
+    """A size of at least 1 MiB, or 0 for none."""
+
+    def __new__(cls, given: object) -> Self:
+        size = given if type(given) is int else read_amount(str(given), SIZES)
+        if size is None or not (size == 0 or BYTES["MiB"] <= size < 2**63):
+            raise ValueError('expected a size such as "256MiB", at least 1MiB, or 0')
+        return int.__new__(cls, size)
+
+    def __str__(self) -> str:
+        return super().__str__() if self else "0"
+
+
 class Price(str):
     """US dollars for a million tokens of input and of output. Written "3,15", "$3/$15" or [3, 15]. Empty: unknown."""
 

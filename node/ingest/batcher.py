@@ -34,6 +34,7 @@ from node.ingest.check_ins import ScheduleNotes, SentCheckIn, accept_check_in
 from node.ingest.known_errors import KnownError, KnownErrors, Reservoir
 from node.ingest.latest_records import LatestRecords, Received, Unread
 from node.ingest.messages import LENGTH, Answer, Sent, decode
+from node.ingest.occurrences import OccurrenceKeeper
 from node.ingest.repeats import LARGEST, Repeats, decode_head
 from node.ingest.sampler import Sampler
 from node.ingest.sessions import Session, Sessions
@@ -152,6 +153,7 @@ class Batcher:
         self.ended_at: dict[str, float] = {}  # by reason: when a client was last sent away
         self.losses = Losses()
         self.load = Load()
+        self.keeper: OccurrenceKeeper | None = None
         self.notes = ScheduleNotes()
         self.repeats = Repeats()
         self.node = counts.origin.peer
@@ -180,6 +182,9 @@ class Batcher:
         self._recorders.append(record)
         if is_known:
             self.notes = ScheduleNotes(is_known)
+
+    def offer_to(self, keeper: OccurrenceKeeper) -> None:
+        self.keeper = keeper
 
     def obey(self, eraser: Eraser) -> None:
         """Sample no occurrence that an order covers, but the first one after it."""
@@ -253,6 +258,8 @@ class Batcher:
         error.count += sent.count
         if sent.user:
             error.affected |= bit_of(sent.user)
+        if error.offer_from <= self._now:
+            self._offer(error, Received(error.template, bytes(frame), json, sender, at, unread))
         reservoir = error.reservoir
         reservoir.passed += 1
         if reservoir.passed >= reservoir.due:
@@ -293,6 +300,8 @@ class Batcher:
             reservoir = error.reservoir
             if reservoir.passed + 1 >= reservoir.due or len(affected) > limits.USER_CHARS:
                 break
+            if error.offer_from <= now:
+                break
             at = at if at < now else now
             if error.batch != batch.number:
                 if batch.room <= 0:
@@ -329,6 +338,10 @@ class Batcher:
             error, severity=limits.SEVERITIES.index(severity), ended=ended, release="", environment=""
         )
         self._add_to_batch(KnownError(worse, Reservoir()), self._now)
+
+    def _offer(self, error: KnownError, record: Received) -> None:
+        pause = self.keeper.offer(record) if self.keeper else math.inf
+        error.offer_from = self._now + pause if pause else 0.0
 
     def _find_repeat(self, frame: memoryview, user: int) -> KnownError | None:
         """The error of a plain repeat whose head is not kept, as when its values differ."""

@@ -9,6 +9,7 @@ import trio
 
 from aggregator import limits
 from aggregator.counts.tally import Seen
+from aggregator.records.fields import Map
 from aggregator.records.record import ErrorRecord
 from aggregator.records.sentry import shorten
 from node.clock import Slice
@@ -30,6 +31,14 @@ class Packed(NamedTuple):
 def pack(record: ErrorRecord) -> Packed:
     head, whole = msgspec.json.encode(shorten(record)), msgspec.json.encode(record)
     return Packed(head, whole if len(whole) <= limits.FRAME_BYTES else head)
+
+
+def with_personal(record: Packed, personal: Map) -> Packed:
+    """Only an occurrence gets `personal`."""
+    if not personal:
+        return record
+    size, read, _ = record.unread or Unread(0, lambda: record.whole)
+    return record._replace(unread=Unread(size + len(msgspec.json.encode(personal)), read, personal))
 
 
 class Delivery:

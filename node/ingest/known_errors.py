@@ -71,6 +71,7 @@ class KnownError(msgspec.Struct, eq=False, gc=False):
     is_probed: bool = False
     freedom: Freedom | None = None
     reported: float = 0.0  # its latest occurrence without `unless_since`
+    offer_from: float = 0.0  # Unix seconds; none of its records is kept as an occurrence before that
 
     def seen(self) -> Seen:
         """Its occurrences in the batch."""

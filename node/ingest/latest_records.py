@@ -5,7 +5,7 @@ By then the sampler has passed over that occurrence. It finds the record here.
 """
 
 from collections import OrderedDict
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
 from aggregator.counts.tally import Key, Seen
@@ -20,6 +20,7 @@ class Unread(NamedTuple):
 
     size: int  # bytes that it holds
     read: Callable[[], bytes]  # the whole record as JSON
+    personal: Mapping[str, Any] = {}  # see `aggregator.records.personal`
 
 
 class Received(NamedTuple):

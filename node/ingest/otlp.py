@@ -6,16 +6,18 @@ from contextlib import aclosing
 from hashlib import blake2b
 from pathlib import Path
 from secrets import token_hex
+from typing import NamedTuple
 
 import trio
 from msgspec.structs import replace
 
 from aggregator.records.fields import Map, as_text
-from aggregator.records.otlp import find_events, read_exception
+from aggregator.records.otlp import find_events, read_attributes, read_exception
+from aggregator.records.personal import read_otlp_request
 from aggregator.records.record import BadRecord, ErrorRecord
 from node.http_server import BadRequest, Request, Response
 from node.ingest.batcher import Batcher
-from node.ingest.delivery import pack
+from node.ingest.delivery import pack, with_personal
 from node.ingest.envelope import BODY_BYTES, read_pieces
 from node.ingest.otlp_batch import Item, Signal, encode_failure, encode_success, read_batch
 from node.ingest.python_modules import ModuleNames
@@ -32,6 +34,11 @@ SIGNALS: dict[str, Signal | None] = {
 }
 SPANS = 20_000  # with an exception, that are remembered
 WRONG_KEY = "key is wrong: `aggregator enable --otlp` prints the header"
+
+
+class _Found(NamedTuple):
+    record: ErrorRecord
+    personal: Map
 
 
 class Echoes:
@@ -100,9 +107,9 @@ class SdkReceiver(SentryReceiver):
                     number, found = next(steps, (-1, None))
                 if number < 0:
                     break
-                if isinstance(found, ErrorRecord):
+                if isinstance(found, _Found):
                     # A batch that is sent again has the same bytes. Without times, a new one may have them, too.
-                    names.append(f"{batch_id}-{number}" if found.time else token_hex(16))
+                    names.append(f"{batch_id}-{number}" if found.record.time else token_hex(16))
                     found = await self._count(found, names[-1], request)
                 if found:
                     rejected, reason = rejected + 1, str(found)
@@ -113,7 +120,7 @@ class SdkReceiver(SentryReceiver):
 
     def _read_records(
         self, body: bytes, signal: Signal, is_json: bool, user: int
-    ) -> Iterator[tuple[int, ErrorRecord | BadRequest | None]]:
+    ) -> Iterator[tuple[int, _Found | BadRequest | None]]:
         """The results of small steps, each with the number of errors so far."""
         number = 0
         for item in read_batch(body, signal, is_json):
@@ -124,12 +131,18 @@ class SdkReceiver(SentryReceiver):
             for event in find_events(item.fields):
                 number += 1
                 record = read_exception(event, item.fields, item.resource, self._salt())
-                yield number, None if self._echoes.is_echo(record, item.fields, signal, user) else record
+                personal = (
+                    read_otlp_request(read_attributes(item.fields)) if self._keeps_requests else {}
+                )
+                is_echo = self._echoes.is_echo(record, item.fields, signal, user)
+                yield number, None if is_echo else _Found(record, personal)
 
-    async def _count(self, record: ErrorRecord, name: str, request: Request) -> BadRecord | None:
+    async def _count(self, found: _Found, name: str, request: Request) -> BadRecord | None:
+        record, personal = found
         stack_trace = await self._modules.complete(record.stack_trace, request.user)
         try:
-            await self._count_once(name, pack(replace(record, stack_trace=stack_trace)), request)
+            packed = pack(replace(record, stack_trace=stack_trace))
+            await self._count_once(name, with_personal(packed, personal), request)
         except BadRecord as error:
             return error
         return None

@@ -130,10 +130,11 @@ class Sampler:
     ) -> Redaction:
         """The sample without its secrets, in small steps; None if the record is only good enough to be counted."""
         try:
-            record = self._leave_out(decode(sample.record, json=json))
+            record = leave_out(decode(sample.record, json=json), self._client)
             yield
             redacted = yield from redact_in_steps(record, sender)
-            data = _encode_stamped(redacted, stamp, erased)
+            redacted, dated = date_record(redacted, stamp.at, erased)
+            data = add_stamp(encode(redacted), stamp._replace(at=dated))
             # A stack trace can grow to 300 times its size when the node reads it.
             growth = len(data) - max(len(sample.record), LEAST_BYTES)
             if growth > 0 and not self._quota.take(sample.user, sample.service, growth, first=True):
@@ -146,23 +147,28 @@ class Sampler:
         log.warning("could not store the details of an error", signature=sample.signature, reason=reason)
         return None
 
-    def _leave_out(self, record: ErrorRecord) -> ErrorRecord:
-        """The record without what the settings of this machine exclude. Programs may choose to send more log lines."""
-        if not self._client.include_stack_trace:
-            record = replace(
-                record, exceptions=[replace(exception, frames=[]) for exception in record.exceptions]
-            )
-        lines = self._client.max_log_lines
-        if lines < DEFAULT.max_log_lines:
-            record = replace(record, logs=record.logs[max(0, len(record.logs) - lines) :])
-        return record
+
+def leave_out(record: ErrorRecord, client: Client) -> ErrorRecord:
+    """The record without what the settings of this machine exclude. Programs may choose to send more log lines."""
+    if not client.include_stack_trace:
+        record = replace(
+            record, exceptions=[replace(exception, frames=[]) for exception in record.exceptions]
+        )
+    lines = client.max_log_lines
+    if lines < DEFAULT.max_log_lines:
+        record = replace(record, logs=record.logs[max(0, len(record.logs) - lines) :])
+    if not lines:
+        record = replace(record, context={k: v for k, v in record.context.items() if k != "logged"})
+    return record
 
 
-def _encode_stamped(record: ErrorRecord, stamp: Stamp, erased: Obeyed) -> bytes:
-    """Call it after redaction, which needs all lines to find a secret that spans several."""
+def date_record(record: ErrorRecord, at: int, erased: Obeyed) -> tuple[ErrorRecord, int]:
+    """The record without erased lines, and its date. `at` and that date are Unix milliseconds.
+
+    Call it after redaction, which needs all lines to find a secret that spans several.
+    """
     if record.time is None:
-        record = replace(record, time=stamp.at / 1000)
+        record = replace(record, time=at / 1000)
     if erased.cutoff:
-        record = replace(record, logs=select_lines(record.logs, stamp.at, erased.local))
-    at = max(date_lines(record.logs, stamp.at), erased.cutoff + 1)
-    return add_stamp(encode(record), stamp._replace(at=at))
+        record = replace(record, logs=select_lines(record.logs, at, erased.local))
+    return record, max(date_lines(record.logs, at), erased.cutoff + 1)

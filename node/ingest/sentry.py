@@ -27,6 +27,7 @@ import trio
 from aggregator.counts.tally import Seen
 from aggregator.output.wrapped import RECENT, RecentFailures
 from aggregator.records.fields import as_map, as_text
+from aggregator.records.personal import read_sentry_request
 from aggregator.records.record import BadRecord
 from aggregator.records.sentry import HeadReader, count_dropped, hash_causes, read_event
 from aggregator.records.severity import severity_of
@@ -35,7 +36,7 @@ from node.http_server import BadRequest, Request, Response
 from node.identity import KEY_BYTES, read_key, write_key
 from node.ingest.backlog import BODY_BYTES, Backlog
 from node.ingest.batcher import Batcher
-from node.ingest.delivery import Delivery, Packed, deliver, pack
+from node.ingest.delivery import Delivery, Packed, deliver, pack, with_personal
 from node.ingest.envelope import Body, read_dsn, read_items, read_pieces
 from node.ingest.latest_records import Unread
 from node.ingest.sentry_check_ins import FailedRuns, find_trace, read_sentry_check_in
@@ -335,11 +336,16 @@ class SentryReceiver:
             self._remember(key, None)  # its cause was counted
             if cause := self._counted.get(root):
                 self._batcher.escalate(cause, record.severity or severity_of(record), record.ended)
+        personal = read_sentry_request(event) if self._keeps_requests else {}
         if not is_small:
-            return name, pack(record), root
+            return name, with_personal(pack(record), personal), root
         head = msgspec.json.encode(record)
         unread = Unread(len(payload), partial(_read_whole, payload, service, salt, head))
-        return name, Packed(head, head, unread), root
+        return name, with_personal(Packed(head, head, unread), personal), root
+
+    @property
+    def _keeps_requests(self) -> bool:
+        return bool(self._batcher.keeper and self._batcher.keeper.keeps_requests)
 
     def _remember(self, key: tuple[int, str], delivery: Delivery | None) -> None:
         self._events[key] = delivery

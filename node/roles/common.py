@@ -12,10 +12,14 @@ from node.cluster.role import adopt_role
 from node.cluster.unattended import Joiner
 from node.config import Places
 from node.config.live import LiveSettings
+from node.context import Context
 from node.identity import Identity, load_or_make, remember_machine
+from node.ingest.occurrences import OccurrenceKeeper
 from node.ingest.service import IngestService
 from node.store import Store
 from node.store.counts import CountStore, open_counts
+from node.store.eraser import Eraser
+from node.store.occurrences import OccurrenceStore
 
 LEAVING = 10.0  # seconds in which a node that stops reads the spool and hands its errors to a neighbour
 
@@ -50,6 +54,16 @@ async def open_machine(
         window,
         await open_counts(store, identity.peer, window, bundle.lookback, clock),
     )
+
+
+def keep_occurrences(
+    context: Context, ingest: IngestService, eraser: Eraser, *, is_light: bool = False
+) -> OccurrenceKeeper:
+    settings, directory = context.settings, context.store.path.parent
+    store = OccurrenceStore(directory, lambda: settings.config, context.clock, eraser, is_light=is_light)
+    keeper = OccurrenceKeeper(store, settings)
+    ingest.batcher.offer_to(keeper)
+    return keeper
 
 
 async def stop_listening(nursery: trio.Nursery, ingest: IngestService) -> float:

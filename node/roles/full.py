@@ -40,7 +40,7 @@ from node.patterns.service import PatternService
 from node.ports import serve_control, serve_sentry
 from node.pulls.tasks.own_fixers import with_own_fixers
 from node.pulls.tasks.service import PullService, Workshop
-from node.roles.common import Running, open_machine, stop_listening
+from node.roles.common import Running, keep_occurrences, open_machine, stop_listening
 from node.store import Store, StoreError
 from node.store.counts import CountStore
 from node.store.eraser import Eraser
@@ -141,6 +141,8 @@ async def build(
         partial(choose_salt, issue_key, fleet, state),
         ingest.failed_runs,
     )
+    eraser = Eraser(store, clock, paths.spools)
+    keeper = keep_occurrences(context, ingest, eraser)
     services = Services(
         context,
         known,
@@ -155,7 +157,8 @@ async def build(
         joiner,
         patterns,
         schedules,
-        eraser=Eraser(store, clock, paths.spools),
+        eraser=eraser,
+        occurrences=keeper.store,
     )
     notifier.news = NewsWatcher(context, known, state, services.filers, issues.outages, window)
     return Parts(
@@ -238,6 +241,8 @@ async def keep_running(parts: Parts) -> AsyncGenerator[trio.Nursery]:
             yield inner
             await parts.sentry.backlog.drain()
             deadline = await stop_listening(inner, services.ingest)
+        if keeper := services.ingest.batcher.keeper:
+            await keeper.finish()
         if cluster and cluster.is_running:
             await publish_filer(services.context, cluster.election, services.state)
             await cluster.leave(deadline)
@@ -249,6 +254,8 @@ async def start_jobs(nursery: trio.Nursery, parts: Parts) -> None:
     nursery.start_soon(services.loop.run)
     if services.eraser:
         nursery.start_soon(services.eraser.run)
+    if keeper := services.ingest.batcher.keeper:
+        nursery.start_soon(keeper.run)
     nursery.start_soon(parts.patterns.run)
     if services.cluster:
         nursery.start_soon(services.cluster.light.patterns.run, parts.patterns.catch_up)

@@ -25,7 +25,7 @@ from node.ingest.service import IngestService
 from node.ingest.sockets import Passed
 from node.ops.doctor.light import examine_light_node
 from node.ports import serve_control, serve_sentry
-from node.roles.common import Running, open_machine, stop_listening
+from node.roles.common import Running, keep_occurrences, open_machine, stop_listening
 from node.store import Store, StoreError
 from node.store.counts import CountStore
 from node.store.eraser import Eraser
@@ -57,11 +57,12 @@ async def run_role(
     )
     eraser = Eraser(store, clock, paths.spools)
     ingest.batcher.obey(eraser)
+    keeper = keep_occurrences(context, ingest, eraser, is_light=True)
     if sender:
         sender.obey(eraser)
     seeds = fleet.seeds if fleet else ()
     services = LightServices(
-        context, known, sender, ingest, LoopDelay(LOOK), sentry, joiner, seeds, eraser
+        context, known, sender, ingest, LoopDelay(LOOK), sentry, joiner, seeds, eraser, keeper.store
     )
     answers = LightAnswers(services, partial(examine_light_node, services, paths))
     metrics = LightMetrics(services)
@@ -72,6 +73,7 @@ async def run_role(
         nursery.start_soon(expire, counts, sender, config, clock)
         nursery.start_soon(services.loop.run)
         nursery.start_soon(eraser.run)
+        nursery.start_soon(keeper.run)
         await serve_control(
             nursery, settings, paths, passed, light_application(answers, metrics), metrics
         )
@@ -81,6 +83,7 @@ async def run_role(
         yield Running(nursery, identity.peer, answers, answers.summary_line)
         await sentry.backlog.drain()
         deadline = await stop_listening(nursery, ingest)
+    await keeper.finish()
     if sender:  # all accepted records are stored by now
         await sender.finish(deadline)
 

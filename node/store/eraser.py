@@ -4,7 +4,7 @@ A mark is committed with each order, and removed when the files are clean. So th
 disk.
 """
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -42,6 +42,11 @@ class Eraser:
         self._lock, self._added = trio.Lock(), trio.Event()
         self._on_orders: list[Callable[[Erasures], None]] = []
         self._on_deleted: list[Callable[[Collection[str]], None]] = []
+        self._cleaners: list[Callable[[], Awaitable[None]]] = []
+
+    def also_clean(self, cleaner: Callable[[], Awaitable[None]]) -> None:
+        """`cleaner` carries out all orders in another file. It may raise `StoreError`, and is then called again."""
+        self._cleaners.append(cleaner)
 
     def on_orders(self, listener: Callable[[Erasures], None]) -> None:
         """Call `listener` with new orders, as soon as `find` knows them."""
@@ -108,6 +113,8 @@ class Eraser:
         finally:
             await self._delete_samples()
         if self._rewritten < self._deleted:
+            for cleaner in self._cleaners:
+                await cleaner()
             await self._store.maintain(rewrite)
             self._rewritten = self._deleted
         await self._store.maintain(empty_log)

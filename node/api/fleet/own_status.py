@@ -49,6 +49,7 @@ def read_own_status(services: CommonServices, started: float) -> Status:
         storage=str(store.trouble or ""),
         warnings=[
             *([f"{COPIED}. {remedy}"] if remedy else []),
+            *([kept.trouble] if (kept := services.occurrences) and kept.trouble else []),
             *([sentry.trouble] if sentry and sentry.trouble else []),
             *(
                 [f"erased samples are still in the files of this machine. {unfinished}"]

@@ -1,0 +1,121 @@
+"""An occurrence is one record that a node keeps for some days, whole and redacted like a sample.
+
+Samples show what is broken, and every node has them. Occurrences show for whom and with which input. There are too many
+to replicate, so each lies on one full node, and a search goes to them.
+"""
+
+import re
+from typing import Annotated
+
+import msgspec
+
+from aggregator.cluster.compression import compress, decompress
+from aggregator.counts.history import DAY
+from aggregator.counts.tally import Seen
+from aggregator.occurrences.terms import TAG_CHARS, TAGS, WORDS, list_terms, read_logged, read_tags
+from aggregator.records.personal import USER_HASH
+from aggregator.records.record import BadRecord, ErrorRecord, decode, encode
+from aggregator.text import UNREADABLE
+
+KEPT_SECONDS = 7 * DAY
+LINE_CHARS = 200  # of the message in a list
+BODY_BYTES = 256 * 1024  # compressed
+SERIALS = 2**20  # an id is the time in milliseconds and one of these, so ids sort by time
+
+Id = Annotated[int, msgspec.Meta(ge=0, le=2**63 - 1)]
+Text = Annotated[str, msgspec.Meta(max_length=256)]
+Tag = Annotated[str, msgspec.Meta(max_length=TAG_CHARS)]
+Term = Annotated[int, msgspec.Meta(ge=-(2**63), le=2**63 - 1)]
+
+_NAME = re.compile(r"o1-([0-7][0-9a-f]{15})")
+
+
+class Heading(msgspec.Struct, frozen=True, array_like=True):
+    """The part of an occurrence that a list shows, and that tells whether an order has erased it."""
+
+    id: Id
+    signature: Text
+    group: Text
+    service: Text
+    dated: Id  # Unix milliseconds of its oldest log line; see `records.stamp`
+    machine: Text
+    release: Text
+    environment: Text
+    count: Annotated[int, msgspec.Meta(ge=1)]  # above 1 if the sender has folded repeats into it
+    message: Text
+    logged: Text
+
+    @property
+    def seconds(self) -> float:
+        return self.id // SERIALS / 1000
+
+
+class Occurrence(msgspec.Struct, frozen=True, array_like=True):
+    heading: Heading
+    tags: Annotated[dict[Tag, Tag], msgspec.Meta(max_length=TAGS + 1)]
+    terms: Annotated[list[Term], msgspec.Meta(max_length=WORDS + TAGS + 2)]
+    body: Annotated[bytes, msgspec.Meta(max_length=BODY_BYTES)]
+
+    @property
+    def size(self) -> int:
+        """About how many bytes it takes in a message."""
+        return (
+            len(self.body) + 9 * len(self.terms) + len(msgspec.msgpack.encode((self.heading, self.tags)))
+        )
+
+
+class _Body(msgspec.Struct, frozen=True):
+    record: bytes
+    # It stands beside the record, so that no code for samples, issues or agents can pass it on.
+    personal: dict[str, str]
+
+
+def make_occurrence(
+    id: int, error: Seen, dated: int, machine: str, record: ErrorRecord, personal: dict[str, str]
+) -> Occurrence:
+    """`record` and `personal` must be redacted. Raises `BadRecord`."""
+    heading = Heading(
+        id=id,
+        signature=error.signature,
+        group=error.group,
+        service=error.service,
+        dated=dated,
+        machine=machine,
+        release=error.release,
+        environment=error.environment,
+        count=record.count,
+        message=_shorten(record.message or record.type_name),
+        logged=_shorten(read_logged(record)),
+    )
+    tags, body = read_tags(record), compress(msgspec.msgpack.encode(_Body(encode(record), personal)))
+    if len(body) > BODY_BYTES:
+        raise BadRecord("it is too large")
+    return Occurrence(heading, tags, list_terms(record, personal.get(USER_HASH, ""), tags), body)
+
+
+def read_body(body: bytes) -> tuple[ErrorRecord, dict[str, str]]:
+    """The record and the personal data. Raises `BadRecord`."""
+    try:
+        found = msgspec.msgpack.decode(decompress(body), type=_Body)
+    except (ValueError, *UNREADABLE) as error:
+        raise BadRecord("the occurrence cannot be read") from error
+    return decode(found.record), found.personal
+
+
+def make_id(seconds: float, serial: int = 0) -> int:
+    return max(0, int(seconds * 1000)) * SERIALS + serial % SERIALS
+
+
+def name_id(id: int) -> str:
+    return f"o1-{id:016x}"
+
+
+def read_name(name: str) -> int:
+    """The id in the name of an occurrence; 0 for any other text."""
+    found = _NAME.fullmatch(name.strip().lower())
+    return int(found[1], 16) if found else 0
+
+
+def _shorten(text: str) -> str:
+    line = " ".join(text.split())
+    return line if len(line) <= LINE_CHARS else f"{line[: LINE_CHARS - 1]}…"

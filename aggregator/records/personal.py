@@ -1,0 +1,56 @@
+"""The request and the user of an SDK's event, for `occurrences.requests`. Headers and cookies are never read.
+
+They are no part of the record, so only an occurrence can have them.
+"""
+
+import msgspec
+
+from aggregator.records.fields import Map, as_long_text, as_map, as_text, drop_empty
+from aggregator.redact import redact_context_in_steps
+from aggregator.steps import Slowly
+
+USER_HASH = "user hash"
+BODY_BYTES = 4 * 1024
+READ_BYTES = 4 * BODY_BYTES  # so that redaction sees a whole secret at the cut
+
+
+def read_sentry_request(event: Map) -> Map:
+    request, user = as_map(event.get("request")), as_map(event.get("user"))
+    address, _, query = as_long_text(request.get("url")).partition("#")[0].partition("?")
+    found = {
+        "user": as_text(user.get("id")) or as_text(user.get("username")),
+        "e-mail": as_text(user.get("email")),
+        "path": "/" + address.partition("://")[2].partition("/")[2] if "://" in address else address,
+        "query": _limit(request.get("query_string") or query),
+        "body": _limit(request.get("data")),
+    }
+    return drop_empty(found)
+
+
+def read_otlp_request(attributes: Map) -> Map:
+    path, _, query = as_long_text(attributes.get("http.target")).partition("?")
+    found = {
+        "user": as_text(attributes.get("user.id") or attributes.get("enduser.id")),
+        "e-mail": as_text(attributes.get("user.email")),
+        "path": as_long_text(attributes.get("url.path")) or path,
+        "query": as_long_text(attributes.get("url.query")) or query,
+    }
+    return drop_empty(found)
+
+
+def redact_personal(personal: Map) -> Slowly[dict[str, str]]:
+    """Each part as text, without secrets."""
+    redacted = yield from redact_context_in_steps(personal)
+    return {name: _encode(each)[:BODY_BYTES].decode(errors="ignore") for name, each in redacted.items()}
+
+
+def _limit(value: object) -> object:
+    """A small map stays one, because redaction then knows its names for certain."""
+    encoded = _encode(value)
+    return value if len(encoded) <= READ_BYTES else encoded[:READ_BYTES].decode(errors="ignore")
+
+
+def _encode(value: object) -> bytes:
+    if isinstance(value, str):
+        return value.encode(errors="replace")
+    return msgspec.json.format(msgspec.json.encode(value), indent=0)

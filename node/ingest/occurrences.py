@@ -1,0 +1,135 @@
+"""Chooses the records that are kept as occurrences, and redacts them after they were counted.
+
+To redact a record costs as much as to count a hundred. So each error has an allowance, the chosen records wait in
+bounded memory, and the work rests most of the time. A record that finds no allowance or no room is only counted.
+"""
+
+import itertools
+import os
+import secrets
+import time
+from collections import Counter, deque
+
+import structlog
+import trio
+
+from aggregator.occurrences.allowance import Allowance
+from aggregator.occurrences.occurrence import SERIALS, make_id, make_occurrence
+from aggregator.records.personal import USER_HASH, redact_personal
+from aggregator.records.record import BadRecord, decode
+from aggregator.records.sample import redact_in_steps
+from aggregator.redact import make_private
+from aggregator.state import MACHINE_CHARS
+from aggregator.state.erasures import Erasures, milliseconds
+from aggregator.steps import Slowly
+from node.clock import PAUSE, Slice
+from node.config.live import LiveSettings
+from node.ingest.known_errors import GENERATION, Generations
+from node.ingest.latest_records import Received
+from node.ingest.sampler import date_record, leave_out
+from node.store.cutoffs import Obeyed
+from node.store.occurrences import OccurrenceStore
+
+log = structlog.get_logger("occurrences")
+
+AT_ONCE, PERIOD = 100, 60.0  # of each error: so many, and then one in so many seconds
+WAITING_BYTES = 4 * 1024 * 1024
+LEFT_FREE = 1 / 3  # of what a user holds must stay free for others
+# Of a core, after a first stretch of seconds. That leaves some of a tenth for writing.
+SHARE, STRETCH = 0.08, 0.3
+LAST_SECONDS = 1.0  # of work when the node stops
+
+
+class OccurrenceKeeper:
+    """Use `run`, and `offer` it records."""
+
+    def __init__(self, store: OccurrenceStore, settings: LiveSettings) -> None:
+        self.store = store
+        self._settings = settings
+        self._allowances = Generations[Allowance](GENERATION)  # by signature
+        self._queues: dict[int, deque[Slowly[None]]] = {}  # by user, the next one first; none is empty
+        self._bytes = Counter[int]()  # by user
+        self._cpu = Allowance(STRETCH, 1 / SHARE)
+        self._serials = itertools.count(secrets.randbelow(SERIALS))
+        self._machine = os.uname().nodename[:MACHINE_CHARS]
+        self._added = trio.Event()
+        settings.on_reload(store.on_reload)
+        store.eraser.on_orders(self._renew_allowances)
+
+    @property
+    def keeps_requests(self) -> bool:
+        return self._settings.config.occurrences.requests
+
+    def offer(self, record: Received) -> float:
+        """Returns the seconds in which its error need not offer another one."""
+        error, now = record.error, trio.current_time()
+        if not self.store.room:
+            return 1.0
+        erased = self.store.eraser.find(error.service, error.signature, error.group)
+        if milliseconds(record.at) <= erased.local:
+            return 0.0
+        if (allowance := self._allowances.get(error.signature)) is None:
+            self._allowances.put(error.signature, allowance := Allowance(AT_ONCE, PERIOD))
+        if round(allowance.left(now), 6) < 1:
+            return allowance.when_left(1) - now
+        allowance.spend(1, now)
+        free = WAITING_BYTES - self._bytes.total() - record.size
+        if free >= (self._bytes[error.user] + record.size) * LEFT_FREE:
+            self._bytes[error.user] += record.size
+            self._queues.setdefault(error.user, deque()).append(self._keep(record, erased))
+            self._added.set()
+        return 0.0
+
+    async def run(self) -> None:
+        """Until cancelled. Call `finish` when no more records come."""
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(self.store.run)
+            while True:
+                if not self._queues:
+                    self._added = trio.Event()
+                    await self._added.wait()
+                await trio.sleep_until(max(trio.current_time() + PAUSE, self._cpu.when_left(0)))
+                self._work()
+
+    async def finish(self) -> None:
+        end = time.thread_time() + LAST_SECONDS
+        while self._queues and time.thread_time() < end:
+            self._work()
+            await trio.lowlevel.checkpoint()
+        await self.store.save()
+
+    def _work(self) -> None:
+        """One slice for the next user."""
+        user, began, slice = next(iter(self._queues)), time.thread_time(), Slice()
+        queue = self._queues.pop(user)
+        while queue and not slice.is_over():
+            try:
+                slice.take(queue[0])
+            except StopIteration:
+                queue.popleft()
+        if queue:
+            self._queues[user] = queue
+        self._cpu.spend(time.thread_time() - began, trio.current_time())
+
+    def _keep(self, received: Received, erased: Obeyed) -> Slowly[None]:
+        error, frame, json, sender, at, unread = received
+        try:
+            whole = unread.read() if unread else frame
+            yield
+            record = leave_out(decode(whole, json=json), self._settings.config.client)
+            personal = (
+                (yield from redact_personal(unread.personal)) if unread and unread.personal else {}
+            )
+            if record.user:
+                personal[USER_HASH] = make_private(record.user)
+            record = yield from redact_in_steps(record, sender)
+            record, dated = date_record(record, milliseconds(at), erased)
+            id = make_id(at, next(self._serials))
+            self.store.add(make_occurrence(id, error, dated, self._machine, record, personal))
+        except Exception as failure:  # one record must not end the keeping of all others
+            reason = str(failure) if isinstance(failure, BadRecord) else type(failure).__name__
+            log.warning("could not keep an occurrence", signature=error.signature, reason=reason)
+        self._bytes[error.user] -= received.size
+
+    def _renew_allowances(self, _orders: Erasures) -> None:
+        self._allowances = Generations[Allowance](GENERATION)

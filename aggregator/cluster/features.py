@@ -26,6 +26,7 @@ FEATURES = {
     "erase": "orders to erase samples",
     "verdicts": "outages of CI, and the newer rules for flaky and broken tests",
     "rounds": "further rounds on a draft, approvals of a diff, and reverts",
+    "occurrences": "searches for single occurrences",
 }
 
 

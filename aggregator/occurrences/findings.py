@@ -104,12 +104,3 @@ def _add_tags(parts: Iterable[Mapping[str, TagCounts]]) -> dict[str, TagCounts]:
         name: TagCounts(total, dict(values[name].most_common(VALUES)))
         for name, total in totals.most_common(TAGS)
     }
-
-
-class Reach(msgspec.Struct, frozen=True):
-    """The full nodes whose occurrences are missing in an answer."""
-
-    silent: list[str] = []  # host names; they are stopped, or did not answer in time
-    outdated: list[str] = []  # their release keeps none
-    unnamed: int = 0  # further ones of both kinds
-    unasked: int = 0  # only neighbours were asked, and so many other nodes are online

@@ -37,6 +37,7 @@ from node.api.schemas.fleet import (
 )
 from node.api.schemas.issues import Action, BundleRow, IssueRow, Panic, Planned, Summary
 from node.api.schemas.jobs import JobList, JobRemoval, JobRow
+from node.api.schemas.occurrences import OccurrenceFilter, OccurrenceList
 from node.api.schemas.patterns import MatchRequest, PatternMerge, PatternRequest, PatternRow
 from node.api.schemas.rules import RuleAdded, RuleRemoval, RuleRequest, RuleRow
 from node.api.schemas.status import ChatTest, Finding, Notified, Reloaded, Status
@@ -121,8 +122,14 @@ class Client:
     def decisions(self, history: bool = False) -> list[DecisionRow]:
         return self._ask("GET", "decisions?history=1" if history else "decisions", list[DecisionRow])
 
-    def show(self, name: str) -> Detail:
-        return self._ask("GET", f"errors/{quote(name, safe='')}", Detail, seconds=LIST_SECONDS)
+    def show(self, name: str, listed: OccurrenceFilter | None = None) -> Detail:
+        """`name`: of an error or an occurrence. `listed`: by default, the neighbours' newest occurrences."""
+        query = f"?{urlencode(msgspec.structs.asdict(listed), errors='replace')}" if listed else ""
+        return self._ask("GET", f"errors/{quote(name, safe='')}{query}", Detail, seconds=LIST_SECONDS)
+
+    def occurrences(self, name: str, wanted: OccurrenceFilter) -> OccurrenceList:
+        query = urlencode(msgspec.to_builtins(wanted), errors="replace")
+        return self._ask("GET", f"errors/{quote(name, safe='')}/occurrences?{query}", OccurrenceList)
 
     def preview(self, name: str) -> Planned:
         return self._ask("GET", f"errors/{quote(name, safe='')}/preview", Planned)

@@ -9,12 +9,13 @@ from aggregator.cluster.light.trouble import BUSY
 from aggregator.issues.triage.orders import read_issue_name
 from aggregator.text import plural, rfc3339
 from node.api.errors.index import OwnErrors, UnknownNameError
-from node.api.errors.queries import ErrorList
-from node.api.errors.search import Selection
+from node.api.errors.queries import NEARBY, ErrorList
+from node.api.errors.search import Matches, Selection
 from node.api.fleet.own_status import read_own_status
 from node.api.metrics import Add, CommonMetrics
 from node.api.refusals import LightNodeError
 from node.api.schemas.errors import Detail, ErrorFilter, Listed
+from node.api.schemas.occurrences import OccurrenceFilter
 from node.api.schemas.status import NOT_JOINED, DeliveryStatus, Finding, Reloaded, Status
 from node.api.services import LightServices
 from node.config import ConfigError
@@ -68,15 +69,15 @@ class LightAnswers(ErrorList):
         log.info("reloaded the settings", changed=changed)
         return Reloaded(changed, [key for key in changed if needs_restart(key)])
 
-    async def show(self, name: str) -> Detail:
+    async def show(self, name: str, listed: OccurrenceFilter = NEARBY) -> Detail:
         if read_issue_name(name):
             raise self.make_refusal()
         try:
-            return await super().show(name)
+            return await super().show(name, listed)
         except UnknownNameError as error:
             raise UnknownNameError(f"{error}. A light node has only its own errors") from None
 
-    async def _select(self, wanted: ErrorFilter, *, folded: bool) -> Selection:
+    async def _select(self, wanted: ErrorFilter, *, folded: bool) -> tuple[Selection, Matches]:
         if wanted.state not in ("", self._index.usual.state):
             raise self.make_refusal()
         return await super()._select(wanted, folded=folded)

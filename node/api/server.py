@@ -37,6 +37,7 @@ from node.api.schemas.errors import NOTE_HEADER, ErrorFilter
 from node.api.schemas.fleet import Ban, Rotate, SettingChange
 from node.api.schemas.issues import Panic
 from node.api.schemas.jobs import JobRemoval
+from node.api.schemas.occurrences import OccurrenceFilter
 from node.api.schemas.patterns import MatchRequest, PatternRequest
 from node.api.schemas.rules import RuleRemoval, RuleRequest
 from node.api.schemas.status import ChatTest
@@ -194,10 +195,18 @@ def light_application(answers: "LightAnswers", metrics: CommonMetrics) -> Starle
 
 
 def _error_handlers(errors: "ErrorList") -> Handlers:
+    def read_filter(request: Request, **usual: object) -> OccurrenceFilter:
+        return msgspec.convert({**usual, **request.query_params}, OccurrenceFilter, strict=False)
+
     return {
         ("GET", "errors"): lambda request: errors.errors(_filter_of(request)),
         ("GET", "search"): lambda request: errors.search(_filter_of(request)),
-        ("GET", "errors/{name}"): lambda request: errors.show(request.path_params["name"]),
+        ("GET", "errors/{name}/occurrences"): lambda request: errors.occurrences(
+            request.path_params["name"], read_filter(request)
+        ),
+        ("GET", "errors/{name}"): lambda request: errors.show(
+            request.path_params["name"], read_filter(request, limit=10, nearby=True)
+        ),
         ("GET", "patterns"): lambda _: errors.patterns.rows(),
         ("POST", "patterns/match"): _with_body(MatchRequest, errors.patterns.match),
         ("GET", "stats"): lambda request: errors.stats(bool(request.query_params.get("brief"))),

@@ -1,7 +1,7 @@
 """The services of the running node that the API reads and commands."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TYPE_CHECKING
 
@@ -47,6 +47,7 @@ class Services:
     schedules: "ScheduleService | None" = None
     eraser: "Eraser | None" = None
     occurrences: "OccurrenceStore | None" = None
+    salts: Sequence[bytes] = field(default=(), repr=False)  # with which the users of SDKs are hashed
 
     @cached_property
     def filers(self) -> "Filers":
@@ -75,6 +76,7 @@ class LightServices:
     seeds: Sequence[str]  # addresses of full nodes
     eraser: "Eraser | None" = None
     occurrences: "OccurrenceStore | None" = None
+    salts: Sequence[bytes] = field(default=(), repr=False)  # with which the users of SDKs are hashed
 
     @property
     def patterns(self) -> "Naming | None":

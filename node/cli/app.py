@@ -96,7 +96,22 @@ def add_queries(verbs: Verbs) -> None:
         "show one error: where it occurs, when it began, and its stack trace",
     )
     verb.flag("--markdown", "print Markdown, for a chat or a coding agent")
+    verb.text("name", f"{ERROR}; or the name of one occurrence", metavar="ERROR")
+    verb = verbs.add_query(
+        "occurrences",
+        "errors.occurrences.occurrences",
+        "list the recent occurrences of an error, with their messages",
+    )
     verb.text("name", ERROR, metavar="ERROR")
+    verb.text(
+        "words",
+        "only those with this id, number, user:ID or TAG:VALUE",
+        metavar="WORD",
+        nargs="*",
+        default=[],
+    )
+    verb.text("--before", "only those that are older than this one", metavar="OCCURRENCE")
+    verb.number("--limit", "show at most N, up to 100")
     verb = verbs.add(
         "explain",
         "errors.preview.explain",

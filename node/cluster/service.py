@@ -23,7 +23,16 @@ from aggregator.cluster.replica import LocalNode, Replica
 from aggregator.issues.creating.election import ranked
 from aggregator.notify.routing import Offer
 from aggregator.reason import Reason
-from node.cluster import direct, history, key_rotation, sample_fetcher, samples, sync, voucher
+from node.cluster import (
+    direct,
+    history,
+    key_rotation,
+    occurrences,
+    sample_fetcher,
+    samples,
+    sync,
+    voucher,
+)
 from node.cluster.attendance import Attendance
 from node.cluster.fleet_file import KEY_NAME, FleetFile
 from node.cluster.gossip import Gossip, Intake
@@ -192,6 +201,11 @@ class Cluster:
         self.direct = direct.Direct(
             identity.peer, network, lambda: list(filter(self.answers_directly, self.neighbours()))
         )
+        self.occurrences = occurrences.OccurrenceSearch(
+            identity.peer,
+            network,
+            lambda: [each for each in self.neighbours() if not self.lacks(each, "occurrences")],
+        )
         self.election = Election(self.replica, self.first_sync, context, eligibility)
         self.history = history.HistoryExchange(
             context, network, counts, state, self._neighbours_with_history, self.election.is_synced
@@ -239,6 +253,7 @@ class Cluster:
         self.network.handle(samples.PROTOCOL, self._for_members(self.samples.handle))
         self.network.handle(sample_fetcher.PROTOCOL, self._for_members(self.fetcher.handle))
         self.network.handle(keeper.PROTOCOL, self._for_members(self.keeper.handle))
+        self.network.handle(occurrences.PROTOCOL, self._for_members(self.occurrences.handle))
         self.network.handle_light(self.light.handle)
         async with trio.open_nursery() as outer:
             network_scope = await outer.start(self._run_network)
@@ -284,9 +299,12 @@ class Cluster:
         return [member.peer for member in sorted(members, key=lambda member: member.joined)]
 
     def _lacks_copies(self, peer: str) -> bool:
-        """A presence may take a minute to arrive, so a neighbour without one is asked for copies, too."""
+        return self.lacks(peer, "copies")
+
+    def lacks(self, peer: str, feature: str) -> bool:
+        """A presence may take a minute to arrive, so a neighbour without one is asked, too."""
         seen = self.replica.peers.seen.get(peer)
-        return seen is not None and "copies" not in seen.presence.features
+        return seen is not None and feature not in seen.presence.features
 
     async def _run_network(self, task_status: trio.TaskStatus[trio.CancelScope]) -> None:
         """Ends after the others, because the last message says that this node leaves."""

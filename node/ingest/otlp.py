@@ -131,7 +131,7 @@ class SdkReceiver(SentryReceiver):
             for event in find_events(item.fields):
                 number += 1
                 record = read_exception(event, item.fields, item.resource, self._salt())
-                personal = (
+                personal: Map = (
                     read_otlp_request(read_attributes(item.fields)) if self._keeps_requests else {}
                 )
                 is_echo = self._echoes.is_echo(record, item.fields, signal, user)

@@ -336,7 +336,7 @@ class SentryReceiver:
             self._remember(key, None)  # its cause was counted
             if cause := self._counted.get(root):
                 self._batcher.escalate(cause, record.severity or severity_of(record), record.ended)
-        personal = read_sentry_request(event) if self._keeps_requests else {}
+        personal = read_sentry_request(event) if self._keeps_requests else Map()
         if not is_small:
             return name, with_personal(pack(record), personal), root
         head = msgspec.json.encode(record)

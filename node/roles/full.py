@@ -143,6 +143,9 @@ async def build(
     )
     eraser = Eraser(store, clock, paths.spools)
     keeper = keep_occurrences(context, ingest, eraser)
+    if cluster:
+        cluster.occurrences.serve(keeper.store.find)
+        cluster.light.keep_occurrences(keeper.store)
     services = Services(
         context,
         known,
@@ -159,6 +162,7 @@ async def build(
         schedules,
         eraser=eraser,
         occurrences=keeper.store,
+        salts=[issue_key, fleet.id] if fleet else [issue_key],
     )
     notifier.news = NewsWatcher(context, known, state, services.filers, issues.outages, window)
     return Parts(

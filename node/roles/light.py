@@ -52,17 +52,27 @@ async def run_role(
     )
     check_ins = sender.check_ins if sender else WaitingCheckIns(store)  # they also wait for a join
     ingest.batcher.on_check_ins(check_ins.record)
-    sentry = SdkReceiver(
-        ingest.batcher, paths.directory, fleet.id if fleet else joiner.fleet_id, ingest.failed_runs
-    )
+    salt = fleet.id if fleet else joiner.fleet_id
+    sentry = SdkReceiver(ingest.batcher, paths.directory, salt, ingest.failed_runs)
     eraser = Eraser(store, clock, paths.spools)
     ingest.batcher.obey(eraser)
     keeper = keep_occurrences(context, ingest, eraser, is_light=True)
     if sender:
         sender.obey(eraser)
+        sender.hand_over(keeper.store)
     seeds = fleet.seeds if fleet else ()
     services = LightServices(
-        context, known, sender, ingest, LoopDelay(LOOK), sentry, joiner, seeds, eraser, keeper.store
+        context,
+        known,
+        sender,
+        ingest,
+        LoopDelay(LOOK),
+        sentry,
+        joiner,
+        seeds,
+        eraser,
+        keeper.store,
+        [salt],
     )
     answers = LightAnswers(services, partial(examine_light_node, services, paths))
     metrics = LightMetrics(services)

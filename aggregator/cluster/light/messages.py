@@ -12,6 +12,7 @@ from aggregator.cluster.membership import DEPTH, Member
 from aggregator.cluster.messages import BadAnswer
 from aggregator.counts.page import Page, PageKey
 from aggregator.counts.tally import MAX_USER, OTHERS, Key
+from aggregator.occurrences.occurrence import Occurrence
 from aggregator.state.check_ins import CheckIn
 from aggregator.state.erasures import ErasureOffer
 from aggregator.text import UNREADABLE, brief
@@ -19,6 +20,7 @@ from aggregator.text import UNREADABLE, brief
 PAGES_SENT = 64  # in one request
 SAMPLES_SENT = 64
 CHECK_INS_SENT = 64
+OCCURRENCES_SENT = 200
 REQUEST_BYTES = 512 * 1024  # of the bodies and records in one request
 ADDRESSES = 16  # in one receipt
 
@@ -58,6 +60,7 @@ class Deliver(msgspec.Struct, frozen=True, tag="deliver", omit_defaults=True):
     excerpt: ExcerptRequest | None = None
     check_ins: Annotated[list[CheckIn], msgspec.Meta(max_length=CHECK_INS_SENT)] = []
     erasures: Hash | None = None  # the tag of the orders that the caller has; None: it wants none
+    occurrences: Annotated[list[Occurrence], msgspec.Meta(max_length=OCCURRENCES_SENT)] = []
 
 
 class Receipt(msgspec.Struct, frozen=True, tag="receipt", omit_defaults=True):
@@ -79,6 +82,7 @@ class Receipt(msgspec.Struct, frozen=True, tag="receipt", omit_defaults=True):
     excerpt: Excerpt | None = None  # if the request has asked, and has another one
     checked_in: bool = False  # it has stored the check-ins, which an earlier release ignores
     erasures: ErasureOffer | None = None  # if the request has another tag
+    occurrences: int = 0  # that the next request may bring
 
 
 class Busy(msgspec.Struct, frozen=True, tag="busy"):

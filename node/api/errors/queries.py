@@ -16,6 +16,7 @@ from aggregator.counts.affected import estimate, merge
 from aggregator.counts.catalog import Entry, entry_of
 from aggregator.counts.history import DAY
 from aggregator.counts.summary import Brief
+from aggregator.counts.tally import counted_name
 from aggregator.counts.trend import UNNAMED, Bins, Part, Scope, most_frequent, parts_of
 from aggregator.issues.due.thresholds import Threshold, find_thresholds, is_ruled
 from aggregator.issues.due.verdict import Verdict
@@ -24,6 +25,7 @@ from aggregator.issues.life.filed import is_closed
 from aggregator.issues.rules.matches import find_rules
 from aggregator.issues.text.content import related_to
 from aggregator.issues.triage.lookups import find_assignees, find_log
+from aggregator.occurrences.occurrence import read_name
 from aggregator.reason import Reason
 from aggregator.records.record import BadRecord, ErrorRecord, decode
 from aggregator.redact import redact_value
@@ -36,9 +38,17 @@ from aggregator.steps import Slowly
 from aggregator.text import rfc3339
 from node.api.errors.census import count_listed
 from node.api.errors.index import OwnErrors
+from node.api.errors.occurrences import row_of
 from node.api.errors.progress import Overall, present_reason
-from node.api.errors.search import Search, Selection, cut_page, sum_up
-from node.api.errors.timeline import decisions_of, events_of, name_machines, series_of, shares_of
+from node.api.errors.search import BadFilterError, Matches, Search, Selection, cut_page, sum_up
+from node.api.errors.timeline import (
+    decisions_of,
+    events_of,
+    find_newest_release,
+    name_machines,
+    series_of,
+    shares_of,
+)
 from node.api.reader import Reader
 from node.api.schemas.errors import (
     DecisionRow,
@@ -49,6 +59,7 @@ from node.api.schemas.errors import (
     IssueRef,
     Stats,
 )
+from node.api.schemas.occurrences import OccurrenceFilter, OccurrenceList
 from node.api.services import CommonServices, Services
 from node.api.triage.deeds import list_deeds
 from node.api.triage.pattern_list import PatternList
@@ -66,6 +77,7 @@ CLOSED = (
     Reason.DUPLICATE_LOST,
 )
 TOP = 10  # errors that the statistics list
+NEARBY = OccurrenceFilter(limit=10, nearby=True)
 RECORDS = 5  # samples in one answer
 
 
@@ -76,6 +88,7 @@ class Listing(NamedTuple):
     bins: Bins
     machines: str  # see `ErrorFilter.list_machines`
     names: dict[int, tuple[str, str]]  # peer id and host name of the machines that were read so far
+    matches: Matches = Matches()
 
 
 class Standing(msgspec.Struct, gc=False):
@@ -109,6 +122,7 @@ class ErrorList:
 
         100,000 rows as objects would take twice the memory.
         """
+        matches = Matches()
         if wanted == ErrorFilter(limit=wanted.limit, list_machines=wanted.list_machines):
             # the ledger has this order at hand
             ledger, scope, bins = self._known.ledger, Scope(), self._search.bins_from(None)
@@ -118,23 +132,31 @@ class ErrorList:
                 min(wanted.limit, ledger.count_signatures()) or None,
             )
         else:
-            found, scope, bins = await self._select(wanted, folded=False)
+            (found, scope, bins), matches = await self._select(wanted, folded=False)
             entries, _ = await run_in_slices(cut_page(found, wanted, self._clock.now()))
         return await run_in_slices(
-            self._list(entries, Listing(scope, bins, wanted.list_machines, {}), _encode_row)
+            self._list(entries, Listing(scope, bins, wanted.list_machines, {}, matches), _encode_row)
         )
 
     async def search(self, wanted: ErrorFilter) -> ErrorPage:
         """Raises `BadFilterError`."""
-        found, scope, bins = await self._select(wanted, folded=True)
+        (found, scope, bins), matches = await self._select(wanted, folded=True)
         entries, total = await run_in_slices(cut_page(found, wanted, self._clock.now()))
         page = await run_in_slices(sum_up(found, bins, self._clock.now()))
         rows = await run_in_slices(
-            self._list(entries, Listing(scope, bins, wanted.list_machines, {}), self._name_row)
+            self._list(entries, Listing(scope, bins, wanted.list_machines, {}, matches), self._name_row)
         )
         policy = self._index.policy
         repositories = {each.lower() for each in (policy.repository, *policy.routes.values()) if each}
-        return replace(page, rows=rows, total=total, repositories=sorted(repositories))
+        is_exact = page.exact and not (matches.findings.matching or matches.by_tag)
+        return replace(
+            page,
+            rows=rows,
+            total=total,
+            repositories=sorted(repositories),
+            exact=is_exact,
+            reach=matches.reach,
+        )
 
     def _name_row(self, row: ErrorRow) -> ErrorRow:
         """A shared row with the title of its outage, or under the name of its pattern."""
@@ -147,8 +169,8 @@ class ErrorList:
         count, total = sum(map(self._known.ledger.count, signatures)), self.patterns.count(signatures)
         return replace(row, signature=row.pattern, title=pattern.title, count=count, total=total)
 
-    async def _select(self, wanted: ErrorFilter, *, folded: bool) -> Selection:
-        return await self._search.select(wanted, folded=folded)
+    async def _select(self, wanted: ErrorFilter, *, folded: bool) -> tuple[Selection, Matches]:
+        return await self._search.select_with_matches(wanted, folded=folded)
 
     def _list(
         self, entries: Iterable[Entry], listing: Listing, convert: Callable[[ErrorRow], T]
@@ -170,7 +192,8 @@ class ErrorList:
                 if not is_rare:
                     yield from self._add_progress(standings[group], outages)
             for row in (yield from self._rows([entry.signature], standings[group], listing)):
-                rows.append(convert((yield from self._with_trend(row, entry, listing))))
+                row = yield from self._with_trend(row, entry, listing)
+                rows.append(convert(_with_matches(row, entry, listing.matches)))
         return rows
 
     def _with_machines(
@@ -359,19 +382,33 @@ class ErrorList:
         excluded = max(count - nearest.total.count, 0) if verdict.state == "new" else 0
         return replace(row, threshold=nearest.needed, excluded=excluded)
 
-    async def show(self, name: str) -> Detail:
-        """Raises `UnknownNameError`."""
-        group = self._index.canonical(named := self._index.find(name))
+    async def occurrences(self, name: str, wanted: OccurrenceFilter) -> OccurrenceList:
+        """Raises `UnknownNameError` and `BadFilterError`."""
+        if rest := self._search.occurrences.read_keys(wanted.text).rest:
+            raise BadFilterError(
+                f"occurrences cannot be found by {rest[:40]!r}: use an id, a number of three digits or more, "
+                "user:ID or TAG:VALUE"
+            )
+        signatures = signatures_of(self._index.canonical(self._index.find(name)), self._known)
+        return await self._search.occurrences.list_of(signatures, wanted)
+
+    async def show(self, name: str, listed: OccurrenceFilter = NEARBY) -> Detail:
+        """An error, perhaps by the name of one occurrence. Raises `UnknownNameError`."""
+        finder = self._search.occurrences
+        opened = await finder.open(id) if (id := read_name(name)) else None
+        group = self._index.canonical(
+            named := self._index.find(opened.row.signature if opened else name)
+        )
         verdicts = await run_in_slices(self._index.judge(group))
         signatures, repository = signatures_of(group, self._known), verdicts[0].repository
         related = await run_in_slices(related_to(group, repository, self._known))
         first = self._known.ledger.all_signatures_of(named) if pattern_of(self._state, group) else ()
         sampled = dict.fromkeys([*first, *signatures])  # a member of a pattern shows its own sample
-        records = await self._read_samples(sampled) or await self._fetch_samples(group)
+        parts, groups = await run_in_slices(self._parts_of(signatures)), joined(self._state, group)
+        records = [opened.record] if opened else await self._choose_samples(group, list(sampled), parts)
         # redaction keeps the first items of a list, but the last log lines matter most
         records = [replace(each, logs=each.logs[-limits.CONTEXT_ITEMS :]) for each in records]
         plain = map(msgspec.to_builtins, records)  # redacting a crafted one takes up to a second
-        parts, groups = await run_in_slices(self._parts_of(signatures)), joined(self._state, group)
         hours, days = series_of(parts, self._clock.now(), self._known.ledger.horizon)
         outage = await run_in_slices(known_total(group, self._known)) if is_outage(group) else None
         return Detail(
@@ -392,7 +429,25 @@ class ErrorList:
             titles={other.group: other.title for other in related},
             pattern=await run_in_slices(self.patterns.describe_group(group, records)),
             erased=self._find_erasure(signatures),
+            occurrences=await finder.list_of(signatures, listed),
+            opened=opened.row if opened else None,
+            personal=opened.personal if opened else {},
         )
+
+    async def _choose_samples(
+        self, group: str, signatures: list[str], parts: list[Part]
+    ) -> list[ErrorRecord]:
+        """Those of the newest release come first, so that a regression shows its own stack trace."""
+        records = await self._read_samples(signatures) or await self._fetch_samples(group)
+        if not (release := find_newest_release(parts)):
+            return records
+        records.sort(key=lambda each: counted_name(each.release) != release)
+        if records and counted_name(records[0].release) == release:
+            return records
+        newer = await self._search.occurrences.find_record(
+            signatures, release
+        )  # its sample is elsewhere
+        return [newer, *records][:RECORDS] if newer else records
 
     def _find_erasure(self, signatures: Iterable[str]) -> str:
         """The latest cut-off that came after an occurrence of these errors."""
@@ -494,6 +549,15 @@ class ErrorQueries(ErrorList, Reader):
         total = await run_in_slices(known_total(group, self._known))
         sample = await self._issues.read_sample(total) if total else None
         return [sample] if sample else []
+
+
+def _with_matches(row: ErrorRow, entry: Entry, matches: Matches) -> ErrorRow:
+    signatures = entry.members or [entry.signature]
+    if not any(each in matches.findings.matching for each in signatures):
+        return replace(row, exact=False) if matches.by_tag and row.matched > 1 else row
+    matching, kept = matches.findings.count(signatures)
+    rows = [row_of(each) for each in matches.findings.headings if each.signature in signatures]
+    return replace(row, exact=False, occurrences=rows, kept_matching=matching, kept=kept)
 
 
 def _user_of(sample: ErrorRecord) -> int | None:

@@ -13,6 +13,8 @@ from aggregator.counts.history import DAY, KEPT_DAYS
 from aggregator.counts.sums import machine_id
 from aggregator.counts.tally import counted_name
 from aggregator.counts.trend import HOUR, Bins, Scope
+from aggregator.occurrences.findings import Findings, Question
+from aggregator.occurrences.occurrence import make_id
 from aggregator.search.query import WORDS as WORDS
 from aggregator.search.query import Pair
 from aggregator.state import kinds
@@ -21,7 +23,9 @@ from aggregator.steps import Slowly
 from aggregator.text import rfc3339
 from aggregator.times import BadTimeError, seconds_since
 from node.api.errors.index import OwnErrors
+from node.api.errors.occurrences import FIELDS, OccurrenceFinder
 from node.api.schemas.errors import ErrorFilter, ErrorPage
+from node.api.schemas.occurrences import Reach
 from node.api.services import CommonServices
 from node.clock import run_in_slices
 from node.store.sample_index import SampleIndex
@@ -44,9 +48,18 @@ class Selection(NamedTuple):
     bins: Bins  # of each row's trend
 
 
+class Matches(NamedTuple):
+    """What the text of a search says about single occurrences."""
+
+    findings: Findings = Findings()
+    reach: Reach | None = None  # None: the text has no id and no tag
+    by_tag: bool = False  # a tag has selected the errors, which only some of their occurrences may have
+
+
 class Search:
     def __init__(self, services: CommonServices, errors: OwnErrors) -> None:
         self._known, self._context, self._errors = services.known, services.context, errors
+        self.occurrences = OccurrenceFinder(services)
         self._samples = SampleIndex(services.context.store)
         if services.eraser:
             services.eraser.on_deleted(lambda _: self._samples.clear())
@@ -66,19 +79,55 @@ class Search:
 
         `folded`: merged errors share one entry, and so do those of an outage.
         """
+        return (await self.select_with_matches(wanted, folded=folded))[0]
+
+    async def select_with_matches(
+        self, wanted: ErrorFilter, *, folded: bool
+    ) -> tuple[Selection, Matches]:
         if refusal := wanted.why_too_long():
             raise BadFilterError(refusal)
         text, filters = wanted.text.strip(), list[Pair]()
         start = self._find_start(wanted.since or (f"{KEPT_DAYS}d" if text else ""))
         entries = await run_in_slices(self._catalog.entries(self._context.clock.now()))
+        matches = Matches()
         if text:
-            entries, filters = await self._text.select(entries, text)
-        wanted = _add_filters(wanted, filters)
+            found, filters, tags = await self._text.select_with_tags(entries, text)
+            wanted = _add_filters(wanted, filters)
+            more, matches = await self._find_occurrences(entries, wanted, start or 0)
+            entries = (
+                list({each.signature: each for each in (*found, *more)}.values()) if more else found
+            )
+            matches = matches._replace(by_tag=bool(tags))
         names = (wanted.service, wanted.release, wanted.environment)
         service, release, environment = map(counted_name, names)
         machines = self._find_machines(wanted.machine)
         scope = Scope(start, service, release, environment, machines, any_case=bool(filters))
-        return await run_in_slices(self._select(entries, wanted, scope, folded))
+        return await run_in_slices(self._select(entries, wanted, scope, folded)), matches
+
+    async def _find_occurrences(
+        self, entries: list[Entry], wanted: ErrorFilter, start: float
+    ) -> tuple[list[Entry], Matches]:
+        """An occurrence must have the ids and tags of the text, and its error the other words."""
+        keys = self.occurrences.read_keys(wanted.text)
+        if not keys.terms:
+            return [], Matches()
+        question = Question(terms=keys.terms, since=make_id(start))
+        fields = {key: value for key in FIELDS if (value := counted_name(getattr(wanted, key)))}
+        found, reach = await self.occurrences.ask(replace(question, fields=fields))
+        # All occurrences have a word of their title, such as 503.
+        entries = await run_in_slices(
+            keep(
+                entries,
+                lambda each: (
+                    each.signature in found.matching
+                    and not all(word in each.text for word in keys.words)
+                ),
+            )
+        )
+        if entries and keys.rest:
+            entries, _ = await self._text.select(entries, keys.rest)
+        matching = {each.signature: found.matching[each.signature] for each in entries}
+        return entries, Matches(replace(found, matching=matching), reach)
 
     def _select(
         self, entries: list[Entry], wanted: ErrorFilter, scope: Scope, folded: bool

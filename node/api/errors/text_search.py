@@ -26,6 +26,12 @@ class TextSearch:
 
     async def select(self, entries: list[Entry], given: str) -> tuple[list[Entry], list[Pair]]:
         """The matching entries, and the `FILTERS` in the text, which the caller applies. Raises `StoreError`."""
+        return (await self.select_with_tags(entries, given))[:2]
+
+    async def select_with_tags(
+        self, entries: list[Entry], given: str
+    ) -> tuple[list[Entry], list[Pair], list[str]]:
+        """The same with the tags that a sample of each entry has."""
         text = tidy(given)
         pasted = is_pasted(text)
         pairs = find_pairs(text, is_pasted=pasted)
@@ -37,7 +43,7 @@ class TextSearch:
             entries = await self._with_text(entries, rest, details=True)
         tags = [each.word for each in pairs if each.key not in FILTERS]
         entries = await self._with_words(entries, tags, details=True)
-        return entries, [each for each in pairs if each.key in FILTERS]
+        return entries, [each for each in pairs if each.key in FILTERS], tags
 
     async def _can_filter(self, entries: list[Entry], pair: Pair, pasted: bool) -> bool:
         """`db:5432` is no tag, because no sample has such a field."""

@@ -1,5 +1,6 @@
 """When and where one error occurred, and what people decided."""
 
+import re
 from collections import Counter
 from collections.abc import Container, Iterable, Sequence
 
@@ -49,6 +50,17 @@ def name_machines(ids: Iterable[int], known: Knowledge) -> Slowly[dict[int, tupl
         names = machine_names(known.shared, peers.values())
         named |= {machine: (peer, names[peer]) for machine, peer in peers.items()}
     return named
+
+
+def find_newest_release(parts: Iterable[Part]) -> str:
+    """The one that began to fail last; empty unless there are several. Within a window, the higher version wins."""
+    began: dict[str, float] = {}
+    for part in parts:
+        for release in part.counted.releases.keys() - {"", OTHER}:
+            began[release] = min(part.at, began.get(release, part.at))
+    if len(began) < 2:
+        return ""
+    return max(began, key=lambda each: (began[each], [*map(int, re.findall(r"[0-9]+", each))]))
 
 
 def shares_of(parts: Sequence[Part], known: Knowledge) -> Slowly[Shares]:

@@ -5,6 +5,7 @@ from typing import Annotated, Any, Literal
 import msgspec
 
 from aggregator import limits
+from node.api.schemas.occurrences import OccurrenceList, OccurrenceRow, Reach
 from node.api.schemas.patterns import PatternRow
 from node.api.schemas.rules import RuleRow
 from node.upgrade.fields import OldRow
@@ -88,6 +89,10 @@ class ErrorRow(OldRow, msgspec.Struct, frozen=True, kw_only=True):
     regression: bool = False  # it has returned after a fix, and was not resolved since
     assignees: list[str] = []  # of its issue
     repository: str = ""  # that has its issue, or would get it
+    # If a search has found single occurrences: the newest ones, their number, and that of all that are kept.
+    occurrences: list[OccurrenceRow] = []
+    kept_matching: int = 0
+    kept: int = 0
 
     @property
     def issues(self) -> list[IssueRef]:
@@ -113,6 +118,7 @@ class ErrorPage(msgspec.Struct, frozen=True, kw_only=True):
     rising: int
     new_by_release: dict[str, int]  # the releases that brought the most new errors
     repositories: list[str] = []  # that get the issues of the fleet
+    reach: Reach | None = None  # if the text was searched in occurrences
 
 
 class Series(msgspec.Struct, frozen=True):
@@ -172,6 +178,9 @@ class Detail(OldRow, msgspec.Struct, frozen=True):
     rules: list[RuleRow] = []  # that match some of its occurrences
     erased: str = ""  # RFC 3339: an operator erased its samples up to then; empty: never
     title: str = ""  # of an outage; its errors keep their own
+    occurrences: OccurrenceList = OccurrenceList()
+    opened: OccurrenceRow | None = None  # the name was that of an occurrence, which is the only record
+    personal: dict[str, str] = {}  # of that one: the user's hash, and what `occurrences.requests` keeps
 
 
 class Listed(msgspec.Struct, frozen=True):

@@ -55,7 +55,7 @@ SHARES = 6  # names in one line
 AT_LEAST = "≥ means at least: the SDK drops repeats. See Dedupe in docs/sentry.md."
 INEXACT = "The filter only selects rows marked with ≤: their stored counts cannot be split by it."
 ONLY_SAMPLES = (
-    "Only a few samples of each error are kept, so a value such as an order number may be in none of them. "
+    "A machine keeps 100 occurrences of an error, then one a minute, for seven days. So an id may be in none of them. "
     "Search for the whole message instead. A filter needs whole names and no space, as in environment:production."
 )
 TURN_ON = "aggregator enable --github-repo OWNER/REPOSITORY"

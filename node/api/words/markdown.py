@@ -12,6 +12,7 @@ from aggregator.text import exact_block, exact_span, how_often, restore, truncat
 from node.api.schemas.errors import Detail, ErrorRow
 from node.api.schemas.patterns import PatternRow
 from node.api.words.answers import change_text, literal, reason_text, share_texts
+from node.api.words.occurrences import common_texts
 from node.api.words.patterns import pattern_facts
 from node.api.words.rules import rule_facts
 
@@ -72,6 +73,11 @@ def error_markdown(detail: Detail, *, sdk_variables: bool = True) -> str:
         ("Trend", change_text(row)),
         ("By hour, until now", " ".join(map(str, detail.hours.counts))),
         *((name, exact_span(text)) for name, text in share_texts(detail.shares)),
+        *(("In common", exact_span(" = ".join(each))) for each in common_texts(detail.occurrences)),
+        (
+            "Occurrence",
+            exact_span(f"{one.name} at {one.at} on {one.machine}") if (one := detail.opened) else "",
+        ),
         ("State", reason_text(row)),
         *((name, exact_span(text)) for name, text in rule_facts(detail.rules)),
         ("Muted because", (reason := reason_of(detail.mute)) and exact_span(reason)),

@@ -37,9 +37,11 @@ from node.api.words.answers import (
     state_text,
     threshold_text,
 )
+from node.api.words.occurrences import kept_text
 from node.api.words.patterns import pattern_facts
 from node.api.words.rules import rule_facts
 from node.cli.command import Answer, Cli
+from node.cli.errors.occurrences import detail_parts, reach_lines, rows_table
 from node.cli.tables import BOLD, GAP, fields, paint, table, wrap_fields
 
 SHOWN = 50  # errors on a terminal without --limit
@@ -49,6 +51,7 @@ SERVICE = 16  # characters in a row
 ENVIRONMENT = 14
 TREND = 9  # bars in a row
 BARS = "·▁▂▃▄▅▆▇█"
+FOUND = 5  # occurrences that a search prints
 MEMBERS = 10  # of a pattern that `show` prints
 LOG_LINES = 10  # that `show` prints
 
@@ -84,7 +87,7 @@ def errors(
     if cli.as_json:
         return Answer(cli.node.errors(wanted), errors_table)
     found = cli.node.search(replace(wanted, list_machines="none"))
-    return Answer(found.rows, lambda _: page_text(found, wanted))
+    return Answer(found.rows, lambda _: "\n".join([page_text(found, wanted), *reach_lines(found.reach)]))
 
 
 def search_text(words: Sequence[str]) -> str:
@@ -105,7 +108,7 @@ def page_text(page: ErrorPage, wanted: ErrorFilter) -> str:
     if not page.rows and (wanted.text or wanted.state or wanted.severity):
         return f"No errors match.{hint}"
     lines = [errors_table(page.rows)]
-    if not all(row.exact for row in page.rows):
+    if not all(row.exact or row.kept_matching for row in page.rows):
         lines.append(textwrap.fill(INEXACT, LINE))
     if any(row.at_least for row in page.rows):
         lines.append(AT_LEAST)
@@ -116,6 +119,11 @@ def page_text(page: ErrorPage, wanted: ErrorFilter) -> str:
         listed = Listed(page.total, sum(row.state == "muted" for row in page.rows))
         note = f" {COUNTING}" if any(row.members > 1 for row in page.rows) else ""
         lines.append(f"{plural(page.total, 'error')}{muted_text(listed)}.{note}")
+    if found := sorted(
+        (each for row in page.rows for each in row.occurrences), key=lambda each: each.name
+    ):
+        lines += ["", rows_table(found[: -FOUND - 1 : -1]), "To see one: aggregator show OCCURRENCE"]
+        lines += ["To list more: aggregator occurrences ERROR WORD"] if found[FOUND:] else []
     return "\n".join(lines)
 
 
@@ -154,7 +162,7 @@ def cells_of(row: ErrorRow) -> tuple[str, ...]:
         remarks.append(f"@{first_of(row.assignees)}")
     return (
         (outage or row.signature)[:NAME],
-        f"{bound_sign(row)}{row.matched or row.count:,}",
+        kept_text(row) or f"{bound_sign(row)}{row.matched or row.count:,}",
         ago(row.last_seen),
         state_text(row),
         sparkline(row.trend, TREND) + ("↑" if row.rise else ""),
@@ -218,6 +226,7 @@ def detail_text(detail: Detail) -> str:
     ]
     if any(value for _, value in links):
         parts.append(fields((name, value) for name, value in links if value))
+    parts += detail_parts(detail)
     if detail.records:  # --json shows all of them
         record = msgspec.convert(detail.records[0], ErrorRecord)
         lines = trace(record).expandtabs().splitlines() or [f"{record.type_name}: {record.message}"]

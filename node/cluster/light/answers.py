@@ -28,9 +28,11 @@ from aggregator.state.check_ins import RecordCheckIns
 from aggregator.state.lookups import erasures_of
 from node.clock import Clock
 from node.cluster.light.keeper import ParcelKeeper
+from node.cluster.light.occurrences import HandedOccurrences
 from node.cluster.light.pattern_offer import PatternOffer
 from node.cluster.network import Network
 from node.store import StoreError
+from node.store.occurrences import OccurrenceStore
 
 log = structlog.get_logger("light")
 
@@ -53,11 +55,15 @@ class CallAnswers:
         self._clock, self._find_keys = clock, find_keys
         self._is_closed = False
         self._recorders: list[RecordCheckIns] = []
+        self._occurrences: HandedOccurrences | None = None
         self.patterns = PatternOffer(replica.state, is_synced)
 
     def on_check_ins(self, record: RecordCheckIns) -> None:
         """Call `record` with the check-ins of each request, before its answer."""
         self._recorders.append(record)
+
+    def keep_occurrences(self, store: OccurrenceStore) -> None:
+        self._occurrences = HandedOccurrences(store)
 
     def close(self) -> None:
         """This node stops soon, and may never return. From now on callers must try another one."""
@@ -100,6 +106,9 @@ class CallAnswers:
             addresses=self._find_addresses(),
             network_keys=self._find_keys(),
         )
+        if self._occurrences:
+            allowed = self._occurrences.take(request.occurrences, request.proof.name)
+            receipt = replace(receipt, occurrences=allowed)
         offer = erasures_of(replica.state).offer
         if offer.cutoffs and request.erasures not in (None, offer.tag):
             receipt = replace(receipt, erasures=offer)

@@ -25,6 +25,7 @@ from node.cluster.light.waiting_check_ins import WaitingCheckIns
 from node.context import Context
 from node.store import StoreError
 from node.store.delivery import SenderState
+from node.store.occurrences import OccurrenceStore
 
 log = structlog.get_logger("light")
 
@@ -73,13 +74,19 @@ class CallRound:
         self._context, self._credentials, self._state = context, credentials, state
         self._patterns, self._open_call, self._check_ins = patterns, open_call, check_ins
         self._erasures: ReceivedErasures | None = None
+        self._occurrences: OccurrenceStore | None = None
         self._stagger = Stagger()
         self._keys = state.contacts.order_keys(credentials.file.network_keys, context.clock.now())
         self._routes: list[Route] = []
         self._declining: set[str] = set()  # peers; one may have several addresses
 
-    async def run(self, addresses: Sequence[str], erasures: ReceivedErasures | None = None) -> None:
-        self._erasures = erasures
+    async def run(
+        self,
+        addresses: Sequence[str],
+        erasures: ReceivedErasures | None = None,
+        occurrences: OccurrenceStore | None = None,
+    ) -> None:
+        self._erasures, self._occurrences = erasures, occurrences
         self._routes = [
             Route(address, key, peer_in(address)) for key in self._keys for address in addresses
         ]
@@ -143,6 +150,8 @@ class CallRound:
         await self._stagger.take_turn()
         self.result = route.result = await conversation.deliver(self._check_ins, self._erasures)
         self.trouble = conversation.trouble
+        if self._occurrences and self.result is CallResult.DONE:
+            await conversation.hand_over(self._occurrences)
 
     def _note_contacts(self) -> None:
         """Only the right key tells something about an address."""

@@ -1,4 +1,4 @@
-"""The requests of one call, from the light node's side: identify, join, check-ins, pages, samples and patterns."""
+"""The requests of one call, from the light node's side: identify, join, check-ins, pages, and their details."""
 
 import contextlib
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
@@ -10,7 +10,9 @@ import trio
 from aggregator.cluster.light.delivery import fill_requests, is_sign_of_life
 from aggregator.cluster.light.excerpt import ExcerptRequest
 from aggregator.cluster.light.messages import (
+    OCCURRENCES_SENT,
     PAGES_SENT,
+    REQUEST_BYTES,
     SAMPLES_SENT,
     Busy,
     Deliver,
@@ -28,17 +30,21 @@ from aggregator.cluster.light.schedule import SPACING, CallResult
 from aggregator.cluster.light.trouble import BUSY, CLOCK_BEHIND, CallTrouble, explain_rejection
 from aggregator.cluster.messages import BadAnswer
 from aggregator.counts.page import BadPage, Content, Origin, PageKey, read_body
+from aggregator.occurrences.occurrence import Occurrence
 from aggregator.reason import Reason
 from aggregator.state import MACHINE_CHARS
 from aggregator.state.check_ins import CheckIn
+from node.cluster import NetworkError
 from node.cluster.light.credentials import Credentials
 from node.cluster.light.received_erasures import ReceivedErasures
 from node.cluster.light.received_patterns import ReceivedPatterns
 from node.cluster.light.waiting_check_ins import WaitingCheckIns
 from node.config.values import is_seed
 from node.context import Context
+from node.store import StoreError
 from node.store.count_tables import StoredCounts
 from node.store.delivery import SenderState, find_newest_samples
+from node.store.occurrences import OccurrenceStore
 from node.store.store import read_sample
 
 A = TypeVar("A", Identified, Receipt)
@@ -71,6 +77,7 @@ class Conversation:
         self._state, self._deliveries = state, state.deliveries
         self._peer, self._ask = peer, ask
         self._erasures: ReceivedErasures | None = None
+        self._allowed = 0  # occurrences, by the last receipt
 
     async def identify(self) -> None:
         """Let the node prove its full membership, unless it has done so before."""
@@ -102,6 +109,13 @@ class Conversation:
                 return CallResult.UNFINISHED if is_pressing else CallResult.DONE
             if pages and trio.current_time() > end and not deliveries.pages[due[0]].refusal:
                 return CallResult.UNFINISHED
+
+    async def hand_over(self, store: OccurrenceStore) -> None:
+        """Call it after `deliver`. It raises nothing. If the request fails, its occurrences stay only here."""
+        most = min(self._allowed, OCCURRENCES_SENT)
+        with contextlib.suppress(Declined, BadAnswer, NetworkError, StoreError):
+            if most > 0 and (chosen := await store.take_unsent(most, REQUEST_BYTES)):
+                await self._send(occurrences=chosen)
 
     async def _join(self) -> None:
         """It brings no pages. Otherwise a lost answer would leave the fleet with a proof that this node lacks."""
@@ -189,13 +203,17 @@ class Conversation:
         samples: Iterable[LightSample] = (),
         excerpt: ExcerptRequest | None = None,
         check_ins: Iterable[CheckIn] = (),
+        occurrences: Iterable[Occurrence] = (),
     ) -> Receipt:
         file, state, own = self._credentials.file, self._state, self._deliveries
         proof = LightProof(file.member, own.name, own.lost, own.version, own.erases)
         signed = [self._credentials.sign(page) for page, _ in pages]
         held = self._erasures.tag if self._erasures else None
-        request = Deliver(proof, file.path, signed, list(samples), excerpt, list(check_ins), held)
+        request = Deliver(
+            proof, file.path, signed, list(samples), excerpt, list(check_ins), held, list(occurrences)
+        )
         receipt = await self._request(request, Receipt)
+        self._allowed = receipt.occurrences
         self._credentials.on_receipt(receipt)
         if file.member.signature and file.member != self._credentials.file.member:
             own.on_admitted_again(self._clock.now())

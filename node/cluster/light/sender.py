@@ -35,6 +35,7 @@ from node.store.counts import CountStore
 from node.store.delivery import NAME, read_sender_state
 from node.store.delivery import count_undelivered as count_undelivered
 from node.store.eraser import Eraser
+from node.store.occurrences import OccurrenceStore
 from node.store.store import Sample, put_value
 
 log = structlog.get_logger("light")
@@ -73,6 +74,7 @@ class LightSender:
         self._state = context.store.read_nowait(lambda db: read_sender_state(db, identity.peer, file.id))
         self.patterns = ReceivedPatterns(context.store, file.id)  # for ingest
         self._erasures: ReceivedErasures | None = None
+        self._occurrences: OccurrenceStore | None = None
         self._erased: set[str] = set()  # signatures that have had no sample since the last order
         self.check_ins = WaitingCheckIns(context.store, lambda: self._on_new_errors({}))
         self._deliveries, self._contacts = self._state.deliveries, self._state.contacts
@@ -93,6 +95,10 @@ class LightSender:
         """Ask for orders to erase in each call."""
         self._erasures = ReceivedErasures(eraser)
         eraser.on_deleted(self._on_erased)
+
+    def hand_over(self, occurrences: OccurrenceStore) -> None:
+        """They go with the calls that counts need, and cause none."""
+        self._occurrences = occurrences
 
     async def run(self, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Call whenever it is due, until cancelled."""
@@ -205,7 +211,9 @@ class LightSender:
             )
             try:
                 addresses = self._contacts.order(self._deliveries.find_holders(), now, self._chance)
-                await attempts.run(self.check_ins.order(addresses, self._contacts), self._erasures)
+                await attempts.run(
+                    self.check_ins.order(addresses, self._contacts), self._erasures, self._occurrences
+                )
             finally:
                 self._trouble = attempts.trouble
                 self._plan_next_call(attempts.result)

@@ -1,0 +1,151 @@
+"""Finds single occurrences on this machine and in the fleet, and says which machines have not answered."""
+
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from typing import NamedTuple, get_args
+
+from msgspec.structs import replace
+
+from aggregator.occurrences.findings import ERRORS, ROWS, Field, Findings, Question, find_common
+from aggregator.occurrences.occurrence import Heading, name_id, read_body, read_name
+from aggregator.records.record import BadRecord, ErrorRecord
+from aggregator.search.keys import Keys, read_keys
+from aggregator.state import machine_name
+from aggregator.text import rfc3339
+from node.api.errors.index import UnknownNameError
+from node.api.schemas.occurrences import OccurrenceFilter, OccurrenceList, OccurrenceRow, Reach
+from node.api.services import CommonServices, Services
+from node.api.words.occurrences import reach_text
+from node.store import StoreError
+
+NAMED = 5  # machines that have not answered
+FIELDS: tuple[Field, ...] = get_args(Field)
+
+
+class Opened(NamedTuple):
+    row: OccurrenceRow
+    record: ErrorRecord
+    personal: dict[str, str]
+
+
+class OccurrenceFinder:
+    def __init__(self, services: CommonServices) -> None:
+        self._services, self._store = services, services.occurrences
+        self._cluster = services.cluster if isinstance(services, Services) else None
+
+    def read_keys(self, text: str) -> Keys:
+        return read_keys(text, self._services.salts)
+
+    async def ask(self, question: Question, *, everywhere: bool = True) -> tuple[Findings, Reach]:
+        store, cluster = self._store, self._cluster
+        if not (store and cluster and cluster.is_running):
+            return await self._ask_here(question), Reach()
+        found = await cluster.occurrences.ask(question, everywhere=everywhere)
+        # Another node may not have carried out an order yet.
+        headings = [each for each in found.headings if not store.is_erased(each)]
+        return replace(found, headings=headings), self._find_reach(found.answered, everywhere)
+
+    async def list_of(self, signatures: Iterable[str], wanted: OccurrenceFilter) -> OccurrenceList:
+        """Raises `UnknownNameError`."""
+        names, keys, limit = list(signatures)[:ERRORS], self.read_keys(wanted.text), wanted.limit
+        question = Question(
+            names,
+            keys.terms,
+            fields={key: each.value for key in FIELDS for each in keys.filters if each.key == key},
+            before=_read_place(wanted.before),
+            after=_read_place(wanted.after),
+            rows=min(limit + 1, ROWS),
+            with_tags=True,
+        )
+        if not names:
+            return OccurrenceList()
+        found, reach = await self.ask(question, everywhere=not wanted.nearby)
+        matching, kept = found.count(names)
+        has_more = len(found.headings) == question.rows and matching > limit
+        return OccurrenceList(
+            rows=list(
+                map(row_of, found.headings[-limit:] if question.after else found.headings[:limit])
+            ),
+            matching=matching,
+            kept=kept,
+            has_older=has_more or bool(question.after),
+            has_newer=has_more if question.after else bool(question.before),
+            common=find_common(found.tags),
+            compared=found.compared,
+            reach=reach,
+        )
+
+    async def open(self, id: int, *, everywhere: bool = True) -> Opened:
+        """Raises `UnknownNameError`."""
+        found, reach = await self._ask_here(Question(opened=id)), Reach()
+        if not found.body:
+            found, reach = await self.ask(Question(opened=id), everywhere=everywhere)
+        with suppress(BadRecord):
+            if found.headings:
+                return Opened(row_of(found.headings[0]), *read_body(found.body))
+        why = (
+            reach_text(reach)
+            or "Occurrences stay for seven days, unless they are erased or room runs out."
+        )
+        raise UnknownNameError(f"no machine within reach has the occurrence {name_id(id)}. {why}")
+
+    async def find_record(self, signatures: Sequence[str], release: str) -> ErrorRecord | None:
+        """The newest one of a release that this node or a neighbour has."""
+        question = Question(list(signatures)[:ERRORS], fields={"release": release}, rows=1)
+        for heading in (await self.ask(question, everywhere=False))[0].headings:
+            with suppress(UnknownNameError):
+                return (await self.open(heading.id, everywhere=False)).record
+        return None
+
+    async def _ask_here(self, question: Question) -> Findings:
+        with suppress(StoreError):  # `status` shows it
+            if store := self._store:
+                found = await store.find(question)
+                return replace(
+                    found, headings=[each for each in found.headings if not store.is_erased(each)]
+                )
+        return Findings()
+
+    def _find_reach(self, answered: Sequence[str], everywhere: bool) -> Reach:
+        if (cluster := self._cluster) is None:
+            return Reach()
+        replica, neighbours = cluster.replica, cluster.neighbours()
+        online = {replica.peer, *neighbours, *replica.peers.here(self._services.context.clock.elapsed())}
+        asked = online if everywhere else {replica.peer, *neighbours}
+        absences = sorted(cluster.attendance.absences().items(), key=lambda each: -each[1].since)
+        absent = [peer for peer, each in absences if not each.former and peer not in online]
+        missing = [
+            peer
+            for peer in (*sorted(asked), *absent)
+            if peer not in answered and replica.is_member(peer)
+        ]
+        names = {peer: machine_name(replica.state, peer) for peer in missing[:NAMED]}
+        return Reach(
+            silent=[name for peer, name in names.items() if not cluster.lacks(peer, "occurrences")],
+            outdated=[name for peer, name in names.items() if cluster.lacks(peer, "occurrences")],
+            unnamed=len(missing) - len(names),
+            unasked=len(online - asked),
+        )
+
+
+def row_of(heading: Heading) -> OccurrenceRow:
+    return OccurrenceRow(
+        name=name_id(heading.id),
+        signature=heading.signature,
+        at=rfc3339(heading.seconds),
+        machine=heading.machine,
+        service=heading.service,
+        release=heading.release,
+        environment=heading.environment,
+        count=heading.count,
+        message=heading.message,
+        logged=heading.logged,
+    )
+
+
+def _read_place(name: str) -> int:
+    if name and not read_name(name):
+        raise UnknownNameError(
+            f"{name[:40]!r} is not the name of an occurrence: copy one that begins with o1-"
+        )
+    return read_name(name)

@@ -1,0 +1,52 @@
+"""The JSON about single occurrences."""
+
+from typing import Annotated
+
+import msgspec
+
+from aggregator import limits
+
+ROWS = 100
+
+
+class OccurrenceFilter(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """Which occurrences of an error to list."""
+
+    text: Annotated[str, msgspec.Meta(max_length=limits.SEARCH_CHARS)] = ""  # ids, tags and filters
+    before: str = ""  # the name of an occurrence
+    after: str = ""
+    limit: Annotated[int, msgspec.Meta(ge=1, le=ROWS)] = ROWS
+    nearby: bool = False  # ask only the neighbours
+
+
+class OccurrenceRow(msgspec.Struct, frozen=True, kw_only=True):
+    name: str  # `show` takes it
+    signature: str
+    at: str
+    machine: str
+    service: str
+    release: str
+    environment: str
+    count: int  # above 1 if its sender has folded repeats into it
+    message: str  # its beginning
+    logged: str  # the sentence with which it was logged
+
+
+class Reach(msgspec.Struct, frozen=True):
+    """The full nodes whose occurrences are missing in an answer."""
+
+    silent: list[str] = []  # host names; they are stopped, or did not answer in time
+    outdated: list[str] = []  # their release keeps none
+    unnamed: int = 0  # further ones of both kinds
+    unasked: int = 0  # only neighbours were asked, and so many other nodes are online
+
+
+class OccurrenceList(msgspec.Struct, frozen=True, kw_only=True):
+    rows: list[OccurrenceRow] = []  # the newest first
+    matching: int = 0  # on all pages
+    kept: int = 0  # of this error, whatever the filter
+    has_older: bool = False
+    has_newer: bool = False
+    common: dict[str, dict[str, int]] = {}  # by tag: its commonest values among the `compared` ones
+    compared: int = 0  # the newest of the matching ones
+    reach: Reach = Reach()

@@ -1,0 +1,70 @@
+"""Occurrences in words for people. The command line and the web page share them."""
+
+from aggregator.text import join_with_and, plural
+from node.api.schemas.errors import ErrorRow
+from node.api.schemas.occurrences import OccurrenceList, OccurrenceRow, Reach
+
+NONE_KEPT = (
+    "No occurrence is kept. They stay for seven days, unless they are erased or `occurrences.size` is 0."
+)
+
+
+def kept_text(row: ErrorRow) -> str:
+    """`2 of 40 kept`; empty unless a search has found single occurrences."""
+    return f"{row.kept_matching:,} of {row.kept:,} kept" if row.kept_matching else ""
+
+
+def count_text(found: OccurrenceList) -> str:
+    return (
+        f"{found.kept:,} kept"
+        if found.matching == found.kept
+        else f"{found.matching:,} of {found.kept:,} kept"
+    )
+
+
+def share_text(count: int, found: OccurrenceList) -> str:
+    """`38 of 40 kept`."""
+    kind = (
+        "newest"
+        if found.compared < found.matching
+        else "found"
+        if found.matching < found.kept
+        else "kept"
+    )
+    return f"{count:,} of {found.compared:,} {kind}"
+
+
+def common_texts(found: OccurrenceList) -> list[tuple[str, str]]:
+    """Such as `tenant` and `north: 38 of 40 kept, south: 2 of 40 kept`."""
+    return [
+        (tag, ", ".join(f"{value}: {share_text(count, found)}" for value, count in values.items()))
+        for tag, values in found.common.items()
+    ]
+
+
+def message_text(row: OccurrenceRow) -> str:
+    """The logged sentence comes first, because it usually names the input."""
+    text = (
+        row.logged if row.message in row.logged else ": ".join(filter(None, (row.logged, row.message)))
+    )
+    return f"[{row.count:,} times] {text}" if row.count > 1 else text
+
+
+def as_search(tag: str, value: str) -> str:
+    return f'{tag}:"{value}"' if " " in value else f"{tag}:{value}"
+
+
+def reach_text(reach: Reach | None) -> str:
+    """Empty if all machines have answered."""
+    if reach is None:
+        return ""
+    sentences = [
+        reach.silent
+        and f"No answer came from {join_with_and(reach.silent)}, so occurrences may be missing.",
+        reach.outdated
+        and f"The release on {join_with_and(reach.outdated)} is too old to keep occurrences.",
+        reach.unnamed and f"{plural(reach.unnamed, 'further machine')} did not answer.",
+        reach.unasked
+        and f"Only neighbours were asked, and not {plural(reach.unasked, 'other machine')}.",
+    ]
+    return " ".join(str(each) for each in sentences if each)

@@ -1,0 +1,101 @@
+"""`aggregator occurrences`, and the occurrences in the answers of `errors` and `show`."""
+
+import shutil
+import sys
+from collections.abc import Sequence
+from itertools import chain
+
+from node.api.schemas.errors import Detail
+from node.api.schemas.occurrences import ROWS, OccurrenceFilter, OccurrenceList, OccurrenceRow, Reach
+from node.api.words.answers import NAME, safe
+from node.api.words.occurrences import (
+    NONE_KEPT,
+    as_search,
+    common_texts,
+    count_text,
+    message_text,
+    reach_text,
+)
+from node.cli.command import Answer, Cli, Usage
+from node.cli.tables import fields, table, wrap, wrap_fields
+
+SHOWN = 20  # on a terminal without --limit
+WIDE = 120  # columns of a terminal that has room for a whole row
+RELEASE = 12  # characters, which are enough of a commit
+
+
+def occurrences(
+    cli: Cli, name: str, words: Sequence[str] = (), before: str = "", limit: int = 0
+) -> Answer:
+    if limit > ROWS:
+        raise Usage(f"--limit is at most {ROWS}: for older occurrences, use --before")
+    text = " ".join(
+        as_search(*each.split(":", 1)) if ":" in each and '"' not in each else each for each in words
+    )
+    limit = limit or (SHOWN if sys.stdout.isatty() else ROWS)
+    return Answer(
+        cli.node.occurrences(name, OccurrenceFilter(text=text, before=before, limit=limit)), list_text
+    )
+
+
+def list_text(found: OccurrenceList) -> str:
+    if not found.rows:
+        lines = wrap(
+            f"None of the {found.kept:,} kept occurrences matches." if found.kept else NONE_KEPT, 0
+        )
+    else:
+        lines = [rows_table(found.rows), f"{count_text(found)}. To see one: aggregator show OCCURRENCE"]
+        lines += [f"For older ones, add --before {found.rows[-1].name}"] if found.has_older else []
+    return "\n".join([*lines, *reach_lines(found.reach)])
+
+
+def rows_table(rows: Sequence[OccurrenceRow]) -> str:
+    """On a narrow terminal, each message has a line of its own."""
+    columns = ("OCCURRENCE", "TIME (UTC)", "MACHINE", "RELEASE", "MESSAGE")
+    cells = [
+        (
+            row.name,
+            row.at[:19].replace("T", " "),
+            row.machine,
+            _cut_commit(row.release) or "-",
+            message_text(row),
+        )
+        for row in rows
+    ]
+    if not sys.stdout.isatty() or shutil.get_terminal_size().columns >= WIDE:
+        return table(columns, cells, "")
+    head, *facts = table(columns[:-1], [each[:-1] for each in cells], "").split("\n")
+    _, *messages = table([""], [[f"  {each[-1]}"] for each in cells], "").split("\n")
+    return "\n".join([head, *chain.from_iterable(zip(facts, messages, strict=True))])
+
+
+def reach_lines(reach: Reach | None) -> list[str]:
+    return wrap(safe(text), 0) if (text := reach_text(reach)) else []
+
+
+def detail_parts(detail: Detail) -> list[str]:
+    """The paragraphs of `show`: what the occurrences have in common, and the opened one."""
+    found, row = detail.occurrences, detail.opened
+    command = f"aggregator occurrences {detail.group[:NAME]}"
+    facts = [("Occurrences", f"{found.kept:,} kept of {detail.shares.total:,} in total: {command}")]
+    lines = (
+        [fields(wrap_fields([*facts, *common_texts(found)]))]
+        if found.kept or found.reach.unasked
+        else []
+    )
+    parts = ["\n".join([*lines, *reach_lines(found.reach)])]
+    if row:
+        own = {
+            "Occurrence": f"{row.name}, which stands for {row.count:,}" if row.count > 1 else row.name,
+            "Time": row.at,
+            "Machine": row.machine,
+            "Release": row.release,
+            "Id": detail.records[0].get("id"),
+            **{name.capitalize(): text for name, text in detail.personal.items()},
+        }
+        parts.append(fields(each for each in own.items() if each[1]))
+    return list(filter(None, parts))
+
+
+def _cut_commit(release: str) -> str:
+    return release[:RELEASE] if len(release) == 40 and release.isalnum() else release

@@ -26,7 +26,7 @@ from aggregator.client.capture import (
 )
 from aggregator.client.hooks import Hooks
 from aggregator.client.logs import Logs
-from aggregator.client.marks import MARK, find_report, inherit_report, read_mark, take_line
+from aggregator.client.marks import MARK, Mark, find_report, inherit_report, read_mark, take_line
 from aggregator.client.origin import find_origin
 from aggregator.client.reported import FinalAnswer, mark_reported
 from aggregator.client.reraise import is_raised_next
@@ -112,11 +112,18 @@ class Client:
             if record_id:
                 if line_id := take_line(exception):
                     self.worker.withdraw(line_id)
-                object.__setattr__(exception, MARK, (record_id, place))
+                mark = Mark((record_id, place))
+                mark.release = self._release
+                object.__setattr__(exception, MARK, mark)
             return record_id
         except Exception:
             self.worker.counters.drop("capture failed")
             return ""
+
+    def _release(self) -> None:
+        self.worker.release()
+        if "wait" in self.settings.hooks:
+            self.worker.hand_over()
 
     def report(self, message: str, type: str | None = None, count: int = 1, **options: Any) -> str:
         """See `api.report`. The option `place` stands for the lines of code, if they are in another program."""

@@ -6,16 +6,32 @@ of many different bugs.
 
 from __future__ import annotations
 
+import contextlib
+
 from aggregator.client.capture import members_of
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
     from typing import Any
 
 MARK = "__aggregator_id__"  # on an exception that was reported, so that no hook reports it again
 WRAPPED = "__aggregator_wrapped__"  # a wrapper has inherited its report
 LINE = "__aggregator_line_id__"
+
+
+class Mark(tuple[str, int]):
+    """The id and place of a report. A pool pickles the exception for the parent, and may then end this process.
+
+    The parent takes it for reported. So `release` must hand the report over first.
+    """
+
+    release: Callable[[], None]
+
+    def __reduce__(self) -> tuple[type, tuple[list[object]]]:
+        with contextlib.suppress(Exception):
+            self.release()
+        return tuple, (list(self),)
 
 
 def find_report(exception: BaseException) -> str:
@@ -52,6 +68,10 @@ def _find_own_report(exception: BaseException) -> str:
 def mark_line(exception: BaseException, record_id: str) -> None:
     """Note the record of a log line that has the text of `exception`."""
     object.__setattr__(exception, LINE, record_id)
+
+
+def has_line(exception: BaseException) -> bool:
+    return bool(_read(exception, LINE, ""))
 
 
 def take_line(wrapper: BaseException) -> str:

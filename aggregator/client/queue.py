@@ -87,12 +87,20 @@ class RecordQueue:
             self._bytes += size
             return record.id
 
-    def mark_ended(self, id: str) -> None:
-        """The error of this record has ended the program. If it was sent already, the node does not hear of that."""
+    def release(self) -> None:
+        """Hold no record any longer."""
+        with self._lock:
+            for record in list(self._records.values()):
+                record.held_since = -math.inf
+
+    def mark_ended(self, id: str) -> bool:
+        """The error of this record has ended the program. Returns False if it was sent already."""
         with self._lock:
             for record in list(self._records.values()):
                 if record.id == id:
                     record.ended, record.handled, record.held_since = True, False, -math.inf
+                    return True
+        return False
 
     def withdraw(self, id: str) -> None:
         """Take back one occurrence, unless it was sent already."""

@@ -94,8 +94,13 @@ class Worker:
                 self._flush(self._end, closing=True)
         return id
 
-    def mark_ended(self, id: str) -> None:
-        self._waiting.mark_ended(id)
+    def mark_ended(self, id: str) -> bool:
+        return self._waiting.mark_ended(id)
+
+    def release(self) -> None:
+        self._waiting.release()
+        if self._running:
+            self._requests.put(None)
 
     def withdraw(self, id: str) -> None:
         self._waiting.withdraw(id)

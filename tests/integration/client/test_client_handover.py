@@ -72,3 +72,20 @@ def test_process_waits_half_a_second_in_a_minute():
         waits.append(budget.seconds_left(now))
         budget.spend(waits[-1])
     assert waits == pytest.approx([0.2, 0.2, 0.1, 0, 0.2])
+
+
+@pytest.mark.parametrize("report", ["logging.exception('no flour')", "traceback.print_exc()"])
+def test_failure_that_a_worker_shows_and_raises_counts_once(tmp_path, report):
+    code = f"""
+        import logging, multiprocessing, traceback, aggregator, aggregator.client.handover as handover
+        aggregator.install("mill")
+        handover.ONCE_SECONDS = handover.MINUTE_SECONDS = 60
+        def grind():
+            try: 1 / 0
+            except Exception: {report}; raise
+        with multiprocessing.Pool(1) as pool:
+            pool.apply(grind)
+    """
+    with FakeNode(tmp_path / "ingest.sock") as node:
+        run(tmp_path, code)
+    assert [each["type"] for each in node.records] == ["ZeroDivisionError"]

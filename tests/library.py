@@ -20,7 +20,7 @@ aggregator.install(service="shop", release="1.4.2")
 The program then reports
 
 - every uncaught exception, including those in threads, asyncio tasks, and workers of `multiprocessing` or joblib
-- a crash that a framework such as Typer or Hydra prints itself, and whatever `traceback.print_exc()` prints
+- a crash that a framework such as Typer or Hydra prints itself, and `traceback.print_exc()` to standard error
 - every error that it logs with `logging`, loguru or structlog: `logger.error("…")`, `logger.exception("…")`
 - every request and background task that fails
 
@@ -35,10 +35,11 @@ logged errors as log lines.
 - **Not reported:** Ctrl-C, `sys.exit()`, cancelled tasks, and HTTP responses such as 404 and 403.
   Neither are tracebacks that a prompt, a notebook, pytest or `logging` itself prints.
 - **Signals need [`exec` or `units`](jobs.md).** The library cannot report a segfault, or a kill for lack of memory.
+  `with Pool()` ends its workers with a signal, so call `flush()` there after `capture()`.
 - **An exception counts once**, even if it is logged, raised again, logged by the framework, and ends the program.
   The same holds if it is wrapped with `raise … from error`: the first report with a stack trace counts.
-  Such a report waits up to two seconds for the outcome. After that, a crash does not raise its severity, and a mere
-  log line counts, too. A signal that kills the program meanwhile loses the report.
+  Such a report waits up to two seconds for the outcome. After that, a mere log line counts, too.
+  A signal that kills the program meanwhile loses the report.
 - **An exception among the arguments is the error**, as in `logger.error("task failed: %s", error)`.
 - **A failed task of Dask** is named after its exception. If the client then dies of it, that is a second error.
 - **A logged error without an exception** is named after its format string. So write

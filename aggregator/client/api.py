@@ -182,7 +182,7 @@ def report(
 
 
 def scope(**tags: object) -> Scope:
-    """Give one job its own log lines and tags: `with aggregator.scope(order=17): …`.
+    """Give one job its own log lines and tags: `with aggregator.scope(order=17): …`. It is also a decorator.
 
     An error in the block carries them, even if it is caught and logged further out. Tags do not change its name.
     A scope within another one has the tags of both. It also covers its tasks, and work in a `ThreadPoolExecutor`.

@@ -82,6 +82,7 @@ class Builder:
             "handled": capture.handled,
             "ended": capture.ended,
             "unless_since": capture.unless_since,
+            "counted": getattr(capture, "counted", False),  # a program that runs since 0.3.1 lacks it
             "want": capture.answer is not None,
             "shape": capture.answer and capture.answer.shape_version,
             "exceptions": [self._exception(taken) for taken in capture.chain],

@@ -212,8 +212,27 @@ class Capture:
     """An error as it was taken. It holds references, and no formatted text."""
 
     __slots__ = (
-        "answer", "chain", "context", "count", "ended", "fingerprint", "handled", "held_since", "id", "is_foreign",
-        "logs", "message", "release", "service", "severity", "stack_trace", "thread", "time", "type", "unless_since",
+        "answer",
+        "chain",
+        "context",
+        "count",
+        "counted",
+        "ended",
+        "fingerprint",
+        "handled",
+        "held_since",
+        "id",
+        "is_foreign",
+        "logs",
+        "message",
+        "release",
+        "service",
+        "severity",
+        "stack_trace",
+        "thread",
+        "time",
+        "type",
+        "unless_since",
         "user",
     )  # fmt: skip
 
@@ -236,6 +255,7 @@ class Capture:
         self.handled = False
         self.ended = False  # the error ended the program
         self.unless_since: float | None = None  # see `node.ingest.messages.Sent`
+        self.counted = False  # likewise
         self.held_since = float("-inf")  # monotonic seconds; see `queue`
         self.count = 1  # occurrences
         self.answer: Answer | None = None  # somebody waits for it

@@ -30,7 +30,7 @@ from aggregator.client.marks import MARK, Mark, find_report, inherit_report, rea
 from aggregator.client.origin import find_origin
 from aggregator.client.reported import FinalAnswer, mark_reported
 from aggregator.client.reraise import is_raised_next
-from aggregator.client.shown import ShownExceptions
+from aggregator.client.shown import ShownExceptions, as_counted
 from aggregator.client.worker import Worker
 
 TYPE_CHECKING = False
@@ -74,15 +74,15 @@ class Client:
     def capture(self, exception: BaseException | None, explicit: bool = False, **options: Any) -> str:
         """See `api.capture`. `explicit`: the program asks for it, and not a hook.
 
-        A hook sets the option `shown_as_final` if the traceback is in the output: whether the program exits next.
+        A hook sets the option `shown` if the output has the exception: the further arguments of `ShownExceptions.add`.
         """
         try:
             if not isinstance(exception, BaseException):
                 self.worker.counters.drop("not an exception")
                 return ""
             message = read_message(exception)
-            if (is_final := options.pop("shown_as_final", None)) is not None:
-                self.shown.add(type(exception).__name__, message, is_final)
+            if shown := options.pop("shown", None):
+                self.shown.add(type(exception).__name__, message, *shown)
             # it changes when the exception is raised further out
             place = id(exception.__traceback__) if explicit else 0
             record_id = find_report(exception)
@@ -163,12 +163,23 @@ class Client:
         answer = FinalAnswer(1)  # Python always ends with 1 after an exception
         earlier = find_report(exception) or inherit_report(exception)
         is_new = not earlier
-        self.worker.mark_ended(earlier)
+        if not self.worker.mark_ended(earlier) and not is_new and self._final is None:
+            self._report_worse(exception)
         if is_new and not self.capture(exception, handled=False, ended=True, answer=answer):
             return None
         if is_new or self._final is None:
             self.mark_at_exit(answer)
         return answer if is_new else None
+
+    def _report_worse(self, exception: BaseException) -> None:
+        """The node has counted the exception, but does not know that it has ended the program."""
+        options = {"ended": True, "logs": (), **as_counted(time.time())}
+        capture = self._new_capture(read_message(exception), type(exception).__qualname__, options)
+        capture.chain = [
+            ExceptionSnapshot(each, read_message(each[0]), self.settings.stack_trace)
+            for each in follow_chain(exception)
+        ]
+        self.worker.put((capture.id,), capture)
 
     def mark_at_exit(self, answer: FinalAnswer) -> None:
         """When the process ends, mark its failure as reported if the error has arrived."""

@@ -93,10 +93,8 @@ def run(
                 if problem:
                     failure = failure._replace(reason=problem, trace=None, logs=[*failure.logs, problem])
                 job = Job(arguments, status, seconds, count_memory_kills() > kills)
-                if rest := leave_out_shown(failure, shown, status):
-                    report_job(job, rest, service, severity, own_status)
-                else:
-                    mark_reported(own_status)
+                rest = leave_out_shown(failure, shown, status)
+                report_job(job, rest or failure, service, severity, own_status, is_counted=not rest)
         except Exception as error:  # the exit status matters more
             _print(f"could not report how {name} ended: {type(error).__name__}: {error}")
     if schedule:

@@ -4,7 +4,7 @@ import os
 import re
 import signal
 from collections.abc import Sequence
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from aggregator.client.build import describe_command
 from aggregator.client.client import Client
@@ -12,7 +12,7 @@ from aggregator.client.ending import BY_SIGNAL, choose_stack_trace, describe, na
 from aggregator.client.job import prepare_trace, read_outputs
 from aggregator.client.journal import Entry, name_service
 from aggregator.client.once import OnceReporter
-from aggregator.client.shown import leave_out_shown
+from aggregator.client.shown import as_counted, leave_out_shown
 from aggregator.output.structured import remove_locals
 
 RECENT_SECONDS = 300.0  # before the last line; a service may have survived older errors
@@ -52,10 +52,9 @@ def report_unit(
     failure = read_outputs(
         [_STEP.sub("cannot start ", line) for entry in recent for line in entry.lines]
     )
-    if ending.result not in _RESULTS:
-        shown = {name for entry in entries for name in entry.reported.split()}
-        if not (failure := leave_out_shown(failure, shown, status)):
-            return False
+    shown = {name for entry in entries for name in entry.reported.split()}
+    rest = failure if ending.result in _RESULTS else leave_out_shown(failure, shown, status)
+    failure = rest or failure
     name = service = name_service(ending.unit)
     if command:
         name = name_program(command) or name_job(command) or os.path.basename(command[0])
@@ -72,6 +71,9 @@ def report_unit(
         kind, message = f"{name} failed", failure.reason or f"its result is {ending.result}"
         trace, is_critical = choose_stack_trace([name], failure), False
     settings = client.settings
+    options: dict[str, Any] = (
+        {"unless_since": last - SAME_SECONDS if trace else None} if rest else as_counted(last)
+    )
     client.report(
         message,
         kind,
@@ -85,7 +87,7 @@ def report_unit(
         },
         stack_trace=prepare_trace(trace) if settings.stack_trace else (),
         logs=[*map(remove_locals, failure.logs[-settings.log_lines :])] if settings.log_lines else (),
-        unless_since=last - SAME_SECONDS if trace else None,
         ended=True,
+        **options,
     )
-    return True
+    return rest is not None

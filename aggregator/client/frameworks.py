@@ -39,6 +39,7 @@ class Frameworks:
             # `logging.config.dictConfig` disables the loggers of the server and of the worker
             "starlette.middleware.errors": self._hook_failures_of_starlette,
             "celery.signals": self._hook_celery,
+            "hydra._internal.utils": self._hook_hydra,
             "loguru._handler": self._hook_loguru,
             "structlog._output": self._hook_structlog,
             "multiprocessing.util": self._hook_end_of_children,
@@ -125,6 +126,17 @@ class Frameworks:
             return make_request(*args, **kwargs)
 
         module.Request = make_failed_request
+
+    def _hook_hydra(self, module: Any) -> None:
+        """If `instantiate` fails, Hydra prints no traceback. It asks this only while it handles a crash."""
+        is_under_debugger = module.is_under_debugger
+
+        def report_and_answer() -> bool:
+            if exception := sys.exc_info()[1]:
+                self._hooks.capture_end(exception)
+            return is_under_debugger()
+
+        module.is_under_debugger = report_and_answer
 
     def _hook_celery(self, signals: Any) -> None:
         signals.task_failure.connect(self._on_failed_task, weak=False)

@@ -19,13 +19,13 @@ from types import TracebackType
 from aggregator.client.capture import LogLine, find_caller, is_library, members_of, read_message
 from aggregator.client.frameworks import Frameworks
 from aggregator.client.log_call import LogCall, find_exception
-from aggregator.client.marks import find_report, inherit_report, mark_line, take_line
+from aggregator.client.marks import find_report, has_line, inherit_report, mark_line, take_line
 from aggregator.client.printed import find_crash, find_printed
 from aggregator.client.reraise import (
-    is_exit_next,
     is_raised_again,
     is_raised_next,
     is_wrapped_next,
+    watch_exit,
     with_callers,
 )
 
@@ -147,7 +147,7 @@ class Hooks:
             if crash is not None and crash is not self._crash:
                 self._crash, answer = crash, self.capture_end(crash)
                 if find_report(crash):  # that hook may choose any exit status
-                    self.client.shown.add(type(crash).__name__, read_message(crash), is_final=True)
+                    self.client.shown.add(type(crash).__name__, read_message(crash), "", lambda: True)
                 return answer
         return None
 
@@ -157,7 +157,7 @@ class Hooks:
             with contextlib.suppress(Exception):
                 if "printed" in self._wanted:
                     exception = find_printed(summary, options.get("file"), sys._getframe(1))  # pyright: ignore[reportPrivateUsage]
-            if exception is None or is_stop(exception):
+            if exception is None or is_stop(exception) or has_line(exception):
                 self._previous["printed"](summary, **options)
                 return
             text = f"{type(exception).__name__}: {read_message(exception)}"
@@ -276,11 +276,13 @@ class Hooks:
         if failure is not None and failure is sys.exc_info()[1] and is_raised_next(failure):
             options["held_since"], call.is_held = time.monotonic(), True
         if exception is not None:
-            self._report_exception(exception, hook, options)
+            if call.needs_place(exception) and hook == "logging":
+                options["fingerprint"] = ("{{ default }}", *call.make_fingerprint(caller)[:2])
+            self._report_exception(exception, call.text, hook, options)
         elif told is not None and is_raised_again(told):
             with with_callers(told):
-                self._report_exception(told, hook, options | {"handled": False})
-        elif told is not None and inherit_report(told):
+                self._report_exception(told, call.text, hook, options | {"handled": False})
+        elif told is not None and (find_report(told) or inherit_report(told)):
             return
         elif told is not None and (line_id := take_line(told)):  # an inner handler has logged it
             mark_line(told, line_id)
@@ -293,18 +295,23 @@ class Hooks:
                 mark_line(told, find_report(line))
 
     def _report_traceback(self, lines: list[str]) -> None:
+        result = find_caller().f_locals.get("result")  # of Dask's worker
+        with contextlib.suppress(LookupError, TypeError):
+            if result and find_report(result["actual_exception"]):  # the task has logged it
+                return
         end = next(index for index, line in enumerate(lines) if index and not line.startswith(" "))
         type, _, message = lines[end].partition(": ")
         stack_trace = lines if self.client.settings.stack_trace else ()
         self.client.report(message, type, place=hash(tuple(lines[:end])), stack_trace=stack_trace)
 
-    def _report_exception(self, exception: BaseException, hook: str, options: dict[str, Any]) -> None:
+    def _report_exception(
+        self, exception: BaseException, text: str, hook: str, options: dict[str, Any]
+    ) -> None:
         if exception is find_crash():  # the program's own `sys.excepthook` shows it
             self.capture_crash()
-        is_final = is_exit_next(exception)
-        if is_final or is_wrapped_next(exception):  # it stands for the exit, or for the wrapper
+        if is_wrapped_next(exception):  # it stands for the wrapper
             options["handled"] = False
-        self.capture(hook, exception, shown_as_final=is_final, **options)
+        self.capture(hook, exception, shown=(text, watch_exit(exception)), **options)
 
 
 def _is_repeated(record: logging.LogRecord) -> bool:

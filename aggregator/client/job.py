@@ -2,6 +2,7 @@
 
 import os
 import signal
+import time
 from collections.abc import Sequence
 from typing import NamedTuple
 
@@ -12,6 +13,7 @@ from aggregator.client.ending import BY_SIGNAL, choose_stack_trace, describe, na
 from aggregator.client.python_names import complete_names
 from aggregator.client.reported import FinalAnswer, as_exit_status
 from aggregator.client.settings import read_variable
+from aggregator.client.shown import as_counted
 from aggregator.output.failure import Failure, read_failure, read_mixed
 from aggregator.output.structured import remove_locals
 from aggregator.output.traces import shorten
@@ -49,9 +51,14 @@ def name_command(arguments: Sequence[str], service: str | None) -> tuple[str, st
 
 
 def report_job(
-    job: Job, failure: Failure, service: str | None, severity: str | None, own_status: int | None = None
+    job: Job,
+    failure: Failure,
+    service: str | None,
+    severity: str | None,
+    own_status: int | None = None,
+    is_counted: bool = False,
 ) -> None:
-    """`own_status`: how this process will end; by default as a shell would."""
+    """`own_status`: how this process will end; by default as a shell would. `is_counted`: see `shown`."""
     arguments = job.arguments
     service = service or read_variable("AGGREGATOR_SERVICE")
     name, counted_as = name_command(arguments, service)
@@ -80,6 +87,7 @@ def report_job(
         else (),
         answer=answer,
         ended=True,
+        **(as_counted(time.time()) if is_counted else {}),
     )
     if id:
         client.mark_at_exit(answer)

@@ -6,10 +6,11 @@ import os
 import re
 import sys
 from itertools import islice
-from traceback import walk_stack
+from traceback import walk_stack, walk_tb
 
-from aggregator.client.capture import read_message
-from aggregator.client.reraise import find_told, is_raised_next
+from aggregator.client.capture import is_library, read_message
+from aggregator.client.printed import find_crash
+from aggregator.client.reraise import find_told, is_raised_next, tells_of
 from aggregator.output import dask
 from aggregator.output.http_status import find_status
 
@@ -36,6 +37,7 @@ class LogCall:
         self.exc_info = exc_info
         self.arguments = arguments
         self.extra = extra
+        self._given: BaseException | None = None
         self.is_held = False  # its exception is raised further, so its report waits for the outcome
 
     def read_structlog(self) -> None:
@@ -66,12 +68,19 @@ class LogCall:
         exception = find_exception(self.exc_info, self.text)
         if exception is not None:
             return exception, None
-        given = self._find_argument()
+        if (crash := find_crash()) is not None and tells_of(self.text, crash):
+            return crash, None
+        given = self._given = self._find_argument()
         if given is None:
             return None, find_told(self.text)
         # Whatever catches it further out has more frames, and perhaps a wrapper.
         is_raised_further = given is sys.exc_info()[1] and is_raised_next(given)
         return (None, given) if is_raised_further else (given, None)
+
+    def needs_place(self, exception: BaseException) -> bool:
+        """Whether it is an argument without a frame of the program, such as a timeout that `gather` returns."""
+        files = (frame.f_code.co_filename for frame, _ in walk_tb(exception.__traceback__))
+        return exception is self._given and all(map(is_library, files))
 
     def _find_argument(self) -> BaseException | None:
         """`str(error)` and `repr(error)` stand for the exception that is being handled."""

@@ -25,7 +25,7 @@ from aggregator.client.capture import VARIABLE_CHARS, follow_chain
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Iterator, Mapping
     from types import CodeType, FrameType
     from typing import Any
 
@@ -131,11 +131,30 @@ class Logs:
 class Scope:
     """See `api.scope`. It is for one task or thread at a time."""
 
-    def __init__(self, tags: dict[str, object]) -> None:
+    def __init__(self, tags: Mapping[str, object]) -> None:
         self._tags: dict[str, str] = {}
         for name, value in tags.items():
             with contextlib.suppress(Exception):  # its text cannot be shown
                 self._tags[name] = str(value)[:VARIABLE_CHARS]
+
+    def __call__(self, job: Callable[..., Any]) -> Callable[..., Any]:
+        def run(*args: Any, **kwargs: Any) -> Any:
+            with Scope(self._tags):
+                return job(*args, **kwargs)
+
+        async def run_async(*args: Any, **kwargs: Any) -> Any:
+            with Scope(self._tags):
+                return await job(*args, **kwargs)
+
+        from inspect import iscoroutinefunction  # takes 10 ms
+
+        return functools.wraps(job)(run_async if iscoroutinefunction(job) else run)
+
+    async def __aenter__(self) -> None:
+        self.__enter__()
+
+    async def __aexit__(self, *raised: Any) -> None:
+        self.__exit__(*raised)
 
     def __enter__(self) -> None:
         self._outer, self._log = _of_task.get(), Log()

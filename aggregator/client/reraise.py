@@ -12,7 +12,7 @@ from aggregator.client.capture import read_message
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Generator
+    from collections.abc import Callable, Generator
 
 _EXITS = frozenset(("exit", "_exit", "SystemExit", "Exit"))
 _VARIABLE = ("LOAD_FAST", "LOAD_NAME", "LOAD_DEREF")
@@ -21,11 +21,12 @@ _VARIABLE = ("LOAD_FAST", "LOAD_NAME", "LOAD_DEREF")
 def find_told(text: str) -> BaseException | None:
     """The exception that is being handled, if the logged `text` tells of it."""
     exception = sys.exc_info()[1]
-    if exception is None:
-        return None
+    return exception if exception is not None and tells_of(text, exception) else None
+
+
+def tells_of(text: str, exception: BaseException) -> bool:
     message = read_message(exception)[:200]
-    is_told = (message and message in text) or type(exception).__name__ in text
-    return exception if is_told else None
+    return bool(message and message in text) or type(exception).__name__ in text
 
 
 def find_reraised(text: str) -> BaseException | None:
@@ -49,21 +50,27 @@ def is_raised_next(exception: BaseException) -> bool:
     return is_raised_again(exception) or is_wrapped_next(exception)
 
 
-def is_exit_next(exception: BaseException) -> bool:
-    """Whether the handler of `exception` goes on to call something like `sys.exit`."""
+def watch_exit(exception: BaseException) -> Callable[[], bool] | None:
+    """If the handler of `exception` may call something like `sys.exit`: a function that tells whether it has."""
     if exception.__traceback__ is None or exception is not sys.exc_info()[1]:
-        return False
+        return None
     frame = exception.__traceback__.tb_frame
-    return not _EXITS.isdisjoint(frame.f_code.co_names) and _names_exit(frame.f_code, frame.f_lasti)
+    if _EXITS.isdisjoint(frame.f_code.co_names) or not (
+        lines := _find_exits(frame.f_code, frame.f_lasti)
+    ):
+        return None
+    return lambda: frame.f_lineno in lines
 
 
 @functools.lru_cache(maxsize=32)
-def _names_exit(code: CodeType, start: int) -> bool:
+def _find_exits(code: CodeType, start: int) -> set[int | None]:
+    """Their line numbers."""
     from dis import get_instructions, hasname  # few programs get here
 
     following = (each for each in get_instructions(code) if each.offset > start)
     handler = takewhile(lambda each: each.opname != "POP_EXCEPT", following)
-    return any(each.opcode in hasname and each.argval in _EXITS for each in handler)
+    exits = (each.positions for each in handler if each.opcode in hasname and each.argval in _EXITS)
+    return {each.lineno for each in exits if each}
 
 
 def _find_raises(exception: BaseException) -> Generator[tuple[int, bool]]:

@@ -16,7 +16,10 @@ _GAP = re.compile(
     r"%%|%(?:\((?P<key>\w{1,64}+)\)|(?P<place>[1-9])\$)?[\-+#\d.]{0,8}+[a-zA-Z]"
     r"|\{[@$]?(?P<name>\w{0,64}+)(?:[:!,][^{}\"']{1,16}+)?\}"
 )
-_EXCEPTION = re.compile(r"\A(?:OSError\(\d{1,5}+|\w{0,80}(?:Error|Exception|Timeout)(?=\())")
+_EXCEPTION = re.compile(
+    r"\A(?:OSError\(\d{1,5}+|\w{0,80}(?:Error|Exception|Timeout|Failure|Failed|Denied|Refused|Exceeded|Expired"
+    r"|DoesNotExist|Found|Unavailable|Violation)(?=\())"
+)
 _WORD = re.compile(r"[^\W\d_]++")
 # A format of only these words, such as `job failed: %s`, serves many different errors.
 _GENERAL = frozenset(

@@ -11,6 +11,7 @@ _WORDS = {word: cron for word, (_, cron) in NICKNAMES.items()} | {
 }
 _WEEKS = {"1-7": "#1", "8-14": "#2", "15-21": "#3", "22-28": "#4"}
 _DAY = r"(mon|tue|wed|thu|fri|sat|sun)(?:s|nes|rs|ur)?(?:day)?"
+_ZONE = re.compile(r"UTC|utc|GMT|[CEW]ET|[A-Za-z]++/\S++")
 _FIELD = r"[0-9*][0-9.,/]*+"
 _CALENDAR = re.compile(
     rf"(?:(?P<weekdays>{_DAY}(?:(?:,|\.\.|-){_DAY}){{0,13}}),? )?"
@@ -22,7 +23,7 @@ _CALENDAR = re.compile(
 def translate_timer(schedule: str, zone: str) -> tuple[str, str]:
     """Schedule and time zone. Any other text stays, and so does a bare `weekly`, which is Sunday in a crontab."""
     words, named = re.sub(r"(?i)\AOnCalendar ?=", "", schedule.strip()).split(), zone
-    if len(words) > 1 and words[-1][0].isalpha():
+    if len(words) > 1 and _ZONE.fullmatch(words[-1]):
         named = words.pop()
     text = " ".join(words).lower()
     cron = _WORDS.get(text) or _read_calendar(text)

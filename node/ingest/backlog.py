@@ -24,6 +24,10 @@ BODY_BYTES = 256 * 1024  # of one request
 LEAST_BYTES = 4 * 1024  # that a request counts for, so that a stop has time for all
 LEFT_FREE = 1 / 3  # of what a user holds must stay free for others
 BEHIND = 3  # unanswered requests of a heavy user
+LAG = (
+    0.1,
+    10.0,
+)  # seconds for which an event has waited in its SDK; more is a wrong clock or a stored event
 AT_ONCE = 128  # requests that are counted before it waits for the disk
 GATHER = 0.02  # seconds; to count many requests together costs less
 RETRY = 1.0  # seconds after the disk has failed
@@ -46,6 +50,7 @@ class Backlog:
         self._queues: dict[int, deque[_Entry]] = {}  # by user; each has a task
         self._bytes = Counter[int]()  # by user, until they are on disk
         self._unanswered = Counter[int]()
+        self._lagging: set[int] = set()  # users
         self._nursery: trio.Nursery | None = None
         self._emptied = trio.lowlevel.ParkingLot()
 
@@ -73,11 +78,15 @@ class Backlog:
         finally:
             self._unanswered[user] -= 1
 
+    def note_lag(self, user: int, seconds: float) -> None:
+        """One process sends one request at a time, so only the age of its events shows that they pile up."""
+        (self._lagging.add if LAG[0] < seconds < LAG[1] else self._lagging.discard)(user)
+
     def is_behind(self, user: int) -> bool:
         if self._nursery is None or self._batcher.is_failing:
             return False
-        is_crowded = self._unanswered[user] >= BEHIND and self._batcher.load.is_heavy(user)
-        return is_crowded or user in self._queues
+        is_crowded = self._unanswered[user] >= BEHIND or user in self._lagging
+        return (is_crowded and self._batcher.load.is_heavy(user)) or user in self._queues
 
     def add(self, user: int, size: int, count: Count) -> bool:
         """Returns whether there was room."""

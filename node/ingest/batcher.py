@@ -175,6 +175,11 @@ class Batcher:
         self._round_began = trio.Event()
         self.begin_round()
 
+    @property
+    def now(self) -> float:
+        """Unix seconds at the start of this round."""
+        return self._now
+
     def on_check_ins(
         self, record: RecordCheckIns, is_known: Callable[[CheckIn], bool] | None = None
     ) -> None:
@@ -235,6 +240,11 @@ class Batcher:
             return None
         if sent.dropped:
             self.count_dropped(sent.service, sent.dropped)
+        if sent.unless_since > 0 and sent.counted:
+            worse = error.template
+            if earlier := self._latest.find_alike(worse, sent.unless_since):
+                self.escalate(earlier, limits.SEVERITIES[worse.severity], worse.ended)
+            return KnownError(earlier or worse, Reservoir())
         if sent.unless_since > 0:
             self._remember(self.batch)
             if self._reported.get(error.template.signature, 0) >= sent.unless_since:

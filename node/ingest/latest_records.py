@@ -50,6 +50,24 @@ class LatestRecords:
         while self._bytes > BYTES:
             self._pop(next(iter(self._records)))
 
+    def find_alike(self, error: Seen, since: float) -> Seen | None:
+        """The recent error that another report of the same failure made. That one may have had other frames."""
+
+        def compare(other: Seen) -> tuple[bool, ...]:
+            return (
+                other.signature == error.signature,
+                bool(error.related_key) and other.related_key == error.related_key,
+                other.title.partition(" in ")[0] == error.title.partition(" in ")[0],
+                not error.related_key and other.service == error.service,  # it has no stack trace
+            )
+
+        recent = (each.error for each in reversed(self._records.values()) if each.at >= since)
+        return max(
+            (each for each in recent if each.user == error.user and any(compare(each))),
+            key=compare,
+            default=None,
+        )
+
     def take(self, orders: Erasures) -> list[Received]:
         """Remove and return the records of the errors that these orders are about."""
         return [

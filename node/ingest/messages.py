@@ -26,6 +26,7 @@ class Sent(Head, frozen=True, kw_only=True, gc=False):
     # Unix seconds. The record does not count if another reporter has sent the same error since then.
     unless_since: float = 0.0
     shape: msgspec.Raw = msgspec.Raw()  # a version of `aggregator.shapes`; anything else is ignored
+    counted: bool = False  # with `unless_since`: it counts nothing, and only makes a recent error worse
 
     def asks_shape(self, json: bool) -> bool:
         """Whether the answer should say which values are free."""

@@ -325,6 +325,7 @@ class SentryReceiver:
             return "", None, 0
         salt, is_small = self._salt(), len(payload) <= READ_TWICE_BYTES
         record = (self._heads.read if is_small else read_event)(event, service, salt)
+        self.backlog.note_lag(user, self._batcher.now - record.seconds(0))
         name = record.id.replace("-", "").lower()
         if not _ID.fullmatch(name):
             name = secrets.token_hex(16)

@@ -171,7 +171,8 @@ class FakeNode:
         peer.say({"hello": 1, "node": "fake", "next": self.marks.get(peer.session, 0) + 1})
 
     def _single(self, peer: Peer, record: Map) -> bool:
-        self.records.append(record)
+        if not record.get("counted"):
+            self.records.append(record)
         peer.say({"ack": 1, **self.manners.known})
         return True
 
@@ -200,7 +201,7 @@ class FakeNode:
     def _count(self, session: bytes, record: Map) -> None:
         if record["seq"] == self.marks.get(session, 0) + 1:
             self.marks[session] = record["seq"]
-            if not self.manners.refuse:
+            if not self.manners.refuse and not record.get("counted"):
                 self.records.append(record)
 
     def _answer(self, session: bytes, records: list[Map]) -> Map:

@@ -65,3 +65,8 @@ def test_failed_task_of_dask_is_named_after_its_exception(tmp_path):
 def test_http_status_among_the_arguments_splits_a_call(tmp_path):
     code = "for values in (('ann', 404), ('bob', 404), ('bob', 503)): logging.error('%s got HTTP %d', *values)"
     assert find_titles(tmp_path, code) == [f"Error: … got HTTP {each} in program" for each in (404, 503)]
+
+
+def test_calls_stay_apart_if_the_exception_has_no_frame_of_the_program(tmp_path):
+    code = "for what in ('mail', 'payment', 'mail'): logging.error(what + ' failed: %s', TimeoutError())"
+    assert len(find_titles(tmp_path, code)) == 2

@@ -4,10 +4,15 @@ import sys
 
 import msgspec
 import pytest
+import trio
 
+from aggregator.limits import SEVERITIES
 from aggregator.records.record import ErrorRecord
 from aggregator.signature import sign
+from aggregator.steps import finish
+from node.clock import SystemClock
 from tests.integration.fake_node import FakeNode
+from tests.integration.kit import ingesting
 from tests.integration.programs import run
 
 HEAD = """
@@ -41,6 +46,7 @@ def report(folder, code, options="", under_exec=False):
         "(print_exception(*given), sys.exit(3))",
         "os._exit(1)",
         "logging.critical('crash', exc_info=given)",
+        "(logging.critical(f'the mill has crashed: {given[1]!r}'), sys.exit(3))",
     ],
 )
 @pytest.mark.parametrize("under_exec", [False, pytest.param(True, marks=pytest.mark.long)])
@@ -61,8 +67,10 @@ def test_crash_counts_once_if_our_hook_was_replaced(tmp_path, hook, under_exec):
         "traceback.print_exc(limit=1)\nraise SystemExit(255)",
         f"print_exception(None, value=error, tb=error.__traceback__.tb_next); {HINT}\nsys.exit(1)",
         "logging.exception('no flour'); sys.exit(1)",
+        "logging.error('cannot grind: %s', error); sys.exit(1)",
+        "traceback.print_exc(); logging.error(f'cannot grind: {error}')",
     ],
-    ids=range(9),
+    ids=range(11),
 )
 @pytest.mark.long
 def test_printed_exception_counts_once_also_under_exec(tmp_path, handler):
@@ -73,7 +81,7 @@ def test_printed_exception_counts_once_also_under_exec(tmp_path, handler):
 @pytest.mark.parametrize("error", ["KeyError('flour')", "RuntimeError('no flour')"])
 @pytest.mark.long
 def test_printed_exception_does_not_hide_a_later_failure_from_exec(tmp_path, error):
-    code = f"error = {error}\ntry: raise error\nexcept Exception: traceback.print_exc()\n"
+    code = f"error = {error}\ntry: raise error\nexcept Exception: traceback.print_exc(); error or sys.exit(1)\n"
     _, later = report(tmp_path, code + "sys.exit('cannot open the silo')", under_exec=True)
     assert (later["message"], later.get("stack_trace")) == ("cannot open the silo", None)
 
@@ -122,3 +130,29 @@ def test_hooks_turn_printed_exceptions_off_and_on(tmp_path):
     code = CATCH + "traceback.print_exc()"
     assert report(tmp_path, code, ", hooks='main logging'") == []
     assert [each["handled"] for each in report(tmp_path, code, ", hooks='printed'")] == [True]
+
+
+def test_traceback_after_a_log_line_about_it_does_not_count_again(tmp_path):
+    assert (
+        len(report(tmp_path, CATCH + "logging.error(f'cannot grind: {error}'); traceback.print_exc()"))
+        == 1
+    )
+
+
+@pytest.mark.parametrize(
+    "handler",
+    [
+        "traceback.print_exc()\nsys.exit(1)",
+        "logging.error('cannot grind: %s', error)\nsys.exit(1)",
+        "last = error\nlogging.error('giving up: %s', last); aggregator.flush(60); raise last",
+    ],
+    ids=range(3),
+)
+@pytest.mark.long
+async def test_shown_exception_that_ends_a_job_is_one_crash(tmp_path, handler):
+    (tmp_path / "mill.py").write_text(HEAD.format("") + CATCH + handler)
+    code = f"from aggregator.client.exec import run; run([{sys.executable!r}, '{tmp_path}/mill.py'])"
+    async with ingesting(tmp_path, clock=SystemClock()) as node:
+        await trio.to_thread.run_sync(run, tmp_path, code)
+        total = finish(node.counting.ledger.total(node.counting.ledger.signatures()))
+    assert (total.count, total.ended, SEVERITIES[total.severity]) == (1, True, "high")

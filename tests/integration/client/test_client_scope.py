@@ -55,8 +55,9 @@ def test_error_keeps_its_scope_if_it_is_logged_further_out(play):
 
 def test_concurrent_scopes_stay_apart_and_cover_their_tasks_and_pools(play):
     found = play("""
+        @scope(job="any")
         async def work(name):
-            with scope(job=name):
+            async with scope(job=name):
                 log(name)
                 await asyncio.create_task(asyncio.to_thread(log, name * 2))
                 ThreadPoolExecutor().submit(report, name).result()

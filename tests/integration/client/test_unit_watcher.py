@@ -221,7 +221,7 @@ def test_traceback_that_the_library_has_reported_does_not_count_again(machine, r
         machine.log(run, trace, _PID="7", _COMM="mill")
         machine.crash(run)
     shown = ShownExceptions()
-    shown.add("KeyError", "17", is_final=True)
+    shown.add("KeyError", "17", "", lambda: True)
     shown.tell_supervisor()
     machine.watch()
     assert len(records) == 1

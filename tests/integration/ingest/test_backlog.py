@@ -9,6 +9,7 @@ import trio
 from node.clock import Load
 from node.ingest import backlog
 from node.store import StoreError, Trouble
+from tests.integration.kit import NOW
 from tests.integration.sdk_port import sdk_receiver
 
 
@@ -67,3 +68,10 @@ async def test_one_user_leaves_room_for_others(tmp_path):
         await send(key="wrong")
         taken = [sum(waiting.add(user, 2**20, trio.sleep_forever) for _ in range(20)) for user in (1, 2)]
         assert taken == [12, 3]
+
+
+async def test_one_process_gets_early_answers_only_while_its_events_pile_up(tmp_path, monkeypatch):
+    monkeypatch.setattr(backlog, "BEHIND", 3)
+    async with behind(tmp_path) as (_, send, _):
+        answers = [await send(timestamp=NOW - age) for age in (0, 3_600, 1, 1)]
+    assert ["id" in each.json() for each in answers] == [True, True, True, False]

@@ -109,7 +109,11 @@ class Builder:
         frames = [self._frame(*place) for place in places]
         # the lines around a failure show values too, so they need the same consent
         if self.settings.with_variables:
-            own = [at for at, frame in enumerate(frames) if "in_app" not in frame and frame["source"]]
+            own = [
+                at
+                for at, frame in enumerate(frames)
+                if frame["source"] and ("in_app" not in frame or "variables" in frame)
+            ]
             for at in own[-1:]:
                 code, line = places[at][:2]
                 frames[at] = frames[at] | self._snippet(code.co_filename, code, line)
@@ -164,8 +168,12 @@ class Builder:
         return {"snippet": snippet, "snippet_start": start}
 
     def _context(self, capture: Capture) -> Map:
+        given = dict(capture.context)
+        if isinstance(logged := given.get("logged"), str):
+            given["logged"] = hide_queries(logged)
         if capture.is_foreign:
-            return {name: self._process[name] for name in ("host", "library")}
+            process = {name: self._process[name] for name in ("host", "library")}
+            return process | redact_context(given, home(), self._secrets)
         own: Map = {
             "cwd": working_directory(),
             "thread": capture.thread,
@@ -173,7 +181,7 @@ class Builder:
             "notes": [note for taken in capture.chain for note in taken.notes],
         }
         own = {name: value for name, value in own.items() if value}
-        return self._process | redact_context({**own, **capture.context}, home(), self._secrets)
+        return self._process | redact_context({**own, **given}, home(), self._secrets)
 
     def _read_environment(self) -> None:
         """Programs often load their secrets after `install`, for example from a `.env` file."""

@@ -32,6 +32,7 @@ LINE_CHARS = limits.LOG_LINE_CHARS + 512
 VARIABLE_CHARS = 1_000
 HALF = limits.FRAMES // 2
 NOTES = 10
+INNERMOST = 3  # frames
 NO_VARIABLES: dict[str, str] = {}
 
 PACKAGES = ("site-packages", "dist-packages")
@@ -94,20 +95,30 @@ class ExceptionSnapshot:
         if len(nodes) > limits.FRAMES:
             self.left_out = len(nodes) - limits.FRAMES
             del nodes[HALF:-HALF]
+        chosen = _choose_frames(nodes) if with_variables else ()
         for node in nodes:
             frame = node.tb_frame
             module = frame.f_globals.get("__name__")
             variables = NO_VARIABLES
-            if with_variables:
-                variables = read_variables(frame)
+            if node in chosen:
+                variables = _show_variables(frame)
                 self.chars += sum(map(len, variables.values()))
             self.frames.append((frame.f_code, node.tb_lineno, module, variables))
 
 
+def _choose_frames(nodes: list[TracebackType]) -> list[TracebackType]:
+    """Those of the program. If it was installed with pip, only a script starts it, so then also the innermost."""
+    own = [each for each in nodes if not is_library(each.tb_frame.f_code.co_filename)]
+    functions = [each for each in nodes if each.tb_frame.f_code.co_name != "<module>"]
+    return own if any(each in own for each in functions) else [*own, *functions[-INNERMOST:]]
+
+
 def read_variables(frame: FrameType) -> dict[str, str]:
     """The local variables of a function of the program. The texts are longer than what is sent, like messages."""
-    if is_library(frame.f_code.co_filename):
-        return {}
+    return {} if is_library(frame.f_code.co_filename) else _show_variables(frame)
+
+
+def _show_variables(frame: FrameType) -> dict[str, str]:
     show = reprlib.Repr()
     show.maxstring = show.maxother = show.maxlong = VARIABLE_CHARS
     variables: dict[str, str] = {}

@@ -138,7 +138,9 @@ class FoldingReporter:
 
     def _describe(self, finding: Finding, service: str) -> dict[str, Any]:
         trace = finding.trace
+        logged = finding.message.partition("\n")[0] if trace and self._client.settings.log_lines else ""
         return {
+            "context": {"logged": logged} if logged else None,
             "message": trace.raised.message if trace else finding.message,
             "type": trace.raised.type if trace else None,
             "place": _name_place(finding),

@@ -311,6 +311,8 @@ class Hooks:
             self.capture_crash()
         if is_wrapped_next(exception):  # it stands for the wrapper
             options["handled"] = False
+        if hook == "logging" and self.client.settings.log_lines:
+            options["context"] = {"logged": text.partition("\n")[0]}
         self.capture(hook, exception, shown=(text, watch_exit(exception)), **options)
 
 

@@ -76,7 +76,8 @@ def read_exception(event: Map, item: Map, resource: Map, salt: bytes = b"") -> E
         user=hash_user(user, salt),
         time=_read_time(event.get("timeUnixNano")) or _read_time(event.get("observedTimeUnixNano")),
         logs=[line for line in logs if line],
-        context=_read_context(found, item, resource),
+        context=_read_context(found, item, resource)
+        | drop_empty({"logged": _has_exception(found) and logs[0]}),
     ).cut()
 
 

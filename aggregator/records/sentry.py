@@ -39,6 +39,7 @@ from aggregator.records.record import (
     frames_per_exception,
 )
 from aggregator.records.sentry_crash import is_native_crash
+from aggregator.records.sentry_evidence import add_variables, read_evidence
 from aggregator.records.sentry_fingerprint import read_fingerprint
 from aggregator.records.sentry_message import read_message
 from aggregator.records.sentry_native import name_addresses
@@ -46,8 +47,6 @@ from aggregator.records.severity import severity_of
 from aggregator.redact import hide_queries
 
 HALF = limits.FRAMES // 2
-VARIABLES = 10  # of a frame; SDKs send no more
-VARIABLE_CHARS = 200
 LINE_HEAD_CHARS = 300  # of a log line, before its message
 SOURCE_LINES = 10  # after the line of a frame; the SDK sends 5
 SOURCE_CHARS = 1_024  # of each
@@ -87,7 +86,16 @@ def read_event(event: Map, service: str = "", salt: bytes = b"") -> ErrorRecord:
     Raises `BadRecord`.
     """
     record = _read_event(event, service, salt, _read_whole_frames)
-    return replace(record, logs=_read_breadcrumbs(event), context=_read_context(event)).check().cut()
+    logs, context = _read_breadcrumbs(event), _read_context(event) | read_evidence(event, record)
+    if logged := context.get("logged"):  # the SDK adds its breadcrumb only after the event
+        line = {
+            **event,
+            "category": event.get("logger"),
+            "message": logged,
+            "level": event.get("level") or "error",
+        }
+        logs = [*logs[1 - limits.LOG_LINES :], _format_breadcrumb(line)]
+    return replace(record, logs=logs, context=context).check().cut()
 
 
 class HeadReader:
@@ -111,9 +119,7 @@ class HeadReader:
         if key not in self._stacks:
             if self._frames >= KNOWN_FRAMES:
                 self._stacks, self._frames = {}, 0
-            self._stacks[key] = [
-                replace(each, variables={}) for each in _read_frames(frames, most, event)
-            ]
+            self._stacks[key] = _read_frames(frames, most, event)
             self._frames += 1 + len(self._stacks[key])
         return self._stacks[key]
 
@@ -313,6 +319,7 @@ def _raises_from(frame: Map) -> bool:
 def _read_whole_frames(sent: list[Map], most: int, event: Map, snippets: int) -> list[Frame]:
     frames = _read_frames(sent, most, event)
     _add_snippets(frames, sent[-most:], snippets)
+    add_variables(frames, sent[-most:], event.get("platform") == "python")
     return frames
 
 
@@ -342,7 +349,6 @@ def _read_frame(frame: Map, is_python: bool, is_marked: bool) -> Frame:
         column=_read_position(frame.get("colno")),
         in_app=in_app if isinstance(in_app, bool) else None,
         source=_read_source(frame),
-        variables=_read_variables(frame),
     )
 
 
@@ -387,23 +393,6 @@ def _add_class(function: str, frame: Map) -> str:
     module = f"{as_text(frame.get('module'))}."
     path = shown["object"] or shown["class"] or module + shown["dataclass"]
     return f"{path.removeprefix(module)}.{function}" if path.startswith(module) else function
-
-
-def _read_variables(frame: Map) -> dict[str, str]:
-    """The local variables of the program's own functions. Those of a module are all its names."""
-    if frame.get("in_app") is not True or frame.get("function") == "<module>":
-        return {}
-    variables = list(as_map(frame.get("vars")).items())[:VARIABLES]
-    return {as_text(name): _show(value) for name, value in variables}
-
-
-def _show(value: object) -> str:
-    items = as_list(value)
-    if set(map(type, items)) == {str} and items[0].startswith("'"):
-        # Python's SDK sends the `repr` of each item.
-        value = f"[{', '.join(items)}]"
-    text = value if isinstance(value, str) else msgspec.json.encode(value).decode()
-    return as_long_text(text, VARIABLE_CHARS)
 
 
 # Everything else

@@ -16,12 +16,14 @@ ANY = "*"  # as the value of a tag
 # All errors of a process share these, so only a tag such as `python:3.12.4` finds them.
 PROCESS = frozenset(
     {"env", "python", "implementation", "platform", "arch", "runtime", "library"}
-    | {"host", "pid", "cwd", "thread", "sender", "frames_left_out"}
+    | {"host", "pid", "cwd", "thread", "sender", "frames_left_out", "packages"}
 )
 # These are full of common words, so only a tag or an id finds them.
 NOISY = frozenset({"command", "arguments", "sys.argv", "variables"})
 # We chose the names of these and of their parts, so a word finds only their values.
-OURS = frozenset({"request", "task", "transaction", "span", "trace", "notes", "ci", "job"})
+OURS = frozenset(
+    {"request", "task", "transaction", "span", "trace", "notes", "logged", "browser", "ci", "job"}
+)
 CONTAINERS = frozenset({"tags", "extra", "attributes"})
 
 _ID = re.compile(r"\d\D{0,8}+\d\D{0,8}+\d|\w@\w")

@@ -263,7 +263,9 @@ LOG_BYTES = 15_000
 CONTEXT_BYTES = 12_000
 RELATED_BYTES = 3_000
 # In the context, and not shown, or shown above.
-ELSEWHERE = frozenset({"arguments", "env", "host", "library", "pid", "request", "sender", "task"})
+ELSEWHERE = frozenset(
+    {"arguments", "env", "host", "library", "logged", "pid", "request", "sender", "task"}
+)
 NOISE = frozenset({"PATH", "PWD", "SHELL", "TERM"})  # variables that explain no error
 
 _VARIABLE = re.compile(r"\{(type|message|function|service|severity|priority|environment)\}")

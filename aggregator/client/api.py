@@ -51,6 +51,7 @@ def install(
     hooks: Iterable[Hook] | None = None,
     enabled: bool = True,
     environment_allow: Iterable[str] | None = None,
+    tags: Mapping[str, object] | None = None,
 ) -> None:
     """Report all errors that nobody caught, that the program logs, or that its framework catches.
 
@@ -61,11 +62,13 @@ def install(
 
     service, release   the name of the program (default: its file name) and its version
     environment        where it runs, such as "production" or "staging"
+    tags               for all errors, such as {"gpu": "A100"}, beside those of `AGGREGATOR_TAGS=gpu=A100,zone=north`
     socket, spool      the node's socket; the directory where records wait for an absent node
     on_absent          "spool" (default), or "drop": keep 1 MiB in memory and nothing on disk
     log_lines          number of recent log lines to send with an error; default 100, at most 1,000
     stack_trace        False: no frames leave the process
-    with_variables     True: also send your own functions' local variables and nearby lines, without secrets
+    with_variables     True: also send your own functions' local variables and nearby lines, without secrets.
+                       If the program is installed like a library, those of the innermost three
     env_allow          names of environment variables that may be sent; those that look like secrets never are
     host               a name to send instead of the machine's; "pseudonym" makes a stable one
     hooks              which of "main", "threads", "unraisable", "logging", "printed", "wait"; default all.
@@ -128,7 +131,8 @@ def capture(
     An exception counts once, even if it is also logged or ends the program. It counts again only if the program reports
     it again at the same place, as in a loop. Any other repeated call returns the same id.
 
-    In a burst, errors with the same message from the same lines of code share one record until it is sent.
+    While the node is there, the first 100 errors of a place in 15 minutes each get a record, and so an id of their own.
+    Further ones with the same message from the same lines of code share one record until it is sent.
     The record keeps the context and log lines of the first error, and its id is returned.
     While more than 128 records wait, errors from the same lines are combined even if their messages differ.
     """

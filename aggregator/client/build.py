@@ -169,6 +169,9 @@ class Builder:
 
     def _context(self, capture: Capture) -> Map:
         given = dict(capture.context)
+        tags = getattr(self.settings, "tags", None)  # a program that runs since 0.3.1 lacks them
+        if tags and isinstance(own_tags := given.get("tags", {}), dict):
+            given["tags"] = {**tags, **own_tags}
         if isinstance(logged := given.get("logged"), str):
             given["logged"] = hide_queries(logged)
         if capture.is_foreign:

@@ -94,7 +94,7 @@ class Client:
             chain = follow_chain(exception)
             extra = options.pop("extra", {})
             messages = (message, *[read_message(linked[0]) for linked in chain[1:]])
-            key = (hash_places(chain), _grouping(options), messages)
+            key = self.worker.choose_key((hash_places(chain), _grouping(options), messages))
             record_id = self.worker.repeat(key, 1)
             if not record_id:
                 capture = self._new_capture(message, type(exception).__qualname__, options, exception)
@@ -132,7 +132,7 @@ class Client:
             message, type = str(message)[:MESSAGE_CHARS], type or "Error"
             caller = find_caller()
             place = options.pop("place", None) or (caller.f_code.co_filename, caller.f_lineno)
-            key = (place, (type, _grouping(options)), message)
+            key = self.worker.choose_key((place, (type, _grouping(options)), message))
             record_id = self.worker.repeat(key, count)
             if not record_id:
                 capture = self._new_capture(message, type, options)

@@ -4,6 +4,9 @@ Errors are equal if they come from the same lines of code and have the same mess
 keeps the context of the first one. When more than `ALONE` records wait, errors from the same lines are added up even
 if their messages differ. So a burst loses nothing if it comes from fewer than `RECORDS` places.
 
+The node keeps single occurrences. So while there is room, the first repeats of a place get records of their own. These
+count towards no other bound, so they never cause different errors to be added up.
+
 While the node is away, records go to disk. Errors from lines that are already there are added up for a minute. So a
 program that always fails does not fill the disk. SIGKILL loses at most the repeats of the last minute.
 
@@ -25,12 +28,14 @@ if TYPE_CHECKING:
     from aggregator.client.capture import Capture
     from aggregator.client.counters import Counters
 
-    Key = tuple[Hashable, ...]  # lines of code, options that change the grouping, messages
+    # lines of code, options that change the grouping, messages; for a single repeat, also something unique
+    Key = tuple[Hashable, ...]
 
 RECORDS = 512
 BYTES = 4 * 1024 * 1024  # as `Capture.size` estimates
 RESERVE = 8  # records beyond both bounds, for errors that end the program
 ALONE = 128
+SINGLES, SINGLES_SECONDS = 100, 900.0  # of a place
 PAUSE_SECONDS = 60.0
 HOLD_SECONDS = 2.0
 HELD = 32  # with so many waiting records, none is held
@@ -46,13 +51,33 @@ class RecordQueue:
         self._records: dict[Key, Capture] = {}
         self._bytes = 0
         self._written: dict[Key, float] = {}  # when an error from these lines was last written to disk
+        self._singles: dict[Hashable, int] = {}  # by place: its errors since `_singles_since`
+        self._singles_since = -math.inf
+        self._repeats: set[Key] = (
+            set()
+        )  # the keys of waiting records that could have been added to another one
 
     def __len__(self) -> int:
         return len(self._records)
 
+    def _count_distinct(self) -> int:
+        return len(self._records) - len(self._repeats)
+
+    def keeps_single(self, key: Key, now: float) -> bool:
+        """Whether this error would be added to another one, but may have a record of its own. `now` is monotonic."""
+        if now > self._singles_since + SINGLES_SECONDS or len(self._singles) > PLACES:
+            self._singles, self._singles_since = {}, now
+        count = self._singles[key[0]] = self._singles.get(key[0], 0) + 1
+        return (
+            count <= SINGLES
+            and key in self._records
+            and len(self._records) < ALONE
+            and self._bytes < BYTES // 2
+        )
+
     def repeat(self, key: Key, count: int, now: float) -> str:
         """Add `count` to the record that waits for `key`. Returns its id, or "" if none waits. `now`: Unix seconds."""
-        similar = key[:2] if len(self._records) >= ALONE else key
+        similar = key[:2] if self._count_distinct() >= ALONE else key
         # nothing is called in here, so no signal handler runs in here, and a flush in one works
         with self._lock:
             if key in self._records and self._records[key].count + count <= limits.COUNT:
@@ -78,12 +103,14 @@ class RecordQueue:
             if not self._has_room(size, record.ended):
                 self._counters.drop(NO_ROOM, record.count)  # the next record tells the node
                 return ""
-            if len(self._records) >= ALONE:
+            if self._count_distinct() >= ALONE:
                 key = key[:2]
             if key in self._records:  # its count has reached the limit
                 full = self._records[key]
                 self._records[(full.id,)] = full
             self._records[key] = record
+            if len(key) > 3:
+                self._repeats.add(key)
             self._bytes += size
             return record.id
 
@@ -111,6 +138,7 @@ class RecordQueue:
                     self._counters.captured -= 1
                     if not record.count:
                         del self._records[key]
+                        self._repeats.discard(key)
                         self._bytes -= record.size()
 
     def seconds_held(self, now: float) -> float:
@@ -121,12 +149,12 @@ class RecordQueue:
             )
 
     def _hold_left(self, record: Capture, now: float) -> float:
-        return max(0.0, record.held_since + HOLD_SECONDS - now) if len(self._records) < HELD else 0.0
+        return max(0.0, record.held_since + HOLD_SECONDS - now) if self._count_distinct() < HELD else 0.0
 
     def _has_room(self, size: int, ended: bool) -> bool:
         if ended:
-            return len(self._records) < RECORDS + RESERVE
-        return len(self._records) < RECORDS and self._bytes + size <= BYTES
+            return self._count_distinct() < RECORDS + RESERVE
+        return self._count_distinct() < RECORDS and self._bytes + size <= BYTES
 
     def take(self, now: float, away: bool, is_flush: bool = False) -> Capture | None:
         """Remove and return the next record to send. Its count does not change any more. `now`: monotonic seconds.
@@ -141,6 +169,7 @@ class RecordQueue:
                     continue
                 if not away or record.ended or self._may_write(key[:2], now):
                     del self._records[key]
+                    self._repeats.discard(key)
                     self._bytes -= record.size()
                     return record
             return None

@@ -45,6 +45,10 @@ class Sender:
     def is_idle(self) -> bool:
         return not (self._flushes or self._transport.is_connected() or self._outbox.held())
 
+    def is_away(self) -> bool:
+        """Whether the last attempt to reach the node has failed."""
+        return self._transport.has_lost_node
+
     def wait_answer(self) -> float:
         """If the node owes an answer, wait for it. Returns for how many seconds there is nothing else to do."""
         now = time.monotonic()

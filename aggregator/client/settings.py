@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import sys
 
 from aggregator import limits
@@ -74,8 +75,20 @@ class Settings:
         allowed = given.get("env_allow")
         # None: the usual ones
         self.env_allow: tuple[str, ...] | None = None if allowed is None else _names(allowed)
+        self.tags = _read_tags(read_variable("AGGREGATOR_TAGS", environ)) | _read_tags(
+            given.get("tags") or ""
+        )
         hooks = given.get("hooks")
         self.hooks = frozenset[str](HOOKS if hooks is None else _names(hooks))
+
+
+def _read_tags(given: Mapping[str, object] | str) -> dict[str, str]:
+    """A text is `gpu=NVIDIA A100,zone=north`. People also write colons, semicolons, blanks and JSON."""
+    if not isinstance(given, str):
+        return {str(name): str(value) for name, value in dict(given).items()}
+    parts = re.split(r"[,;\n]|(?<=[^\s=:])\s++(?=[\w.\-]++=)", given.strip("{}")) if given else ()
+    pairs = ([*map(trim, re.split("[=:]", each, maxsplit=1)), "true"] for each in parts)
+    return {name: value for name, value, *_ in pairs if name}
 
 
 def _names(given: Iterable[str]) -> tuple[str, ...]:

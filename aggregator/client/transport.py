@@ -40,6 +40,7 @@ class Transport:
         self._settings = settings
         self._codec = choose_codec()
         self.outbox = Outbox(self._codec, counters, make_session, self._spool_directory)
+        self.has_lost_node = False
         self._link: Connection | None = None
         self._pause = FIRST_SECONDS
         self._connect_at = 0.0
@@ -117,6 +118,7 @@ class Transport:
         if self._link is None:
             self._lose(now)
             return
+        self.has_lost_node = False
         self._link.send(self.outbox.hello())
         self._progress_at = now
 
@@ -184,6 +186,7 @@ class Transport:
     def _lose(self, now: float) -> None:
         """Close the connection, and wait before the next one. Chance keeps programs from connecting all at once."""
         self._hang_up()
+        self.has_lost_node = True
         self._connect_at = now + self._pause * (1 + os.urandom(1)[0] / 256) / 2
         self._pause = min(2 * self._pause, MOST_SECONDS)
 

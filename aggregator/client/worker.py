@@ -9,6 +9,7 @@ Most programs never fail, so the modules that only the sender needs are loaded w
 from __future__ import annotations
 
 import contextlib
+import os
 import sys
 import threading
 import time
@@ -18,6 +19,7 @@ from queue import Empty, SimpleQueue
 from aggregator.client.counters import Counters
 from aggregator.client.handover import Handover, WaitBudget, is_in_event_loop
 from aggregator.client.queue import RecordQueue
+from aggregator.client.settings import socket_paths
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -74,6 +76,14 @@ class Worker:
         self._begin()
         if sender:
             sender.close()
+
+    def choose_key(self, key: Key) -> Key:
+        """`key`, or one that no other error has."""
+        if not self._waiting.keeps_single(key, time.monotonic()) or (
+            self._sender and self._sender.is_away()
+        ):
+            return key
+        return (*key, object()) if any(map(os.path.exists, socket_paths(self._settings()))) else key
 
     def repeat(self, key: Key, count: int) -> str:
         """Add `count` to a record that waits. Returns its id, or "" if none waits for `key`."""

@@ -1,8 +1,7 @@
 """A sample is a record that is kept, without its secrets, to show a stack trace and log lines.
 
-Each node keeps two samples of a signature a day. Every record has the same chance to be kept (reservoir sampling). So a
-sender can neither force nor prevent that a certain record is kept. `next_due` says ahead which record is the next one,
-so all others cost only a comparison.
+Each node keeps two samples of a signature a day. The first record of a release is kept, and all others have the same
+chance (reservoir sampling). `next_due` says ahead which record is the next one, so the others cost only a comparison.
 """
 
 import math

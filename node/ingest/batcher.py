@@ -272,7 +272,7 @@ class Batcher:
             self._offer(error, Received(error.template, bytes(frame), json, sender, at, unread))
         reservoir = error.reservoir
         reservoir.passed += 1
-        if reservoir.passed >= reservoir.due:
+        if reservoir.passed >= reservoir.due or reservoir.lacks(error.template.release):
             whole = unread.read() if unread else bytes(frame)
             self.sampler.choose(error.template, reservoir, self._day, whole, json, sender, at)
         return error

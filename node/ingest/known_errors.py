@@ -36,6 +36,7 @@ from node.patterns.naming import Naming
 
 GENERATION = 8192  # errors; as many as a node has room for in a window
 RESERVOIRS = 8192  # of one user
+RELEASES = 32  # of one error in a day, whose first record becomes a sample
 SHAPES = 2048  # of a generation
 FREEDOMS = 4  # of one shape; a look-up tries them one by one
 # A confirmed shape costs five signatures or more. So probes run at these counts, and then seldom.
@@ -54,6 +55,12 @@ class Reservoir(msgspec.Struct, eq=False, gc=False):
     passed: int = 0  # records of the day
     due: int = 1  # the number of the record that is kept next
     ids: tuple[str, ...] = ()  # of the samples
+    held: tuple[str, ...] = ()  # the release of each sample
+    older: int = 0  # the index of the older one
+    releases: tuple[str, ...] = ()  # that have had their turn
+
+    def lacks(self, release: str) -> bool:
+        return release not in self.releases and len(self.releases) < RELEASES
 
 
 class KnownError(msgspec.Struct, eq=False, gc=False):

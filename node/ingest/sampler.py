@@ -84,12 +84,18 @@ class Sampler:
             reservoir.passed -= 1  # the next record gets its turn
             return
         reservoir.due = next_due(reservoir.passed, self._random.random())
+        if is_new_release := reservoir.lacks(error.release):
+            reservoir.releases += (error.release,)
         self._quota.set_day(day)
         size = max(len(frame), LEAST_BYTES) + SAMPLE_BYTES
         if not self._quota.take(error.user, error.service, size, first=not reservoir.ids):
             return
         ids = reservoir.ids
-        slot = len(ids) if len(ids) < SLOTS else self._random.randrange(SLOTS)
+        slot = (
+            len(ids) if len(ids) < SLOTS else self._choose_slot(reservoir, error.release, is_new_release)
+        )
+        reservoir.held = (*reservoir.held[:slot], error.release, *reservoir.held[slot + 1 :])
+        reservoir.older = (slot + 1) % SLOTS
         name = secrets.token_hex(ID_BYTES)
         reservoir.ids = (*ids[:slot], name, *ids[slot + 1 :])
         sample = Sample(
@@ -99,6 +105,11 @@ class Sampler:
             self._spent[error.user] = min((self._spent[user] for user in self._queues), default=0)
             self._queues[error.user] = deque()
         self._queues[error.user].append(self._redact(sample, json, sender, stamp, erased))
+
+    def _choose_slot(self, reservoir: Reservoir, release: str, is_new: bool) -> int:
+        """An old release that goes on failing must not push out the sample of the new one."""
+        own = [slot for slot, each in enumerate(reservoir.held) if each == release]
+        return reservoir.older if is_new or not own else self._random.choice(own)
 
     def redact(self) -> list[Sample]:
         """Redact samples for one slice of time. A large one goes on in the next slice."""

@@ -69,6 +69,7 @@ class FilingSettings(msgspec.Struct, frozen=True, kw_only=True):
     stack_trace: bool = True
     repositories: frozenset[str] = frozenset()  # that this fleet may write to, lower case
     variables: bool = False  # issues also show the local variables that an SDK has sent
+    site: str = ""  # `web.url`
 
     def __repr__(self) -> str:
         return f"Settings(node={self.node!r}, login={self.login!r})"  # never the key

@@ -73,6 +73,7 @@ def settings_of(
         stack_trace=filing.stack_trace,
         repositories=repositories_of(config),
         variables=filing.variables,
+        site=config.web.url,
     )
 
 

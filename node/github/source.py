@@ -1,13 +1,18 @@
 """The names of a repository's files, for links to the source."""
 
+from functools import partial
+from urllib.parse import quote
+
 import msgspec
-from github import Github
+from github import Github, GithubException
 
 from aggregator.github import Head, ReadHead
-from aggregator.issues.text.source import ReadTree, Tree
+from aggregator.issues.text.source import ReadTree, Tree, list_refs
 from node.github.client import get
 from node.github.repository import Session
 
+NO_COMMIT = (404, 422)
+TREES = 16  # that are remembered
 TREE_AGE = 300.0  # seconds: the issues of one run share an answer
 
 
@@ -17,21 +22,34 @@ class WireEntry(msgspec.Struct, frozen=True):
 
 
 async def read_tree(session: Session, call: ReadTree) -> Tree:
-    """Two requests."""
+    """Two requests, and up to two more for a release."""
     repository = await session.readable(call.repository)
-    now, known = session.clock.elapsed(), session.trees.get(repository.id)
-    if known and now - known[1] < TREE_AGE:
+    now, key = session.clock.elapsed(), (repository.id, call.release)
+    if (known := session.trees.get(key)) and now - known[1] < TREE_AGE:
         return known[0]
-    head = await read_head(session, ReadHead(call.repository))
+
+    def find_commit(ref: str, g: Github) -> str:
+        try:
+            return get(g, f"{repository.url}/commits/{quote(ref)}", {"per_page": "1"})["sha"]
+        except GithubException as error:
+            if error.status not in NO_COMMIT:
+                raise
+            return ""
 
     def read(g: Github) -> Tree:
-        answer = get(g, f"{repository.url}/git/trees/{head.sha}", {"recursive": "1"})
+        answer = get(g, f"{repository.url}/git/trees/{sha}", {"recursive": "1"})
         entries = msgspec.convert(answer["tree"], list[WireEntry])
         paths = tuple(each.path for each in entries if each.type == "blob")
-        return Tree(f"{repository.html_url}/blob/{head.sha}", paths)
+        return Tree(f"{repository.html_url}/blob/{sha}", paths)
 
-    tree = await session.client.read(read)
-    session.trees[repository.id] = tree, now
+    sha = "" if call.release else (await read_head(session, ReadHead(call.repository))).sha
+    for ref in list_refs(call.release):
+        sha = sha or await session.client.read(partial(find_commit, ref))
+    tree = await (session.client.read(read) if sha else read_tree(session, ReadTree(call.repository)))
+    session.trees.pop(key, None)
+    session.trees[key] = tree, now
+    if len(session.trees) > TREES:
+        del session.trees[next(iter(session.trees))]
     return tree
 
 

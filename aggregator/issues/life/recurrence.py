@@ -152,6 +152,7 @@ def plan_reopening(work: WorkView, issue: Issue, closing: Closing) -> IssuePlan:
             f"A week after this issue was closed, an old release still fails: {counts}.\n\n"
             "Perhaps the fix was not deployed."
         )
+    text = f"{text}\n\n{render.link_page(task.group, settings)}".rstrip()
     body = None  # the text of an issue that is not about this group is left alone
     if work.owns(issue):
         status = replace(status_of(task.bundle, task.now, old), reopened=reopened + was_fixed)

@@ -350,6 +350,7 @@ def body(bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings, n
         write_pattern_line(bundle.pattern, len(bundle.groups), record),
         _error(record, settings.stack_trace) if record else describe_gap(bundle.total.title),
         _origin(bundle),
+        link_page(bundle.group, settings),
         describe_outage(bundle),
         *(_sections(record, settings.stack_trace) if record else ()),
         _related(bundle),
@@ -386,6 +387,11 @@ def _error(record: ErrorRecord, stack_trace: bool) -> str:
         ]
     lines += [f"{name}: {text}" for name, text in request_and_task(record).items()]
     return fence("\n".join(line for line in lines if line.strip()), ERROR_BYTES)
+
+
+def link_page(group: str, settings: FilingSettings) -> str:
+    """Empty without `web.url`."""
+    return settings.site and f"[Open this error's page]({settings.site.rstrip('/')}/errors/{group})"
 
 
 def _origin(bundle: Bundle) -> str:

@@ -1,5 +1,6 @@
 """Links the innermost line of the program's own code to its file in the repository."""
 
+import re
 from collections.abc import Iterable
 from typing import NamedTuple
 from urllib.parse import quote
@@ -11,6 +12,9 @@ from aggregator.signature.frames import APP, place_of
 from aggregator.text import code_span
 
 LINK_CHARS = 1_000
+
+_REF = re.compile(r"[0-9A-Za-z][0-9A-Za-z_.+/\-]{0,100}")
+_COMMIT = re.compile(r"[0-9a-f]{7,40}")
 
 
 class Tree(NamedTuple):
@@ -24,6 +28,7 @@ class ReadTree(Call[Tree], frozen=True):
     """The files of the default branch, some minutes ago. Of a huge repository, GitHub lists only a part."""
 
     repository: str
+    release: str = ""  # if it is a commit or a tag, the files of that
 
 
 def link_source(repository: str, record: ErrorRecord) -> Steps[str]:
@@ -32,12 +37,22 @@ def link_source(repository: str, record: ErrorRecord) -> Steps[str]:
     if frame is None or not frame.file or frame.line <= 0:
         return ""
     try:
-        tree = yield from ask(ReadTree(repository))
+        tree = yield from ask(ReadTree(repository, record.release))
     except Failure:
         return ""
     path = yield from ask(Compute(lambda: find_path(frame.file, tree.paths)))
     link = f"[{code_span(f'{path}:{frame.line}')}]({tree.url}/{quote(path)}#L{frame.line})"
     return link if path and len(link) <= LINK_CHARS else ""
+
+
+def list_refs(release: str) -> list[str]:
+    """What a release may be called in git. A branch is none of them, because it moves."""
+    version = release.rpartition("@")[2]
+    if not _REF.fullmatch(version) or ".." in version:
+        return []
+    if _COMMIT.fullmatch(version):
+        return [version]
+    return [f"tags/{version}", *([f"tags/v{version}"] if version[0].isdigit() else [])]
 
 
 def find_own_frame(record: ErrorRecord) -> Frame | None:

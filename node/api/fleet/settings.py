@@ -101,7 +101,7 @@ def find_differences(services: Services) -> dict[str, list[Difference]]:
             value = presence.settings.get(key, common[key])
             if key in settings.fleet:
                 other, source = common[key], ""
-            elif key == "web.url":  # the filer needs none
+            elif key == "web.url":  # the filer works without one
                 continue
             elif filer in presences and (presence.candidate or key in presence.settings):
                 other = presences[filer].settings.get(key, common[key])

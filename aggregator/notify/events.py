@@ -9,6 +9,7 @@ A node that dies at the wrong moment loses a notification. The issue is created 
   see the same, the first in rank among those that notify reports it. If two nodes disagree about that, both report it.
 """
 
+import re
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
@@ -185,7 +186,7 @@ def describe(
     )
     about = ", ".join([severity, how_often(total.count, total.at_least), *services])
     about += f", in {' and '.join(event.environments)}" if event.environments else ""
-    release = "" if is_outage(event.group) else harmless(first_release(event.group, known))
+    release = "" if is_outage(event.group) else name_release(first_release(event.group, known))
     about += f", first seen in release {release}" if release else ""
     machines, further = yield from machines_of(total, known, counts)
     text = f"{event.text}: {title} ({about})"
@@ -198,7 +199,7 @@ def describe(
         at_least=total.at_least,
         services=services,
         first_release=release,
-        releases=[harmless(name) for name in releases[:SERVICES]],
+        releases=[name_release(name) for name in releases[:SERVICES]],
         machines=[harmless(name) for name in sorted(set(machines))[:SERVICES]],
         machine_count=len(machines) + further,
     )
@@ -237,6 +238,11 @@ def with_page(event: Event, site: str) -> Event:
 def name_machines(peers: Iterable[str], known: Knowledge) -> list[str]:
     names = sorted({machine_name(known.shared, peer) for peer in peers})
     return [harmless(name) for name in names[:SERVICES]]
+
+
+def name_release(release: str) -> str:
+    """A commit stays whole, so that people can copy it. It links to nothing in a chat."""
+    return release if re.fullmatch(r"[0-9a-f]{40}", release) else harmless(release)
 
 
 def harmless(text: str) -> str:

@@ -32,7 +32,7 @@ HEADERS = {
     "cache-control": "no-store",
 }
 
-Page = Callable[[Client, Request], View]
+Page = Callable[[Client, Request], View | Response]
 Endpoint = Callable[[Request], Awaitable[Response]]
 
 PAGES: dict[str, Page] = {

@@ -8,25 +8,34 @@ from typing import NamedTuple
 
 import msgspec
 from starlette.requests import Request
+from starlette.responses import RedirectResponse, Response
 
 from aggregator import limits
 from aggregator.counts.history import KEPT_DAYS
 from aggregator.issues.text.advice import advise
+from aggregator.issues.text.render import short
+from aggregator.occurrences.occurrence import read_name
 from aggregator.records.languages import language_of
-from aggregator.records.record import ErrorRecord
+from aggregator.records.record import ErrorRecord, bare_name
 from aggregator.records.traceback_text import request_and_task
-from aggregator.signature import explain
+from aggregator.signature import explain, sign
+from aggregator.signature.s1 import is_ci_job
+from aggregator.signature.wrappers import find_telling, unwrap_celery, with_worker_frames
 from node.api.client import Client, Refused
-from node.api.schemas.errors import ErrorFilter
+from node.api.schemas.errors import Detail, ErrorFilter, ErrorRow
 from node.api.schemas.fleet import PeerRow
+from node.api.schemas.occurrences import OccurrenceFilter
 from node.api.schemas.patterns import PatternRequest
 from node.api.schemas.rules import RuleRow
+from node.api.words.answers import period_note
 from node.api.words.markdown import error_markdown, heading_row
 from node.api.words.patterns import pattern_steps
-from node.web.render import View, problem
+from node.web.render import View, link, problem, split_title
 from node.web.stack import log_of, split_frame, stack_of
 
 ROWS = 50  # on one page of errors
+OCCURRENCES = 10
+HEADING_CHARS = 160  # of a message
 MEMBERS = 10  # of a pattern on one page
 ACTIVITY_ROWS = 15  # on one page of each list
 
@@ -45,7 +54,7 @@ def paging(request: Request, key: str, total: int, size: int) -> Paging:
     return Paging(key, number, pages, slice((number - 1) * size, number * size))
 
 
-def errors(node: Client, request: Request) -> View:
+def errors(node: Client, request: Request) -> View | Response:
     given = {key: value.strip() for key, value in request.query_params.items() if value.strip()}
     tab = given.get("state", "all" if "text" in given else "active")
     fields = (
@@ -54,7 +63,17 @@ def errors(node: Client, request: Request) -> View:
         | {"limit": ROWS, "list_machines": "count", "state": "" if tab == "all" else tab}
     )
     wanted = msgspec.convert(fields, ErrorFilter, strict=False)
+    if read_name(wanted.text):
+        return RedirectResponse(link(f"errors/{wanted.text}"), 303)
     found = node.search(wanted)
+    if (
+        found.total
+        == 1
+        == len(found.rows)
+        == found.rows[0].kept_matching
+        == len(found.rows[0].occurrences)
+    ):
+        return RedirectResponse(link(f"errors/{found.rows[0].occurrences[0].name}"), 303)
     if tab == "active" and not found.errors:  # an older running node does not know this state
         older = msgspec.structs.replace(wanted, state="unmuted")
         if (unmuted := node.search(older)).rows and not any(row.resolved for row in unmuted.rows):
@@ -67,13 +86,30 @@ def errors(node: Client, request: Request) -> View:
         and not node.search(ErrorFilter(since=f"{KEPT_DAYS}d", limit=1, list_machines="none")).total
     )
     return View(
-        "errors", {"wanted": wanted, "tab": tab, "found": found, "pages": pages, "is_empty": is_empty}
+        "errors",
+        {
+            "wanted": wanted,
+            "tab": tab,
+            "found": found,
+            "pages": pages,
+            "is_empty": is_empty,
+            "period_note": period_note(wanted.since),
+        },
     )
 
 
 def error(node: Client, request: Request) -> View:
+    query = {key: request.query_params.get(key, "") for key in ("text", "before", "after", "all")}
+    # A search has asked all machines, so its matches must not get lost here.
+    listed = OccurrenceFilter(
+        text=query["text"],
+        before=query["before"],
+        after=query["after"],
+        limit=OCCURRENCES,
+        nearby=not (query["text"] or query["all"]),
+    )
     try:
-        detail = node.show(request.path_params["name"])
+        detail = node.show(request.path_params["name"], listed)
     except Refused as refusal:
         return problem(404, "This error cannot be shown", str(refusal))
     if detail.pattern and not detail.errors:
@@ -86,10 +122,12 @@ def error(node: Client, request: Request) -> View:
     shown = detail.records[samples.rows]
     record = msgspec.convert(shown[0], ErrorRecord) if shown else None
     is_whole = "whole" in request.query_params
+    row = heading_row(rows, detail.pattern, detail.title)
     values = {
+        "heading": _choose_heading(row, detail, record),
         "detail": detail,
         "rows": rows,
-        "row": heading_row(rows, detail.pattern, detail.title),
+        "row": row,
         "members": members,
         "member_pages": paging(request, "members", len(members), MEMBERS),
         "pulls": [each for each in node.pulls() if each.group in (detail.group, *detail.joined)],
@@ -104,6 +142,20 @@ def error(node: Client, request: Request) -> View:
         "markdown": error_markdown(msgspec.structs.replace(detail, records=shown)),
     }
     return View("error", values)
+
+
+def _choose_heading(row: ErrorRow, detail: Detail, record: ErrorRecord | None) -> tuple[str, ...]:
+    """Type, message and place. One error shows the message of its record, and several show their common title."""
+    type, text, place = split_title(row.title)
+    is_group = detail.title or detail.pattern or detail.errors[1:]
+    if record is None or is_ci_job(record) or (is_group and not detail.opened):
+        return type, text, place
+    where = sign(record).where
+    record = unwrap_celery(with_worker_frames(record))
+    index = find_telling(record)
+    type = record.exceptions[index].type if index else record.type_name
+    message = short(" ".join(record.message_of(index).split()), HEADING_CHARS)
+    return type if " " in type else bare_name(type), message, where and f" in {where}"
 
 
 def patterns(node: Client, request: Request) -> View:

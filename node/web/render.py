@@ -16,10 +16,12 @@ from starlette.responses import HTMLResponse
 from aggregator import limits
 from aggregator.counts.affected import users
 from aggregator.counts.history import DAY
-from aggregator.text import plural
+from aggregator.text import plural, restore
 from node.api.schemas.errors import Series
 from node.api.words import answers as words
+from node.api.words import occurrences as occurrence_words
 from node.api.words import patterns as pattern_words
+from node.web.colours import colour_line
 from node.web.stack import source_lines
 from node.web.times import date_text, sample_time, split_times, starts_of
 
@@ -88,7 +90,7 @@ def labels_of(series: Series) -> list[str]:
 
 def split_title(title: str) -> tuple[str, ...]:
     """The type, the message and the place in a title. Each may be empty."""
-    match = _TITLE.fullmatch(title)
+    match = _TITLE.fullmatch(title := restore(title))
     return match.groups("") if match else ("", title, "")
 
 
@@ -133,11 +135,14 @@ cast("Any", _templates).filters.update(
     split_times=split_times,
     sample_time=sample_time,
     source_lines=source_lines,
+    colour_line=colour_line,
+    restore=restore,
     split_title=split_title,
     from_json=json.loads,
 )
 cast("Any", _templates).globals.update(
     words=words,
+    occurrence_words=occurrence_words,
     pattern_words=pattern_words,
     link=link,
     severities=limits.SEVERITIES,

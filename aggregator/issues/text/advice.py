@@ -8,6 +8,10 @@ SOURCE_MAPS = (
     "This stack trace is minified, so each build may give the error a new name. "
     "Build with source maps, and run `node --enable-source-maps`."
 )
+KEEP_NAMES = (
+    "This stack trace is minified, so each build may give the error a new name. "
+    "Let your bundler keep the names of functions."
+)
 DEDUPE = "The SDK drops equal errors in a row. For exact counts, turn off its `Dedupe` integration."
 MANUAL = "See JavaScript in docs/sentry.md of error-aggregator."
 
@@ -15,6 +19,9 @@ MANUAL = "See JavaScript in docs/sentry.md of error-aggregator."
 def advise(record: ErrorRecord) -> str:
     """One paragraph without any text of the record, or nothing."""
     frames = (frame for exception in record.exceptions for frame in exception.frames)
-    needs_map = any(is_minified(frame) and place_of(frame).rank == APP for frame in frames)
-    sentences = [SOURCE_MAPS] * needs_map + [DEDUPE] * record.at_least
+    files = [frame.file for frame in frames if is_minified(frame) and place_of(frame).rank == APP]
+    in_browser = "javascript.browser" in str(record.context.get("library")) or any(
+        each.startswith(("http://", "https://")) for each in files
+    )
+    sentences = [KEEP_NAMES if in_browser else SOURCE_MAPS] * bool(files) + [DEDUPE] * record.at_least
     return " ".join([*sentences, MANUAL]) if sentences else ""

@@ -115,7 +115,7 @@ class ErrorList:
         self._clock, self._store = services.context.clock, services.context.store
         self._index, self._search = errors, Search(services, errors)
         self.patterns = PatternList(services)
-        self._eraser = services.eraser
+        self._eraser, self._settings = services.eraser, services.context.settings
 
     async def errors(self, wanted: ErrorFilter) -> list[msgspec.Raw]:
         """An `ErrorRow` as JSON for each error. Raises `BadFilterError`.
@@ -429,6 +429,7 @@ class ErrorList:
             titles={other.group: other.title for other in related},
             pattern=await run_in_slices(self.patterns.describe_group(group, records)),
             erased=self._find_erasure(signatures),
+            may_fix=repository.lower() in map(str.lower, self._settings.config.pulls.repositories),
             occurrences=await finder.list_of(signatures, listed),
             opened=opened.row if opened else None,
             personal=opened.personal if opened else {},

@@ -178,6 +178,7 @@ class Detail(OldRow, msgspec.Struct, frozen=True):
     rules: list[RuleRow] = []  # that match some of its occurrences
     erased: str = ""  # RFC 3339: an operator erased its samples up to then; empty: never
     title: str = ""  # of an outage; its errors keep their own
+    may_fix: bool = False  # pull requests are on for its repository
     occurrences: OccurrenceList = OccurrenceList()
     opened: OccurrenceRow | None = None  # the name was that of an occurrence, which is the only record
     personal: dict[str, str] = {}  # of that one: the user's hash, and what `occurrences.requests` keeps

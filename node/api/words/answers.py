@@ -6,8 +6,10 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import Any, cast
 
+from aggregator.counts.history import KEPT_DAYS
 from aggregator.reason import Reason
 from aggregator.text import clock_time, count_machines, plural
+from aggregator.times import seconds_since
 from node.api.schemas.errors import DecisionRow, ErrorRow, Listed, Shares
 from node.api.schemas.fleet import LightRow, LightSummary, Runner
 from node.api.schemas.jobs import JobRow
@@ -233,6 +235,14 @@ def issues_text(status: Status) -> str:
 def count_text(count: int, at_least: bool) -> str:
     """A count in a table."""
     return f"{'≥' if at_least and count else ''}{count:,}"
+
+
+def period_note(since: str) -> str:
+    """Empty unless a valid period goes further back than the counts."""
+    is_longer = since.strip() and seconds_since(since, time.time()) >= (KEPT_DAYS + 1) * 86_400
+    return (
+        f"Counts are kept for {KEPT_DAYS} days, so this list goes no further back." if is_longer else ""
+    )
 
 
 def bound_sign(row: ErrorRow) -> str:

@@ -31,6 +31,7 @@ from node.api.words.answers import (
     literal,
     mute_text,
     muted_text,
+    period_note,
     reason_text,
     safe,
     share_texts,
@@ -87,6 +88,8 @@ def errors(
     if cli.as_json:
         return Answer(cli.node.errors(wanted), errors_table)
     found = cli.node.search(replace(wanted, list_machines="none"))
+    if note := period_note(since):
+        print(note, file=sys.stderr)
     return Answer(found.rows, lambda _: "\n".join([page_text(found, wanted), *reach_lines(found.reach)]))
 
 

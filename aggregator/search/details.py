@@ -81,8 +81,10 @@ class Term:
         except UNREADABLE:
             return False
         word = self._word
+        # Our library numbers its ids, so `5d1c-1` is not the beginning of `5d1c-16`.
+        is_other_id = "-" in word and details.id.removeprefix(word).isdecimal()
         for text in (
-            details.id if self._is_id else "",
+            details.id if self._is_id and not is_other_id else "",
             details.message,
             *details.messages,
             *details.logs,

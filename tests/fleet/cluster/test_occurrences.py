@@ -1,0 +1,121 @@
+"""Each failure of a real application is found from any full node."""
+
+import json
+import subprocess
+import sys
+from contextlib import ExitStack
+
+import pytest
+
+from node.api.schemas.errors import ErrorFilter
+from node.api.schemas.occurrences import OccurrenceFilter
+from node.api.words.markdown import error_markdown
+from node.ingest.sentry import load_key
+from tests.fleet.founding import HOST, reserve
+from tests.fleet.harness import ROOT
+from tests.fleet.machines import Machine, unpack_release, wait_for
+
+pytestmark = pytest.mark.long
+ALL = OccurrenceFilter()
+
+
+def make_machine(folder, stack):
+    machine = Machine(folder, stack).named()
+    machine.environment["AGGREGATOR_SENTRY_LISTEN"] = f"{HOST}:{reserve(stack)}"
+    machine.environment["AGGREGATOR_OCCURRENCES_REQUESTS"] = "true"
+    return machine
+
+
+def start_fleet(folder, stack):
+    """Two full nodes, a light one, and a full one for the reader."""
+    first, second, light, reader = (
+        make_machine(folder / name, stack) for name in ("web1", "web2", "spot", "desk")
+    )
+    first.found()
+    for machine in (second, reader):
+        machine.join(first.invite()).start()
+        machine.wait_linked(first)
+    light.join(first.invite("--light")).start()
+    return first, second, light, reader
+
+
+def fail(machine, first, last, with_sdk):
+    dsn = f"http://{load_key(machine.state)}@{machine.environment['AGGREGATOR_SENTRY_LISTEN']}/1"
+    command = [sys.executable, "-m", "tests.fleet.invoices", str(first), str(last), *[dsn] * with_sdk]
+    places = {"AGGREGATOR_SOCKET": str(machine.socket), "AGGREGATOR_SPOOL": str(machine.spool)}
+    done = subprocess.run(
+        command, env=machine.environment | places, cwd=ROOT, capture_output=True, text=True
+    )
+    assert done.returncode == 0, done.stderr
+    return [json.loads(line) for line in done.stdout.splitlines()]
+
+
+def search(machine, text):
+    return machine.control.errors(ErrorFilter(text=text))
+
+
+def fail_for_forty(machines, with_sdk):
+    first, second, light, reader = machines
+    failures = [
+        *fail(first, 0, 15, with_sdk),
+        *fail(second, 15, 30, with_sdk),
+        *fail(light, 30, 40, with_sdk),
+    ]
+    light.crash("power")  # so that its stop needs a call
+    light.stop()
+    wait_for(lambda: [(row.total, row.kept) for row in search(reader, "tenant:mill")] == [(40, 40)])
+    return failures
+
+
+@pytest.mark.parametrize("with_sdk", [True, False])
+def test_third_node_finds_each_of_forty_failures(tmp_path, with_sdk):
+    with ExitStack() as stack:
+        *_, reader = machines = start_fleet(tmp_path, stack)
+        names = set()
+        for user, order, event, trace in fail_for_forty(machines, with_sdk):
+            rows = [
+                row
+                for text in (event, f"user:{user}", order, *[trace] * with_sdk)
+                for row in search(reader, text)
+            ]
+            assert [(row.kept_matching, row.kept, row.exact) for row in rows] == [(1, 40, False)] * (
+                3 + with_sdk
+            )
+            names |= {row.occurrences[0].name for row in rows}
+        assert len(names) == 40
+        assert not search(reader, "user:kim39")
+        assert "2 of 40 kept" in reader.run("errors", "tenant:harbour")
+
+        error, last = rows[0].signature, rows[0].occurrences[0]
+        common = reader.control.occurrences(error, ALL).common
+        assert (common["tenant"], "order" in common) == ({"mill": 38, "harbour": 2}, False)
+        assert last.name in reader.run("occurrences", error, "70439")
+        opened = reader.control.show(last.name)
+        assert (opened.opened.machine, opened.records[0]["id"]) == ("spot", event)
+        assert opened.personal.get("e-mail") == ("Kim39@example.org" if with_sdk else None)
+        public = error_markdown(opened, sdk_variables=False) + reader.run("show", error, "--json")
+        assert not any(each in public for each in ("Kim39@example.org", opened.personal["user hash"]))
+        assert "hunter2" not in reader.run("show", last.name, "--json")
+
+        reader.run("erase", "--all", "--yes")
+        wait_for(lambda: not reader.control.occurrences(error, ALL).kept)
+        for machine in machines[:2]:
+            wait_for(
+                lambda machine=machine: b"mill" not in (machine.state / "occurrences.db").read_bytes()
+            )
+
+
+def test_stopped_and_outdated_machines_are_named(tmp_path):
+    with ExitStack() as stack:
+        reader, stopped, old = (
+            Machine(tmp_path / name, stack).named() for name in ("desk", "web1", "web2")
+        )
+        reader.found()
+        old.environment["PYTHONPATH"] = f"{unpack_release('0065cf76', tmp_path / 'source')}:{ROOT}"
+        for machine in (stopped, old):
+            machine.join(reader.invite()).start()
+            machine.wait_linked(reader)
+        stopped.stop()
+        reach = reader.control.search(ErrorFilter(text="70413")).reach
+        assert (reach.silent, reach.outdated) == (["web1"], ["web2"])
+        assert "No answer came from web1" in reader.run("errors", "70413")

@@ -1,0 +1,69 @@
+"""A search passes through 200 nodes whose links are imitated."""
+
+from collections import Counter
+from random import Random
+from types import SimpleNamespace
+
+import trio
+
+from aggregator.occurrences.findings import Findings, Question
+from aggregator.occurrences.occurrence import Heading
+from node.cluster.occurrences import OccurrenceSearch
+
+
+class Fleet:
+    def __init__(self, size=200, frozen=()):
+        self.links = {f"{n:03}": set() for n in range(size)}
+        self.frozen, self.searched, self.requests, self.random = frozen, Counter(), 0, Random(1)
+        for peer in self.links:
+            for other in self.random.sample(sorted(self.links.keys() - {peer}), 4):
+                self.links[peer].add(other)
+                self.links[other].add(peer)
+        self.nodes = {peer: self.make_node(peer) for peer in self.links}
+
+    def make_node(self, peer):
+        async def find(question):
+            self.searched[peer] += 1
+            heading = Heading(int(peer), "s1", "s1", "shop", 0, peer, "", "", 1, "no flour", "")
+            if question.opened:
+                return (
+                    Findings(headings=[heading], body=b"body")
+                    if question.opened == heading.id
+                    else Findings()
+                )
+            return Findings(headings=[heading], matching={"s1": 1})
+
+        node = OccurrenceSearch(
+            peer, SimpleNamespace(request=self.request), lambda: sorted(self.links[peer])
+        )
+        node.serve(find)
+        return node
+
+    async def request(self, peer, _protocol, data, seconds):
+        self.requests += 1
+        with trio.move_on_after(seconds):
+            await trio.sleep(60 if peer in self.frozen else self.random.uniform(0.01, 0.1))
+            return await self.nodes[peer].handle("", data)
+        raise OSError("no answer")
+
+
+async def test_each_node_is_searched_once_and_frozen_ones_hide_no_others(autojump_clock):
+    fleet = Fleet(frozen=("007", "050"))
+    found = await fleet.nodes["000"].ask(Question(), everywhere=True)
+    assert fleet.links.keys() - set(found.answered) == {"007", "050"}
+    assert (found.matching, set(fleet.searched.values())) == ({"s1": 198}, {1})
+    assert [each.id for each in found.headings] == list(range(199, 99, -1))
+    assert trio.current_time() < 3
+    assert fleet.requests < 1_500
+
+
+async def test_opened_occurrence_waits_for_no_frozen_node(autojump_clock):
+    fleet = Fleet(frozen=("007",))
+    assert (await fleet.nodes["000"].ask(Question(opened=123), everywhere=True)).body == b"body"
+    assert trio.current_time() < 1
+
+
+async def test_page_of_an_error_asks_only_the_neighbours(autojump_clock):
+    fleet = Fleet()
+    found = await fleet.nodes["000"].ask(Question(), everywhere=False)
+    assert set(found.answered) == {"000", *fleet.links["000"]}

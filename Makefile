@@ -36,7 +36,7 @@ unit: $(STAMP) ## run only the unit tests
 web-demo: $(STAMP) ## show the web page with a small fleet and four weeks of errors, until Ctrl-C
 	@$(BIN)/python -m tests.web
 
-screenshot: $(STAMP) ## renew the README's picture of the web page (needs Chromium, and the font Inter)
+screenshot: $(STAMP) ## renew the README's pictures of the web page (needs Chromium, and the font Inter)
 	@$(BIN)/python -m tests.web --screenshot docs/web.png
 
 test: pytest ## run the quick tests (about 3 minutes on two cores)

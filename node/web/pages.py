@@ -66,14 +66,9 @@ def errors(node: Client, request: Request) -> View | Response:
     if read_name(wanted.text):
         return RedirectResponse(link(f"errors/{wanted.text}"), 303)
     found = node.search(wanted)
-    if (
-        found.total
-        == 1
-        == len(found.rows)
-        == found.rows[0].kept_matching
-        == len(found.rows[0].occurrences)
-    ):
-        return RedirectResponse(link(f"errors/{found.rows[0].occurrences[0].name}"), 303)
+    matches = [each for row in found.rows if row.kept_matching == 1 for each in row.occurrences]
+    if matches and found.total == 1 and "list" not in given:
+        return RedirectResponse(link(f"errors/{matches[0].name}"), 303)
     if tab == "active" and not found.errors:  # an older running node does not know this state
         older = msgspec.structs.replace(wanted, state="unmuted")
         if (unmuted := node.search(older)).rows and not any(row.resolved for row in unmuted.rows):

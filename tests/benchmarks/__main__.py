@@ -9,7 +9,7 @@ import tempfile
 from pathlib import Path
 from statistics import mean, median
 
-from tests.benchmarks import rsyslog, sdk_port, storm
+from tests.benchmarks import occurrences, rsyslog, sdk_port, storm
 from tests.benchmarks.cpu import cpu, cpu_at_rest
 from tests.benchmarks.fleet_idle import idle_fleet
 from tests.benchmarks.ingest import against_ceiling, against_node, pipelined
@@ -38,13 +38,15 @@ def compare(name: str, ours: list[float], theirs: list[float], unit: str, goal: 
 
 def measure_socket(rounds: int) -> str:
     """Like the other parts, it returns a note about what it could not measure."""
-    varied, identical, paths = [], [], []
+    varied, identical, paths, without = [], [], [], []
     for _ in range(rounds):
         identical.append(storm.cost_at_socket(STORM, is_identical=True))
         varied.append(storm.cost_at_socket(STORM))
         paths.append(storm.cost_at_socket(STORM, in_paths=True))
+        without.append(storm.cost_at_socket(STORM, settings=occurrences.OFF))
     compare("storm at socket, identical", varied, identical, " µs", "5 or less")
     compare("storm with paths, storm", paths, varied, " µs", "3 or less")
+    compare("storm, no occurrences", varied, without, " µs", "1.2 or less")
     return ""
 
 
@@ -65,9 +67,25 @@ def measure_follow(rounds: int) -> str:
 
 def measure_sentry(rounds: int) -> str:
     requests = sdk_port.record_requests(SDK_EVENTS)
-    ours, least = zip(*(sdk_port.compare_costs(requests) for _ in range(rounds)), strict=True)
+    ours, least, without = zip(
+        *(
+            (*sdk_port.compare_costs(requests), sdk_port.compare_costs(requests, occurrences.OFF)[0])
+            for _ in range(rounds)
+        ),
+        strict=True,
+    )
     compare("SDK event, only decoding", ours, least, " µs", "3 or less")
+    compare("SDK event, no occurrences", ours, without, " µs", "1.2 or less")
     compare("SDK burst counted, sent", [sdk_port.count_burst(SDK_BURST)], [SDK_BURST], "", "1")
+    return ""
+
+
+def measure_occurrences(_rounds: int) -> str:
+    largest, *_ = occurrences.fill_and_search(16 * 2**20, times=10)
+    compare("file of occurrences, room", [largest / 2**20], [16], " MiB", "1 or less")
+    _, by_id, by_tag = occurrences.fill_and_search(256 * 2**20, times=1)
+    show("full file, search by id", f"{by_id:.3f} s", "", "", "0.3 or less")
+    show("full file, search by tag", f"{by_tag:.3f} s", "", "", "")
     return ""
 
 
@@ -121,6 +139,7 @@ PARTS = {
     "socket": measure_socket,
     "follow": measure_follow,
     "sentry": measure_sentry,
+    "occurrences": measure_occurrences,
     "ingest": measure_ingest,
     "new": measure_new_errors,
     "idle": measure_idle,

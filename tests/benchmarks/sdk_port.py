@@ -24,7 +24,7 @@ from tests.fleet.harness import PATIENCE, ROOT, DaemonProcess, environment_in
 
 KEY = "5" * 32
 PROCESSES = 8
-WARM_UP = 200  # events
+WARM_UP = 2_400  # events; the first 100 of each error are kept as occurrences
 
 
 async def decode_request(kept, stream):
@@ -96,9 +96,9 @@ def replay(server, port, requests):
     return (cpu_at_rest(server) - began) / (len(requests) - WARM_UP) * 1e6
 
 
-def compare_costs(requests):
+def compare_costs(requests, settings=""):
     """Those of the node and of the reference."""
-    with node_with_port() as (node, port), reference() as least:
+    with node_with_port(settings) as (node, port), reference() as least:
         costs = replay(node, port, requests), replay(*least, requests)
         assert sum(node.counts().values()) == len(requests), "the counts are not exact"
     return costs

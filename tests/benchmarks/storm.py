@@ -134,16 +134,19 @@ def counting(
     assert sorted(counts.values()) == sorted(sent.values()), "the counts are not exact"
 
 
-def cost_at_socket(count: int, is_identical: bool = False, in_paths: bool = False) -> float:
+def cost_at_socket(
+    count: int, is_identical: bool = False, in_paths: bool = False, settings: str = ""
+) -> float:
     """The node's CPU time for one occurrence, in microseconds. `in_paths`: `17` becomes `/orders/17`."""
     storm = make_storm(count, is_identical)
+    storm, warm = storm[:WARM_UP] * 9 + storm, 10 * WARM_UP  # the first 100 of each are kept
     if in_paths:
         storm = [
             Occurrence(error, re.sub(r" (?=\d+(?: |$))", " /orders/", text)) for error, text in storm
         ]
-    with counting(storm) as node:
-        pipelined(node.socket, as_frames(storm[:WARM_UP]), WARM_UP, hello=True)
-        data, began = as_frames(storm[WARM_UP:]), cpu_at_rest(node)
+    with counting(storm, settings=settings) as node:
+        pipelined(node.socket, as_frames(storm[:warm]), warm, hello=True)
+        data, began = as_frames(storm[warm:]), cpu_at_rest(node)
         pipelined(node.socket, data, count, hello=True)
         return (cpu_at_rest(node) - began) / count * 1e6
 

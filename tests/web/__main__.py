@@ -13,9 +13,10 @@ import msgspec
 from node.api.schemas.decisions import DecisionRequest
 from node.api.schemas.rules import RuleRequest
 from tests.fleet.shop import eventually
-from tests.web.month import MACHINES, NOTABLE, name_of, outage, record_of
+from tests.web.month import MACHINES, NOTABLE, name_of, occurrence_of, outage, record_of
 from tests.web.stage import chromium, shop_fleet, web_process
 
+SHOWN = next(bug for bug in NOTABLE if bug.place == "cart.totals")
 RULES = (
     RuleRequest(environment="staging", no_issue=True),
     RuleRequest(service="checkout", assignees=("alice",), labels=("team:checkout",)),
@@ -30,6 +31,7 @@ def triage(nodes):
         for node in nodes:  # so that the filer has it at once
             node.control.add_rule(rule)
     first.report_now(list(outage()))
+    first.report_now([occurrence_of(SHOWN, number) for number in range(48_200, 48_240)])
     last.control.decide(DecisionRequest(action="mute", subject=name_of("assets.stream")))
     eventually(first.control.decisions, "the mute arrives")
     eventually(
@@ -60,7 +62,7 @@ def keep_failing(nodes):
         time.sleep(5)
         [bug] = random.choices(going, [bug.rate for bug in going])
         node = next(node for node in nodes if node.name in MACHINES[bug.service])
-        node.report_now([msgspec.to_builtins(record_of(bug, random.randrange(50_000, 60_000)))])
+        node.report_now([occurrence_of(bug, random.randrange(50_000, 60_000))])
 
 
 def take_screenshot(address, path):
@@ -68,11 +70,15 @@ def take_screenshot(address, path):
         page = browser.new_page(viewport={"width": 1440, "height": 810}, device_scale_factor=1.5)
         page.goto(address, wait_until="networkidle")
         page.screenshot(path=path)
+        page.goto(f"{page.url}?text=48213", wait_until="networkidle")
+        page.screenshot(path=Path(path).with_name("error.png"))
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--screenshot", metavar="FILE", help="save a picture of the page, and stop")
+    parser.add_argument(
+        "--screenshot", metavar="FILE", help="save a picture of the list, and error.png beside it"
+    )
     screenshot = parser.parse_args().screenshot
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     print("Starting three nodes with four weeks of invented errors (about a minute).", flush=True)

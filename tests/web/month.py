@@ -7,6 +7,7 @@ from itertools import product
 from typing import NamedTuple
 
 import msgspec
+from msgspec import to_builtins
 from msgspec.structs import replace
 
 from aggregator import limits
@@ -174,6 +175,17 @@ def record_of(bug, number=48_213):
         }
         | ({"request": request} if is_web else {"task": {"name": bug.place, "id": f"{number:x}"}}),
     )
+
+
+def occurrence_of(bug, number):
+    """As a program sends it, with tags of which one value fails far more often than the others."""
+    record = to_builtins(record_of(bug, number))
+    tags = {
+        "client": "android 5.0" if number % 20 else "web",
+        "shop": ("uk", "uk", "ch", "us")[number % 4],
+    }
+    record["context"] |= {"tags": tags, "logged": f"giving up on item {number}"}
+    return record | {"user": str(number)}
 
 
 def release_at(age):

@@ -14,7 +14,7 @@ from node.web.render import STATIC
 from tests.fleet import javascript
 from tests.fleet.fleet import PATIENCE
 from tests.fleet.shop import eventually
-from tests.web.month import name_of, outage
+from tests.web.month import NOTABLE, name_of, occurrence_of, outage
 from tests.web.stage import chromium, shop_fleet, web_process
 
 pytestmark = pytest.mark.long
@@ -193,6 +193,36 @@ def test_list_renews_itself_unless_rows_are_selected(visit, nodes):
     assert page.evaluate("!htmx.trigger('#live', 'htmx:beforeRequest')")
 
 
+def test_order_number_opens_its_occurrence_on_another_machine(visit, nodes):
+    bug = next(each for each in NOTABLE if each.place == "cart.totals")
+    nodes[-1].report_now([occurrence_of(bug, number) for number in range(91_200, 91_240)])
+    eventually(lambda: nodes[0].control.show(name_of(bug.place)).occurrences.kept == 40, "all are kept")
+    page = visit(java_script_enabled=False)
+    page.goto("/?text=client:web")
+    assert "2 of 40 kept" in page.locator("li.row").text_content()
+    page.goto("/?text=91207")
+    assert "<Item 91207>" in page.locator("#sample").text_content()
+    assert page.locator(".failed .is-string", has_text="currency").count() == 1
+    assert "38 of 40 kept" in page.locator("#common").text_content()
+    for button, first in (("Older", "91229"), ("Newer", "91239")):
+        page.get_by_role("link", name=button).click()
+        assert first in page.locator("#occurrences li").first.text_content()
+
+
+def test_heading_has_the_real_message_and_one_tab_says_why_there_is_no_issue(visit, nodes):
+    message = "no route [GET] /(shop)/orders/17 for @kim"
+    nodes[0].report_now([{"message": message, "service": "router"}])
+    [row] = nodes[0].control.errors(ErrorFilter(service="router"))
+    eventually(lambda: nodes[0].control.show(row.signature).records, "the sample is stored")
+    page = visit()
+    page.goto("/?state=new&service=router&since=90d")
+    assert page.locator(".tabs [aria-current]").text_content() == "No issue"
+    assert "threshold" in page.locator("li.row .what").text_content()
+    assert "kept for 30 days" in page.locator(".list").text_content()
+    page.locator("li.row .title").click()
+    assert message in page.locator("h1", has_text="no route").text_content()
+
+
 def test_markup_in_every_field_stays_text(visit, nodes):
     used = []
 
@@ -221,6 +251,8 @@ def test_markup_in_every_field_stays_text(visit, nodes):
             "request": fields("method", "route", "more"),
             "env": fields("variable"),
             "host": markup("host"),
+            "logged": markup("logged"),
+            "tags": {markup("tag"): markup("tagged")},
             "task": fields("name", "id"),
         },
     }
@@ -284,6 +316,8 @@ def test_pages_fit_the_screen_and_axe_finds_no_fault(visit, packages, scheme, wi
     for path in (
         "/?service=checkout",
         f"/errors/{name_of('payments.capture')}",
+        "/?text=client:web",
+        "/?text=91207",
         "/patterns?like=out+of+*",
         "/machines",
         "/jobs",

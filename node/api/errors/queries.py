@@ -148,7 +148,7 @@ class ErrorList:
         )
         policy = self._index.policy
         repositories = {each.lower() for each in (policy.repository, *policy.routes.values()) if each}
-        is_exact = page.exact and not (matches.findings.matching or matches.by_tag)
+        is_exact = page.exact and not (rows and (matches.findings.matching or matches.by_tag))
         return replace(
             page,
             rows=rows,
@@ -340,7 +340,7 @@ class ErrorList:
                 services=dict(known.services),
                 releases=dict(known.releases),
                 environments=dict(known.environments),
-                affected=estimate(known.affected),
+                affected=min(estimate(known.affected), ever.count),
                 first_seen=rfc3339(summary.first),
                 last_seen=rfc3339(summary.last),
                 severity=limits.SEVERITIES[known.severity],

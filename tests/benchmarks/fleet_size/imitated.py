@@ -31,6 +31,7 @@ from node.cluster.network.call import Call, open_call
 from node.identity import from_seed
 from tests.benchmarks.fleet_size.errors import Catalogue, Error, invent_logs
 from tests.benchmarks.fleet_size.state import DAY, Size, release_at
+from tests.benchmarks.occurrences import invent
 
 ENVIRONMENT = "spot"  # it tells the counts of the crowd from those of the past
 TIMEOUT = 20.0  # seconds to connect, and for one answer
@@ -125,6 +126,9 @@ class ImitatedNode:
             receipt = await self._send(call, list(self._uncopied.values()), [])
             if samples := [self._invent_sample(self._errors[each[0]]) for each in receipt.wanted]:
                 await self._send(call, [], samples)
+            if errors := list(self._errors.values())[: receipt.occurrences]:
+                kept = [invent(self._random, each.signature, each.service) for each in errors]
+                await ask(call, Deliver(self._proof, self._path, occurrences=kept))
         if not receipt.copied:
             return "not copied"
         self._uncopied.clear()

@@ -90,6 +90,8 @@ class Backlog:
 
     def add(self, user: int, size: int, count: Count) -> bool:
         """Returns whether there was room."""
+        if self._batcher.keeper:
+            self._batcher.keeper.pause()
         size = max(size, LEAST_BYTES)
         free = BYTES - self._bytes.total() - size
         if self._nursery is None or free < (self._bytes[user] + size) * LEFT_FREE:

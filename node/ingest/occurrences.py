@@ -37,6 +37,7 @@ WAITING_BYTES = 4 * 1024 * 1024
 LEFT_FREE = 1 / 3  # of what a user holds must stay free for others
 # Of a core, after a first stretch of seconds. That leaves some of a tenth for writing.
 SHARE, STRETCH = 0.08, 0.3
+QUIET = 1.0  # seconds between two slices while counting is behind
 LAST_SECONDS = 1.0  # of work when the node stops
 
 
@@ -53,6 +54,7 @@ class OccurrenceKeeper:
         self._serials = itertools.count(secrets.randbelow(SERIALS))
         self._machine = os.uname().nodename[:MACHINE_CHARS]
         self._added = trio.Event()
+        self._paused_until = 0.0
         settings.on_reload(store.on_reload)
         store.eraser.on_orders(self._renew_allowances)
 
@@ -80,6 +82,10 @@ class OccurrenceKeeper:
             self._added.set()
         return 0.0
 
+    def pause(self) -> None:
+        """Call this whenever counting is behind. The work then nearly stops."""
+        self._paused_until = trio.current_time() + QUIET
+
     async def run(self) -> None:
         """Until cancelled. Call `finish` when no more records come."""
         async with trio.open_nursery() as nursery:
@@ -89,6 +95,8 @@ class OccurrenceKeeper:
                     self._added = trio.Event()
                     await self._added.wait()
                 await trio.sleep_until(max(trio.current_time() + PAUSE, self._cpu.when_left(0)))
+                if trio.current_time() < self._paused_until:
+                    await trio.sleep(QUIET)
                 self._work()
 
     async def finish(self) -> None:

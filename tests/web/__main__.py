@@ -70,7 +70,7 @@ def take_screenshot(address, path):
         page = browser.new_page(viewport={"width": 1440, "height": 810}, device_scale_factor=1.5)
         page.goto(address, wait_until="networkidle")
         page.screenshot(path=path)
-        page.goto(f"{page.url}?text=48213", wait_until="networkidle")
+        page.goto(f"{page.url}?text=48227", wait_until="networkidle")
         page.screenshot(path=Path(path).with_name("error.png"))
 
 

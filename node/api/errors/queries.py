@@ -142,13 +142,16 @@ class ErrorList:
         """Raises `BadFilterError`."""
         (found, scope, bins), matches = await self._select(wanted, folded=True)
         entries, total = await run_in_slices(cut_page(found, wanted, self._clock.now()))
+        entries.sort(key=matches.has_occurrence, reverse=True)
         page = await run_in_slices(sum_up(found, bins, self._clock.now()))
         rows = await run_in_slices(
             self._list(entries, Listing(scope, bins, wanted.list_machines, {}, matches), self._name_row)
         )
         policy = self._index.policy
         repositories = {each.lower() for each in (policy.repository, *policy.routes.values()) if each}
-        is_exact = page.exact and not (rows and (matches.findings.matching or matches.by_tag))
+        is_exact = page.exact and not any(
+            matches.has_occurrence(each) or matches.is_partial(each) for each in entries
+        )
         return replace(
             page,
             rows=rows,
@@ -554,8 +557,8 @@ class ErrorQueries(ErrorList, Reader):
 
 def _with_matches(row: ErrorRow, entry: Entry, matches: Matches) -> ErrorRow:
     signatures = entry.members or [entry.signature]
-    if not any(each in matches.findings.matching for each in signatures):
-        return replace(row, exact=False) if matches.by_tag and row.matched > 1 else row
+    if not matches.has_occurrence(entry):
+        return replace(row, exact=False) if matches.is_partial(entry) and row.matched > 1 else row
     matching, kept = matches.findings.count(signatures)
     rows = [row_of(each) for each in matches.findings.headings if each.signature in signatures]
     return replace(row, exact=False, occurrences=rows, kept_matching=matching, kept=kept)

@@ -54,6 +54,14 @@ class Matches(NamedTuple):
     findings: Findings = Findings()
     reach: Reach | None = None  # None: the text has no id and no tag
     by_tag: bool = False  # a tag has selected the errors, which only some of their occurrences may have
+    ids: tuple[str, ...] = ()  # of a text that has no other words
+
+    def has_occurrence(self, entry: Entry) -> bool:
+        return any(each in self.findings.matching for each in entry.members or [entry.signature])
+
+    def is_partial(self, entry: Entry) -> bool:
+        """Whether the error was found by a value that only some of its occurrences may have."""
+        return self.by_tag or not all(each in entry.text for each in self.ids)
 
 
 class Search:
@@ -127,7 +135,8 @@ class Search:
         if entries and keys.rest:
             entries, _ = await self._text.select(entries, keys.rest)
         matching = {each.signature: found.matching[each.signature] for each in entries}
-        return entries, Matches(replace(found, matching=matching), reach)
+        ids = () if keys.rest else tuple(keys.words)
+        return entries, Matches(replace(found, matching=matching), reach, ids=ids)
 
     def _select(
         self, entries: list[Entry], wanted: ErrorFilter, scope: Scope, folded: bool

@@ -164,6 +164,18 @@ def test_occurrence_within_the_grace_period_after_closing_is_no_regression(
     assert not is_open(bug.issue(number))
 
 
+@pytest.mark.long
+def test_issue_and_regression_comment_link_to_the_page(start: Start, shop: Shop) -> None:
+    bug = Bug(start({"web.url": "https://errors.example/", "filing.closing_grace": "0s"}), shop)
+    number = bug.filed()
+    bug.close(number)
+    bug.occur_later()
+    bug.wait(number, comments, "commented")
+    issue = bug.issue(number)
+    for text in (issue["body"], *comments(issue)):
+        assert "](https://errors.example/errors/" in text
+
+
 def test_completed_issue_is_reopened_with_one_comment_when_its_error_returns(bug: Bug) -> None:
     number = bug.filed()
     bug.close(number)

@@ -215,6 +215,24 @@ async def test_issue_links_its_innermost_own_line(filer):
     assert "/blob/" not in (await filer.issue(3))["body"]
 
 
+@pytest.mark.long
+async def test_source_link_follows_a_release_that_is_a_commit_or_tag(filer):
+    world = filer.world
+    old, new = [(await world.control("POST", "/commits", files={"cart.py": x}))["sha"] for x in "ab"]
+    for ref in ("refs/tags/v1.4", "refs/heads/staging"):
+        await world.http.post(
+            f"{world.standin.url}/repos/{SHOP}/git/refs",
+            json={"ref": ref, "sha": old},
+            headers={"Authorization": f"Bearer {world.standin.token}"},
+        )
+    raised = [ExceptionInfo("KeyError", frames=[Frame("total", "cart", "/srv/cart.py", 1)])]
+    cases = {old: old, old[:8]: old, "shop@1.4": old, "staging": new, "../1.4": new}
+    for number, (release, commit) in enumerate(cases.items(), 2):
+        filer.sample = ErrorRecord(message="id", exceptions=raised, release=release)
+        await filer.file(number)
+        assert f"/blob/{commit}/cart.py#L1)" in (await filer.issue(number))["body"], release
+
+
 def test_file_on_a_machine_is_found_in_the_repository_unless_it_is_in_doubt():
     paths = ["main.py", "web/main.py", "src/shop/cart.py", "a/lib/util.js", "b/lib/util.js"]
     cases = {

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from aggregator.issues.task import Outcome
 from aggregator.notify import Event, NewErrors
 from aggregator.notify.environments import FEW
+from aggregator.notify.events import name_release
 from aggregator.notify.routing import Directory
 from aggregator.reason import Reason
 from aggregator.state.rules import Rule
@@ -323,3 +324,9 @@ async def test_explain_knows_of_a_relapse_before_the_next_run(office, monkeypatc
     assert "production: 900" in text
     assert "the next run reopens the issue" in " ".join(text.split())
     assert max(map(len, text.splitlines())) <= 80
+
+
+def test_release_that_is_a_commit_stays_whole():
+    commit = "9fceb02d0ae598e95dc970b74767f19372d61af8"
+    assert name_release(commit) == commit
+    assert "@everyone" not in name_release("@everyone")

@@ -13,7 +13,6 @@ from aggregator.cluster.compression import compress, decompress
 from aggregator.counts.history import DAY
 from aggregator.counts.tally import Seen
 from aggregator.occurrences.terms import TAG_CHARS, TAGS, WORDS, list_terms, read_logged, read_tags
-from aggregator.records.personal import USER_HASH
 from aggregator.records.record import BadRecord, ErrorRecord, decode, encode
 from aggregator.text import UNREADABLE
 
@@ -53,7 +52,7 @@ class Heading(msgspec.Struct, frozen=True, array_like=True):
 class Occurrence(msgspec.Struct, frozen=True, array_like=True):
     heading: Heading
     tags: Annotated[dict[Tag, Tag], msgspec.Meta(max_length=TAGS + 1)]
-    terms: Annotated[list[Term], msgspec.Meta(max_length=WORDS + TAGS + 2)]
+    terms: Annotated[list[Term], msgspec.Meta(max_length=WORDS + TAGS + 3)]
     body: Annotated[bytes, msgspec.Meta(max_length=BODY_BYTES)]
 
     @property
@@ -84,13 +83,13 @@ def make_occurrence(
         release=error.release,
         environment=error.environment,
         count=record.count,
-        message=_shorten(record.message or record.type_name),
+        message=_shorten(_with_cause(record)),
         logged=_shorten(read_logged(record)),
     )
     tags, body = read_tags(record), compress(msgspec.msgpack.encode(_Body(encode(record), personal)))
     if len(body) > BODY_BYTES:
         raise BadRecord("it is too large")
-    return Occurrence(heading, tags, list_terms(record, personal.get(USER_HASH, ""), tags), body)
+    return Occurrence(heading, tags, list_terms(name_id(id), record, personal, tags), body)
 
 
 def read_body(body: bytes) -> tuple[ErrorRecord, dict[str, str]]:
@@ -114,6 +113,13 @@ def read_name(name: str) -> int:
     """The id in the name of an occurrence; 0 for any other text."""
     found = _NAME.fullmatch(name.strip().lower())
     return int(found[1], 16) if found else 0
+
+
+def _with_cause(record: ErrorRecord) -> str:
+    """Often only the cause names the input."""
+    message = record.message or record.type_name
+    cause = record.messages[-1] if record.messages else ""
+    return message if cause in message else f"{message}: {cause}"
 
 
 def _shorten(text: str) -> str:

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Mapping
 from hashlib import blake2b
 
 from aggregator.records.fields import as_map, as_text
+from aggregator.records.personal import USER_HASH
 from aggregator.records.record import ErrorRecord
 
 TAGS = 20  # of an occurrence, beside its route
@@ -16,18 +17,32 @@ ROUTE = "route"
 
 _WORD = re.compile(r"[^\W_]++(?:[\-_.][^\W_]++){0,16}")
 _JOINT = re.compile(r"[\-_.]")
+_WIDE_JOINT = re.compile(r"[_.]")
 _HEX_ID = re.compile(r"\A[0-9a-f\-]{12,}+\Z")
 
 
-def list_terms(record: ErrorRecord, user: str, tags: Mapping[str, str]) -> list[int]:
-    """`ORD-70413.pdf` is also found as `ORD-70413` and as `70413`."""
-    ids = (record.id, as_text(record.context.get("trace")))
-    texts = (record.message, read_logged(record), *tags.values(), *record.messages)
-    whole = [word for text in texts for word in find_ids(text[:READ])]
-    parts = (part for word in whole for part in (*word.split("."), *_JOINT.split(word)) if _is_id(part))
-    words = list(dict.fromkeys([*filter(None, ids), *whole, *parts]))[:WORDS]
-    terms = {*map(word_term, words), *(tag_term(*each) for each in tags.items())}
-    return sorted(terms | {user_term(user)} if user else terms)
+def list_terms(
+    name: str, record: ErrorRecord, personal: Mapping[str, str], tags: Mapping[str, str]
+) -> list[int]:
+    """`bill_ORD-70413.pdf` is also found as `ORD-70413` and as `70413`."""
+    ids = (name, record.id, as_text(record.context.get("trace")))
+    request = (read_route(record), *(personal.get(part, "") for part in ("path", "query", "body")))
+    texts = (record.message, read_logged(record), *tags.values(), *record.messages, *request)
+    parts = (
+        part
+        for text in texts
+        for word in find_ids(text[:READ])
+        for part in (word, *word.split("."), *_WIDE_JOINT.split(word), *_JOINT.split(word))
+    )
+    words = list(dict.fromkeys([*filter(None, ids), *filter(_is_id, parts)]))[:WORDS]
+    users = filter(None, (personal.get(USER_HASH), personal.get("e-mail")))
+    return sorted(
+        {*map(word_term, words), *map(user_term, users), *(tag_term(*each) for each in tags.items())}
+    )
+
+
+def read_route(record: ErrorRecord) -> str:
+    return as_text(as_map(record.context.get("request")).get("route"))
 
 
 def read_tags(record: ErrorRecord) -> dict[str, str]:
@@ -35,10 +50,7 @@ def read_tags(record: ErrorRecord) -> dict[str, str]:
     context = record.context
     given = as_map(context.get("tags")) or as_map(context.get("attributes"))
     tags = [(str(name), text) for name, value in given.items() if (text := as_text(value))][:TAGS]
-    route, view = (
-        as_text(as_map(context.get("request")).get("route")),
-        as_text(context.get("transaction")),
-    )
+    route, view = read_route(record), as_text(context.get("transaction"))
     if route:  # if an SDK names only the view, the record has the path with its values
         tags.insert(0, (ROUTE, view if view and route not in view else route))
     return {name[:TAG_CHARS]: value[:TAG_CHARS] for name, value in tags}

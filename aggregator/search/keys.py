@@ -15,7 +15,7 @@ class Keys(NamedTuple):
     terms: list[list[int]]  # an occurrence must have one of each list
     words: list[str]  # that they stand for, in lower case
     filters: list[Pair]
-    rest: str  # the other words, which only an error can have
+    rest: str  # the other words, which no index has
 
 
 def read_keys(given: str, salts: Sequence[bytes]) -> Keys:

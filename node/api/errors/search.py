@@ -115,7 +115,7 @@ class Search:
     async def _find_occurrences(
         self, entries: list[Entry], wanted: ErrorFilter, start: float
     ) -> tuple[list[Entry], Matches]:
-        """An occurrence must have the ids and tags of the text, and its error the other words."""
+        """An occurrence must have the ids and tags of the text, and its message or its error the other words."""
         keys = self.occurrences.read_keys(wanted.text)
         if not keys.terms:
             return [], Matches()
@@ -133,7 +133,14 @@ class Search:
             )
         )
         if entries and keys.rest:
-            entries, _ = await self._text.select(entries, keys.rest)
+            words = keys.rest.casefold().split()
+            names = {each.signature for each in (await self._text.select(entries, keys.rest))[0]}
+            names.update(
+                each.signature
+                for each in found.headings
+                if all(word in f"{each.logged} {each.message}".casefold() for word in words)
+            )
+            entries = [each for each in entries if each.signature in names]
         matching = {each.signature: found.matching[each.signature] for each in entries}
         ids = () if keys.rest else tuple(keys.words)
         return entries, Matches(replace(found, matching=matching), reach, ids=ids)

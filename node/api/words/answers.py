@@ -57,8 +57,9 @@ SHARES = 6  # names in one line
 AT_LEAST = "≥ means at least: the SDK drops repeats. See Dedupe in docs/sentry.md."
 INEXACT = "The filter only selects rows marked with ≤: their stored counts cannot be split by it."
 ONLY_SAMPLES = (
-    "A machine keeps 100 occurrences of an error, then one a minute, for seven days. So an id may be in none of them. "
-    "Search for the whole message instead. A filter needs whole names and no space, as in environment:production."
+    "Users, tags and filters need whole names and no space, as in user:Kim1, tenant:north or environment:production. "
+    "A frequent error keeps only some occurrences, for seven days. So an id may be in none of them. "
+    "Search for the whole message instead."
 )
 TURN_ON = "aggregator enable --github-repo OWNER/REPOSITORY"
 

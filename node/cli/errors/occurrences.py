@@ -39,7 +39,9 @@ def occurrences(
 
 
 def list_text(found: OccurrenceList) -> str:
-    if not found.rows:
+    if not found.kept and reach_text(found.reach):
+        lines = ["No machine within reach keeps an occurrence."]
+    elif not found.rows:
         lines = wrap(
             f"None of the {found.kept:,} kept occurrences matches." if found.kept else NONE_KEPT, 0
         )
@@ -90,6 +92,7 @@ def detail_parts(detail: Detail) -> list[str]:
             "Time": row.at,
             "Machine": row.machine,
             "Release": row.release,
+            "Environment": row.environment,
             "Id": detail.records[0].get("id"),
             **{name.capitalize(): text for name, text in detail.personal.items()},
         }

@@ -49,7 +49,7 @@ def plan_text(plan: Erased, request: EraseRequest) -> str:
     subject = f"the service {request.service}" if request.service else plural(plan.errors, "error")
     parts = [
         fill(
-            f"This erases the samples of {'all errors' if request.all else subject} up to now"
+            f"This erases the samples and kept occurrences of {'all errors' if request.all else subject} up to now"
             f"{', on every machine' if plan.in_fleet else ''}: messages, stack traces, log lines and context. "
             f"This machine has {plural(plan.samples, 'sample')}."
         )
@@ -73,7 +73,7 @@ def done_text(done: Erased) -> str:
         others = " Full nodes that are online follow now." if done.in_fleet else ""
         result = (
             f"Erased {plural(done.samples, 'sample')} from the files of this machine.{others} "
-            "The next occurrence is sampled again."
+            "The kept occurrences are gone, too. The next one is sampled again."
         )
     return "\n\n".join([fill(result), *describe_machines(done), *describe_rest(done)])
 

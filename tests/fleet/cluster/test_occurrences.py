@@ -84,6 +84,7 @@ def test_third_node_finds_each_of_forty_failures(tmp_path, with_sdk):
             names |= {row.occurrences[0].name for row in rows}
         assert len(names) == 40
         assert not search(reader, "user:kim39")
+        assert [len(search(reader, f"{word} 70421")) for word in ("Invoice", "refund")] == [1, 0]
         assert "2 of 40 kept" in reader.run("errors", "tenant:harbour")
 
         error, last = rows[0].signature, rows[0].occurrences[0]

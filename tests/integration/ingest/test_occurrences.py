@@ -132,7 +132,7 @@ async def test_occurrence_is_found_by_its_ids_and_tags_but_not_by_a_secret(tmp_p
 @pytest.mark.parametrize("padding", [0, 200_000])
 async def test_request_is_kept_only_with_the_setting_and_never_in_the_record(tmp_path, padding):
     request = {
-        "url": "https://shop.example/orders/17",
+        "url": "https://shop.example/orders/99105",
         "query_string": "street=Curlew&token=abc123xyz",
         "data": {"password": "hunter2", "note": "é" * 5_000},
         "headers": {"X-Name": "Plover"},
@@ -152,11 +152,24 @@ async def test_request_is_kept_only_with_the_setting_and_never_in_the_record(tmp
             assert personal.keys() == {"user hash", *parts}
             shop.set("occurrences.requests = true")
         assert [(await shop.list(text=text)).matching for text in ("user:Kim", "user:kim")] == [2, 0]
-    assert (personal["path"], personal["e-mail"]) == ("/orders/17", "kim@example.org")
+        for text in ("user:kim@example.org", "99105", (await shop.list()).rows[0].name):
+            assert (await shop.list(text=text)).matching == 1
+    assert (personal["path"], personal["e-mail"]) == ("/orders/99105", "kim@example.org")
     assert "Curlew" in personal["query"]
     assert 4_000 < len(personal["body"].encode()) <= 4_096
     assert not any(each in json.dumps(personal) for each in ("hunter2", "abc123xyz", "Plover"))
     assert not any(each in repr(record) for each in personal.values())
+
+
+async def test_row_names_the_cause_and_part_of_a_file_name_finds_it(tmp_path):
+    causes = [
+        {"type": "OSError", "value": "no bill_INV-2026-7703.pdf"},
+        {"type": "E", "value": "failed"},
+    ]
+    async with keeping(tmp_path) as shop:
+        await shop.http.post(f"/api/1/store/?sentry_key={shop.key}", json={"exception": causes})
+        (row,) = (await shop.list(text="INV-2026-7703")).rows
+    assert row.message == "failed: no bill_INV-2026-7703.pdf"
 
 
 async def test_erase_covers_stored_and_waiting_ones_of_its_service(tmp_path):

@@ -53,9 +53,8 @@ class RecordQueue:
         self._written: dict[Key, float] = {}  # when an error from these lines was last written to disk
         self._singles: dict[Hashable, int] = {}  # by place: its errors since `_singles_since`
         self._singles_since = -math.inf
-        self._repeats: set[Key] = (
-            set()
-        )  # the keys of waiting records that could have been added to another one
+        # the keys of waiting records that could have been added to another one
+        self._repeats: set[Key] = set()
 
     def __len__(self) -> int:
         return len(self._records)

@@ -5,11 +5,11 @@ to replicate, so each lies on one full node, and a search goes to them.
 """
 
 import re
+import zlib
 from typing import Annotated
 
 import msgspec
 
-from aggregator.cluster.compression import compress, decompress
 from aggregator.counts.history import DAY
 from aggregator.counts.tally import Seen
 from aggregator.occurrences.terms import TAG_CHARS, TAGS, WORDS, list_terms, read_logged, read_tags
@@ -19,6 +19,7 @@ from aggregator.text import UNREADABLE
 KEPT_SECONDS = 7 * DAY
 LINE_CHARS = 200  # of the message in a list
 BODY_BYTES = 256 * 1024  # compressed
+UNPACKED_BYTES = 4 * 1024 * 1024
 SERIALS = 2**20  # an id is the time in milliseconds and one of these, so ids sort by time
 
 Id = Annotated[int, msgspec.Meta(ge=0, le=2**63 - 1)]
@@ -86,7 +87,8 @@ def make_occurrence(
         message=_shorten(_with_cause(record)),
         logged=_shorten(read_logged(record)),
     )
-    tags, body = read_tags(record), compress(msgspec.msgpack.encode(_Body(encode(record), personal)))
+    tags = read_tags(record)
+    body = zlib.compress(msgspec.msgpack.encode(_Body(encode(record), personal)), level=3)
     if len(body) > BODY_BYTES:
         raise BadRecord("it is too large")
     return Occurrence(heading, tags, list_terms(name_id(id), record, personal, tags), body)
@@ -95,8 +97,8 @@ def make_occurrence(
 def read_body(body: bytes) -> tuple[ErrorRecord, dict[str, str]]:
     """The record and the personal data. Raises `BadRecord`."""
     try:
-        found = msgspec.msgpack.decode(decompress(body), type=_Body)
-    except (ValueError, *UNREADABLE) as error:
+        found = msgspec.msgpack.decode(zlib.decompressobj().decompress(body, UNPACKED_BYTES), type=_Body)
+    except (zlib.error, *UNREADABLE) as error:
         raise BadRecord("the occurrence cannot be read") from error
     return decode(found.record), found.personal
 

@@ -9,6 +9,7 @@ CHARS = 32_768  # of a field
 _FIELD = re.compile(rf"""(?m)^(Exception|Traceback): {{1,9}}(['"].{{1,{CHARS}}}+)$""")
 _REPR = re.compile(r"(?s)\A<?([A-Za-z_][\w.]{0,199}+)(.*+)")
 _QUOTED = re.compile(r"""(?s)\A(['"])(?>(?:\\.|(?!\1)[^\\])*)\1\Z""")
+_ESCAPE = re.compile(r"""\\([nt'"\\])""")
 _ERRNO = re.compile(r"\A(-?\d{1,6}), '([^']{1,200}+)'\Z")
 
 
@@ -32,4 +33,4 @@ def restore_traceback(entry: str) -> str:
 def read_repr(quoted: str) -> str:
     """A text without the quotes and the common escapes of its `repr`. Its end may be cut off."""
     inner = quoted[1:].removesuffix(quoted[0])
-    return re.sub(r"""\\([nt'"\\])""", lambda each: {"n": "\n", "t": "\t"}.get(each[1], each[1]), inner)
+    return _ESCAPE.sub(lambda each: {"n": "\n", "t": "\t"}.get(each[1], each[1]), inner)

@@ -21,6 +21,7 @@ PACKAGES = 20
 # Each browser also names those that follow it.
 BROWSERS = {"Edg": "Edge", "OPR": "Opera", "Firefox": "Firefox", "Chrome": "Chrome", "Version": "Safari"}
 
+_BROWSER = re.compile(rf"({'|'.join(BROWSERS)})/(\d{{1,4}})")
 _NODE_PACKAGE = re.compile(r"node_modules/((?:@[\w.\-]{1,100}+/)?[\w.\-]{1,100}+)")
 
 
@@ -56,6 +57,7 @@ def _show(value: Any, is_python: bool, depth: int = DEPTH) -> str:
     if isinstance(value, str):
         return value
     fields, items = as_map(value), as_list(value)
+    is_python = is_python or any(as_text(each).startswith("'") for each in items[:1])
     if not is_python or not (fields or items):
         return msgspec.json.encode(value).decode()
     most = ITEMS if depth else 0
@@ -71,10 +73,8 @@ def _name_browser(named: Map, request: Map) -> str:
         return f"{name} {as_text(named.get('version'))}".strip()
     headers = as_map(request.get("headers"))
     agent = as_text(headers.get("User-Agent") or headers.get("user-agent"))
-    for mark, name in BROWSERS.items() if agent.startswith("Mozilla/") else ():
-        if version := re.search(rf"{mark}/(\d{{1,4}})", agent):
-            return f"{name} {version[1]}"
-    return ""
+    versions: dict[str, str] = dict(_BROWSER.findall(agent)) if agent.startswith("Mozilla/") else {}
+    return next((f"{name} {versions[mark]}" for mark, name in BROWSERS.items() if mark in versions), "")
 
 
 def _find_versions(installed: Map, record: ErrorRecord) -> dict[str, str]:

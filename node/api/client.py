@@ -124,11 +124,11 @@ class Client:
 
     def show(self, name: str, listed: OccurrenceFilter | None = None) -> Detail:
         """`name`: of an error or an occurrence. `listed`: by default, the neighbours' newest occurrences."""
-        query = f"?{urlencode(msgspec.structs.asdict(listed), errors='replace')}" if listed else ""
-        return self._ask("GET", f"errors/{quote(name, safe='')}{query}", Detail, seconds=LIST_SECONDS)
+        query = _format_query(listed) if listed else ""
+        return self._ask("GET", f"errors/{quote(name, safe='')}?{query}", Detail, seconds=LIST_SECONDS)
 
     def occurrences(self, name: str, wanted: OccurrenceFilter) -> OccurrenceList:
-        query = urlencode(msgspec.to_builtins(wanted), errors="replace")
+        query = _format_query(wanted)
         return self._ask("GET", f"errors/{quote(name, safe='')}/occurrences?{query}", OccurrenceList)
 
     def preview(self, name: str) -> Planned:
@@ -327,3 +327,7 @@ def _error_in(content: bytes) -> str:
         return msgspec.json.decode(content, type=dict[str, str])["error"]
     except (msgspec.DecodeError, KeyError):
         return "the node returned an error without details: see its log"
+
+
+def _format_query(wanted: OccurrenceFilter) -> str:
+    return urlencode(msgspec.structs.asdict(wanted), errors="replace")

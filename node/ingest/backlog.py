@@ -24,13 +24,12 @@ BODY_BYTES = 256 * 1024  # of one request
 LEAST_BYTES = 4 * 1024  # that a request counts for, so that a stop has time for all
 LEFT_FREE = 1 / 3  # of what a user holds must stay free for others
 BEHIND = 3  # unanswered requests of a heavy user
-LAG = (
-    0.1,
-    10.0,
-)  # seconds for which an event has waited in its SDK; more is a wrong clock or a stored event
+# Seconds for which an event has waited in its SDK. More is a wrong clock or a stored event.
+LAG = (0.1, 10.0)
 AT_ONCE = 128  # requests that are counted before it waits for the disk
 GATHER = 0.02  # seconds; to count many requests together costs less
 RETRY = 1.0  # seconds after the disk has failed
+READER_SECONDS = 3.0  # that a reader of the counts waits at most
 LAST_SECONDS = 20.0  # for counting the rest at a stop
 
 # Counts a request in the growing batch. It may be called again if a delivery has failed.
@@ -40,6 +39,7 @@ Count = Callable[[], Awaitable[list[Delivery]]]
 class _Entry(NamedTuple):
     size: int
     take: Count
+    stored: trio.Event
 
 
 class Backlog:
@@ -49,6 +49,7 @@ class Backlog:
         self._batcher = batcher
         self._queues: dict[int, deque[_Entry]] = {}  # by user; each has a task
         self._bytes = Counter[int]()  # by user, until they are on disk
+        self._newest: dict[int, trio.Event] = {}  # by user: `stored` of the last entry
         self._unanswered = Counter[int]()
         self._lagging: set[int] = set()  # users
         self._nursery: trio.Nursery | None = None
@@ -69,6 +70,12 @@ class Backlog:
                 await self._emptied.park()
         if self._queues:
             log.error("could not store the last events of Sentry SDKs", bytes=self._bytes.total())
+
+    async def catch_up(self) -> None:
+        """Wait for the requests that are here now. Whoever looks after an SDK's flush expects its events."""
+        with trio.move_on_after(0 if self._batcher.is_failing else READER_SECONDS):
+            for stored in list(self._newest.values()):
+                await stored.wait()
 
     @contextlib.contextmanager
     def answering(self, user: int) -> Generator[None]:
@@ -99,7 +106,8 @@ class Backlog:
         if user not in self._queues:
             self._queues[user] = deque()
             self._nursery.start_soon(self._count_all, user)
-        self._queues[user].append(_Entry(size, count))
+        self._newest[user] = trio.Event()
+        self._queues[user].append(_Entry(size, count, self._newest[user]))
         self._bytes[user] += size
         return True
 
@@ -116,5 +124,6 @@ class Backlog:
                     queue.appendleft(entry)
                 else:
                     self._bytes[user] -= entry.size
-        del self._queues[user]
+                    entry.stored.set()
+        del self._queues[user], self._newest[user]
         self._emptied.unpark_all()

@@ -397,14 +397,14 @@ def repair_characters(data: bytes) -> bytes:
 
 def decode_map(data: bytes) -> Map:
     """The JSON map in `data`. Raises `BadRequest`."""
+    if b"0" * DIGITS in data.translate(_ZEROS):  # much faster than the expression
+        data = _LONG_NUMBER.sub(rb"\1", data)
     if len(data) <= 2 * BRACKETS:  # too small to pass a limit, and most events need no repair
         with contextlib.suppress(*UNREADABLE):
             return cast("Map", as_map(_decoder.decode(data)))
     if data.count(b"{") + data.count(b"[") > BRACKETS:
         raise BadRequest(413, f"event is too large: at most {BRACKETS} lists and maps")
     decoder = _text_decoder if data.count(b",") > NUMBERS else _decoder
-    if b"0" * DIGITS in data.translate(_ZEROS):  # much faster than the expression
-        data = _LONG_NUMBER.sub(rb"\1", data)
     # a backslash that stands for itself escapes nothing; JSON never contains a zero byte
     data = data.replace(rb"\\", b"\0")
     if (quotes := data.count(b'"')) > 2 * STRINGS and quotes - data.count(rb"\"") > 2 * STRINGS:

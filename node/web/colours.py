@@ -8,6 +8,7 @@ import pygments.lexers
 from pygments.token import Token
 from pygments.util import ClassNotFound
 
+LONGEST = 160  # characters; a longer line is generated or minified, and colours would multiply its size
 # The class of page.css for each kind of token.
 CLASSES = {
     Token.Keyword: "keyword",
@@ -25,7 +26,7 @@ CLASSES = {
 def colour_line(line: str, file: str) -> list[tuple[str, str]]:
     """Class and text of each piece. Each line is read alone, because a snippet may begin within a string."""
     lexer = _find_lexer(PurePosixPath(file.partition("?")[0]).suffix[:10])
-    if lexer is None:
+    if lexer is None or len(line) > LONGEST:
         return [("", line)]
     return [
         (next((name for kind, name in CLASSES.items() if token in kind), ""), text.replace("\n", ""))

@@ -276,7 +276,7 @@ async def test_official_mcp_client_lists_the_tools_and_reads_an_error(node):
         }
         assert all(tool.annotations.read_only_hint for tool in tools)
         [found] = json.loads(await read("search_errors", text=name(1)))["errors"]
-        assert "samples" in json.loads(await read("search_errors", text="nowhere"))["note"]
+        assert "only some occurrences" in json.loads(await read("search_errors", text="nowhere"))["note"]
         assert error(1)["message"] in await read("show_error", name=found["name"])
         assert "has not reached its threshold" in await read("explain_error", name=found["name"])
         assert json.loads(await read("ci_health"))["enabled"] is False

@@ -116,12 +116,14 @@ class ErrorList:
         self._index, self._search = errors, Search(services, errors)
         self.patterns = PatternList(services)
         self._eraser, self._settings = services.eraser, services.context.settings
+        self._sentry = services.sentry
 
     async def errors(self, wanted: ErrorFilter) -> list[msgspec.Raw]:
         """An `ErrorRow` as JSON for each error. Raises `BadFilterError`.
 
         100,000 rows as objects would take twice the memory.
         """
+        await self._catch_up()
         matches = Matches()
         if wanted == ErrorFilter(limit=wanted.limit, list_machines=wanted.list_machines):
             # the ledger has this order at hand
@@ -140,6 +142,7 @@ class ErrorList:
 
     async def search(self, wanted: ErrorFilter) -> ErrorPage:
         """Raises `BadFilterError`."""
+        await self._catch_up()
         (found, scope, bins), matches = await self._select(wanted, folded=True)
         entries, total = await run_in_slices(cut_page(found, wanted, self._clock.now()))
         entries.sort(key=matches.has_occurrence, reverse=True)
@@ -160,6 +163,10 @@ class ErrorList:
             exact=is_exact,
             reach=matches.reach,
         )
+
+    async def _catch_up(self) -> None:
+        if self._sentry:
+            await self._sentry.backlog.catch_up()
 
     def _name_row(self, row: ErrorRow) -> ErrorRow:
         """A shared row with the title of its outage, or under the name of its pattern."""
@@ -448,9 +455,8 @@ class ErrorList:
         records.sort(key=lambda each: counted_name(each.release) != release)
         if records and counted_name(records[0].release) == release:
             return records
-        newer = await self._search.occurrences.find_record(
-            signatures, release
-        )  # its sample is elsewhere
+        # Its sample is elsewhere.
+        newer = await self._search.occurrences.find_record(signatures, release)
         return [newer, *records][:RECORDS] if newer else records
 
     def _find_erasure(self, signatures: Iterable[str]) -> str:

@@ -284,6 +284,8 @@ async def test_cleared_index_keeps_no_text_and_reads_the_remaining_samples(shop)
     assert await index.find(["apple"]) == {"apple": {name(2)}}
 
 
-async def test_empty_result_says_that_only_samples_are_kept(shop):
+async def test_empty_result_says_that_only_some_occurrences_are_kept(shop):
     for wanted in ({"text": "977"}, {"text": "977", "service": "shop"}):
-        assert "Only a few samples" in page_text(await shop.page(**wanted), ErrorFilter(**wanted))
+        assert "A frequent error keeps only some" in page_text(
+            await shop.page(**wanted), ErrorFilter(**wanted)
+        )

@@ -44,6 +44,19 @@ async def test_answer_comes_before_the_disk_and_a_stop_counts_the_rest(tmp_path)
         assert (node.counts(), node.counted("refused_message")) == ({"Error: no flour": 2}, 1)
 
 
+async def test_reader_waits_for_answered_events_but_not_for_ever(tmp_path, monkeypatch):
+    async with behind(tmp_path) as (node, send, waiting):
+        node.gate.shut()
+        await send()
+        monkeypatch.setattr(backlog, "READER_SECONDS", 0.01)
+        await waiting.catch_up()
+        await send()
+        node.gate.open.set()
+        monkeypatch.setattr(backlog, "READER_SECONDS", 60)
+        await waiting.catch_up()
+        assert node.counts() == {"Error: no flour": 2}
+
+
 async def test_answered_events_outlast_a_full_disk_and_further_ones_are_refused(tmp_path):
     async with behind(tmp_path) as (node, send, waiting):
         node.gate.trouble = StoreError(Trouble.FULL, tmp_path)

@@ -20,7 +20,16 @@ from tests.sender import error
 
 HOST = socket.gethostname()
 ELSEWHERE = "this is a light node: run this on a full node, such as"
-OWN_ROUTES = {"status", "errors", "search", "errors/{name}", "stats", "reload", "doctor"}
+OWN_ROUTES = {
+    "status",
+    "errors",
+    "search",
+    "errors/{name}",
+    "errors/{name}/occurrences",
+    "stats",
+    "reload",
+    "doctor",
+}
 PATTERN_ROUTES = {("GET", "/v1/patterns"): 200, ("POST", "/v1/patterns/match"): 400}  # it needs a body
 # the others only pass on the answer of a route
 FLEET_COMMANDS = (

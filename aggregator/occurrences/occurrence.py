@@ -53,7 +53,7 @@ class Heading(msgspec.Struct, frozen=True, array_like=True):
 class Occurrence(msgspec.Struct, frozen=True, array_like=True):
     heading: Heading
     tags: Annotated[dict[Tag, Tag], msgspec.Meta(max_length=TAGS + 1)]
-    terms: Annotated[list[Term], msgspec.Meta(max_length=WORDS + TAGS + 3)]
+    terms: Annotated[list[Term], msgspec.Meta(max_length=WORDS + 2 * (TAGS + 1) + 2)]
     body: Annotated[bytes, msgspec.Meta(max_length=BODY_BYTES)]
 
     @property

@@ -35,6 +35,7 @@ def list_terms(
         for part in (word, *word.split("."), *_WIDE_JOINT.split(word), *_JOINT.split(word))
     )
     words = list(dict.fromkeys([*filter(None, ids), *filter(_is_id, parts)]))[:WORDS]
+    words += tags.values()
     users = filter(None, (personal.get(USER_HASH), personal.get("e-mail")))
     return sorted(
         {*map(word_term, words), *map(user_term, users), *(tag_term(*each) for each in tags.items())}

@@ -16,6 +16,7 @@ class Keys(NamedTuple):
     words: list[str]  # that they stand for, in lower case
     filters: list[Pair]
     rest: str  # the other words, which no index has
+    is_guess: bool = False  # the text is one plain word, which may be the value of a tag
 
 
 def read_keys(given: str, salts: Sequence[bytes]) -> Keys:
@@ -29,6 +30,8 @@ def read_keys(given: str, salts: Sequence[bytes]) -> Keys:
         keys |= {each.casefold(): [word_term(each)] for each in ids}
         rest += [] if ids else [word]
     filters = [each for each in pairs if each.key in FILTERS]
+    if not keys and len(rest) == 1 and not rest[0].startswith(NAMES):
+        return Keys([[word_term(rest[0])]], [rest[0].casefold()], filters, "", is_guess=True)
     return Keys(list(keys.values())[:CONDITIONS], list(keys), filters, " ".join(rest))
 
 

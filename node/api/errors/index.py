@@ -14,8 +14,11 @@ from aggregator.issues.due import schedule
 from aggregator.issues.due.verdict import Verdict, judge, threshold_for
 from aggregator.issues.knowledge import Policy, filed_number, find_issue, services_of
 from aggregator.issues.triage.orders import groups_of_issue, read_issue_name
+from aggregator.occurrences.occurrence import read_name
+from aggregator.occurrences.terms import find_ids
 from aggregator.reason import Reason
 from aggregator.schedules.entries import is_job
+from aggregator.search.keys import NAMES
 from aggregator.state import FactKey, canonical, generation_of, is_stopped, joined, kinds
 from aggregator.state.lookups import patterns_of, rules_of
 from aggregator.state.outages import all_outages, cover_of, members_of, outage_of
@@ -109,8 +112,7 @@ class OwnErrors:
                 if any(each.startswith(name) for each in names):
                     found.add(group)
         if not found:
-            where = SEE_PATTERNS if is_pattern(name) or "*" in name else SEE_NAMES
-            raise UnknownNameError(f"there is no error {name}: {where}")
+            raise UnknownNameError(f"there is no error {name}: {_advise(name)}")
         if len(found) > 1:
             raise UnknownNameError(f"{len(found):,} errors begin with {name}: type more of the name")
         return found.pop()
@@ -270,3 +272,14 @@ class ErrorIndex(OwnErrors):
         if reason and self._cluster and self._cluster.election.rank_candidates(repository).order:
             return None
         return reason
+
+
+def _advise(name: str) -> str:
+    """How to find the error that an unknown name may mean."""
+    if is_pattern(name) or "*" in name:
+        return SEE_PATTERNS
+    if read_name(name):
+        return f"that is an occurrence, and `aggregator show {name}` names its error"
+    if not name.startswith(NAMES) and name in find_ids(name):
+        return f"to search for an id, use `aggregator errors {name}`"
+    return SEE_NAMES

@@ -394,13 +394,16 @@ class ErrorList:
 
     async def occurrences(self, name: str, wanted: OccurrenceFilter) -> OccurrenceList:
         """Raises `UnknownNameError` and `BadFilterError`."""
-        if rest := self._search.occurrences.read_keys(wanted.text).rest:
+        finder = self._search.occurrences
+        keys = finder.read_keys(wanted.text)
+        signatures = signatures_of(self._index.canonical(self._index.find(name)), self._known)
+        found = await finder.list_of(signatures, wanted)
+        if rest := keys.words[0] if keys.is_guess and not found.matching else keys.rest:
             raise BadFilterError(
                 f"occurrences cannot be found by {rest[:40]!r}: use an id, a number of three digits or more, "
                 "user:ID or TAG:VALUE"
             )
-        signatures = signatures_of(self._index.canonical(self._index.find(name)), self._known)
-        return await self._search.occurrences.list_of(signatures, wanted)
+        return found
 
     async def show(self, name: str, listed: OccurrenceFilter = NEARBY) -> Detail:
         """An error, perhaps by the name of one occurrence. Raises `UnknownNameError`."""

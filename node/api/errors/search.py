@@ -132,6 +132,8 @@ class Search:
                 ),
             )
         )
+        if keys.is_guess and not entries:
+            return [], Matches()
         if entries and keys.rest:
             words = keys.rest.casefold().split()
             names = {each.signature for each in (await self._text.select(entries, keys.rest))[0]}
@@ -142,7 +144,7 @@ class Search:
             )
             entries = [each for each in entries if each.signature in names]
         matching = {each.signature: found.matching[each.signature] for each in entries}
-        ids = () if keys.rest else tuple(keys.words)
+        ids = () if keys.rest or keys.is_guess else tuple(keys.words)
         return entries, Matches(replace(found, matching=matching), reach, ids=ids)
 
     def _select(

@@ -7,6 +7,7 @@ from contextlib import ExitStack
 
 import pytest
 
+from node.api.client import Refused
 from node.api.schemas.errors import ErrorFilter
 from node.api.schemas.occurrences import OccurrenceFilter
 from node.api.words.markdown import error_markdown
@@ -85,12 +86,22 @@ def test_third_node_finds_each_of_forty_failures(tmp_path, with_sdk):
         assert len(names) == 40
         assert not search(reader, "user:kim39")
         assert [len(search(reader, f"{word} 70421")) for word in ("Invoice", "refund")] == [1, 0]
-        assert "2 of 40 kept" in reader.run("errors", "tenant:harbour")
+        for text in ("tenant:harbour", "Harbour"):
+            assert "2 of 40 kept" in reader.run("errors", text)
+        assert [(row.exact, row.kept) for row in search(reader, "share_postage")] == [(True, 0)]
 
         error, last = rows[0].signature, rows[0].occurrences[0]
         common = reader.control.occurrences(error, ALL).common
         assert (common["tenant"], "order" in common) == ({"mill": 38, "harbour": 2}, False)
         assert last.name in reader.run("occurrences", error, "70439")
+        assert reader.control.occurrences(error, OccurrenceFilter(text="harbour")).matching == 2
+        for name, text, advice in (
+            (error, "division", "user:ID or TAG:VALUE"),
+            (event, "", f"aggregator errors {event}"),
+            (last.name, "", f"aggregator show {last.name}"),
+        ):
+            with pytest.raises(Refused, match=advice):
+                reader.control.occurrences(name, OccurrenceFilter(text=text))
         opened = reader.control.show(last.name)
         assert (opened.opened.machine, opened.records[0]["id"]) == ("spot", event)
         assert opened.personal.get("e-mail") == ("Kim39@example.org" if with_sdk else None)

@@ -23,13 +23,13 @@ BYTES = 16 * 1024 * 1024
 BODY_BYTES = 256 * 1024  # of one request
 LEAST_BYTES = 4 * 1024  # that a request counts for, so that a stop has time for all
 LEFT_FREE = 1 / 3  # of what a user holds must stay free for others
-BEHIND = 3  # unanswered requests of a heavy user
+BEHIND = 3  # unanswered requests of a user
 # Seconds for which an event has waited in its SDK. More is a wrong clock or a stored event.
 LAG = (0.1, 10.0)
 AT_ONCE = 128  # requests that are counted before it waits for the disk
 GATHER = 0.02  # seconds; to count many requests together costs less
 RETRY = 1.0  # seconds after the disk has failed
-READER_SECONDS = 3.0  # that a reader of the counts waits at most
+READER_SECONDS = 5.0  # that a reader of the counts waits at most
 LAST_SECONDS = 20.0  # for counting the rest at a stop
 
 # Counts a request in the growing batch. It may be called again if a delivery has failed.
@@ -90,10 +90,11 @@ class Backlog:
         (self._lagging.add if LAG[0] < seconds < LAG[1] else self._lagging.discard)(user)
 
     def is_behind(self, user: int) -> bool:
+        """Two of three signs are enough. On a busy machine, the node gets too little time for a user to be heavy."""
         if self._nursery is None or self._batcher.is_failing:
             return False
-        is_crowded = self._unanswered[user] >= BEHIND or user in self._lagging
-        return (is_crowded and self._batcher.load.is_heavy(user)) or user in self._queues
+        is_crowded, is_heavy = self._unanswered[user] >= BEHIND, self._batcher.load.is_heavy(user)
+        return sum((is_crowded, is_heavy, user in self._lagging)) >= 2 or user in self._queues
 
     def add(self, user: int, size: int, count: Count) -> bool:
         """Returns whether there was room."""
@@ -117,9 +118,10 @@ class Backlog:
             await trio.sleep(RETRY if self._batcher.is_failing else GATHER)
             entries = [queue.popleft() for _ in range(min(len(queue), AT_ONCE))]
             counted = [(entry, await entry.take()) for entry in entries]
-            for entry, deliveries in reversed(counted):
+            for _, deliveries in counted:
                 for each in deliveries:
                     await each.done.wait()
+            for entry, deliveries in reversed(counted):
                 if any(each.failure for each in deliveries):
                     queue.appendleft(entry)
                 else:

@@ -51,6 +51,7 @@ async def test_reader_waits_for_answered_events_but_not_for_ever(tmp_path, monke
         monkeypatch.setattr(backlog, "READER_SECONDS", 0.01)
         await waiting.catch_up()
         await send()
+        await send(type="transaction")  # nothing of it goes to the disk
         node.gate.open.set()
         monkeypatch.setattr(backlog, "READER_SECONDS", 60)
         await waiting.catch_up()
@@ -83,8 +84,12 @@ async def test_one_user_leaves_room_for_others(tmp_path):
         assert taken == [12, 3]
 
 
-async def test_one_process_gets_early_answers_only_while_its_events_pile_up(tmp_path, monkeypatch):
-    monkeypatch.setattr(backlog, "BEHIND", 3)
+@pytest.mark.parametrize(("crowd", "is_heavy"), [(3, True), (1, False)])
+async def test_one_sign_gives_early_answers_only_while_events_pile_up(
+    tmp_path, monkeypatch, crowd, is_heavy
+):
+    monkeypatch.setattr(backlog, "BEHIND", crowd)
+    monkeypatch.setattr(Load, "is_heavy", lambda *_: is_heavy)
     async with behind(tmp_path) as (_, send, _):
         answers = [await send(timestamp=NOW - age) for age in (0, 3_600, 1, 1)]
     assert ["id" in each.json() for each in answers] == [True, True, True, False]

@@ -135,7 +135,11 @@ TASKS = (
         serves=True,
         note="The pool and the task fail. sentry-sdk sends the first error twice.",
     ),
-    Situation("RQ", "rq_worker.py fork"),
+    Situation(
+        "RQ",
+        "rq_worker.py fork",
+        note="sentry-sdk starts inside the job's process, and its count differs between runs.",
+    ),
     Situation("RQ without child processes", "rq_worker.py simple"),
     Situation("Huey", "huey_app.py", serves=True),
 )

@@ -12,10 +12,12 @@ from aggregator.issues.life.releases import (
     ROLLOUT,
     Span,
     failed_before,
+    find_silent,
     has_new_release,
     has_unseen_release,
     is_after,
 )
+from aggregator.issues.life.versions import find_lower_releases
 from aggregator.reason import Reason
 from aggregator.state.closing import Closing
 from aggregator.state.triage import Resolution
@@ -64,12 +66,15 @@ def judge_return(ending: Ending, evidence: Evidence, grace: float, window: int) 
     back = Progress("returned", Reason.REOPENING, at)
     if not promises_end(ending, evidence):
         return back if order or is_after(last, at) else Progress("resolved", Reason.CLOSED_QUIET, at)
-    if order and not evidence.outage_since and has_unseen_release(spans, at, order.recent):
+    old = evidence.unfixed.union(closing.releases if closing else failed_before(spans, at, window))
+    recent = order.recent if order else closing and closing.counted
+    lower = find_lower_releases(spans, at, {name for _, name in old}.union(recent or ()))
+    if order and not evidence.outage_since and has_unseen_release(spans, at, order.recent, lower):
         return back._replace(is_regression=True)
     if last <= at + grace:
         has_occurred = last > at if order else is_after(last, at)
         return Progress("resolved", Reason.CLOSED_GRACE if has_occurred else Reason.CLOSED_QUIET, at)
-    old = evidence.unfixed.union(closing.releases if closing else failed_before(spans, at, window))
+    old = old.union(lower, find_silent(spans, closing, window) if closing else ())
     if evidence.outage_since or has_new_release(spans, at + grace, old):  # no release fixes an outage
         return back._replace(is_regression=True)
     return back if last > at + ROLLOUT else Progress("resolved", Reason.OLD_RELEASE, at)

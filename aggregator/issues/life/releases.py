@@ -102,6 +102,13 @@ def count_since(spans: Iterable[Span], closing: Closing, window: int) -> Recurre
     return Recurrence(since, False)
 
 
+def find_silent(spans: Collection[Span], closing: Closing, window: int) -> set[UserRelease]:
+    """The releases that failed in the window of the closing, but only before it."""
+    since = count_since(spans, closing, window)
+    names = set(closing.counted or ()) - {UNNAMED, *since.releases} if since.is_exact else ()
+    return {(span.user, name) for span in spans for name in names}
+
+
 def has_new_release(spans: Iterable[Span], after: float, old: Collection[UserRelease]) -> bool:
     """Whether code that may have the fix failed after this moment. Code without a release may have it."""
     later = [span for span in spans if span.counts.last > after]
@@ -112,12 +119,17 @@ def has_new_release(spans: Iterable[Span], after: float, old: Collection[UserRel
     return any((span.user, name) not in old for span in later for name in span.releases)
 
 
-def has_unseen_release(spans: Iterable[Span], at: float, recent: Collection[str] | None) -> bool:
-    """Whether a release failed for the first time after this moment. `recent`: see `Resolution`."""
+def has_unseen_release(
+    spans: Iterable[Span], at: float, recent: Collection[str] | None, lower: Collection[UserRelease] = ()
+) -> bool:
+    """Whether a release failed for the first time after this moment.
+
+    `recent`: see `Resolution`. `lower`: releases that do not count (see `versions`).
+    """
     old, later = {UNNAMED, *(recent or ())}, set[str]()
     for span in spans:
         names = list(span.releases)
-        later.update(names)
+        later.update(name for name in names if (span.user, name) not in lower)
         if span.counts.first <= at:
             can_tell = span.counts.last > at and recent is not None and isinstance(span.counts, Tally)
             if not can_tell or len(names) == 1:

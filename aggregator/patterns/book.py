@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from aggregator.patterns.statement import Scope, Statement
 from aggregator.patterns.words import match_anywhere, match_whole
 from aggregator.state.patterns import Pattern
+from aggregator.state.rules import Rule
 
 
 def find_value(pattern: Pattern, statement: Statement) -> str | None:
@@ -28,12 +29,20 @@ def rank(pattern: Pattern) -> tuple[bool, int, str]:
     return pattern.is_learned, pattern.at, pattern.text
 
 
+def would_end_rule(rules: Iterable[Rule], statement: Statement, title: str) -> bool:
+    """Whether a rule would no longer match an error, if that were counted under this title."""
+    return any(each.tells_apart(statement.service, statement.title, title) for each in rules)
+
+
 class PatternBook:
     """It never changes. `apart`: groups that people have muted, declined or split off."""
 
-    def __init__(self, patterns: Iterable[Pattern] = (), apart: Iterable[str] = ()) -> None:
+    def __init__(
+        self, patterns: Iterable[Pattern] = (), apart: Iterable[str] = (), rules: Iterable[Rule] = ()
+    ) -> None:
         self.patterns = tuple(sorted(patterns, key=rank))
         self.apart = frozenset(apart)
+        self.rules = tuple(each for each in rules if each.title)
         self.learned = Counter(each.service for each in self.patterns if each.is_learned)
         self._typed = [each for each in self.patterns if not each.is_learned]
         self._by_scope: dict[Scope, list[Pattern]] = {}
@@ -42,6 +51,20 @@ class PatternBook:
 
     def find(self, statement: Statement) -> Pattern | None:
         """The one pattern to which an error belongs."""
+        pattern = self._find_best(statement)
+        if pattern and pattern.is_learned and would_end_rule(self.rules, statement, pattern.title):
+            return None
+        return pattern
+
+    def keeps_name(self, statement: Statement) -> bool:
+        """Whether a pattern matches an error, but a rule needs the error's own title.
+
+        An operator's pattern still merges it, because rules apply to each part of a merged error.
+        """
+        pattern = self._find_best(statement) if self.rules else None
+        return pattern is not None and would_end_rule(self.rules, statement, pattern.title)
+
+    def _find_best(self, statement: Statement) -> Pattern | None:
         if statement.group in self.apart:
             return None
         return next((each for each in self.find_all(statement) if not each.split), None)

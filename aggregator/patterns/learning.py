@@ -1,15 +1,16 @@
 """Makes patterns: from ten errors that differ in one word, or from an operator's text."""
 
 import re
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from aggregator.counts.tally import clip
-from aggregator.patterns.book import PatternBook
+from aggregator.patterns.book import PatternBook, would_end_rule
 from aggregator.patterns.index import StatementIndex
 from aggregator.patterns.statement import Statement
 from aggregator.signature.title import make_title
 from aggregator.signature.values import Q
 from aggregator.state.patterns import TEXT_CHARS, VALUE_CHARS, VALUES, Pattern
+from aggregator.state.rules import Rule
 
 ERRORS = 10  # from which a pattern is learned
 TEXT_BYTES = 3_000  # with the type; other nodes refuse a decision of more than 4,096
@@ -19,7 +20,11 @@ LEARNED_FOR_SERVICE = 200
 
 
 def learn(
-    statement: Statement, index: StatementIndex, is_free: Callable[[Statement], bool], now: float
+    statement: Statement,
+    index: StatementIndex,
+    is_free: Callable[[Statement], bool],
+    now: float,
+    rules: Sequence[Rule] = (),
 ) -> tuple[Pattern, list[Statement]] | None:
     """The pattern that a statement of the index completes, and its members. `is_free`: whether an error may join."""
     if not statement.is_learnable or index.count(statement.scope) < ERRORS or not is_free(statement):
@@ -28,8 +33,13 @@ def learn(
         if len(text) > TEXT_CHARS or len(f"{statement.type}{text}".encode()) > TEXT_BYTES:
             continue
         members = {value: each for value, each in alike.items() if is_free(each)}
+        if len(members) < ERRORS:
+            continue
+        title = _generalise_title(members) or name_text(statement.type, text)
+        members = {
+            value: each for value, each in members.items() if not would_end_rule(rules, each, title)
+        }
         if len(members) >= ERRORS:
-            title = _generalise_title(members) or name_text(statement.type, text)
             pattern = Pattern(
                 text,
                 title,

@@ -13,18 +13,18 @@ from aggregator.patterns.book import PatternBook, rank
 from aggregator.patterns.statement import Statement
 from aggregator.state import Decision, SharedState, canonical, joined, kinds
 from aggregator.state.declaration import Change
-from aggregator.state.lookups import joined_patterns, patterns_of
+from aggregator.state.lookups import joined_patterns, patterns_of, rules_of
 from aggregator.state.patterns import AUTOMATIC, CORRECTED, Pattern, is_automatic, is_pattern
 from aggregator.steps import Slowly
 
 MEMBERS = 1_000  # of one pattern; further errors keep their earlier counts to themselves
 # the kinds of decisions that this module reads
-DECIDING = (kinds.PATTERN.name, kinds.MERGE.name, kinds.MUTE.name, kinds.SUPPRESS.name)
+DECIDING = (kinds.PATTERN.name, kinds.MERGE.name, kinds.MUTE.name, kinds.SUPPRESS.name, kinds.RULE.name)
 
 
 def read_book(shared: SharedState) -> PatternBook:
     patterns = patterns_of(shared).values()
-    return PatternBook(patterns, find_apart(shared) if patterns else ())
+    return PatternBook(patterns, find_apart(shared) if patterns else (), rules_of(shared).all)
 
 
 def find_apart(shared: SharedState) -> set[str]:

@@ -74,6 +74,10 @@ class Rule(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=True):
             and (_fits(self.title, facet.title) or _fits_masked(self.title, facet))
         )
 
+    def tells_apart(self, service: str, title: str, other: str) -> bool:
+        """Whether it may match an error of this service under its `title`, but not under the `other` one."""
+        return _fits(self.service, service) and _fits(self.title, title) and not _fits(self.title, other)
+
 
 class Additions(NamedTuple):
     """The names that rules add to a new issue. Nobody has checked them for consent yet."""

@@ -12,12 +12,18 @@ class Naming:
         self.book = PatternBook()  # with each new one, ingest names its known errors again
 
     def use(self, book: PatternBook) -> None:
-        if (book.patterns, book.apart) != (self.book.patterns, self.book.apart):
+        if (book.patterns, book.apart, book.rules) != (
+            self.book.patterns,
+            self.book.apart,
+            self.book.rules,
+        ):
             self.book = book
 
     def find(self, statement: Statement) -> Pattern | None:
         """The pattern under whose name this error is counted."""
-        return None if statement.is_fixed else self.book.find(statement)
+        return (
+            None if statement.is_fixed or self.book.keeps_name(statement) else self.book.find(statement)
+        )
 
     async def save(self) -> None:
         """Called before the records are counted and acknowledged. Raises `StoreError`."""

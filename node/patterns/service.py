@@ -22,7 +22,7 @@ from aggregator.patterns.statement import Statement, read_statement
 from aggregator.patterns.words import read_text
 from aggregator.records.record import decode
 from aggregator.state import Decision
-from aggregator.state.lookups import patterns_of
+from aggregator.state.lookups import patterns_of, rules_of
 from aggregator.state.patterns import Pattern, is_pattern
 from aggregator.steps import Slowly
 from node.clock import Clock, run_in_slices, wait_beat
@@ -48,6 +48,8 @@ class PatternService(Naming):
         self._known, self._state, self._store, self._clock = known, state, store, clock
         self._index = StatementIndex()
         self._apart = set[str]()
+        self._ruled = set[Statement]()  # of the index: they keep their names for a rule
+        self._ruled_groups: frozenset[str] | None = None
         self._unsaved: dict[str, Pattern] = {}  # learned, by name
         self._unjoined = set[Statement]()  # they match a pattern
         self._joined_by = self.book  # all of the index was compared with it
@@ -102,9 +104,18 @@ class PatternService(Naming):
             if self._joined_by is not (book := self.book):
                 self._unjoined |= await run_in_slices(self._find_unjoined())
                 self._joined_by = book
+            self._ruled = {
+                each for each in self._ruled if self._index.get(each.signature, each.service) == each
+            }
+            if (groups := frozenset(each.group for each in self._ruled)) != self._ruled_groups:
+                self._ruled_groups = groups
             await self.save()
             if self._has_news or self._doubts:
                 await self._correct()
+
+    def find_ruled(self) -> frozenset[str] | None:
+        """The groups that keep their names for a rule; the same object until they change. None: not known yet."""
+        return self._ruled_groups
 
     async def plan(self, typed: str, service: str = "") -> Plan:
         """The decisions for an operator's pattern. Raises `BadPattern` and `StoreError`."""
@@ -122,12 +133,19 @@ class PatternService(Naming):
 
     def _renew_book(self) -> None:
         if patterns := {**self._unsaved, **patterns_of(self._known.shared)}:
-            self.use(PatternBook(patterns.values(), self._apart))
+            self.use(PatternBook(patterns.values(), self._apart, rules_of(self._known.shared).all))
 
     def _add(self, statement: Statement) -> None:
         self._index.add(statement)
+        self._apply_rules(statement)
         if len(self._unjoined) < STATEMENTS and self._may_join(statement):
             self._unjoined.add(statement)
+
+    def _apply_rules(self, statement: Statement) -> None:
+        if self.book.keeps_name(statement):
+            self._ruled.add(statement)
+        else:
+            self._ruled.discard(statement)
 
     def _may_join(self, statement: Statement) -> bool:
         return not members.is_member(self._known.shared, statement.group) and bool(
@@ -142,6 +160,7 @@ class PatternService(Naming):
         ]
         found = set[Statement]()
         for statement in (*learned, *self._index.all()):
+            self._apply_rules(statement)
             if self._may_join(statement):
                 found.add(statement)
             yield
@@ -151,7 +170,8 @@ class PatternService(Naming):
         if not has_room(self.book, statement.service):
             return
         is_free = partial(members.is_free, self._known.shared, self.book, self._apart)
-        if learned := learn(statement, self._index, is_free, self._clock.now()):
+        rules = rules_of(self._known.shared).all
+        if learned := learn(statement, self._index, is_free, self._clock.now(), rules):
             pattern, alike = learned
             self._unsaved[pattern.name] = pattern
             self._unjoined.update(alike)

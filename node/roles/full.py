@@ -262,7 +262,9 @@ async def start_jobs(nursery: trio.Nursery, parts: Parts) -> None:
         nursery.start_soon(keeper.run)
     nursery.start_soon(parts.patterns.run)
     if services.cluster:
-        nursery.start_soon(services.cluster.light.patterns.run, parts.patterns.catch_up)
+        nursery.start_soon(
+            services.cluster.light.patterns.run, parts.patterns.catch_up, parts.patterns.find_ruled
+        )
     nursery.start_soon(services.issues.run)
     nursery.start_soon(services.issues.resolutions.run)
     nursery.start_soon(parts.requested_runs.run)

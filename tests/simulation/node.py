@@ -229,7 +229,7 @@ class SimNode:
         self.batcher = Batcher(store, counts, self, self.config.client, naming=patterns)
         nursery.start_soon(patterns.run)
         if self.wires:
-            nursery.start_soon(self.cluster.light.patterns.run, patterns.catch_up)
+            nursery.start_soon(self.cluster.light.patterns.run, patterns.catch_up, patterns.find_ruled)
         nursery.start_soon(self.issues.run)
         nursery.start_soon(self.batcher.run)
         nursery.start_soon(self._expire, counts)

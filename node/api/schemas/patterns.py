@@ -25,6 +25,7 @@ class MatchRequest(msgspec.Struct, frozen=True, kw_only=True):
     message: str
     is_fixed: bool = False
     former_frames: str = ""
+    title: str = ""
 
 
 class PatternRow(msgspec.Struct, frozen=True, kw_only=True):

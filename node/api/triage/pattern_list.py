@@ -50,7 +50,7 @@ class PatternList:
         statement = Statement(
             "",
             asked.group,
-            "",
+            asked.title,
             service,
             asked.type,
             asked.frames,

@@ -170,6 +170,7 @@ def find_pattern(cli: Cli, record: ErrorRecord) -> PatternRow | None:
         message=read.message,
         is_fixed=read.is_fixed,
         former_frames=read.former_frames,
+        title=read.title,
     )
     return next(iter(cli.node.match_pattern(request)), None)
 

@@ -15,21 +15,28 @@ from node.store import StoreError
 
 PATIENCE = 0.5  # seconds for which a receipt waits for learning
 
+# The known errors that keep their names for a rule. Light nodes get no rules, so they get these instead.
+FindRuled = Callable[[], frozenset[str] | None]
+
 
 class PatternOffer:
     def __init__(self, shared: SharedState, is_synced: Callable[[], bool]) -> None:
         self._shared, self._is_synced = shared, is_synced
         self._book, self._edition, self._is_stale = PatternBook(), Edition(), True
+        self._ruled = frozenset[str]()
+        self._find_ruled: FindRuled = lambda: self._ruled
         self._asked = trio.Event()
         self._learned: trio.Event | None = None  # of the next round, once `run` has begun
         shared.on_change(self._on_change)
 
     def find_edition(self) -> Edition | None:
         """None until this node has synced, because it may lack a split or a mute."""
-        if not self._is_synced():
+        ruled = self._find_ruled()
+        if ruled is None or not self._is_synced():
             return None
-        if self._is_stale:
-            book, self._is_stale = read_book(self._shared), False
+        if self._is_stale or ruled is not self._ruled:
+            book, self._ruled, self._is_stale = read_book(self._shared), ruled, False
+            book = PatternBook(book.patterns, book.apart | ruled)
             if (book.patterns, book.apart) != (self._book.patterns, self._book.apart):
                 self._book, self._edition = book, Edition(book.patterns, book.apart)
         return self._edition
@@ -41,9 +48,11 @@ class PatternOffer:
             with trio.move_on_after(PATIENCE):
                 await self._learned.wait()
 
-    async def run(self, learn: Callable[[], Awaitable[None]]) -> None:
+    async def run(
+        self, learn: Callable[[], Awaitable[None]], find_ruled: FindRuled | None = None
+    ) -> None:
         """Until cancelled. Callers that wait together share one round of `learn`."""
-        self._learned = trio.Event()
+        self._learned, self._find_ruled = trio.Event(), find_ruled or self._find_ruled
         while True:
             await self._asked.wait()
             learned, self._asked, self._learned = self._learned, trio.Event(), trio.Event()

@@ -10,13 +10,16 @@ import pytest
 import trio
 from msgspec.structs import replace
 
+from aggregator.cluster.light.excerpt import ExcerptRequest
 from aggregator.issues.triage.orders import mute_groups
 from aggregator.output.stream import LogReader
 from aggregator.patterns.members import split_groups
 from aggregator.records.record import ErrorRecord, decode
 from aggregator.signature import sign
-from aggregator.state import Fact, FactKey, IssueState, canonical, joined
+from aggregator.state import Fact, FactKey, IssueState, canonical, joined, kinds
 from aggregator.state.lookups import joined_patterns, patterns_of
+from aggregator.state.rules import Rule
+from node.cluster.light.pattern_offer import PatternOffer
 from node.config.schema import Client
 from node.ingest.batcher import Batcher
 from node.ingest.delivery import Delivery, deliver, pack
@@ -266,3 +269,51 @@ async def test_no_errors_of_the_grouping_tests_are_joined_on_one_node():
     await node.patterns.catch_up()
     assert len(set(names)) > 800
     assert not patterns_of(node.shared)
+
+
+PROBE = Rule(title="*guest probe*", no_issue=True)
+
+
+def with_rule(rule):
+    return [kinds.RULE.change(rule.name, value=rule)]
+
+
+@pytest.mark.parametrize("earlier", [["probe"], []])
+async def test_message_stays_apart_while_a_rule_needs_its_title(earlier):
+    node = await Node().start()
+    await node.order(with_rule(PROBE))
+    await node.report(earlier + NAMES[:12])
+    assert await node.report(["probe"]) == [signature("probe")]
+    await heal(node)
+    assert node.rows() == [12, 1 + len(earlier)]
+    assert "probe" not in patterns_of(node.shared)[node.pattern].values
+    await node.order([kinds.RULE.change(PROBE.name, value=None)])
+    assert await node.report(["probe"]) == [node.pattern]
+
+
+@pytest.mark.parametrize("rule", [replace(PROBE, title="*no seat*"), replace(PROBE, service="other")])
+async def test_other_rules_keep_nothing_apart(rule):
+    node = await Node().start()
+    await node.order(with_rule(rule))
+    assert (await node.report([*NAMES[:12], "probe"]))[-1] == node.pattern
+
+
+async def test_pattern_of_an_operator_merges_a_message_that_keeps_its_title_for_a_rule():
+    node = await Node().start()
+    await node.order(with_rule(PROBE))
+    await node.like("no seat for guest *")
+    assert await node.report(["kim", "probe"]) == [node.pattern, signature("probe")]
+    assert node.rows() == [2]
+
+
+async def test_light_nodes_hear_which_known_errors_a_rule_keeps_apart(nursery):
+    node = await Node().start()
+    offer = PatternOffer(node.shared, lambda: True)
+    nursery.start_soon(offer.run, node.patterns.catch_up, node.patterns.find_ruled)
+    await node.report(["probe", *NAMES[:12]])
+    for rule in (None, PROBE, None):
+        await node.order([kinds.RULE.change(PROBE.name, value=rule)])
+        await node.patterns.catch_up()
+        excerpt = offer.find_edition().answer(ExcerptRequest(["inn"]))
+        assert excerpt.may_be_apart(signature("probe")) == bool(rule)
+        assert not excerpt.may_be_apart(signature(NAMES[0]))

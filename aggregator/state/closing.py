@@ -22,6 +22,11 @@ class Closing(msgspec.Struct, frozen=True, omit_defaults=True):
     stale: bool = False  # it had the label of a stale bot
     order: int = 0  # the `at` of the `Resolution` that it carries out
 
+    @property
+    def is_by_merge(self) -> bool:
+        """Whether the fleet closed it only for a merge that has ended. Its return is no news."""
+        return (self.meaning, self.reason) == ("automatic", "duplicate")
+
 
 class Predecessor(msgspec.Struct, frozen=True):
     """An issue that was moved to a repository in which this fleet cannot reopen it."""

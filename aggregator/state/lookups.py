@@ -83,6 +83,12 @@ def pattern_of(shared: SharedState, group: str) -> Pattern | None:
     return min(found, key=lambda each: (each.split, each.is_learned, -each.at), default=None)
 
 
+def is_split(shared: SharedState, group: str) -> bool:
+    """Whether a group is only the remains of a pattern that was split."""
+    pattern = patterns_of(shared).get(group)
+    return pattern is not None and pattern.split and len(joined(shared, group)) == 1
+
+
 def generation_of(shared: SharedState, group: str, repository: str) -> int:
     return shared.read(kinds.GENERATION, group, repository) or 0
 

@@ -49,7 +49,7 @@ from aggregator.issues.text.content import (
 )
 from aggregator.reason import Reason
 from aggregator.state import IssueState, generation_of, is_muted, joined, kinds
-from aggregator.state.lookups import first_name
+from aggregator.state.lookups import first_name, is_split
 from aggregator.state.outages import outage_of
 from aggregator.steps import Slowly
 from aggregator.upgrade.names import serve_old_names
@@ -176,6 +176,8 @@ def _judge_in(
     if filed_number(group, repository, shared):
         return "filed", Reason.UP_TO_DATE
     refiled = generation_of(shared, group, repository) > 0
+    if is_split(shared, group) and not refiled:
+        return "refused", Reason.SPLIT
     is_covered = bool(outage_of(shared, group)) and not refiled
     if not is_covered and (yield from is_resolved(group, repository, known, policy)):
         return "refused", Reason.RESOLVED

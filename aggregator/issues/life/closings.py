@@ -7,7 +7,7 @@
 | as not planned, by a person with triage access | declined |
 | as a duplicate | that of its original |
 | as a duplicate of an issue that a stranger has closed, or that is gone | fixed |
-| by us as a duplicate, but an operator has split the two errors since | fixed |
+| by us as a duplicate, but an operator has split the two errors since | automatic |
 | in any other way | fixed |
 """
 
@@ -158,7 +158,7 @@ def forget_closing(filed: Filed, group: str) -> Steps[None]:
 
 
 def find_meaning(case: Case, issue: Issue) -> Steps[Meaning]:
-    if is_automatic(issue):
+    if is_automatic(issue) or (is_duplicate(issue) and (yield from _has_left_original(case, issue))):
         return "automatic"
     if issue.state_reason != "not_planned":
         return "fixed"
@@ -218,6 +218,12 @@ def find_original(case: Case, issue: Issue) -> Steps[Issue | None]:
         if not is_ours and not (yield from may_triage(case, original, original.author)):
             return issue
     return None
+
+
+def _has_left_original(case: Case, issue: Issue) -> Steps[bool]:
+    number = yield from ask(DuplicateOf(issue.repository, issue.number))
+    original = (yield from try_ask(ReadIssue(issue.repository, number))) if number else None
+    return original is not None and (yield from was_split(case, issue, original))
 
 
 def was_split(case: Case, issue: Issue, original: Issue) -> Steps[bool]:

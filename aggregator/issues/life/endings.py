@@ -25,7 +25,7 @@ from aggregator.state.triage import Resolution
 
 class Progress(NamedTuple):
     state: Literal["open", "resolved", "returned"] = "open"
-    reason: Reason | None = None  # None while it is open
+    reason: Reason | None = None  # None while its issue is open
     # Unix seconds: when it was closed or resolved. It stays after the reopening, and so identifies the return.
     closed_at: float = 0.0
     is_regression: bool = False  # code that should have the fix has failed

@@ -143,6 +143,8 @@ def plan_reopening(work: WorkView, issue: Issue, closing: Closing) -> IssuePlan:
         return IssuePlan(Reason.FLAPPING, remark=Remark(f"flapping-{event}", text))
     if task.bundle.outage_since > closing.at:
         text = f"This outage occurred again after the issue was closed: {counts}."
+    elif closing.is_by_merge:
+        text = f"This error is no longer merged with another one, and it occurred again: {counts}."
     elif not was_fixed:
         text = f"This error occurred again after the issue was closed automatically: {counts}."
     elif is_regression(work, closing):
@@ -157,4 +159,5 @@ def plan_reopening(work: WorkView, issue: Issue, closing: Closing) -> IssuePlan:
     if work.owns(issue):
         status = replace(status_of(task.bundle, task.now, old), reopened=reopened + was_fixed)
         body = replace_status(issue.body, status_line(task.bundle, status))
-    return IssuePlan(Reason.REOPENED, open=True, body=body, remark=Remark(f"recurred-{event}", text))
+    remark, news = Remark(f"recurred-{event}", text), Reason.UPDATED if closing.is_by_merge else None
+    return IssuePlan(Reason.REOPENED, open=True, body=body, remark=remark, announce_as=news)

@@ -88,7 +88,9 @@ def judge_progress(
         if closing.at < progress.closed_at:
             return progress
     if closing:
-        return (yield from judge(ending_of(closing, order), has_issue=True))
+        progress = yield from judge(ending_of(closing, order), has_issue=True)
+        is_unfixed = closing.is_by_merge and progress.state == "returned"
+        return Progress(reason=progress.reason, number=number) if is_unfixed else progress
     if log.returned and log.number == number:
         was_reopened = bool(log.deeds) and log.deeds[-1].at >= log.returned
         reason = Reason.REOPENED if was_reopened else Reason.RETURNED

@@ -43,6 +43,7 @@ def find_assignees(shared: SharedState, group: str, repository: str) -> list[str
 
 def describe_closing(closing: Closing) -> Deed:
     action = {"fixed": "close", "declined": "decline", "automatic": "expire"}[closing.meaning]
+    action = "close" if closing.is_by_merge else action
     at = closing.at * 1000
     if closing.order // 1000 == closing.at:  # GitHub's times have whole seconds
         at = closing.order + 1

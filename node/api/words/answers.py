@@ -29,6 +29,7 @@ SHORT_REASONS = {
     Reason.SHARE_REACHED.name: "service limit",
     Reason.RESOLVED.name: "resolved",
     Reason.DROPPED.name: "forgotten",
+    Reason.SPLIT.name: "split",
     Reason.NOT_PLANNED.name: "not planned",
     Reason.GONE.name: "issue deleted",
 }

@@ -44,6 +44,7 @@ class Policy(msgspec.Struct, frozen=True):
     lookback: float = DAY  # seconds
     ci: Mapping[str, str] = {}  # service of failed runs -> its repository, unless it has a route
     is_threshold_set: bool = False  # the operator chose `threshold`
+    grace: float = 0.0  # `filing.closing_grace`, in seconds
 
     def repository_of(self, service: str) -> str:
         """Where the errors of a service are filed; empty: nowhere."""

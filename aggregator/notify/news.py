@@ -4,7 +4,7 @@ They use the existing kinds, each with a reason of its own (see `misses.choose_k
 return that was announced. So it does not matter which node sees it first, or how much later its issue is reopened.
 """
 
-from collections.abc import Container
+from collections.abc import Container, Iterator
 from typing import NamedTuple
 
 from aggregator.issues.due.periods import TOGETHER
@@ -19,6 +19,7 @@ from aggregator.issues.knowledge import (
     services_of,
 )
 from aggregator.issues.life.filed import find_closing
+from aggregator.issues.life.moves import select_former
 from aggregator.issues.life.returns import ending_of, judge_progress, select_returning
 from aggregator.issues.triage.lookups import find_log, find_resolution
 from aggregator.notify.environments import Arrival
@@ -26,7 +27,7 @@ from aggregator.notify.events import FIRST, REGRESSION, SERVICES, Event, harmles
 from aggregator.notify.misses import SILENCED, choose_kind
 from aggregator.notify.new_errors import FRESH
 from aggregator.reason import Reason
-from aggregator.state import SharedState, issue_subject, joined, kinds
+from aggregator.state import Decision, SharedState, issue_subject, joined, kinds
 from aggregator.state.lookups import rules_of
 from aggregator.state.news import NO_REPOSITORY, Announcement
 from aggregator.state.outages import is_outage, returned_at
@@ -65,6 +66,17 @@ def find_announcement(shared: SharedState, group: str, repository: str) -> Annou
     return max(filter(None, found), default=Announcement(0))
 
 
+def _told_until(group: str, repository: str, known: Knowledge, policy: Policy) -> int:
+    """The latest `Announcement.after`, also from before a change of repository."""
+    places = known.shared.derived(kinds.ANNOUNCED.name, _list_repositories)
+    former = select_former(places, group, repository, known, policy)
+    return max(find_announcement(known.shared, group, each).after for each in (repository, *former))
+
+
+def _list_repositories(announcements: Iterator[Decision]) -> set[str]:
+    return {each.names[1] for each in announcements}
+
+
 def has_phases(shared: SharedState, group: str) -> bool:
     """The filer follows workflows and jobs by itself, and announces their returns."""
     return find_kind(shared, group).has_phases
@@ -90,7 +102,7 @@ def may_return(group: str, known: Knowledge, policy: Policy) -> bool:
         repositories.update(map(policy.repository_of, services_of(group, known)))
     for repository in repositories:
         moment = max(ended_at(shared, group, repository), returned_at(shared, group) - TOGETHER)
-        if moment and round(moment * 1000) > find_announcement(shared, group, repository).after:
+        if moment and round(moment * 1000) > _told_until(group, repository, known, policy):
             return not has_phases(shared, group)
     return False
 
@@ -106,7 +118,7 @@ def find_returns(
             continue
         repository = verdict.repository
         progress = yield from judge_progress(group, repository, known, policy, grace, window)
-        told = find_announcement(shared, group, repository).after
+        told = _told_until(group, repository, known, policy)
         if progress.state == "returned" and progress.reason and round(progress.closed_at * 1000) > told:
             reason, after = progress.reason, max(progress.closed_at, began)
         # Nodes may disagree a little about the beginning.

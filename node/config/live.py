@@ -33,6 +33,7 @@ def policy_of(config: Config, is_threshold_set: bool = False) -> Policy:
         lookback=bundle.lookback,
         ci={service_of(place): place for place in spelling.values() if place},
         is_threshold_set=is_threshold_set or bundle.threshold != SETTINGS[THRESHOLD].default,
+        grace=config.filing.closing_grace,
     )
 
 

@@ -35,7 +35,7 @@ from aggregator.issues.knowledge import (
     known_total,
     signatures_of,
 )
-from aggregator.issues.life.returns import is_resolved, is_return_excluded
+from aggregator.issues.life.returns import is_return_excluded, why_ended
 from aggregator.issues.rules.counting import without_excluded
 from aggregator.issues.text.content import (
     MACHINES,
@@ -179,8 +179,8 @@ def _judge_in(
     if is_split(shared, group) and not refiled:
         return "refused", Reason.SPLIT
     is_covered = bool(outage_of(shared, group)) and not refiled
-    if not is_covered and (yield from is_resolved(group, repository, known, policy)):
-        return "refused", Reason.RESOLVED
+    if not is_covered and (ended := (yield from why_ended(group, repository, known, policy))):
+        return "refused", ended
     if (
         not is_covered
         and not refiled

@@ -9,6 +9,7 @@
 | an outage | the next outage, or any occurrence after the grace |
 | a CI failure or a late job | a later run that fails, or the next miss |
 
+An ending also holds after a change of repository. But there the error returns like a new one, and is no regression.
 An error that has not occurred since needs no disk.
 """
 
@@ -28,12 +29,14 @@ from aggregator.issues.life.endings import (
 )
 from aggregator.issues.life.endings import judge_return as judge_return
 from aggregator.issues.life.filed import find_closing
+from aggregator.issues.life.moves import find_former
 from aggregator.issues.life.releases import is_after
 from aggregator.issues.rules.counting import counted_in, facets_of
 from aggregator.issues.triage.lookups import find_log, find_resolution
 from aggregator.reason import Reason
-from aggregator.state import SharedState, kinds
+from aggregator.state import SharedState, generation_of, kinds
 from aggregator.state.lookups import rules_of
+from aggregator.state.triage import Resolution
 from aggregator.steps import Slowly, finish
 
 
@@ -51,6 +54,26 @@ def judge_progress(
     group: str, repository: str, known: Knowledge, policy: Policy, grace: float, window: int
 ) -> Slowly[Progress]:
     """`find_progress` in small steps, because an outage may have thousands of errors."""
+    shared, former = known.shared, find_former(group, repository, known, policy)
+    if former and not (
+        filed_number(group, repository, shared) or generation_of(shared, group, repository)
+    ):
+        subject = Subject(group, former, known, counted_in(repository, shared, policy))
+        progress = yield from _judge_issue(
+            subject, find_resolution(shared, group, former), grace, window
+        )
+        return progress._replace(number=0) if progress.state == "resolved" else Progress()
+    order = find_resolution(shared, group, repository)
+    if former and order and repository.lower() not in order.issues:
+        order = None  # it was about the former issue
+    subject = Subject(group, repository, known, select_returning(group, repository, shared, policy))
+    return (yield from _judge_issue(subject, order, grace, window))
+
+
+def _judge_issue(
+    subject: Subject, order: Resolution | None, grace: float, window: int
+) -> Slowly[Progress]:
+    group, repository, known, counts = subject
     shared = known.shared
     number = filed_number(group, repository, shared)
     never = shared.read(kinds.SUPPRESS, group, repository)
@@ -61,8 +84,7 @@ def judge_progress(
         return Progress("resolved", Reason.NOT_PLANNED, closing.at if closing else 0.0, number=number)
 
     def judge(ending: Ending, has_issue: bool) -> Slowly[Progress]:
-        kind, counts = find_kind(shared, group), select_returning(group, repository, shared, policy)
-        subject = Subject(group, repository, known, counts)
+        kind = find_kind(shared, group)
         if has_issue:
             progress = yield from kind.judge_ending(subject, ending, grace, window)
         else:
@@ -74,7 +96,7 @@ def judge_progress(
             progress = Progress("resolved", Reason.CLOSED_EXCLUDED, ending.at)
         return progress._replace(number=number)
 
-    order, log = find_resolution(shared, group, repository), find_log(shared, group, repository)
+    log = find_log(shared, group, repository)
     if order and order.at > log.obeyed:
         if order.undo:
             return Progress(number=number)
@@ -107,10 +129,17 @@ def select_returning(group: str, repository: str, shared: SharedState, policy: P
 
 def is_resolved(group: str, repository: str, known: Knowledge, policy: Policy) -> Slowly[bool]:
     """Whether a canonical group without an issue was resolved, and has not returned."""
-    if not known.shared.read(kinds.RESOLVE, group):
-        return False
-    progress = yield from judge_progress(group, repository, known, policy, grace=0.0, window=1)
-    return progress.state == "resolved"
+    return (yield from why_ended(group, repository, known, policy)) is not None
+
+
+def why_ended(group: str, repository: str, known: Knowledge, policy: Policy) -> Slowly[Reason | None]:
+    """Whether a canonical group without an issue here is resolved or declined; None: neither."""
+    if not known.shared.read(kinds.RESOLVE, group) and not find_former(group, repository, known, policy):
+        return None
+    progress = yield from judge_progress(group, repository, known, policy, policy.grace, window=1)
+    if progress.state != "resolved":
+        return None
+    return Reason.NOT_PLANNED if progress.reason is Reason.NOT_PLANNED else Reason.RESOLVED
 
 
 def is_return_excluded(group: str, repository: str, known: Knowledge, policy: Policy) -> Slowly[bool]:

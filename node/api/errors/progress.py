@@ -93,7 +93,9 @@ class ProgressIndex:
 
     def is_outage_resolved(self, outage: str, repository: str) -> bool:
         """For an outage without an issue. A list asks this for each of its errors."""
-        if not self._known.shared.read(kinds.RESOLVE, outage):
+        shared = self._known.shared
+        has_former_issue = any(fact.number for _, fact in shared.facts_about(outage))
+        if not shared.read(kinds.RESOLVE, outage) and not has_former_issue:
             return False
         if (key := (outage, repository)) not in self._outages:
             self._outages[key] = finish(is_resolved(*key, self._known, self._services.filers.policy))

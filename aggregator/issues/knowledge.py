@@ -14,9 +14,11 @@ from aggregator.counts.tally import OTHER, ServiceFilter, Total, combine
 from aggregator.issues.due.periods import total_after, total_during
 from aggregator.issues.life.releases import earliest_release, find_spans
 from aggregator.state import FactKey, IssueState, SharedState, canonical, generation_of, joined, kinds
+from aggregator.state.closing import Closing
 from aggregator.state.cover import Cover
 from aggregator.state.lookups import pattern_of
-from aggregator.state.outages import is_outage, members_of, outage_of, outage_title
+from aggregator.state.outages import cover_of, is_outage, members_of, outage_of, outage_title
+from aggregator.state.patterns import is_pattern
 from aggregator.steps import Slowly
 
 
@@ -232,12 +234,49 @@ def filed_number(group: str, repository: str, shared: SharedState) -> int:
     return min(numbers, default=0)
 
 
+def find_closing(shared: SharedState, group: str, repository: str) -> Closing | None:
+    """A pattern inherits the closing of its issue, because the counts that it records may have expired.
+
+    Other merged errors inherit only one that a person ordered, because GitHub does not tell that.
+    """
+    group = canonical(shared, group)
+    if len(joined(shared, group)) == 1 or shared.find(kinds.CLOSING, group, repository):
+        return shared.read(kinds.CLOSING, group, repository)
+    number = filed_number(group, repository, shared)
+    closings = (shared.read(kinds.CLOSING, each, repository) for each in sorted(joined(shared, group)))
+    found = next((each for each in closings if each and each.number == number), None)
+    return found if found and (is_pattern(group) or found.order) else None
+
+
+def completed_at(group: str, repository: str, shared: SharedState) -> int:
+    """Unix seconds: when the issue of a canonical group was closed; 0 if it is open, declined or deleted."""
+    closing = find_closing(shared, group, repository)
+    if (
+        closing is None
+        or closing.meaning == "declined"
+        or shared.read(kinds.SUPPRESS, group, repository)
+    ):
+        return 0
+    return closing.at if closing.number == filed_number(group, repository, shared) else 0
+
+
+def covering_outage(group: str, repository: str, shared: SharedState) -> str:
+    """The outage that stands for a canonical group there; empty if the group has or gets an open issue of its own."""
+    outage, cover = outage_of(shared, group), cover_of(shared, group)
+    if not outage or not cover:
+        return ""
+    if not filed_number(group, repository, shared):
+        return "" if generation_of(shared, group, repository) else outage
+    closed = completed_at(group, repository, shared)
+    return outage if closed and (not cover.until or closed < cover.last) else ""
+
+
 def find_issue(group: str, repository: str, shared: SharedState) -> int:
-    """The number of the issue of a canonical group, else that of the outage that covers it; 0 if there is none."""
-    own, outage = filed_number(group, repository, shared), outage_of(shared, group)
-    if own or not outage or generation_of(shared, group, repository):
-        return own
-    return filed_number(outage, repository, shared)
+    """The number of the issue of a canonical group, or of the outage that stands for it; 0 if there is none."""
+    outage = covering_outage(group, repository, shared)
+    return (outage and filed_number(outage, repository, shared)) or filed_number(
+        group, repository, shared
+    )
 
 
 def first_release(group: str, known: Knowledge, services: ServiceFilter | None = None) -> str:

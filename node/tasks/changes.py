@@ -9,11 +9,10 @@ import structlog
 import trio
 
 from aggregator.github import Failure
-from aggregator.issues.knowledge import Knowledge, find_issue
+from aggregator.issues.knowledge import Knowledge, covering_outage, find_issue
 from aggregator.issues.life.changes import LastLook
 from aggregator.issues.life.filed import is_closed
 from aggregator.state import canonical
-from aggregator.state.outages import outage_of
 from aggregator.steps import Slowly
 from node.clock import run_in_slices
 from node.context import Context
@@ -104,7 +103,7 @@ class ChangeService:
         for group, repository in places:
             yield
             if find_issue(group, repository, shared) and not is_closed(
-                shared, outage_of(shared, group) or group, repository
+                shared, covering_outage(group, repository, shared) or group, repository
             ):
                 self._suspected.add(repository)
 

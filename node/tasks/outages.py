@@ -54,10 +54,10 @@ class OutageService:
             await self._commit(self._outages().cover(), list(all_outages(self._known.shared)))
             await self._commit(self._outages().release())
 
-    async def cover_new_errors(self) -> None:
-        """Look only at the causes that have spread since the last call."""
+    async def cover_new_errors(self, further: Iterable[str] = ()) -> None:
+        """Look only at the causes that have spread since the last call, and at these."""
         async with self._lock:
-            if causes := self._known.ledger.take_spreading():
+            if causes := self._known.ledger.take_spreading().union(further):
                 await self._commit(self._outages().cover(causes), [PREFIX + each for each in causes])
 
     async def name_cause(self, outage: str) -> str:

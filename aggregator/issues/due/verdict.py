@@ -26,6 +26,7 @@ from aggregator.issues.knowledge import (
     Policy,
     all_totals,
     count_by_window,
+    covering_outage,
     filed_number,
     find_issue,
     find_members,
@@ -50,7 +51,6 @@ from aggregator.issues.text.content import (
 from aggregator.reason import Reason
 from aggregator.state import IssueState, generation_of, is_muted, joined, kinds
 from aggregator.state.lookups import first_name, is_split
-from aggregator.state.outages import outage_of
 from aggregator.steps import Slowly
 from aggregator.upgrade.names import serve_old_names
 
@@ -173,22 +173,17 @@ def _judge_in(
         busiest = max(rates, default=0)
         if is_muted(shared, group, busiest, releases, environments):
             return "muted", Reason.MUTED
+    if covering_outage(group, repository, shared):
+        return "covered", Reason.OUTAGE
     if filed_number(group, repository, shared):
         return "filed", Reason.UP_TO_DATE
-    refiled = generation_of(shared, group, repository) > 0
-    if is_split(shared, group) and not refiled:
-        return "refused", Reason.SPLIT
-    is_covered = bool(outage_of(shared, group)) and not refiled
-    if not is_covered and (ended := (yield from why_ended(group, repository, known, policy))):
+    if ended := (yield from why_ended(group, repository, known, policy)):
         return "refused", ended
-    if (
-        not is_covered
-        and not refiled
-        and (yield from is_return_excluded(group, repository, known, policy))
-    ):
-        return "new", Reason.EXCLUDED
-    if is_covered:
-        return "covered", Reason.OUTAGE
+    if not generation_of(shared, group, repository):  # else an operator has asked for an issue
+        if is_split(shared, group):
+            return "refused", Reason.SPLIT
+        if (yield from is_return_excluded(group, repository, known, policy)):
+            return "new", Reason.EXCLUDED
     subject = Subject(group, repository, known, services)
     reason = yield from find_kind(shared, group).judge_due(subject, policy, was_due=since is not None)
     if reason is Reason.DUE:

@@ -10,6 +10,7 @@ from aggregator.issues.kinds.interface import Subject
 from aggregator.issues.knowledge import (
     Knowledge,
     Policy,
+    completed_at,
     filed_number,
     find_members,
     known_total,
@@ -33,7 +34,7 @@ class OutageIssue(ErrorIssue):
 
     def judge_due(self, subject: Subject, policy: Policy, was_due: bool) -> Slowly[Reason]:
         """It is due wherever one of its errors relies on it."""
-        del policy, was_due  # it has no threshold
+        del was_due  # it has no threshold
         outage, repository, known, services = subject
         shared = known.shared
         covers, counts = members_of(shared, outage), without_excluded(shared, services)
@@ -42,9 +43,13 @@ class OutageIssue(ErrorIssue):
             yield
             if (whole := canonical(shared, group)) != group and whole in covers:
                 continue
-            if cover.left or shared.read(kinds.MUTE, group) or filed_number(group, repository, shared):
+            if cover.left or cover.since <= dropped_at or shared.read(kinds.MUTE, group):
                 continue
-            if cover.since > dropped_at and (yield from total_of_member(group, cover, known, counts)):
+            closed = completed_at(whole, repository, shared)
+            if filed_number(group, repository, shared) and not closed:
+                continue
+            total = yield from total_of_member(group, cover, known, counts)
+            if total and (not closed or total.last > closed + policy.grace):
                 return Reason.DUE
         return Reason.DROPPED if dropped_at else Reason.BELOW_THRESHOLD
 

@@ -14,6 +14,7 @@ from aggregator.issues.knowledge import (
     Policy,
     all_totals,
     filed_number,
+    find_closing,
     known_total,
     services_of,
     signatures_of,
@@ -25,7 +26,6 @@ from aggregator.issues.text.content import Bundle, bundle
 from aggregator.state import FactKey, SharedState, canonical, generation_of, issue_subject, joined, kinds
 from aggregator.state.closing import Closing
 from aggregator.state.outages import outage_of
-from aggregator.state.patterns import is_pattern
 from aggregator.steps import finish
 
 LONGEST_RUN = 900.0  # seconds
@@ -118,20 +118,6 @@ class Filed:
         return list(
             find_spans(signatures_of(group, known), known.ledger, known.history, self._services, moments)
         )
-
-
-def find_closing(shared: SharedState, group: str, repository: str) -> Closing | None:
-    """A pattern inherits the closing of its issue, because the counts that it records may have expired.
-
-    Other merged errors inherit only one that a person ordered, because GitHub does not tell that.
-    """
-    group = canonical(shared, group)
-    if len(joined(shared, group)) == 1 or shared.find(kinds.CLOSING, group, repository):
-        return shared.read(kinds.CLOSING, group, repository)
-    number = filed_number(group, repository, shared)
-    closings = (shared.read(kinds.CLOSING, each, repository) for each in sorted(joined(shared, group)))
-    found = next((each for each in closings if each and each.number == number), None)
-    return found if found and (is_pattern(group) or found.order) else None
 
 
 def is_closed(shared: SharedState, group: str, repository: str) -> bool:

@@ -5,10 +5,11 @@ keeps its name and its counts, and a decision says that an outage *covers* it. T
 
 | when | then |
 |---|---|
-| five unmuted errors without an issue occur with one cause within a quarter of an hour | an outage begins |
+| five unmuted errors without an open issue occur with one cause within a quarter of an hour | an outage begins |
 | a further error occurs with that cause | it joins |
 | fewer than half of its errors occurred in the last hour | it ends; its errors stay covered |
 | one of them reaches its threshold after the end | it leaves, and gets an issue of its own |
+| one with a closed issue occurs after the end | it leaves, and may reopen that issue |
 | five occur together again | the next outage begins, and uses the same issue |
 
 Every node decides this from the counts that it has. Nodes may disagree about members and times for a while. That makes
@@ -26,7 +27,10 @@ from aggregator.counts.facets import select_sums
 from aggregator.issues.due.periods import TOGETHER, total_after
 from aggregator.issues.due.thresholds import find_thresholds
 from aggregator.issues.due.verdict import judge, threshold_for
-from aggregator.issues.knowledge import Knowledge, Policy, signatures_of
+from aggregator.issues.kinds.choice import find_kind
+from aggregator.issues.knowledge import Knowledge, Policy, completed_at, services_of, signatures_of
+from aggregator.issues.life.endings import last_seen
+from aggregator.issues.life.releases import find_spans
 from aggregator.issues.rules.counting import without_excluded
 from aggregator.reason import Reason
 from aggregator.state import Decision, canonical, generation_of, kinds
@@ -37,6 +41,7 @@ from aggregator.steps import Slowly
 FEWEST = 5  # errors of an outage
 MOST = 5_000  # errors of one cause, because decisions are never deleted; further ones are on their own
 QUIET = 3_600  # seconds
+UNFILED = (Reason.BELOW_THRESHOLD, Reason.DUE, Reason.NO_ROUTE, Reason.DROPPED, Reason.OUTAGE)
 
 Covers = dict[str, Cover]  # by group
 
@@ -120,20 +125,28 @@ class Outages:
         for group in sorted({canonical(shared, each) for each in groups}):
             yield
             cover = cover_of(shared, group)
-            if (cover and not cover.until) or not (yield from self._lacks_issue(group)):
+            if (cover and not cover.until) or (
+                since := (yield from self._lacks_issue_since(group))
+            ) is None:
                 continue
-            settled = max(shared.read(kinds.FORGET, group) or 0, cover.until if cover else 0)
+            settled = max(since, shared.read(kinds.FORGET, group) or 0, cover.until if cover else 0)
             free[group] = [at for at in self._find_moments(group, cause) if at > settled]
         return free
 
-    def _lacks_issue(self, group: str) -> Slowly[bool]:
-        """False also if people have decided that it gets no issue, or one of its own."""
-        unfiled = (Reason.BELOW_THRESHOLD, Reason.DUE, Reason.NO_ROUTE, Reason.DROPPED, Reason.OUTAGE)
-        verdicts = yield from judge(group, self._known, self._policy)
-        return any(
-            each.reason in unfiled and not generation_of(self._known.shared, group, each.repository)
-            for each in verdicts
-        )
+    def _lacks_issue_since(self, group: str) -> Slowly[float | None]:
+        """Unix seconds, from which it has had no open issue.
+
+        None if it has one, or if people have decided that it gets no issue, or one of its own.
+        """
+        shared, moments = self._known.shared, list[float]()
+        for verdict in (yield from judge(group, self._known, self._policy)):
+            if closed := completed_at(group, verdict.repository, shared):
+                # The issue of a workflow or job follows its own runs.
+                if verdict.state != "muted" and not find_kind(shared, group).has_phases:
+                    moments.append(closed + self._policy.grace)
+            elif verdict.reason in UNFILED and not generation_of(shared, group, verdict.repository):
+                moments.append(0)
+        return min(moments, default=None)
 
     def _find_moments(self, group: str, cause: str) -> list[int]:
         """Unix seconds: the first and last occurrence with this cause in each window."""
@@ -149,6 +162,11 @@ class Outages:
     def _is_back(self, group: str, until: int) -> Slowly[bool]:
         ledger, history, _ = self._known
         signatures = signatures_of(group, self._known)
+        if self._has_closed_issue(group):
+            if last_seen(signatures, self._known) <= until:
+                return False
+            spans = find_spans(signatures, ledger, history, without_excluded(self._known.shared))
+            return any(each.counts.last > until + 1 for each in spans)
         for each in (yield from find_thresholds(signatures, self._known, self._policy, ever=True)):
             total = yield from total_after(until, signatures, ledger, history, each.counts)
             if total and not total.ended and until < ledger.since:
@@ -159,6 +177,10 @@ class Outages:
             ):
                 return True
         return False
+
+    def _has_closed_issue(self, group: str) -> bool:
+        places = set(map(self._policy.repository_of, services_of(group, self._known)))
+        return any(completed_at(group, each, self._known.shared) for each in places)
 
     def _decide(self, covers: Covers) -> list[Decision]:
         return [

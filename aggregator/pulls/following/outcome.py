@@ -2,7 +2,8 @@
 
 | since the merge | the issue hears |
 |---|---|
-| code that may have the fix has failed (see `issues/life/returns.py`) | that the error returned, unless it is muted |
+| code that may have the fix has failed (see `issues/life`) | that the error returned, unless it is muted or in an
+outage |
 | only old releases or flaky runs fail, or the fix needs a person's step | nothing yet |
 | the error has not occurred for seven days | that |
 | the fix was reverted or replaced, or a person wrote the issue | nothing |
@@ -64,7 +65,7 @@ def judge_outcome(merge: Merge, known: Knowledge, rules: ReturnRules, now: float
     if outcome != RETURNED:
         return outcome
     verdicts = yield from judge(group, known, rules.policy)
-    return "" if any(each.state == "muted" for each in verdicts) else RETURNED
+    return "" if any(each.state in ("muted", "covered") for each in verdicts) else RETURNED
 
 
 def judge_runs(error: CiError, merged_at: int, commit: str, now: float) -> str:

@@ -12,14 +12,14 @@ from aggregator.counts.tally import Total
 from aggregator.counts.writer import OVERFLOW_NAME
 from aggregator.issues.due import schedule
 from aggregator.issues.due.verdict import Verdict, judge, threshold_for
-from aggregator.issues.knowledge import Policy, filed_number, find_issue, services_of
+from aggregator.issues.knowledge import Policy, covering_outage, filed_number, find_issue, services_of
 from aggregator.issues.triage.orders import groups_of_issue, read_issue_name
 from aggregator.occurrences.occurrence import read_name
 from aggregator.occurrences.terms import find_ids
 from aggregator.reason import Reason
 from aggregator.schedules.entries import is_job
 from aggregator.search.keys import NAMES
-from aggregator.state import FactKey, canonical, generation_of, is_stopped, joined, kinds
+from aggregator.state import FactKey, canonical, is_stopped, joined, kinds
 from aggregator.state.lookups import patterns_of, rules_of
 from aggregator.state.outages import all_outages, cover_of, members_of, outage_of
 from aggregator.state.patterns import is_pattern
@@ -132,12 +132,9 @@ class OwnErrors:
         return canonical(self.known.shared, group)
 
     def outage_of(self, group: str, repository: str) -> str:
-        """The outage that stands for a canonical group; empty if it is muted or has an issue of its own."""
+        """The outage that stands for a canonical group; empty if it is muted or has an open issue."""
         shared = self.known.shared
-        outage = outage_of(shared, group)
-        if not outage or shared.read(kinds.MUTE, group) or generation_of(shared, group, repository):
-            return ""
-        return "" if filed_number(group, repository, shared) else outage
+        return "" if shared.read(kinds.MUTE, group) else covering_outage(group, repository, shared)
 
     def find_shared_rows(self) -> Slowly[dict[str, str]]:
         """The name of its row, for each group that shares one."""

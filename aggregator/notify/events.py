@@ -25,7 +25,7 @@ from aggregator.counts.tally import ServiceFilter
 from aggregator.counts.writer import OVERFLOW
 from aggregator.issues.creating.election import LASTING, ranked
 from aggregator.issues.knowledge import Knowledge, first_release, known_total
-from aggregator.issues.rules.counting import facets_of
+from aggregator.issues.rules.counting import facets_of, without_excluded
 from aggregator.issues.task import Outcome
 from aggregator.issues.text.content import machines_of
 from aggregator.notify.new_errors import FRESH as FRESH
@@ -126,12 +126,13 @@ def new_error(group: str, known: Knowledge, repository: str, now: float) -> Slow
         return Event(
             kind=BREAKER, at=rfc3339(now), text=text, reason=Reason.OVERFLOW.name, repository=repository
         )
-    text = "new error"
+    text, counts = "new error", None
     if is_outage(group):
         errors = sum(not cover.until for cover in members_of(known.shared, group).values())
         text = f"{plural(errors, 'error')} with one cause"
+        counts = without_excluded(known.shared)  # the others have a message of their own
     event = Event(kind=FIRST, at=rfc3339(now), text=text, repository=repository, group=group)
-    return (yield from describe(event, known))
+    return (yield from describe(event, known, counts))
 
 
 def filing_event(

@@ -1,4 +1,4 @@
-"""Looks at the errors that have changed, for returns and further environments.
+"""Looks at the errors that have changed, for returns, further environments and outages that rules exclude.
 
 Every node with a target looks, and the first in rank announces. The others announce a return only if it stays
 unannounced for a while. So does a filer without a target, after it has reopened the issue.
@@ -12,12 +12,13 @@ from msgspec.structs import replace
 
 from aggregator.counts.tally import ServiceFilter
 from aggregator.issues.creating.election import ranked
-from aggregator.issues.knowledge import Knowledge, Policy
+from aggregator.issues.knowledge import Knowledge, Policy, covering_outage, signatures_of
 from aggregator.issues.life.returns import select_returning
 from aggregator.issues.task import Outcome
 from aggregator.issues.triage.lookups import find_log
 from aggregator.notify.environments import Arrival, FurtherEnvironments
 from aggregator.notify.events import Event, describe
+from aggregator.notify.excluded_outages import ExcludedOutages, causes_of, outage_event
 from aggregator.notify.news import (
     Return,
     arrival_event,
@@ -79,6 +80,7 @@ class NewsWatcher:
         self._context, self._known, self._state = context, known, state
         self._filers, self._outages, self._window = filers, outages, window
         self._environments: FurtherEnvironments | None = None  # None: this node has no target
+        self._excluded = ExcludedOutages(known)
         self._since = 0.0  # Unix seconds: the start of a node that is still catching up
         self._signatures, self._groups = set[str](), set[str]()  # that have changed
         # elapsed seconds, by group
@@ -129,21 +131,44 @@ class NewsWatcher:
             self._since = 0.0 if settled else now
             self._groups |= self._known.ledger.groups()  # they may have returned while nobody looked
             await run_in_slices(self._environments.learn(now))
+            await run_in_slices(
+                self._excluded.take(list(self._known.ledger.summaries), now)
+            )  # these are old
         if not settled or not directory.offers:
             return []
         rank = ranked(SUBJECT, [me, *others]).index(me) if has_target else len(others)
-        arrivals = await self._find_arrivals(now)
+        changed, self._signatures = self._signatures, set[str]()
+        outages = await run_in_slices(self._excluded.take(changed, now))
+        arrivals = await self._find_arrivals(changed, now)
         groups = await run_in_slices(self._choose_groups(elapsed))
         if (groups or arrivals) and elapsed - self._consulted >= CONSULT:
             self._consulted = elapsed
             await self._filers.consult()
         returns = await run_in_slices(self._find_returns(groups, rank, now, elapsed))
+        returns = await self._without_covered(returns)
         events = await run_in_slices(self._make_events(returns, [] if rank else arrivals, now))
+        for outage in [] if rank else outages:
+            words = await self._outages.read_cause(outage.cause, outage.groups)
+            events.append(outage_event(outage, words, self._known.shared, now))
         await self._record(returns, now)
         return events
 
-    async def _find_arrivals(self, now: float) -> list[Arrival]:
-        changed, self._signatures = self._signatures, set[str]()
+    def has_told(self, group: str) -> bool:
+        """Whether the message of an outage stands for this error."""
+        return self._excluded.has_told(group, self._context.clock.now())
+
+    async def _without_covered(self, returns: list[Return]) -> list[Return]:
+        """Errors that return together may be an outage, which is then the news."""
+        known = self._known
+        signatures = (name for each in returns for name in signatures_of(each.group, known))
+        if causes := causes_of(signatures, known):
+            with suppress(StoreError):  # the next run reports it
+                await self._outages.cover_new_errors(causes)
+        return [
+            each for each in returns if not covering_outage(each.group, each.repository, known.shared)
+        ]
+
+    async def _find_arrivals(self, changed: set[str], now: float) -> list[Arrival]:
         if self._environments is None:
             return []
         with suppress(StoreError):  # the next run reports it
@@ -192,6 +217,8 @@ class NewsWatcher:
         shared, policy = self._known.shared, self._filers.policy
         wanted, events = self._context.settings.config.notify.events, list[Event]()
         for each in returns:
+            if each.reason is Reason.RETURNED and self.has_told(each.group):
+                continue
             counts = select_returning(each.group, each.repository, shared, policy)
             events.append(
                 (yield from self._describe(return_event(each, shared, wanted, now), counts, each.after))
@@ -199,6 +226,8 @@ class NewsWatcher:
         named = {each.group: set(each.environments) for each in events if each.kind in wanted}
         for each in arrivals:
             if each.group in named and named[each.group].issuperset(each.environments):
+                continue
+            if self._excluded.has_told(each.group, now, each.facets):
                 continue
             if event := (yield from arrival_event(each, self._known, policy, wanted, now)):
                 events.append((yield from self._describe(event, each.counts)))

@@ -244,6 +244,8 @@ class Notifier:
         now = self._context.clock.now()
         for group in (yield from self._turns.take(new)):
             yield
+            if self.news and self.news.has_told(group):
+                continue
             verdicts = yield from judge(group, self._known, self._context.settings.policy)
             repository = verdicts[0].repository
             directory, subject = self.directory(), repository or group

@@ -69,6 +69,13 @@ class OutageService:
         name = shared.read(kinds.CAUSE, outage)
         return name.words if name else ""
 
+    async def read_cause(self, cause: str, groups: Iterable[str]) -> str:
+        """Like `name_cause`, for errors that have just occurred and that no outage covers. It records nothing."""
+        cover = Cover(cause, int(self._context.clock.now()))
+        with trio.move_on_after(NAMING), suppress(StoreError):
+            return await self._read_words(dict.fromkeys(groups, cover))
+        return ""
+
     def _outages(self) -> Outages:
         return Outages(self._known, self._context.settings.policy, self._context.peer)
 

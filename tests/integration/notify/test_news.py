@@ -76,9 +76,8 @@ class Office:
         directory = Directory("alice", {}, {})
         directory.offers = {peer: {"command": ""} for peer in self.targets}
         self.events = await self.news.take(directory, settled)
-        return [each.text.partition(":")[0] for each in self.events] + finish(
-            self.new.take(now, settled)
-        )
+        new = [each for each in finish(self.new.take(now, settled)) if not self.news.has_told(each)]
+        return [each.text.partition(":")[0] for each in self.events] + new
 
     @property
     def body(self):
@@ -288,9 +287,29 @@ async def test_outage_that_reaches_production_or_another_team_is_one_event(offic
 async def test_staging_does_not_use_up_the_events_of_a_cause(office):
     office.add_rule(environment="staging", no_issue=True)
     office.strike(range(20), environment="staging")
-    assert len(await office.look()) == 4
+    assert await office.look() == ["20 errors with one cause"]
     office.strike([30], environment="production")
     assert await office.look() == [name(30)]
+
+
+async def test_each_outage_of_staging_is_one_message_and_holds_back_no_issue(office):
+    office.add_rule(environment="staging", no_issue=True, chats=("dev",))
+    for _ in range(2):
+        office.strike(range(8), environment="staging")
+        assert await office.look() == ["8 errors with one cause"]
+        assert (office.events[0].chats, office.events[0].environments) == (("dev",), ["staging"])
+        office.restart()
+        await office.look()
+        office.wait(600)
+        office.strike(range(9), environment="staging")
+        assert await office.look() == office.run() == []
+        office.wait(2 * HOUR)
+    office.strike(range(8), environment="staging")
+    office.strike([1], environment="production")
+    assert await office.look() == ["now also in production", "8 errors with one cause"]
+    assert [(each.group, each.reason) for each in office.desk.tick().values()] == [
+        (name(1), Reason.CREATED)
+    ]
 
 
 @pytest.mark.parametrize("closing", ["none", "recorded", "unnoticed"])

@@ -37,6 +37,7 @@ from aggregator.state import joined, kinds
 from aggregator.state.closing import Closing, Meaning
 from aggregator.state.triage import KEPT, Deed, IssueLog
 
+ORDER_MARK = "<!-- error-aggregator-order "  # begins the hidden line that `resolve` leaves in an issue
 STEPS = 5  # the node follows this many links from a duplicate to its original
 
 
@@ -158,6 +159,11 @@ def forget_closing(filed: Filed, group: str) -> Steps[None]:
 
 
 def find_meaning(case: Case, issue: Issue) -> Steps[Meaning]:
+    if (issue.closed_by, issue.state_reason) == (
+        case.settings.login,
+        "completed",
+    ) and ORDER_MARK in issue.body:
+        return "fixed"  # it was resolved under a name that it has lost in a split
     if is_automatic(issue) or (is_duplicate(issue) and (yield from _has_left_original(case, issue))):
         return "automatic"
     if issue.state_reason != "not_planned":

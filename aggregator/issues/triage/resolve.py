@@ -16,6 +16,7 @@ from aggregator.issues.kinds.choice import find_kind
 from aggregator.issues.kinds.interface import IssuePlan
 from aggregator.issues.knowledge import Knowledge, filed_number, signatures_of
 from aggregator.issues.life.closings import (
+    ORDER_MARK,
     Case,
     address_of,
     find_original,
@@ -42,7 +43,7 @@ from aggregator.text import code_span, truncate
 SERVICES = 8  # whose counts an order holds
 RECENT_BYTES = 1_500  # of the releases in one order
 
-_MARK = re.compile(r"<!-- error-aggregator-order \d{1,16} -->")
+_MARK = re.compile(ORDER_MARK + r"\d{1,16} -->")
 
 
 def make_order(group: str, known: Knowledge, deed: Deed, window: int) -> Slowly[Resolution]:
@@ -160,7 +161,7 @@ def _may_change(case: Case, own: Issue, issue: Issue) -> bool:
 
 
 def _mark(order: Resolution) -> str:
-    return f"<!-- error-aggregator-order {order.at} -->"
+    return f"{ORDER_MARK}{order.at} -->"
 
 
 def _find_order(shared: SharedState, group: str, repository: str) -> Resolution | None:

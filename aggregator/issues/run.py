@@ -5,18 +5,19 @@ error costs 5 more: claim (2), create, record (2). An error that is filed and wa
 none if the list shows that nothing is to be done. An error that waits under a cap costs none.
 """
 
-from collections.abc import Callable, MutableMapping
+from collections.abc import Callable, Iterable, Mapping, MutableMapping
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
-from aggregator.github import Failure, ListIssues, NotSent, Rejected, Steps, ask
+from aggregator.github import Elapsed, Failure, ListIssues, NotSent, Rejected, Steps, ask
 from aggregator.issues.creating.additions import again_if_unfinished, continue_additions
 from aggregator.issues.creating.create import find_or_create, record_found
 from aggregator.issues.kinds.choice import kind_of
 from aggregator.issues.knowledge import Knowledge, Policy
+from aggregator.issues.life.closings import is_duplicate
 from aggregator.issues.life.filed import Filed
 from aggregator.issues.life.review import find_filed, review
 from aggregator.issues.life.update import SOON, update_known
@@ -27,6 +28,8 @@ from aggregator.issues.text.late_trace import add_traces
 from aggregator.reason import Reason
 from aggregator.state import SharedState
 
+FEWEST_UPDATES = 5  # that a run makes although its time is over
+
 
 class FilingRun(NamedTuple):
     """The work of one run."""
@@ -36,12 +39,15 @@ class FilingRun(NamedTuple):
     canonical: Callable[[str], str]
     now: float  # Unix seconds
     filed: Filed | None = None  # None: only the tasks are known
+    # Elapsed seconds after which further updates are left out, so that the next new issue does not wait for them.
+    until: float | None = None
+    is_partial: bool = False  # it skips the look at all other issues
 
 
 def run(
     job: FilingRun, retries: MutableMapping[str, RetryState], settings: FilingSettings
 ) -> Steps[list[Outcome]]:
-    """Carry out one run; one outcome for each task. Never raises: a failure is an outcome with its reason.
+    """Carry out one run; one outcome for each task that it has time for. Never raises: a failure is an outcome.
 
     `retries`: by group, of this repository alone. The caller keeps them from run to run; empty ones are removed.
     """
@@ -65,15 +71,16 @@ def run(
     forget(retries, listed)
     outcomes: list[Outcome] = []
     stopped: Failure | None = None
-    # GitHub may always fail for one issue. That must not hold up all others, so it goes last.
-    stopping = {group for group, retry in retries.items() if retry.stopped_run}
-    # New issues come before updates, because only new issues have a cap.
-    for task in sorted(job.tasks, key=lambda task: (task.group in stopping, task.number > 0)):
+    updates = 0
+    for task in in_order(job.tasks, retries, listed):
         if stopped is not None:
             outcomes.append(failure_outcome(task, stopped))
             continue
         if task.group in outdated:
             outcomes.append(task.outcome("waiting", Reason.DUE, again=SOON))
+            continue
+        updates += task.number > 0
+        if task.number and updates > FEWEST_UPDATES and (yield from is_past(job.until)):
             continue
         retry = retries.get(task.group)
         if retry is None or retry.generation != task.bundle.generation:
@@ -87,12 +94,32 @@ def run(
             outcomes.append(failure_outcome(task, failure))
             stopped = failure if failure.stops else None
             retry.stopped_run = failure.stops
-    if stopped is None:
+    if stopped is None and not job.is_partial:
         yield from record_covered(filed, listed, settings, job.now)
         yield from review(filed, ours, settings, retries, job.now)
         yield from show_patterns(filed, ours, settings, job.now)
         yield from add_traces(filed, ours, settings, job.now)
     return outcomes
+
+
+def in_order(
+    tasks: Iterable[FilingTask], retries: Mapping[str, RetryState], listed: IssueList
+) -> list[FilingTask]:
+    """New issues first, then closed ones that may have to reopen, then the others.
+
+    GitHub may always fail for one issue. That must not hold up all others, so it goes last.
+    """
+    stopping = {group for group, retry in retries.items() if retry.stopped_run}
+    fixed = {
+        each.number for each in listed.by_number.values() if not each.open and not is_duplicate(each)
+    }
+    return sorted(
+        tasks, key=lambda task: (task.group in stopping, task.number > 0, task.number not in fixed)
+    )
+
+
+def is_past(moment: float | None) -> Steps[bool]:
+    return moment is not None and (yield from ask(Elapsed())) > moment
 
 
 def record_covered(filed: Filed, listed: IssueList, settings: FilingSettings, now: float) -> Steps[None]:

@@ -2,6 +2,7 @@
 
 Ticks are aligned to whole multiples of the interval, so all nodes of a fleet tick together. Between two ticks there is
 a further run only if an outcome asks for it (a claim whose takeover age ends, a limit that GitHub named).
+A partial run files critical errors early, and goes on with updates that took too long.
 
 An error that becomes due is recorded even if nothing may be filed: filing off, paused, no token, GitHub unreachable. It
 then waits, with that reason.
@@ -12,7 +13,7 @@ the next one files at once. Watching costs no request.
 
 import contextlib
 from collections import Counter, defaultdict
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Generator, Sequence
 from contextlib import suppress
 from functools import cache, partial
 from typing import TYPE_CHECKING, NamedTuple
@@ -25,6 +26,7 @@ from aggregator.cluster.presence import pulse_of
 from aggregator.counts.catalog import chunks
 from aggregator.counts.tally import Total
 from aggregator.issues.due.schedule import Place, Schedule, Tick, canonical_names, end_mutes, next_run
+from aggregator.issues.due.urgent import UrgentErrors
 from aggregator.issues.knowledge import Knowledge, find_issue
 from aggregator.issues.life.changes import LastLook, ListChangedIssues, review_changes
 from aggregator.issues.life.filed import Filed
@@ -51,6 +53,7 @@ if TYPE_CHECKING:
 UPDATED = frozenset({Reason.UPDATED, Reason.REOPENED})
 # repositories filed to at a time: their writes take turns, and none may wait long for its own
 AT_ONCE = 3
+UPDATING = 30.0  # seconds after which a run postpones further updates
 LOOKS = 3  # lists of changed issues in a row, if a run of filing outdates each
 AFTER_TICK = 0.05  # seconds: a tick must not come a moment before its time by rounding
 
@@ -60,6 +63,17 @@ log = structlog.get_logger("issues")
 
 async def read_no_sample(_ids: tuple[str, ...]) -> ErrorRecord | None:
     return None
+
+
+@contextlib.contextmanager
+def logging_failures() -> Generator[None]:
+    """Strangers write on GitHub, and a bug in reading that must not stop the counting."""
+    try:
+        yield
+    except StoreError as error:
+        log.error("could not create issues; the next run tries again", reason=str(error))
+    except Exception:
+        log.exception("could not create issues because of a bug; please report it")
 
 
 class OtherNodes(NamedTuple):
@@ -116,6 +130,7 @@ class IssueService:
         self._state = state
         self._others, self._marker_key = others, marker_key
         self._schedule = Schedule(known)
+        self._urgent = UrgentErrors(known)
         # by repository, by group
         self._retries: defaultdict[str, dict[str, RetryState]] = defaultdict(dict)
         self._listeners: list[Callable[[Sequence[Outcome]], None]] = []
@@ -174,47 +189,67 @@ class IssueService:
             at = next_run(outcomes, self._context.clock.now(), interval)
             await self._wait_until(at + min(self._others.delay, interval / 4), interval)
             outcomes = ()
-            try:
+            with logging_failures():
                 outcomes = (await self.bundle()).outcomes
-            except StoreError as error:
-                log.error("could not create issues; the next run tries again", reason=str(error))
-            except (
-                Exception
-            ):  # strangers write on GitHub, and a bug in reading that must not stop the counting
-                log.exception("could not create issues because of a bug; please report it")
 
     async def bundle(self) -> BundleResult:
         """Record what is due, and file it. Raises `StoreError`."""
         async with self._bundling:
-            for prepare in self._preparations:
-                await prepare()
-            await self.resolutions.obey()
-            await self.outages.review()
-            calls = self.github.statistics.calls
-            settings = self._context.settings
-            now = self._context.clock.now()
-            await self.end_timed_mutes()
-            tick = self._schedule.begin(
-                now, settings.policy, settings.config.filing.issues_per_day, draw_nonce
+            await self._prepare()
+            calls, settings = self.github.statistics.calls, self._context.settings
+            now, most = self._context.clock.now(), settings.config.filing.issues_per_day
+            self._urgent.on_tick()
+            outcomes = await self._carry_out(
+                self._schedule.begin(now, settings.policy, most, draw_nonce)
             )
-            try:
-                await self.outages.cover_new_errors()  # those that arrived during the review
-                may_mark_due = cache(self._others.may_mark_due)
-                due = await run_in_slices(self._schedule.newly_due(tick))
-                for some in chunks([(key, fact) for key, fact in due if may_mark_due(key.repository)]):
-                    await self._state.merge(some, [])
-                self._schedule.on_committed(tick)
-                if ended := await run_in_slices(end_mutes(self._known, tick.policy)):
-                    await self._state.merge([], ended)
-                outcomes = await self._file_all(tick)
-            except BaseException:
-                self._schedule.abort(tick)
-                raise
-            await run_in_slices(self._schedule.end(tick, outcomes))
             self.last = await self._summarise(now, outcomes, self.github.statistics.calls - calls)
             for listener in self._listeners:
                 listener(outcomes)
             return self.last
+
+    async def _run_partly(self) -> list[Outcome]:
+        """File critical errors and postponed updates, if there are any. Raises `StoreError`."""
+        settings, clock = self._context.settings, self._context.clock
+        is_filer = cache(lambda repository: self.why_not(repository) is None)
+        urgent = await run_in_slices(
+            self._urgent.take(settings.policy, self.window, clock.elapsed(), is_filer)
+        )
+        if not urgent and not self._schedule.postponed:
+            return []
+        async with self._bundling:
+            await self._prepare()
+            calls, most = self.github.statistics.calls, max(settings.config.filing.issues_per_day, 1)
+            tick = Tick(clock.now(), frozenset(urgent), settings.policy, most, draw_nonce)
+            outcomes = await self._carry_out(self._schedule.begin_partial(tick))
+            await self._summarise(tick.now, outcomes, self.github.statistics.calls - calls)
+            waiting = [each for each in self.unfiled if not each.number]  # listeners expect all of these
+            for listener in self._listeners:
+                listener(list(dict.fromkeys([*waiting, *outcomes])))
+            return outcomes
+
+    async def _prepare(self) -> None:
+        for prepare in self._preparations:
+            await prepare()
+        await self.resolutions.obey()
+        await self.outages.review()
+        await self.end_timed_mutes()
+
+    async def _carry_out(self, tick: Tick) -> list[Outcome]:
+        try:
+            await self.outages.cover_new_errors()  # those that arrived during the review
+            may_mark_due = cache(self._others.may_mark_due)
+            due = await run_in_slices(self._schedule.newly_due(tick))
+            for some in chunks([(key, fact) for key, fact in due if may_mark_due(key.repository)]):
+                await self._state.merge(some, [])
+            self._schedule.on_committed(tick)
+            if ended := await run_in_slices(end_mutes(self._known, tick.policy)):
+                await self._state.merge([], ended)
+            outcomes = await self._file_all(tick)
+        except BaseException:
+            self._schedule.abort(tick)
+            raise
+        await run_in_slices(self._schedule.end(tick, outcomes))
+        return outcomes
 
     async def review_changes(self, repository: str, last: LastLook) -> None:
         """Does nothing unless this node files there. Raises `Failure` and `StoreError`."""
@@ -249,11 +284,12 @@ class IssueService:
 
         async def file(repository: str, tasks: list[FilingTask]) -> None:
             try:
-                outcomes.extend(await self._file(tick, repository, tasks))
+                outcomes.extend(await self._file(tick, repository, tasks, until))
             except Exception as error:
                 errors.append(error)
 
         work = await run_in_slices(self._schedule.tasks(tick, may_sketch=True))
+        until = self._context.clock.elapsed() + UPDATING
         async with trio.open_nursery() as nursery:
             for repository, tasks in work.items():
                 nursery.start_soon(file, repository, tasks)
@@ -261,7 +297,9 @@ class IssueService:
             raise errors[0]
         return outcomes
 
-    async def _file(self, tick: Tick, repository: str, tasks: list[FilingTask]) -> list[Outcome]:
+    async def _file(
+        self, tick: Tick, repository: str, tasks: list[FilingTask], until: float
+    ) -> list[Outcome]:
         reason = self.why_not(repository)
         if reason is Reason.NOT_ELECTED:
             interval, elapsed = (
@@ -283,12 +321,21 @@ class IssueService:
                     return []
                 shared = self._known.shared
                 filed = Filed(repository, self._known, tick.policy, self.window)
-                job = FilingRun(repository, tuple(own), partial(canonical, shared), tick.now, filed)
+                job = FilingRun(
+                    repository,
+                    tuple(own),
+                    partial(canonical, shared),
+                    tick.now,
+                    filed,
+                    until,
+                    tick.is_partial,
+                )
                 steps = run(job, self._retries[repository], self.filing_settings)
                 try:
                     outcomes = await self.performer.run(github, steps)
                 finally:
                     self._runs_ended[repository] += 1
+                self._schedule.postpone(own, outcomes)
         self.github.learn(outcomes)
         return outcomes
 
@@ -343,6 +390,10 @@ class IssueService:
                 await self.outages.cover_new_errors()
             with suppress(StoreError):  # the next run reports it
                 await self.end_timed_mutes()
+            if min(moment - clock.now(), end - clock.elapsed()) > 0:
+                with logging_failures():
+                    waits = [each.again for each in await self._run_partly() if each.again]
+                    end = min([end, *(clock.elapsed() + wait for wait in waits)])
             if self._context.settings.config.bundle.interval < interval:
                 return
             taken = [each for each in self._schedule.left() if self.why_not(each) is None]

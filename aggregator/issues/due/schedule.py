@@ -7,6 +7,9 @@ One tick: `begin` it, commit what is `newly_due`, and call `on_committed`. Then,
 the `own_tasks`, or `leave` them to another node. `end` the tick with the outcomes. If it fails, `abort` it, and the
 next one does all of its work again. Between two ticks, the node watches what it has `left` to another one.
 
+A *partial* tick runs between two others. It files only some groups: critical errors (see `urgent`), and the updates for
+which a run had no time.
+
 Nothing here waits or writes: the daemon and the simulator carry out the same decisions. There may be thousands of
 groups, so whatever looks at many of them does so in small steps (see `aggregator.steps`).
 """
@@ -41,6 +44,7 @@ from aggregator.state.outages import outage_of
 from aggregator.steps import Slowly
 
 SOONEST = 1.0  # seconds between two runs
+RESUMED = 200  # postponed updates that a partial tick takes up
 # groups that wait in a repository; then there is room only for users who have fewer than another
 WAITING = 5_000
 # reasons to leave a task to another node for now
@@ -67,6 +71,7 @@ class Tick(NamedTuple):
     policy: Policy
     most: int  # due errors that are taken up at a time in one repository: the cap of a day
     nonce: Callable[[], str]
+    is_partial: bool = False  # it is about the groups of `changed` alone
 
 
 class Schedule:
@@ -75,6 +80,9 @@ class Schedule:
     def __init__(self, known: Knowledge) -> None:
         self.outcomes: dict[Place, Outcome] = {}
         self.due: set[Place] = set()  # after the last run
+        self.postponed: dict[
+            str, None
+        ] = {}  # groups whose update waits for a partial tick, the oldest first
         self._known = known
         self._changed: set[str] = set(known.ledger.groups())
         self._judged_by: object = None  # policy and decisions by which all groups were last judged
@@ -91,6 +99,18 @@ class Schedule:
         self._left.clear()
         return Tick(now, frozenset(changed), policy, max(most, 1), nonce)
 
+    def begin_partial(self, tick: Tick) -> Tick:
+        """The partial tick for the groups of `tick.changed`, and for the oldest postponed ones."""
+        resumed = list(self.postponed)[:RESUMED]
+        for group in resumed:
+            del self.postponed[group]
+        return tick._replace(changed=tick.changed.union(resumed), is_partial=True)
+
+    def postpone(self, tasks: Iterable[FilingTask], outcomes: Iterable[Outcome]) -> None:
+        """Keep the tasks of a run that have no outcome."""
+        done = {each.group for each in outcomes}
+        self.postponed |= {task.group: None for task in tasks if task.number and task.group not in done}
+
     def abort(self, tick: Tick) -> None:
         self._changed |= tick.changed
         self._led.clear()
@@ -98,19 +118,24 @@ class Schedule:
     def newly_due(self, tick: Tick) -> Slowly[list[tuple[FactKey, Fact]]]:
         """The changed groups that became due. All groups, if a route, threshold or decision has changed."""
         groups = set(tick.changed)
-        if self._judged_by != self._rules(tick):
+        if not tick.is_partial and self._judged_by != self._rules(tick):
             groups.update(self._known.ledger.groups())
         return newly_due(self._known, groups, tick.policy, tick.now)
 
     def on_committed(self, tick: Tick) -> None:
         """All that is newly due in this tick is committed."""
-        self._judged_by = self._rules(tick)
+        if not tick.is_partial:
+            self._judged_by = self._rules(tick)
 
     def tasks(self, tick: Tick, *, may_sketch: bool = False) -> Slowly[dict[str, list[FilingTask]]]:
         """The tasks of a tick by repository. With `may_sketch`, file only what `own_tasks` returns."""
         refused = {place for place, outcome in self.outcomes.items() if outcome.state == "refused"}
         return filing_tasks(
-            self._known, tick, tick.changed, refused, set(self._led) if may_sketch else None
+            self._known,
+            tick,
+            tick.changed,
+            refused,
+            set(self._led) if may_sketch and not tick.is_partial else None,
         )
 
     def own_tasks(
@@ -121,7 +146,7 @@ class Schedule:
         It files even without a task, because its run closes duplicates. A new first candidate looks at all filed
         issues, because the one before may have died before its updates.
         """
-        if repository in self._led:
+        if repository in self._led or tick.is_partial:
             return tasks
         self._led.add(repository)
         groups = tick.changed | self._known.ledger.groups() | self._missed.pop(repository, set())
@@ -134,7 +159,9 @@ class Schedule:
         if reason in STOP:  # their counts may leave the lookback before the node goes on
             self._missed[repository].update(task.group for task in tasks if task.number)
         if reason in TO_ANOTHER:
-            self._left[repository] = [task.bundle.key for task in tasks if not task.number]
+            self._left.setdefault(repository, []).extend(
+                task.bundle.key for task in tasks if not task.number
+            )
         return [
             task.outcome("filed" if task.number else "waiting", reason, task.number) for task in tasks
         ]
@@ -161,7 +188,7 @@ class Schedule:
         reasons = {(outcome.repository, outcome.reason) for outcome in latest.values()}
         verdicts = yield from pending(self._known, tick.policy)
         self.due = {(key.repository, key.group) for key, verdict in verdicts if verdict.state == "due"}
-        for repository, group in sorted(self.due - latest.keys()):
+        for repository, group in sorted(() if tick.is_partial else self.due - latest.keys()):
             old = self.outcomes.get((repository, group))
             if old is None or old.state != "refused":
                 reason = last.get(repository)
@@ -358,9 +385,10 @@ def filing_tasks(
 
     tasks: dict[str, list[FilingTask]] = {}
     for key, fact in known.shared.facts():
-        if fact.state is not IssueState.PENDING:
+        if fact.state is not IssueState.PENDING and not tick.is_partial:
             tasks.setdefault(key.repository, [])
-    for group in (yield from _with_outages(known.shared, changed)):
+    groups = dict.fromkeys((yield from _with_outages(known.shared, changed)))
+    for group in groups:
         yield
         for verdict in (yield from judge(group, known, tick.policy)):
             if not _needs_update(group, verdict, known.shared):
@@ -376,6 +404,8 @@ def filing_tasks(
     due: dict[str, list[Waiting]] = {}
     for key, verdict in (yield from pending(known, tick.policy)):
         yield
+        if tick.is_partial and key.group not in groups:
+            continue
         total = yield from known_brief(key.group, known, tick.policy.routed_to(key.repository))
         if verdict.state == "due" and total:
             due.setdefault(key.repository, []).append(waiting(key.group, verdict, total))

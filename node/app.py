@@ -16,6 +16,7 @@ from node.cluster import fleet_file
 from node.cluster.unattended import Joiner, find_sources
 from node.config import ConfigError, Loaded, places
 from node.config.live import LiveSettings
+from node.identity import refuse_unfinished_restore
 from node.ingest.sockets import NOTHING, Passed
 from node.ops.systemd import Manager
 from node.ports import open_port as open_port
@@ -73,6 +74,7 @@ async def run_services(
     paths = use_passed_sockets(places(loaded.config, environment), passed)
     async with contextlib.AsyncExitStack() as stack:
         with manager.starting():
+            refuse_unfinished_restore(paths.directory)  # the store would create a new database
             store = await stack.enter_async_context(open_store(paths.directory))
             joiner = Joiner(paths.directory, find_sources(loaded, environment), clock)
             await joiner.join_at_start()

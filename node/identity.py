@@ -5,6 +5,7 @@ over, and everybody who knows the id can check a signature.
 """
 
 import contextlib
+import glob
 import hashlib
 import os
 import pwd
@@ -29,6 +30,7 @@ PREFIX = bytes((0x00, 36, 0x08, 0x01, 0x12, KEY_BYTES))
 MACHINE_ID = Path("/etc/machine-id")
 MACHINE = "machine"  # file beside the key: a hash of the id of the machine that made it
 COPIED = "This state directory came from another machine"
+UNFINISHED_RESTORE = "unfinished-restore"  # begins the name of a folder beside the key
 
 SUBORDINATE = Path("/etc/subuid")
 UNKNOWN_USER = 2**32 - 1  # the kernel gives this id to no user; real programs run as `nobody`
@@ -84,8 +86,15 @@ def save_identity(path: Path, identity: Identity) -> None:
 
 def load(path: Path, what: str = "node's key") -> Identity:
     """The identity in the file `path`. Raises `FileNotFoundError` or `IdentityError`, which names it as `what`."""
+    refuse_unfinished_restore(path.parent)
     otherwise = ", or remove it to become a new node" if what == "node's key" else " from a backup"
     return from_seed(read_key(path, what, f"restore it{otherwise}"))
+
+
+def refuse_unfinished_restore(directory: Path) -> None:
+    """Raises `IdentityError` if the state directory may have only a part of its files."""
+    if glob.glob(f"{UNFINISHED_RESTORE}.*", root_dir=directory):
+        raise IdentityError(f"{directory}: a restore has not finished: run `aggregator restore` again")
 
 
 def from_seed(seed: bytes) -> Identity:

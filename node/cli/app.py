@@ -393,6 +393,19 @@ def add_operation(verbs: Verbs) -> None:
         "--chat", default="", metavar="NAME", help="with --test: only this chat, on any machine"
     )
     verbs.add("reload", "running.operate.reload", "reload the settings and the token")
+    verb = verbs.add(
+        "backup", "running.backup.backup", "save the keys, settings and database in one file"
+    )
+    verb.text("file", "the file to write; `-` is standard output", metavar="FILE")
+    verb.epilog = (
+        "The node may keep running. The file omits tokens, secret settings and recent occurrences."
+    )
+    verb = verbs.add("restore", "running.restore.restore", "bring a node back from a backup")
+    verb.text("file", "a file from `aggregator backup`; `-` is standard input", metavar="FILE")
+    verb.flag("--yes", "do not ask")
+    verb.epilog = (
+        "Stop the node first. Existing keys and data are set aside, and existing settings stay."
+    )
     verbs = Verbs(verbs.add_bare("config", "", "show and change settings"))
     verbs.add("show", "settings.config.show_settings", "show every setting, its value and its source")
     verb = verbs.add("get", "settings.config.get_setting", "print the value of one setting")

@@ -21,6 +21,7 @@ from node.store.database import NAME, StoreError, empty_log, explain, rewrite
 from node.store.store import Store, put_value, read_value, remove_samples
 
 UNFINISHED = "erasing"  # in the table `meta`
+BEFORE_RESTORE = "before-restore"  # begins the name of a folder with the state that `restore` set aside
 AT_ONCE = 200  # samples in one transaction, so that counting goes on
 GATHER = 0.5  # seconds; the orders of one command may arrive apart
 FIRST_RETRY, LAST_RETRY = 5.0, 300.0
@@ -148,7 +149,9 @@ class Eraser:
         database = self._store.path
         own = {database.with_name(NAME + end) for end in ("", "-wal", "-shm")}
         copies = set(database.parent.glob(f"{NAME}*")) - own - set(self.find_upgrade_copies())
-        return sorted([*copies, *self._find_spools_aside()])
+        return sorted(
+            [*copies, *database.parent.glob(f"{BEFORE_RESTORE}-*"), *self._find_spools_aside()]
+        )
 
     def _find_spools_aside(self) -> list[Path]:
         found: list[Path] = []

@@ -49,4 +49,5 @@ def rotated_text(rotated: Rotated, now: bool) -> str:
     else:
         lines.append("Earlier invitations then stop working. Images, and light nodes that are offline")
         lines.append("until then, need a new invitation (aggregator invite --light).")
+    lines.append("Earlier backups lack this key, so make a new one (aggregator backup FILE).")
     return "\n".join(lines)

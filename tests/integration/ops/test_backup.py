@@ -37,6 +37,7 @@ from node.web import access
 from tests import forked
 from tests.fleet.disk import small_disk
 from tests.integration.run_cli import Home
+from tests.upgrade.stored import RELEASES, unpack
 
 pytestmark = pytest.mark.long
 
@@ -208,6 +209,23 @@ def test_machine_without_a_fleet_or_a_database_is_restored(old, new, file):
     assert "no database" in old.say("backup", file)
     assert "network key" not in new.found().say("restore", file, "--yes")
     assert read_files(new.state) == read_state(file)
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_files_of_each_earlier_release_are_restored(release, new, tmp_path):
+    def dump(place):
+        with closing(open_writer(place.state / "state.db")) as db:
+            return [
+                set(db.execute(query)) for query in ("SELECT * FROM pages", "SELECT * FROM shared_state")
+            ]
+
+    old = Place(tmp_path / "old")
+    unpack(release, old.path)
+    old.state = old.path / "first/state"
+    old.config.touch()
+    backup(old.cli, file := str(tmp_path / "backup"))
+    restore(new.cli, file, yes=True)
+    assert dump(new) == dump(old)
 
 
 def test_restore_refuses_a_running_node(old, file):

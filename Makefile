@@ -21,7 +21,7 @@ LOG ?=
 MINUTES ?= 60
 SITUATION ?=
 
-.PHONY: help bench bench-fleet demo web-demo screenshot unit test test-all trace faults slow soak compatibility compatibility-chat compatibility-servers fuzz check surface format style types pytest setup upgrade clean simulate package venv install uninstall show-install
+.PHONY: help bench bench-fleet demo web-demo screenshot unit test test-all trace faults slow soak compatibility compatibility-chat compatibility-servers fuzz check surface reference format style types pytest setup upgrade clean simulate package venv install uninstall show-install
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 14
@@ -120,6 +120,9 @@ types: $(STAMP)
 
 surface: $(STAMP) ## add new commands, settings, fields and metrics to their record
 	@$(BIN)/python -m tests.surface.record
+
+reference: $(STAMP) ## renew the lists of metrics, routes and reasons in docs/reference
+	@$(BIN)/python -m tests.reference
 
 format: $(STAMP) ## format the code
 	@$(BIN)/ruff check --fix .

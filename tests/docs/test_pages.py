@@ -10,6 +10,7 @@ from tests.docs.commands import PAGES, ROOT
 from tests.hostile import BAD, SENT
 from tests.integration.run_cli import verbs
 from tests.library import page
+from tests.reference import write_pages
 
 DOCS = ROOT / "docs"
 DOCTOR = [*(ROOT / "node" / "ops" / "doctor").glob("*.py"), *(ROOT / "node").rglob("doctor.py")]
@@ -54,7 +55,7 @@ def test_every_symptom_has_existing_checks_and_every_check_has_a_symptom() -> No
 
 def test_every_reason_has_a_text_of_its_own_in_the_file_that_the_page_links() -> None:
     """An enum makes a name with the text of another one its alias."""
-    assert f"](../{Reason.__module__.replace('.', '/')}.py)" in text("reasons.md")
+    assert "](reference/reasons.md)" in text("reasons.md")
     assert [reason.name for reason in Reason if reason.value] == list(Reason.__members__)
 
 
@@ -87,6 +88,11 @@ def test_every_kind_of_event_is_documented() -> None:
 
 def test_library_page_matches_the_docstrings() -> None:
     assert text("library.md") == page(), "run: python -m tests.library > docs/library.md"
+
+
+def test_reference_matches_the_code():
+    for path, generated in write_pages().items():
+        assert path.read_text() == generated, "run: make reference"
 
 
 def test_every_page_is_reachable_from_the_readme() -> None:

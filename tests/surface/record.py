@@ -102,21 +102,27 @@ def list_fields(prefix, kind, outer=()):
         yield from list_fields(prefix, member, outer)
 
 
-def list_routes():
-    """The server has the routes, and the methods of its client have the types of their bodies and answers."""
-    parts = [Mock() for _ in inspect.signature(control_application).parameters]
-    for route in control_application(*parts).routes:
-        yield from (f"route {method} {route.path_format}" for method in route.methods - {"HEAD"})
+def list_requests():
+    """Each method of the client that sends a request, with its route."""
     for _, function in inspect.getmembers(Client, inspect.isfunction):
         source = inspect.getsource(function)
         method = re.search(r'"(GET|POST|PUT|DELETE)"', source)
         path = re.search(r'"([a-z][\w/-]*(?:\{[^}]*\}[\w/-]*)*)[?"]', source)
         if not method or not path:
             continue
-        route = f"route {method[1]} /v1/{re.sub(r'{[^}]*}', '{name}', path[1])}"
+        yield f"{method[1]} /v1/{re.sub(r'{[^}]*}', '{name}', path[1])}", function
+
+
+def list_routes():
+    """The server has the routes, and the methods of its client have the types of their bodies and answers."""
+    parts = [Mock() for _ in inspect.signature(control_application).parameters]
+    for route in control_application(*parts).routes:
+        yield from (f"route {method} {route.path_format}" for method in route.methods - {"HEAD"})
+    for request, function in list_requests():
+        route, source = f"route {request}", inspect.getsource(function)
         yield from (f"{route} query.{name}" for name in re.findall(r"[?&](\w+)=", source))
         for name, kind in function.__annotations__.items():
-            role = "answer" if name == "return" else "query" if method[1] == "GET" else "body"
+            role = "answer" if name == "return" else "query" if request.startswith("GET") else "body"
             yield from list_fields(f"{route} {role}", kind)
 
 

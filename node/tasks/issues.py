@@ -210,9 +210,8 @@ class IssueService:
     async def _run_partly(self) -> list[Outcome]:
         """File critical errors and postponed updates, if there are any. Raises `StoreError`."""
         settings, clock = self._context.settings, self._context.clock
-        is_filer = cache(lambda repository: self.why_not(repository) is None)
         urgent = await run_in_slices(
-            self._urgent.take(settings.policy, self.window, clock.elapsed(), is_filer)
+            self._urgent.take(settings.policy, self.window, clock.elapsed(), cache(self.why_not))
         )
         if not urgent and not self._schedule.postponed:
             return []

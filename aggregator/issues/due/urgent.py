@@ -36,7 +36,7 @@ class UrgentErrors:
         self._tried.clear()
 
     def take(
-        self, policy: Policy, window: int, elapsed: float, is_filer: Callable[[str], bool]
+        self, policy: Policy, window: int, elapsed: float, why_not_filer: Callable[[str], Reason | None]
     ) -> Slowly[set[str]]:
         """The canonical groups that this node files now. It keeps those of other filers, because it may take over."""
         if self._looked is not None and elapsed - self._looked < LOOK:
@@ -50,7 +50,9 @@ class UrgentErrors:
                 ):
                     found[place] = self._found.get(place, elapsed)
         ripe = {
-            place for place, since in found.items() if elapsed - since >= GATHER and is_filer(place[0])
+            place
+            for place, since in found.items()
+            if elapsed - since >= GATHER and not why_not_filer(place[0])
         }
         self._found = found
         self._tried |= ripe

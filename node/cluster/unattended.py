@@ -50,6 +50,10 @@ class NotAdmittedYet(NetworkError):
     """A member that has just started does not know yet which invitations are used up."""
 
 
+class EmptyInvitation(BadToken):
+    """The command that should have written it has probably failed."""
+
+
 class OtherRole(IdentityError):
     """The invitation would change the role of this machine."""
 
@@ -64,6 +68,7 @@ class Source:
     pause: float = LOOK
     due: float = 0.0
     trouble: tuple[str, str] | None = None  # the cause and the remedy
+    is_empty: bool = False
 
 
 def find_sources(loaded: Loaded, environment: Mapping[str, str]) -> list[Source]:
@@ -104,11 +109,15 @@ class Joiner:
 
     def why_not_file(self, _repository: str) -> Reason | None:
         """The fleet would not recognise the issues that this node creates before it joins."""
-        return Reason.NOT_SYNCED if self.troubles() else None
+        return Reason.NOT_SYNCED if self._expects_fleet() else None
 
     def may_mark_due(self, _repository: str) -> bool:
         """The fleet may have other thresholds."""
-        return not self.troubles()
+        return not self._expects_fleet()
+
+    def _expects_fleet(self) -> bool:
+        """An empty file may be a placeholder on a machine that works alone, and must not stop its issues."""
+        return any(each.trouble and not each.is_empty for each in self._sources)
 
     async def join_at_start(self) -> None:
         """Try once before the node is ready, so that even a machine with a short life hands over its errors."""
@@ -163,6 +172,7 @@ class Joiner:
 
     async def _try(self, source: Source) -> bool:
         pause, trouble, joined = AFTER_REFUSAL, None, False
+        source.is_empty = False
         try:
             token = _read_token(source.path)
             fleet = fleet_file.read(self._directory / fleet_file.NAME)
@@ -188,6 +198,7 @@ class Joiner:
         except IdentityError as error:
             trouble = str(error), source.remedy
         except (OSError, BadToken) as error:
+            source.is_empty = isinstance(error, EmptyInvitation)
             if not (self._directory / fleet_file.NAME).exists():  # a member needs no invitation
                 trouble = _explain_unreadable(source, error)
         if trouble and trouble != source.trouble:
@@ -254,13 +265,12 @@ class Joiner:
 
 
 def _version_of(path: Path) -> tuple[int, int, int] | None:
-    """Changes with the content, the owner and the mode. An empty file counts as absent."""
+    """Changes with the content, the owner and the mode."""
     try:
         found = path.stat()
     except OSError:
         return None
-    is_usable = stat.S_ISREG(found.st_mode) and found.st_size
-    return (found.st_ino, found.st_size, found.st_ctime_ns) if is_usable else None
+    return (found.st_ino, found.st_size, found.st_ctime_ns) if stat.S_ISREG(found.st_mode) else None
 
 
 def _read_token(path: Path) -> Token:
@@ -268,7 +278,10 @@ def _read_token(path: Path) -> Token:
         data = file.read(INPUT_BYTES + 1)
     if len(data) > INPUT_BYTES:
         raise BadToken(f"it has more than {INPUT_BYTES:,} bytes")
-    return read_invitation(decode_file(data, "replace").replace("\0", ""))
+    text = decode_file(data, "replace").replace("\0", "")
+    if not text.strip():
+        raise EmptyInvitation("the invitation is empty, so errors stay on this machine")
+    return read_invitation(text)
 
 
 def _explain_unreadable(source: Source, error: OSError | BadToken) -> tuple[str, str]:

@@ -75,7 +75,7 @@ async def run_services(
     async with contextlib.AsyncExitStack() as stack:
         with manager.starting():
             refuse_unfinished_restore(paths.directory)  # the store would create a new database
-            store = await stack.enter_async_context(open_store(paths.directory))
+            store = await stack.enter_async_context(open_store(paths.directory, clock.now))
             joiner = Joiner(paths.directory, find_sources(loaded, environment), clock)
             await joiner.join_at_start()
             run_role = load_role(paths.directory, joiner)

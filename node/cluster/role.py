@@ -12,8 +12,9 @@ import trio
 from node.cluster.fleet_file import FleetFile
 from node.identity import MARKER_KEY
 from node.store import NAME, Connection, Store
-from node.store.database import explain, shrink
+from node.store.database import LOST, explain, shrink
 from node.store.role import Role, clear_database, count_not_handed_over, peek_role, put_role, read_role
+from node.store.store import put_value
 
 log = structlog.get_logger("role")
 
@@ -62,7 +63,7 @@ async def adopt_role(store: Store, fleet: FleetFile | None) -> None:
         _remove_files(store, *FLEET_FILES)
         await trio.to_thread.run_sync(shrink, store.path)
         log.info("removed the data of this machine's earlier identity", role=name_role(new.light))
-    await store.commit([put_role(new)])
+    await store.commit([put_role(new), put_value(LOST, None)])
 
 
 def _remove_files(store: Store, *patterns: str) -> None:

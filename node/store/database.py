@@ -27,6 +27,8 @@ log = structlog.get_logger("store")
 VERSION = 8  # of `schema.sql`; `node/upgrade/migrations.py` has the steps that lead to it
 KNOWS_STRICT = sqlite3.sqlite_version_info >= (3, 37)
 NAME = "state.db"
+LOCK = "lock"
+LOST = "lost"  # in `meta`: the Unix seconds at which this database took the place of a missing one
 BUSY = 5.0  # seconds that an operation waits for a lock of another process
 UPGRADE_CACHE = 32 * 1024  # KiB; an upgrade fills indexes in random order
 FULL_BYTES = 64 * 1024  # free on the disk: with less, an I/O error means that the disk is full
@@ -37,16 +39,16 @@ class Trouble(Enum):
 
     FULL = "the disk is full: free some space; until then, programs keep their errors"
     DISK = (
-        "the write failed: a quota or file size limit (ulimit -f) was reached, or the disk is failing "
-        "(see the kernel's log); until you fix this, programs keep their errors"
+        "the write failed: raise the quota or file size limit (ulimit -f), or see in the kernel's log "
+        "whether the disk is failing; until then, programs keep their errors"
     )
     READ_ONLY = (
         "the database cannot be written: check the owner and mode of the file and its directory, "
         "and whether the disk is mounted read-only"
     )
     CORRUPT = (
-        "the database is damaged: stop the node, then restore a backup or move the file away; without it, the node "
-        "creates a new one and gets the counts from its fleet"
+        "the database is damaged: stop the node, and restore a backup with aggregator restore FILE; "
+        "or move the file away, which loses counts, rules and mutes unless another full node has them"
     )
     FOREIGN = "the file is not an error-aggregator database: move it away, or give this node its own node.directory"
     OTHER_VERSION = (
@@ -111,7 +113,7 @@ def lock_directory(directory: Path) -> int:
 
     Raises `StoreError`.
     """
-    path = directory / "lock"
+    path = directory / LOCK
     try:
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         handle = os.open(path, os.O_RDWR | os.O_CREAT, 0o600)
@@ -123,17 +125,42 @@ def lock_directory(directory: Path) -> int:
         holder = os.read(handle, 20).decode(errors="replace").strip()
         os.close(handle)
         raise StoreError(Trouble.IN_USE, directory, f"process {holder or 'unknown'}") from None
-    with contextlib.suppress(OSError):  # if the disk is full, the lock works without the process id
-        os.ftruncate(handle, 0)
-        os.write(handle, f"{os.getpid()}\n".encode())
+    write_holder(handle, with_database=had_database(handle) or os.path.exists(directory / NAME))
     return handle
 
 
-def open_writer(path: Path) -> sqlite3.Connection:
-    """The one connection that writes. Creates or upgrades the database if needed. Raises `StoreError`."""
+def write_holder(lock: int, *, with_database: bool) -> None:
+    """Write the process id into the lock file. A line break follows once the directory has had a database.
+
+    Earlier releases always write that line break, so a loss is noticed in their directories, too.
+    """
+    text = f"{os.getpid()}\n" if with_database else str(os.getpid())
+    with contextlib.suppress(OSError):  # if the disk is full, the lock works without the process id
+        written = os.pwrite(lock, text.encode(), 0)
+        os.ftruncate(lock, written)
+
+
+def had_database(lock: int) -> bool:
+    with contextlib.suppress(OSError):
+        return b"\n" in os.pread(lock, 20, 0)
+    return False
+
+
+def expect_new_database(directory: Path) -> None:
+    """The machine begins anew, so a database that is missing now is no loss."""
+    with contextlib.suppress(OSError):
+        if not (directory / NAME).exists():
+            os.truncate(directory / LOCK, 0)
+
+
+def open_writer(path: Path, lost_at: float | None = None) -> sqlite3.Connection:
+    """The one connection that writes. Creates or upgrades the database if needed. Raises `StoreError`.
+
+    `lost_at`: the value of `LOST`, if the database has to be created.
+    """
     try:
         if not path.exists():
-            _create(path)
+            _create(path, lost_at)
         if not KNOWS_STRICT:
             _remove_strict(path)
         connection = _connect(path, "rw")
@@ -342,11 +369,13 @@ def _connect(path: Path, mode: str) -> sqlite3.Connection:
     )
 
 
-def _create(path: Path) -> None:
+def _create(path: Path, lost_at: float | None) -> None:
     schema = Path(__file__).with_name("schema.sql").read_text(encoding="utf-8")
     with _write_whole(path) as connection:
         connection.executescript(f"BEGIN; {schema}")
         _note_release(connection)
+        if lost_at:
+            connection.execute("INSERT INTO meta VALUES (?, ?)", (LOST, encode(lost_at)))
         connection.execute("COMMIT")
 
 

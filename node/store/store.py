@@ -10,6 +10,7 @@ connection first. Operations set a result and never add to one, so writing one a
 
 import json
 import os
+import time
 from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager, closing
 from dataclasses import dataclass
@@ -28,10 +29,12 @@ from node.store.database import (
     StoreError,
     Trouble,
     explain,
+    had_database,
     lock_directory,
     measure,
     open_reader,
     open_writer,
+    write_holder,
 )
 
 T = TypeVar("T")
@@ -83,10 +86,15 @@ class Store:
         self._file = _identify(path)
         self._lock = FastLock()
         self._waiting: list[_Change] = []
+        self._on_trouble: list[Callable[[], None]] = []
         self._readers: list[Connection] = []
         self._loop_reader: Connection | None = None
         self._writer_thread = trio.CapacityLimiter(1)
         self._reader_threads = trio.CapacityLimiter(READERS)
+
+    def on_trouble(self, listener: Callable[[], None]) -> None:
+        """Call `listener` after each commit that failed because of `trouble`."""
+        self._on_trouble.append(listener)
 
     async def commit(self, operations: Sequence[Operation]) -> None:
         """Apply all operations in one transaction. Returns when they are on disk.
@@ -101,6 +109,8 @@ class Store:
                 with trio.CancelScope(shield=True):  # others wait for this group, too
                     await trio.to_thread.run_sync(self._write, group, limiter=self._writer_thread)
         if change.error:
+            for listener in self._on_trouble if self.trouble else ():
+                listener()
             raise change.error
 
     async def read(self, query: Callable[[Connection], T]) -> T:
@@ -178,12 +188,14 @@ class Store:
 
 
 @asynccontextmanager
-async def open_store(directory: Path) -> AsyncGenerator[Store]:
+async def open_store(directory: Path, now: Callable[[], float] = time.time) -> AsyncGenerator[Store]:
     """The store in `directory`, which is created if needed, and locked while the store is open. Raises `StoreError`."""
     lock = await trio.to_thread.run_sync(lock_directory, directory)
     path = directory / NAME
     try:
-        writer = await trio.to_thread.run_sync(open_writer, path)
+        lost_at = now() if had_database(lock) else None
+        writer = await trio.to_thread.run_sync(open_writer, path, lost_at)
+        write_holder(lock, with_database=True)
         with closing(Store(path, writer)) as store:
             yield store
     finally:

@@ -18,6 +18,7 @@ from node.cluster.join import make_fleet
 from node.config.edit import replace, sample
 from node.config.load import SYSTEM_FILE
 from node.identity import MARKER_KEY
+from node.store.database import expect_new_database
 
 FOR_ROOT = """\
 You are root, so these paths are system-wide.
@@ -48,6 +49,8 @@ def init(cli: Cli, name: str = "", window: str = "") -> Answer:
     make_directory(directory)
     node = identity.load_or_make(directory / fleet_file.NODE_KEY)
     fleet = fleet_file.load_fleet(directory, node.peer)
+    if fleet is None:
+        expect_new_database(directory)
     fleet = fleet or make_fleet(
         directory, node, (name or socket.gethostname())[:64], seconds, time.time()
     )

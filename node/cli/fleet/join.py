@@ -32,6 +32,8 @@ from node.identity import (
     save_identity,
 )
 from node.store import StoreError, Trouble, open_store
+from node.store.database import LOST, expect_new_database
+from node.store.store import put_value
 
 PASTE_SECONDS = 1.0  # without a further character, until the last line is believed to be complete
 CTRL_D = b"\x04"
@@ -82,6 +84,7 @@ def join(
             key = load_or_make(directory / NODE_KEY).private_bytes()
             trio.run(copy_address_book, fleet.seeds[0], fleet.psk(time.time()), key, directory)
     remember_machine(directory)
+    expect_new_database(directory)
     make_config(config)
     joined = Joined(
         node=fleet.member.peer,
@@ -128,6 +131,7 @@ async def change_role(
                 raise Problem(explain_stranded(stranded, was_light))
             fleet, tested = await enter_fleet(directory, token, before, True, untested)
             await adopt_role(store, fleet)
+            await store.commit([put_value(LOST, None)])  # the new role needs no earlier database
             return fleet, tested
     except StoreError as error:
         if error.trouble is not Trouble.IN_USE:

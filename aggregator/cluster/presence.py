@@ -131,6 +131,11 @@ class FirstSync:
         self._has_neighbour = self._complete = False
         self._wait_alone = self.ALONE
 
+    @property
+    def is_complete(self) -> bool:
+        """Whether this node has all that its neighbours held. `is_done` is also true if it gave up."""
+        return self._complete
+
     def expect_nobody(self) -> None:
         """This node knows no other node, so it does not wait for one."""
         self._wait_alone = 0.0

@@ -33,6 +33,7 @@ from aggregator.state.declaration import (
 from aggregator.state.entries import Decision
 from aggregator.state.erasures import Cutoff
 from aggregator.state.fixes import AgentRun, BrokenCheck, FixRequest, MergedFix, ShownDiff
+from aggregator.state.invitations import InvitationUse
 from aggregator.state.jobs import ScheduledJob
 from aggregator.state.news import Announcement
 from aggregator.state.patterns import Pattern
@@ -118,6 +119,10 @@ SETTING = Declared("setting", OF_WORDS, SettingValue)
 # These two are signed, and `cluster/replica.py` checks them when they arrive.
 MEMBER = Declared("member", OF_WORDS, object)
 BAN = Declared("ban", OF_WORDS, object)
+# the id of a reusable invitation: how it was used
+INVITATION = Declared("invitation", OF_NAME, InvitationUse)
+# a trouble: Unix seconds of its last notification
+WARNED = Declared("warned", OF_NAME, int, has_type(Whole))
 # the host name of the machine, written by its own node
 MACHINE = Declared("machine", OF_PEER, str, is_host_name)
 # Unix seconds of its clean stop; its own node writes it, and withdraws it when it runs again

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from node.ingest.sentry import SentryReceiver
     from node.ingest.service import IngestService
     from node.notify import Notifier
+    from node.notify.troubles import TroubleWatch
     from node.patterns.naming import Naming
     from node.patterns.service import PatternService
     from node.store.eraser import Eraser
@@ -48,6 +49,7 @@ class Services:
     eraser: "Eraser | None" = None
     occurrences: "OccurrenceStore | None" = None
     salts: Sequence[bytes] = field(default=(), repr=False)  # with which the users of SDKs are hashed
+    troubles: "TroubleWatch | None" = None
 
     @cached_property
     def filers(self) -> "Filers":

@@ -38,6 +38,7 @@ from node.cluster.fleet_file import KEY_NAME, FleetFile
 from node.cluster.gossip import Gossip, Intake
 from node.cluster.handover import Handover
 from node.cluster.handshake import Handshake
+from node.cluster.invitations import InvitationWatch
 from node.cluster.key_rotation import KeyRotation
 from node.cluster.light import keeper
 from node.cluster.light.answers import CallAnswers
@@ -217,6 +218,8 @@ class Cluster:
         self.light = CallAnswers(
             self.replica, network, self.keeper, clock, self._keys_for_light, self.election.is_synced
         )
+        self.invitations = InvitationWatch(context.store, state, self.replica)
+        self.light.on_member(partial(self.invitations.on_member, light=True))
 
     def _keys_for_light(self) -> list[NetworkKey]:
         """A node that has not synced may know a new key, but not the ban that came before it."""
@@ -266,6 +269,7 @@ class Cluster:
                     nursery.start_soon(self.fetcher.run)
                     nursery.start_soon(self.history.run)
                     nursery.start_soon(self.keeper.run)
+                    nursery.start_soon(self.invitations.run)
                     nursery.start_soon(self._purge_banned)
                     nursery.start_soon(self._keep_current)
                     log.info("listening", addresses=self.network.addresses)
@@ -277,6 +281,7 @@ class Cluster:
     async def leave(self, deadline: float) -> None:
         """Hand counts, history and samples to a neighbour, until `deadline` on trio's clock. Then cancel `run`."""
         self.light.close()
+        await self.invitations.publish()
         self.gossip.hurry()
         self.network.hurry()
         # Members still count as online for a while after this node's last link was cut.

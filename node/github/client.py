@@ -105,6 +105,8 @@ class GitHubClient:
     ) -> None:
         self.token = token
         self.statistics = statistics or GitHubStatistics()
+        self.is_refused = False  # GitHub refused the token, and no call has succeeded since
+        self._main: GitHubClient = self
         self._retry = ReadsOnly(
             total=RETRIES,
             backoff_factor=min(BACKOFF, write_interval),
@@ -180,6 +182,8 @@ class GitHubClient:
         except Exception as error:  # PyGithub and what lies below it may raise anything
             failure = failure_of(error, write=write, now=self._clock.now())
             self.statistics.failures[failure.kind] += 1
+            if failure.reason is Reason.BAD_CREDENTIALS:
+                self._main.is_refused = True
             if failure.reason is Reason.RATE_LIMITED and failure is not error:
                 failure.retry_after = self._begin_limit(resource, failure.retry_after)
             raise failure from None  # the original holds the request with its headers
@@ -188,6 +192,7 @@ class GitHubClient:
             if limit >= 0:
                 self.statistics.limits[resource] = remaining, limit
         self._limits_in_a_row.pop(resource, None)
+        self._main.is_refused = False
         return answer
 
     async def _send(self, work: Callable[[Github], T], resource: str, *, write: bool) -> T:
@@ -225,6 +230,7 @@ class Lane(GitHubClient):
         super().__init__(main.token, main._clock, main._base_url, main._write_interval, main.statistics)
         self._limited_until, self._limits_in_a_row = main._limited_until, main._limits_in_a_row
         self._retry.total = 0
+        self._main = main
         main._lanes.append(self)
 
     async def _send(self, work: Callable[[Github], T], resource: str, *, write: bool) -> T:

@@ -1,5 +1,5 @@
-"""Notifications: `service` gathers events, and `alerts` looks for further ones. They wait in `queues`, until the
-`courier` brings them to another machine, or to `targets` and `chat`.
+"""Notifications: `service` gathers events, and `alerts` and `troubles` look for further ones. They wait in
+`queues`, until the `courier` brings them to another machine, or to `targets` and `chat`.
 """
 
 from node.notify.service import ROOM, ROOM_OF_USER, Notifier

@@ -34,6 +34,7 @@ from node.ingest.service import IngestService
 from node.ingest.sockets import Passed
 from node.notify import Notifier
 from node.notify.news import NewsWatcher
+from node.notify.troubles import TroubleWatch
 from node.ops.doctor.filing import TOKEN_TOPIC, answer_token_check
 from node.ops.doctor.running import examine_node
 from node.patterns.service import PatternService
@@ -163,6 +164,7 @@ async def build(
         eraser=eraser,
         occurrences=keeper.store,
         salts=[issue_key, fleet.id] if fleet else [issue_key],
+        troubles=TroubleWatch(context, state, cluster, github, notifier),
     )
     notifier.news = NewsWatcher(context, known, state, services.filers, issues.outages, window)
     return Parts(
@@ -193,7 +195,8 @@ async def connect(parts: Parts) -> None:
     state, issues, notifier = services.state, services.issues, services.notifier
     state.on_commit(lambda _facts, _decisions: services.context.settings.follow_fleet(state.shared))
     issues.before_run(parts.patterns.catch_up)
-    issues.on_outcomes(notifier.on_outcomes)
+    if troubles := services.troubles:
+        issues.on_outcomes(lambda outcomes: notifier.on_outcomes(troubles.take_over(outcomes)))
     issues.on_outcomes(pulls.on_outcomes)
     state.on_commit(pulls.on_commit)
     if services.eraser:
@@ -272,6 +275,8 @@ async def start_jobs(nursery: trio.Nursery, parts: Parts) -> None:
     nursery.start_soon(CommentService(services.context, services.known.shared, services.issues).run)
     nursery.start_soon(parts.pulls.run)
     await nursery.start(services.notifier.run)
+    if services.troubles:
+        nursery.start_soon(services.troubles.run)
 
 
 async def start_listening(nursery: trio.Nursery, parts: Parts, passed: Passed) -> None:

@@ -49,6 +49,13 @@ def read_other_decisions(db: Connection) -> list[Decision]:
     return [_decode(value) for each in ranges for (value,) in db.execute(BETWEEN, each)]
 
 
+def find_first_and_last_invited(db: Connection) -> list[str]:
+    """The peer ids of the first and the last member of each reusable invitation."""
+    query = """SELECT peer, min(joined) FROM admissions WHERE uses > 1 GROUP BY invitation
+        UNION SELECT peer, max(joined) FROM admissions WHERE uses > 1 GROUP BY invitation"""
+    return [peer for peer, _ in db.execute(query)]
+
+
 def read_unindexed(db: Connection) -> list[str]:
     return [peer for (peer,) in db.execute("SELECT peer FROM unindexed LIMIT 10000")]
 

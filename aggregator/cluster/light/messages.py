@@ -61,6 +61,7 @@ class Deliver(msgspec.Struct, frozen=True, tag="deliver", omit_defaults=True):
     check_ins: Annotated[list[CheckIn], msgspec.Meta(max_length=CHECK_INS_SENT)] = []
     erasures: Hash | None = None  # the tag of the orders that the caller has; None: it wants none
     occurrences: Annotated[list[Occurrence], msgspec.Meta(max_length=OCCURRENCES_SENT)] = []
+    storage: str = ""  # the name of the trouble for which the caller cannot write its database
 
 
 class Receipt(msgspec.Struct, frozen=True, tag="receipt", omit_defaults=True):

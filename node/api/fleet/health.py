@@ -44,6 +44,23 @@ def find_join_problems(joiner: "Joiner | None") -> list[Finding]:
     return [_problem(f"{NOT_JOINED}: {cause}", remedy) for cause, remedy in troubles]
 
 
+def find_alarms(services: Services) -> list[Finding]:
+    """A lost database, invitations that expire, and light nodes that cannot count."""
+    if not (watch := services.troubles):
+        return []
+    return [
+        *(_problem(each.found, each.remedy, "database") for each in watch.check_loss()),
+        *(_problem(each.found, each.remedy) for each in watch.check_machines()),
+    ]
+
+
+def find_refused_token(services: Services) -> list[Finding]:
+    """A refusal that only a poll has met. Once a run has failed, `status` names it for each repository."""
+    if not services.troubles or Reason.BAD_CREDENTIALS.name in services.issues.github.trouble().values():
+        return []
+    return [_problem(each.found, each.remedy, "token") for each in services.troubles.check_token()]
+
+
 def examine_filers(services: Services) -> list[Finding]:
     """A machine that is cut off cannot tell whether the others create issues."""
     cluster = services.cluster
@@ -165,5 +182,5 @@ def _name(cluster: "Cluster", peers: Iterable[str]) -> str:
     return name_machines(machine_name(cluster.replica.state, peer) for peer in peers)
 
 
-def _problem(found: str, remedy: str) -> Finding:
-    return Finding("machines", "", "problem", found, remedy)
+def _problem(found: str, remedy: str, check: str = "machines") -> Finding:
+    return Finding(check, "", "problem", found, remedy)

@@ -15,7 +15,13 @@ from aggregator.state import is_stopped, kinds
 from aggregator.text import plural, rfc3339
 from node import features
 from node.api.errors.census import count_listed
-from node.api.fleet.health import examine_filers, find_fleet_problems, find_join_problems
+from node.api.fleet.health import (
+    examine_filers,
+    find_alarms,
+    find_fleet_problems,
+    find_join_problems,
+    find_refused_token,
+)
 from node.api.fleet.light_machines import list_all_light, list_latest_light, sum_up_light
 from node.api.fleet.machines import MemberList
 from node.api.fleet.own_status import HOUR, read_own_status
@@ -45,6 +51,7 @@ class StatusQueries(Reader):
         listed = await run_in_slices(count_listed(self._errors))
         problems = find_fleet_problems(cluster, self._clock) if cluster else []
         problems += find_join_problems(self._services.joiner)
+        problems += find_alarms(self._services) + find_refused_token(self._services)
         problems += find_setting_problems(self._services)
         problems += [each for each in examine_filers(self._services) if each.state == "problem"]
         of_jobs = await run_in_slices(find_job_problems(self._services))

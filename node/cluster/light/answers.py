@@ -3,6 +3,7 @@
 import random
 from collections import Counter
 from collections.abc import Callable
+from typing import NamedTuple
 
 import structlog
 from msgspec.structs import replace
@@ -21,6 +22,7 @@ from aggregator.cluster.light.messages import (
     read_request,
 )
 from aggregator.cluster.light.reception import admit_light
+from aggregator.cluster.membership import Member
 from aggregator.cluster.replica import Replica
 from aggregator.reason import Reason
 from aggregator.state import machine_name
@@ -31,10 +33,21 @@ from node.cluster.light.keeper import ParcelKeeper
 from node.cluster.light.occurrences import HandedOccurrences
 from node.cluster.light.pattern_offer import PatternOffer
 from node.cluster.network import Network
-from node.store import StoreError
+from node.store import StoreError, Trouble
 from node.store.occurrences import OccurrenceStore
 
 log = structlog.get_logger("light")
+
+FAILING = 180.0  # seconds for which such a report holds; its node repeats it every minute
+
+
+class FailingStorage(NamedTuple):
+    """A light node cannot write its database."""
+
+    peer: str
+    name: str  # of the host
+    trouble: Trouble
+    heard: float  # elapsed seconds
 
 
 class CallAnswers:
@@ -56,11 +69,22 @@ class CallAnswers:
         self._is_closed = False
         self._recorders: list[RecordCheckIns] = []
         self._occurrences: HandedOccurrences | None = None
+        self._member_listeners: list[Callable[[Member], None]] = []
+        self._failing: FailingStorage | None = None
         self.patterns = PatternOffer(replica.state, is_synced)
 
     def on_check_ins(self, record: RecordCheckIns) -> None:
         """Call `record` with the check-ins of each request, before its answer."""
         self._recorders.append(record)
+
+    def on_member(self, listener: Callable[[Member], None]) -> None:
+        """Call `listener` with the membership of each caller that is accepted."""
+        self._member_listeners.append(listener)
+
+    def find_failing(self) -> FailingStorage | None:
+        """The latest report, while it holds."""
+        last = self._failing
+        return last if last and self._clock.elapsed() - last.heard < FAILING else None
 
     def keep_occurrences(self, store: OccurrenceStore) -> None:
         self._occurrences = HandedOccurrences(store)
@@ -100,6 +124,9 @@ class CallAnswers:
         parcel = admit_light(replica, peer, request, self._clock.now())
         if isinstance(parcel, Reason):
             return self._reject(peer, parcel)
+        for listener in self._member_listeners:
+            listener(parcel.proof.member)
+        self._note_storage(peer, request)
         receipt = Receipt(
             replica.node.origin.incarnation,
             machine_name(replica.state, replica.peer),
@@ -130,6 +157,14 @@ class CallAnswers:
         self.counts.update(pages=len(parcel.pages), uncopied=int(not copied))
         wanted = sorted({*here.wanted, *(there.wanted if there else ())})
         return replace(receipt, copied=copied, refused=here.refused, wanted=wanted)
+
+    def _note_storage(self, peer: str, request: Deliver) -> None:
+        if request.storage:
+            trouble = Trouble.__members__.get(request.storage, Trouble.FAILED)
+            name = request.proof.name or peer
+            self._failing = FailingStorage(peer, name, trouble, self._clock.elapsed())
+        elif self._failing and self._failing.peer == peer:
+            self._failing = None
 
     def _reject(self, peer: str, reason: Reason) -> Rejected:
         self.refused[reason.name] += 1

@@ -6,6 +6,7 @@ from functools import partial
 from typing import TypeVar
 
 import trio
+from msgspec.structs import replace
 
 from aggregator.cluster.light.delivery import fill_requests, is_sign_of_life
 from aggregator.cluster.light.excerpt import ExcerptRequest
@@ -212,6 +213,8 @@ class Conversation:
         request = Deliver(
             proof, file.path, signed, list(samples), excerpt, list(check_ins), held, list(occurrences)
         )
+        if error := self._store.trouble:
+            request = replace(request, storage=error.trouble.name)
         receipt = await self._request(request, Receipt)
         self._allowed = receipt.occurrences
         self._credentials.on_receipt(receipt)

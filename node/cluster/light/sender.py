@@ -90,6 +90,7 @@ class LightSender:
         counts.on_pages(self._on_pages)
         counts.on_new_errors(self._on_new_errors)
         counts.on_samples(self._on_samples)
+        context.store.on_trouble(self._on_store_trouble)
 
     def obey(self, eraser: Eraser) -> None:
         """Ask for orders to erase in each call."""
@@ -138,6 +139,7 @@ class LightSender:
                     or deliveries.count_waiting()
                     or deliveries.has_unsent_loss()
                     or self.check_ins
+                    or self._context.store.trouble
                 ):
                     with trio.move_on_after(LAST_TRY):
                         await self._call()
@@ -189,6 +191,11 @@ class LightSender:
 
     def _on_erased(self, signatures: Collection[str]) -> None:
         self._erased = self._erased.union(signatures).intersection(self._ledger.summaries)
+
+    def _on_store_trouble(self) -> None:
+        """A call brings it to a full node, which can send a notification."""
+        self._schedule.on_change(trio.current_time())
+        self._move_wake_up()
 
     def _move_wake_up(self) -> None:
         self._sleep.deadline = self._schedule.due

@@ -2,7 +2,7 @@
 
 import dataclasses
 
-from node.api.fleet.health import find_fleet_problems, find_join_problems
+from node.api.fleet.health import find_alarms, find_fleet_problems, find_join_problems
 from node.api.fleet.settings import find_setting_problems
 from node.api.queries import find_losses
 from node.api.schemas.status import Finding
@@ -49,6 +49,7 @@ async def examine_node(
         found += advise_light(current, everyone - current, facts.light_machines)
         if facts.light_machines:
             found += await check_second_node(cluster, services.context.clock)
+    found += find_alarms(services)
     found += check_chats(services.notifier.directory(), services.known.shared)
     found += await check_filing(services, offline)
     return found + find_join_problems(services.joiner) + find_setting_problems(services)

@@ -26,7 +26,12 @@ spec:
     spec:
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 90
-      securityContext: {runAsUser: 970, runAsGroup: 970, fsGroup: 970}
+      securityContext:
+        runAsUser: 970
+        runAsGroup: 970
+        fsGroup: 970
+        runAsNonRoot: true
+        seccompProfile: {type: RuntimeDefault}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -36,6 +41,9 @@ spec:
       containers:
         - name: node
           image: error-aggregator         # build the Dockerfile, and push it to your registry
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities: {drop: [ALL]}
           command:
             - sh
             - -ec
@@ -45,14 +53,14 @@ spec:
               touch /data/error-aggregator/config.toml
               # fsGroup opens all files to the group at each mount, and the node refuses such keys.
               chmod -R go= /data/state /data/error-aggregator
-              # The first pod founds the fleet, unless an invitation shows that there is one.
-              until [ -e /data/state/fleet.json ] || [ -s /secrets/invitation ]; do
+              # The first pod founds the fleet, unless an invitation, even an empty one, shows that there is one.
+              until [ -e /data/state/fleet.json ] || [ -e /secrets/invitation ]; do
                 case "$POD" in
                   *-0) aggregator init --name kubernetes ;;
                   *) echo "waiting for the secret error-aggregator-full"; sleep 2 ;;
                 esac
               done
-              if [ -s /secrets/invitation ]; then
+              if [ -e /secrets/invitation ]; then
                 export AGGREGATOR_NETWORK_SEEDS=/dns/error-aggregator/tcp/4718
               fi
               exec aggregator node

@@ -10,12 +10,18 @@ spec:
       restartPolicy: Never
       terminationGracePeriodSeconds: 45   # for the worker, and then 15 seconds for the node
       securityContext:
+        runAsNonRoot: true
+        seccompProfile: {type: RuntimeDefault}
         supplementalGroups: [970]         # may use the node's socket
       initContainers:
         - name: error-aggregator
           image: error-aggregator         # build the Dockerfile, and push it to your registry
           restartPolicy: Always           # a sidecar: it starts before the worker, and stops after it
-          securityContext: {runAsUser: 970, runAsGroup: 970}
+          securityContext:
+            runAsUser: 970
+            runAsGroup: 970
+            allowPrivilegeEscalation: false
+            capabilities: {drop: [ALL]}
           command:
             - sh
             - -ec
@@ -43,7 +49,11 @@ spec:
       containers:
         - name: crawler
           image: crawler:1.4.2
-          securityContext: {runAsUser: 10001, runAsGroup: 10001}  # root could also control the node
+          securityContext:
+            runAsUser: 10001              # root could also control the node
+            runAsGroup: 10001
+            allowPrivilegeEscalation: false
+            capabilities: {drop: [ALL]}
           env:
             - {name: AGGREGATOR_SOCKET, value: /aggregator/run/ingest.sock}
             - {name: AGGREGATOR_SPOOL, value: /aggregator/spool}

@@ -135,7 +135,7 @@ class Pod:
             f"--regid={rights['runAsGroup']}",
             f"--groups={groups}",
         ]
-        return [*command, "setpriv", "--inh-caps=-all", *user]
+        return [*command, "setpriv", "--inh-caps=-all", "--bounding-set=-all", "--no-new-privs", *user]
 
     def _variables(self, container):
         facts = {"metadata.name": self.name}

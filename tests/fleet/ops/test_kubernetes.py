@@ -3,6 +3,7 @@
 import os
 import re
 import shutil
+import subprocess
 import sys
 from contextlib import ExitStack
 
@@ -16,9 +17,43 @@ from tests.fleet.machines import wait_for
 from tests.fleet.pods import EXAMPLES, HOSTS, Cluster, Pod, read_manifests
 
 WORKER = "import aggregator; aggregator.install('crawler'); raise LookupError('no page today')"
-INVITE = re.compile(
-    r"-0 -- (aggregator invite .*) \|\s+kubectl create secret generic (\S+) --from-file=(\w+)="
-)
+MANUAL = (ROOT / "docs" / "autoscaling.md").read_text()
+RENEWAL = re.search(r"```bash\n(store_invitation.*?)```", MANUAL, re.DOTALL)[1]
+# Its invitation is the command that would have made it.
+KUBECTL = """kubectl() {
+    case $1 in
+        exec) shift 3; $INVITE "$@" ;;
+        create) echo "$4 $(cat)" ;;
+        apply) sed 's/^/applied /' ;;
+    esac
+}
+"""
+
+
+def renew_secrets(invite="echo"):
+    """The name and the content of each secret that the manual's lines apply."""
+    script = f"INVITE={invite}\n{KUBECTL}{RENEWAL}"
+    done = subprocess.run(["sh", "-c", script], stdout=subprocess.PIPE, text=True)
+    return re.findall(r"applied (\S+) (.*)", done.stdout)
+
+
+def test_renewal_applies_both_secrets_unless_invite_fails():
+    assert [name for name, _ in renew_secrets()] == ["error-aggregator-full", "error-aggregator-light"]
+    assert renew_secrets(invite="false") == []
+
+
+@pytest.mark.parametrize("name", ["full-nodes.yaml", "light-sidecar.yaml", "kubernetes.yaml"])
+def test_pod_fits_the_level_restricted_or_names_the_level_that_it_needs(name):
+    pod = read_manifests(name)[-1]["spec"]["template"]["spec"]
+    for container in (*pod.get("initContainers", ()), *pod["containers"]):
+        rights = pod["securityContext"] | container["securityContext"]
+        assert rights["runAsNonRoot"]
+        assert rights["runAsUser"] > 0
+        assert rights["seccompProfile"] == {"type": "RuntimeDefault"}
+        assert rights["allowPrivilegeEscalation"] is False
+        assert rights["capabilities"] == {"drop": ["ALL"]}
+    forbidden = {key for volume in pod["volumes"] for key in volume} - {"name", "emptyDir", "secret"}
+    assert bool(forbidden) == ("enforce=privileged" in (EXAMPLES / name).read_text())
 
 
 @pytest.mark.parametrize("name", sorted({each.name for each in EXAMPLES.iterdir()} - {"compose.yaml"}))
@@ -50,12 +85,12 @@ def test_pods_found_a_fleet_that_gets_the_last_error_of_a_job(tmp_path_factory):
         cluster = Cluster(tmp_path_factory.mktemp("k"), stack, service)
         first, second = (Pod(cluster, full, f"full-{n}", HOSTS[n]).start() for n in range(2))
         wait_control(first)
-        steps = INVITE.findall((ROOT / "docs" / "autoscaling.md").read_text())
+        steps = renew_secrets()
         assert len(steps) == 2
-        for command, secret, key in steps:
+        for secret, command in steps:
             invited = first.run(*command.split())
             assert invited.returncode == 0
-            cluster.create_secret(secret, key, invited.stdout)
+            cluster.create_secret(secret, "invitation", invited.stdout)
         control = wait_control(second)
         wait_for(lambda: control.status().peers and control.peers()[0].settled)
         assert first.run("aggregator", "config", "set", "retention.samples", "9d").returncode == 0

@@ -107,6 +107,7 @@ class MemoryStore(Store):
 
     def __init__(self):
         self.path, self.trouble = Path("state.db"), None
+        self._on_trouble = []
         self.db = sqlite3.connect(":memory:", isolation_level=None)
         self.db.executescript(SCHEMA)
 

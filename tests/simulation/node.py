@@ -289,6 +289,7 @@ class VirtualStore(Store):
         self.path = Path("state.db")
         self.trouble = None
         self.node = node
+        self._on_trouble = []
         self._process = node.process
         self._disk = node.disk
         self._turn = FastLock()

@@ -11,6 +11,7 @@ MOVED: dict[str, list[str]] = {
     "api.erase_schemas": ["api.schemas.erase"],
     "api.error_index": ["api.errors.index"],
     "api.errors": ["api.errors.queries"],
+    "api.errors.queries": ["api.errors.rows"],
     "api.filers": ["api.issues.filers"],
     "api.fleet": ["api.fleet.machines"],
     "api.fleet_health": ["api.fleet.health"],

@@ -1,0 +1,293 @@
+"""Builds the row of an error: its counts, state, trend and machines."""
+
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable, Sequence
+from typing import NamedTuple, TypeVar
+
+import msgspec
+from msgspec.structs import replace
+
+from aggregator import limits
+from aggregator.counts.affected import estimate, merge
+from aggregator.counts.catalog import Entry, entry_of
+from aggregator.counts.history import DAY
+from aggregator.counts.summary import Brief
+from aggregator.counts.trend import UNNAMED, Bins, Part, Scope, most_frequent
+from aggregator.issues.due.thresholds import Threshold, find_thresholds, is_ruled
+from aggregator.issues.due.verdict import Verdict
+from aggregator.issues.knowledge import known_brief, signatures_of
+from aggregator.issues.life.filed import is_closed
+from aggregator.issues.triage.lookups import find_assignees, find_log
+from aggregator.reason import Reason
+from aggregator.schedules.entries import find_job
+from aggregator.state import joined
+from aggregator.state.lookups import pattern_of, rules_of
+from aggregator.state.outages import is_outage
+from aggregator.steps import Slowly
+from aggregator.text import rfc3339
+from node.api.errors.index import OwnErrors
+from node.api.errors.occurrences import row_of
+from node.api.errors.progress import Overall, present_reason
+from node.api.errors.search import Matches
+from node.api.errors.timeline import (
+    name_machines,
+)
+from node.api.schemas.errors import (
+    ErrorRow,
+    IssueRef,
+)
+from node.api.services import CommonServices
+
+T = TypeVar("T")
+
+CLOSED = (
+    Reason.CLOSED_QUIET,
+    Reason.JOB_ENDED,
+    Reason.FLAPPING,
+    Reason.NOT_PLANNED,
+    Reason.DUPLICATE_LOST,
+)
+
+
+class Listing(NamedTuple):
+    """The values that all rows of one answer share."""
+
+    scope: Scope
+    bins: Bins
+    machines: str  # see `ErrorFilter.list_machines`
+    names: dict[int, tuple[str, str]]  # peer id and host name of the machines that were read so far
+    matches: Matches = Matches()
+
+
+class Standing(msgspec.Struct, gc=False):
+    """The values that all rows of a canonical group share. To find them takes a look at each merged error."""
+
+    group: str
+    verdict: Verdict
+    issues: list[IssueRef]
+    outage: str
+    pattern: str
+    merged: Brief | None  # the counts of all its errors, while they are below the threshold
+    is_closed: bool
+    counted: int | None = None  # see `ErrorRow`; the first row that needs it sets it
+    thresholds: list[Threshold] | None = None  # under the rules; None: not looked up yet
+    overall: Overall = Overall({})
+    assignees: list[str] = []
+
+
+class RowBuilder:
+    def __init__(self, services: CommonServices, errors: OwnErrors) -> None:
+        self._known, self._state = services.known, services.known.shared
+        self._clock, self._index = services.context.clock, errors
+
+    def list_entries(
+        self, entries: Iterable[Entry], listing: Listing, convert: Callable[[ErrorRow], T]
+    ) -> Slowly[list[T]]:
+        notable = self._index.notable()
+        rows: list[T] = []
+        standings: dict[str, Standing] = {}
+        outages: dict[str, Overall] = {}
+        for entry in entries:
+            yield
+            group = self._index.canonical(entry.group)
+            if group not in standings:
+                is_rare = entry.group not in notable and entry.signature in self._known.ledger
+                is_rare = is_rare and not is_ruled([entry.signature], self._known)
+                verdicts = (
+                    [self._index.judge_rare(group)] if is_rare else (yield from self._index.judge(group))
+                )
+                standings[group] = self._find_standing(group, verdicts)
+                if not is_rare:
+                    yield from self._add_progress(standings[group], outages)
+            for row in (yield from self._rows([entry.signature], standings[group], listing)):
+                row = yield from self._with_trend(row, entry, listing)
+                rows.append(convert(_with_matches(row, entry, listing.matches)))
+        return rows
+
+    def _with_machines(
+        self, row: ErrorRow, ids: Collection[int], count: int, listing: Listing
+    ) -> Slowly[ErrorRow]:
+        names, ids = listing.names, ids if listing.machines == "all" or count == 1 else ()
+        names |= yield from name_machines((each for each in ids if each not in names), self._known)
+        named = [names[each] for each in ids if each in names]
+        nodes, machines = sorted(peer for peer, _ in named), sorted(name for _, name in named)
+        return replace(row, nodes=nodes, machines=machines, machine_count=count)
+
+    def _with_trend(self, row: ErrorRow, entry: Entry, listing: Listing) -> Slowly[ErrorRow]:
+        ledger, scope = self._known.ledger, listing.scope
+        summary = ledger.summaries.get(entry.signature)
+        if summary and not entry.members and scope == Scope(scope.start, scope.service):
+            times = scope.times_of(summary, ledger.since)
+        else:
+            row, times = yield from self._with_parts(row, entry, listing)
+        return replace(
+            row,
+            matched=sum(count for _, count in times),
+            trend=listing.bins.spread(times),
+            new=entry.first > self._clock.now() - DAY,
+            rise=entry.rise,
+            first_release=entry.first_release,
+        )
+
+    def _with_parts(
+        self, row: ErrorRow, entry: Entry, listing: Listing
+    ) -> Slowly[tuple[ErrorRow, list[tuple[float, int]]]]:
+        """The row with all its members, and the times and counts that match the filter."""
+        scope, parts = listing.scope, list[Part]()
+        has_machines = bool(entry.members) and listing.machines != "none"
+        for signature in entry.members or [entry.signature]:
+            yield
+            parts += scope.read(
+                signature, self._known.ledger, self._known.history, machines=has_machines
+            )
+        selected, is_exact = scope.select(parts)
+        if has_machines:
+            ids = {each for part, _ in selected for each in part.shares} - {UNNAMED}
+            ids = ids if scope.machines is None else ids & scope.machines
+            row = yield from self._with_machines(row, ids, len(ids), listing)
+        if entry.members:
+            services, environments, affected = Counter[str](), Counter[str](), b""
+            for part, count in selected:
+                services[part.service] += count
+                environments.update(part.counted.environments)
+                affected = merge(affected, part.counted.affected)
+            del services[""]
+            ever = self._known.ledger.brief(entry.members, ever=True)
+            row = replace(
+                row,
+                members=len(entry.members),
+                at_least=bool(ever and ever.at_least),
+                services=most_frequent(services),
+                environments=most_frequent(environments),
+                affected=estimate(affected),
+                severity=limits.SEVERITIES[entry.severity],
+                first_seen=rfc3339(entry.first),
+                last_seen=rfc3339(entry.last),
+            )
+        return replace(row, exact=is_exact), [(part.at, count) for part, count in selected]
+
+    def find_entry(self, signature: str) -> Entry | None:
+        summary = self._known.history.summary(signature)
+        return summary and entry_of(signature, summary, self._clock.now())
+
+    def list_group(
+        self, signatures: Iterable[str], group: str, verdicts: Sequence[Verdict], listing: Listing
+    ) -> Slowly[list[ErrorRow]]:
+        rows: list[ErrorRow] = []
+        standing = self._find_standing(group, verdicts)
+        yield from self._add_progress(standing, {})
+        for row in (yield from self._rows(signatures, standing, listing)):
+            if entry := self.find_entry(row.signature):
+                rows.append((yield from self._with_trend(row, entry, listing)))
+        return rows
+
+    def _find_standing(self, group: str, verdicts: Sequence[Verdict]) -> Standing:
+        issues = self._index.issues_of(group, [each.repository for each in verdicts if each.repository])
+        outage = group if is_outage(group) else self._index.outage_of(group, verdicts[0].repository)
+        is_held = verdicts[0].reason is Reason.BELOW_THRESHOLD and len(joined(self._state, group)) > 1
+        pattern = pattern_of(self._state, group)
+        return Standing(
+            group=group,
+            verdict=verdicts[0],
+            issues=issues,
+            outage=outage,
+            pattern=pattern.name if pattern and not pattern.split else "",
+            merged=self._known.ledger.brief(signatures_of(group, self._known)) if is_held else None,
+            is_closed=verdicts[0].reason in CLOSED
+            or any(is_closed(self._state, outage or group, each.repository) for each in issues[:1]),
+        )
+
+    def _add_progress(self, standing: Standing, outages: dict[str, Overall]) -> Slowly[None]:
+        """Bring it up to the present counts. `outages`: those that this answer has judged."""
+        whole, verdict = self._index.whole_of(standing.group), standing.verdict
+        standing.overall = outages.get(whole) or (yield from self._index.find_progress(whole))
+        if is_outage(whole):
+            outages[whole] = standing.overall
+        logins = (find_assignees(self._state, whole, each.repository) for each in standing.issues)
+        standing.assignees = list(dict.fromkeys(login for each in logins for login in each))
+        progress = standing.overall.by_repository.get(verdict.repository)
+        if progress and verdict.state == "filed":
+            was_reopened = bool(find_log(self._state, whole, verdict.repository).deeds)
+            reason = present_reason(verdict.reason, progress, was_reopened)
+            standing.verdict = verdict._replace(reason=reason)
+            if reason is not verdict.reason:
+                standing.is_closed = is_closed(self._state, whole, verdict.repository)
+
+    def _rows(
+        self, signatures: Iterable[str], standing: Standing, listing: Listing
+    ) -> Slowly[list[ErrorRow]]:
+        """The known ones of these signatures. All belong to the same canonical group."""
+        group, issues, outage, merged = standing.group, standing.issues, standing.outage, standing.merged
+        rows: list[ErrorRow] = []
+        ledger, history, _ = self._known
+        for signature in signatures:
+            count, ever = ledger.count(signature), ledger.brief([signature], ever=True)
+            summary = history.summary(signature)
+            known = yield from (ledger if count else history).total([signature])
+            if not (known and ever and summary):
+                continue
+            is_job = known.ended and not outage
+            if is_job and standing.counted is None:
+                month = yield from known_brief(group, self._known)
+                standing.counted = month.count if month else 0
+            row = ErrorRow(
+                signature=signature,
+                group=group,
+                title=known.title,
+                count=count,
+                total=ever.count,
+                nodes=[],
+                machines=[],
+                services=dict(known.services),
+                releases=dict(known.releases),
+                environments=dict(known.environments),
+                affected=min(estimate(known.affected), ever.count),
+                first_seen=rfc3339(summary.first),
+                last_seen=rfc3339(summary.last),
+                severity=limits.SEVERITIES[known.severity],
+                threshold=self._index.threshold_of(merged or known, group),
+                state=standing.verdict.state,
+                reason=standing.verdict.reason.name,
+                issue=issues[0] if issues else None,
+                repository=standing.verdict.repository,
+                further_issues=issues[1:],
+                outage=outage,
+                counted=(standing.counted or 0) if is_job else 0,
+                merged_count=merged.count if merged else 0,
+                closed=standing.is_closed,
+                resolved=standing.overall.is_resolved,
+                regression=standing.overall.is_regression,
+                assignees=standing.assignees,
+                pattern=standing.pattern,
+                at_least=ever.at_least,
+            )
+            if rules_of(self._state).all:
+                row = yield from self._with_rules(row, standing)
+            if listing.machines != "none":
+                row = yield from self._with_machines(row, *(yield from history.machines(known)), listing)
+            rows.append(row)
+        return rows
+
+    def _with_rules(self, row: ErrorRow, standing: Standing) -> Slowly[ErrorRow]:
+        """The row with the threshold that is nearest under the rules."""
+        known, verdict, policy = self._known, standing.verdict, self._index.policy
+        if standing.thresholds is None:
+            signatures, standing.thresholds = signatures_of(standing.group, known), []
+            if is_ruled(signatures, known) and not find_job(self._state, standing.group):
+                services = policy.routed_to(verdict.repository)
+                standing.thresholds = yield from find_thresholds(signatures, known, policy, services)
+        count = row.counted or row.merged_count or row.count
+        if not standing.thresholds:
+            return replace(row, excluded=count) if verdict.reason is Reason.EXCLUDED else row
+        nearest = standing.thresholds[0]
+        excluded = max(count - nearest.total.count, 0) if verdict.state == "new" else 0
+        return replace(row, threshold=nearest.needed, excluded=excluded)
+
+
+def _with_matches(row: ErrorRow, entry: Entry, matches: Matches) -> ErrorRow:
+    signatures = entry.members or [entry.signature]
+    if not matches.has_occurrence(entry):
+        return replace(row, exact=False) if matches.is_partial(entry) and row.matched > 1 else row
+    matching, kept = matches.findings.count(signatures)
+    rows = [row_of(each) for each in matches.findings.headings if each.signature in signatures]
+    return replace(row, exact=False, occurrences=rows, kept_matching=matching, kept=kept)

@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 from aggregator.output import forms, wrappers
 from aggregator.output.forms import Form
+from aggregator.output.line_ends import trim_end
 from aggregator.output.noise import is_harmless, is_vague
 
 ROUTINE = 10  # a line that a job prints so often did not stop it
@@ -35,14 +36,18 @@ class NumberedLine(NamedTuple):
 
     @property
     def content(self) -> str:
-        """The text as the program wrote it."""
+        return trim_end(self.padded)
+
+    @property
+    def padded(self) -> str:
+        """The text as the program wrote it. Trailing spaces show where rich has broken a stack trace."""
         return self.unwrapped.text if self.unwrapped else wrappers.remove_prefix(self.text)
 
     @property
     def prefixed(self) -> str:
         """The content after a prefix that names its source, also if the wrapper is JSON."""
-        is_plain = self.text.endswith(self.content) and not (self.source and self.text.startswith("{"))
-        return self.text if is_plain else f"{self.source}: {self.content}"
+        is_plain = self.text.endswith(self.padded) and not (self.source and self.text.startswith("{"))
+        return self.text if is_plain else f"{self.source}: {self.padded}"
 
     @property
     def bare(self) -> str:

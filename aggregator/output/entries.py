@@ -13,6 +13,7 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from aggregator.output import dask
+from aggregator.output.line_ends import trim_end
 from aggregator.output.log_line import LogLine, may_be_error, read_log_line
 from aggregator.output.noise import is_other, says_error
 from aggregator.output.prefixes import split_sources
@@ -67,6 +68,7 @@ def is_uncaught(trace: Trace) -> bool:
 @lru_cache(maxsize=32)  # findings share their earlier lines
 def read_head(line: str) -> LogLine | None:
     """The first line of an entry. A leading time or name is the logger's own, or that of an unknown wrapper."""
+    line = trim_end(line)
     bare = remove_time(line)
     is_wrapper = bare != line and (bare.startswith('{"') or remove_time(bare) != bare)
     first, second = (bare, line) if is_wrapper else (line, bare)
@@ -97,9 +99,10 @@ class Gatherer:
     def __init__(self, lines: Sequence[Line], taken: set[int], match: Sequence[str]) -> None:
         self._lines, self._taken, self._match = lines, set(taken), match
         self._timeless = remove_times([line.text for line in lines])
-        self._texts = [text[3:] if text[:3] in _PRIORITIES else text for text in self._timeless]
+        self._padded = [text[3:] if text[:3] in _PRIORITIES else text for text in self._timeless]
         for index in taken:
-            self._texts[index] = ""
+            self._padded[index] = ""
+        self._texts = list(map(trim_end, self._padded))
         self._logged: dict[int, LogLine] = {}
         self._learned: dict[
             str, list[int]
@@ -133,7 +136,7 @@ class Gatherer:
         places = [index for index in range(len(self._texts)) if index not in foreign]
         traces = [
             trace._replace(numbers=[places[number] for number in trace.numbers])
-            for trace in find_traces([self._texts[index] for index in places], is_running=True)
+            for trace in find_traces([self._padded[index] for index in places], is_running=True)
             # Without frames, it is prose that begins with `at`.
             if trace.raised.frames or trace.raised.type.endswith(("SyntaxError", "IndentationError"))
         ]

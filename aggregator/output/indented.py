@@ -5,7 +5,7 @@ import re
 from aggregator.output.python import HEADERS, LINKS
 from aggregator.output.raised import AT
 
-_START = re.compile(r"^[ \t]{1,60}+(?=Traceback \(most recent(?: call(?: last\):)?)? *+$)")
+_START = re.compile(r"^[ \t]{1,60}+(?=Traceback \(most recent(?: call(?: last\):)?)?\s*+$)")
 _RAISED = re.compile(
     r"^(?:\w{1,99}\.){0,9}(?:[A-Z]\w{0,99}:(?: |$)|\w{0,99}(?:[Ee]rror|Interrupt)(?::|$))"
 )
@@ -24,7 +24,7 @@ def restore(lines: list[str], start: int) -> list[str]:
         if line.strip() and (not line.startswith(margin) or AT.match(line)):
             break
         block.append(line[len(margin) :].rstrip())
-    return _join_broken(block) if lines[start].endswith(" ") else block
+    return _join_broken(block) if lines[start][-1].isspace() else block
 
 
 def _join_broken(block: list[str]) -> list[str]:

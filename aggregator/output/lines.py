@@ -3,15 +3,14 @@
 import codecs
 import re
 
+from aggregator.output.line_ends import ESCAPES, LineEnds
+
 LINE_BYTES = 64 * 1024  # the rest of a line is dropped; a line of JSON may hold a whole stack trace
 END_BYTES = 4_096  # of a longer line of JSON, because its level may come last
 TAIL_BYTES = 512 * 1024  # Java prints 1,024 frames for each exception
 TAIL_LINES = 5_000
 
 _UTF16 = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
-_ESCAPES = re.compile(
-    r"\x1b(?:\[[0-9;:?]{0,64}[A-Za-z]|\][^\x07\x1b]{0,1024}(?:\x07|\x1b\\)|[()][A-Z0-9])"
-)
 _FIELD = re.compile(r', ?"[\w.@\-]{1,64}+":')
 _BAR = re.compile(r"\d ?%|\d/\d|(?:it|B)/s|^\W*+$")
 _AFTER_BAR = re.compile(r"^[^|]{0,99}%\|[^|]{0,300}\|[^\]]{0,200}\](?=\S)")  # tqdm does not end its line
@@ -20,7 +19,7 @@ _AFTER_BAR = re.compile(r"^[^|]{0,99}%\|[^|]{0,300}\|[^\]]{0,200}\](?=\S)")  # t
 def clean(line: str) -> str:
     """`line` without colours, and without the progress bars that it has overwritten."""
     if "\x1b" in line:
-        line = _ESCAPES.sub("", line)
+        line = ESCAPES.sub("", line)
     if "\r" in line:
         parts = line.rstrip("\r").split("\r")
         line = (
@@ -28,16 +27,19 @@ def clean(line: str) -> str:
         )
     if "%|" in line:
         line = _AFTER_BAR.sub("", line)
+    if line.startswith("\u00a0"):  # a stack trace that was copied from a web page
+        line = line.replace("\u00a0", " ")
     return line.removeprefix("\ufeff")
 
 
 class LineSplitter:
-    """Returns one clean line for each `\\n`. It reads UTF-8, UTF-16 with a BOM, and any other line as Latin-1."""
+    """Returns clean lines. It reads UTF-8, UTF-16 with a BOM, and any other line as Latin-1."""
 
     def __init__(self, line_bytes: int = LINE_BYTES) -> None:
         self._most = line_bytes
         self._rest = b""
         self._is_first = True
+        self._ends = LineEnds()
         self._wide: codecs.IncrementalDecoder | None = None
 
     def feed(self, data: bytes) -> list[str]:
@@ -48,7 +50,8 @@ class LineSplitter:
                 self._wide = codecs.getincrementaldecoder("utf-16")("replace")
         if self._wide:
             data = self._wide.decode(data).encode()
-        *lines, rest = (self._rest + data).split(b"\n")
+        mended = self._ends.mend(self._rest.decode("latin-1"), data.decode("latin-1"))  # keeps each byte
+        *lines, rest = mended.encode("latin-1").split(b"\n")
         self._rest = self._cut(rest)
         self._is_first = self._is_first and not lines
         return [

@@ -46,7 +46,7 @@ def _learn(lines: Sequence[str]) -> list[re.Pattern[str]]:
     for index, line in enumerate(lines):
         if not ("at " in line or "Traceback " in line or "goroutine " in line or ":in " in line):
             continue
-        found = _KNOWN_LINE.search(line, 0, 3 * PREFIX_CHARS)
+        found = _KNOWN_LINE.search(line.rstrip(), 0, 3 * PREFIX_CHARS)
         prefix = line[: found.start()] if found else ""
         if not found or len(prefix) > PREFIX_CHARS or _NO_PREFIX.match(prefix):
             continue

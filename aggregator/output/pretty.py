@@ -68,7 +68,9 @@ def _read_message(lines: Numbered, index: int, indent: int, width: int, plain: N
     while index < len(lines):
         line, above = lines[index][1][indent:], lines[index - 1][1]
         is_full = len(above.rstrip()) + 1 + len(line.partition(" ")[0]) > width >= len(above.rstrip())
-        if parts and not (line[:1].strip() and is_full and (above.endswith(" ") or len(above) == width)):
+        if parts and not (
+            line[:1].strip() and is_full and (above[-1:].isspace() or len(above) == width)
+        ):
             break
         parts.append(line.rstrip())
         index += 1

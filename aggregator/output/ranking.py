@@ -351,7 +351,7 @@ def find_trace(lines: Sequence[NumberedLine], is_running: bool = False) -> Trace
     sources = {line.source for line in lines}
     if len(sources) != 1:
         return find_last_trace([line.prefixed for line in lines], is_running=is_running)
-    trace = find_last_trace([line.content for line in lines], is_running=is_running)
+    trace = find_last_trace([line.padded for line in lines], is_running=is_running)
     return trace and trace._replace(source=(sources.pop() + trace.source).strip())
 
 

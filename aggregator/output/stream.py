@@ -34,7 +34,8 @@ class LogReader:
         self.count = 0  # lines so far
         self._settled = 0
         self.has_understood = False  # a line had a level, a stack trace or a text of `match`
-        self._match = tuple(match)
+        # A text that was copied from a web page may have no-break spaces.
+        self._match = (*match, *(" ".join(each.split()) for each in match if "\u00a0" in each))
         self._unwrapper = Unwrapper()
         self._lines: list[Line] = []
         self._numbers: list[int] = []  # of each line; 0 if it belongs to a returned finding

@@ -18,6 +18,7 @@ from aggregator.output import (
     ruby,
     rust,
 )
+from aggregator.output.line_ends import split_lines, trim_end
 from aggregator.output.lines import TAIL_LINES, clean
 from aggregator.output.noise import is_aftermath
 from aggregator.output.prefixes import Numbered, split_sources
@@ -72,7 +73,7 @@ def find_last_trace(lines: Sequence[str], *, is_running: bool = False) -> Trace 
 
 def read_text(text: str) -> Raised | None:
     """The exception in the `stack_trace` of a record."""
-    lines = shorten(text.rsplit("\n", TAIL_LINES)[-TAIL_LINES:])
+    lines = shorten(split_lines(text)[-TAIL_LINES:])
     trace = find_last_trace([clean(line) for line in lines])
     return trace.raised if trace else None
 
@@ -119,7 +120,8 @@ def _choose(traces: list[Trace]) -> Trace | None:
 
 
 def _read_source(source: str, numbered: Numbered, is_running: bool) -> Iterator[Trace]:
-    lines = [line for _, line in numbered]
+    # The padding of an indented traceback shows that rich has broken its lines.
+    lines = [line if indented.is_start(line) else trim_end(line) for _, line in numbered]
     found = list(_scan(lines, is_running))
     for index, (raised, start, end, after) in enumerate(found, 1):
         following = found[index][1] if index < len(found) else len(lines)

@@ -9,6 +9,7 @@ import re
 from collections.abc import Iterable, Sequence
 from typing import Any, NamedTuple
 
+from aggregator.output.line_ends import split_lines
 from aggregator.output.lines import LineSplitter, clean
 
 DEPTH = 6  # of nested wrappers
@@ -105,8 +106,8 @@ class Unwrapper:
             if line.startswith(self._margin.text):
                 return self._open(self._margin._replace(text=line[len(self._margin.text) :]), 1)
             self._margin = Line("", "")
-        if line.startswith("==> ") and line.endswith(" <=="):
-            self._file = line[4:-3][-SOURCE_CHARS:]
+        if line.startswith("==> ") and line.rstrip().endswith(" <=="):
+            self._file = line.rstrip()[4:-3][-SOURCE_CHARS:]
             return []
         return self._open(Line(f"{source} {self._file}" if source else self._file, line), 0)
 
@@ -148,7 +149,7 @@ class Unwrapper:
     def _split(self, entry: Line, depth: int) -> list[Line]:
         lines: list[Line] = []
         priority = entry.priority
-        for text in entry.text.split("\n"):
+        for text in split_lines(entry.text):
             lines += self._open(Line(entry.source, clean(text), priority), depth)
             priority = NO_PRIORITY  # the further lines are no errors of their own
         return lines
@@ -190,7 +191,7 @@ def remove_times(lines: Sequence[str]) -> Sequence[str]:
     bare: list[str] = []
     for line in lines:
         found = _TIME.match(line)
-        if line and not found:
+        if not found and line.strip():
             return lines
         bare.append(line[found.end() :] if found else line)
     return bare

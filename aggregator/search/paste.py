@@ -5,6 +5,7 @@ from typing import NamedTuple
 from unicodedata import normalize
 
 from aggregator.output.entries import read_head
+from aggregator.output.line_ends import split_lines
 from aggregator.output.lines import clean
 from aggregator.output.raised import flatten
 from aggregator.output.stream import LogReader
@@ -74,7 +75,7 @@ def mask(message: str) -> str:
 
 def read_paste(given: str) -> Slowly[Paste]:
     plain = _ESCAPE.sub("", restore_title(unwrap(given)))
-    lines = [clean(line) for line in plain.split("\n") if not line.startswith("```") or " " in line]
+    lines = [clean(line) for line in split_lines(plain) if not line.startswith("```") or " " in line]
     text, messages = "\n".join(lines), list[list[str]]()
     is_loose = is_pasted(given)
     found = (yield from _find_messages(lines)) if is_loose else []

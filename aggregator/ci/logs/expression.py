@@ -15,6 +15,10 @@ TRIES = 3
 EXPANDED_ITEMS = 100_000  # `regex` compiles `a{3}` as `aaa`, without a time limit
 
 _ITEM = re.compile(r"(?s)\\N\{[\w \-]{1,99}\}|\\.|\{(?=[\d,])(\d{0,10})(?:,\d{0,10})?\}|.")
+# Text that was copied from a web page or a chat has characters that look like a space, or like nothing.
+_BLANKS = dict.fromkeys("\u00a0\u2007\u2009\u202f", " ") | dict.fromkeys("\u200b\u2060\ufeff", "")
+_PLAIN = str.maketrans(_BLANKS)
+_SET_OR_CHAR = re.compile(r"(?s)\[\^?\]?(?:\\.|[^\\\]]){0,999}+\]|\\?.")
 
 
 class Expression:
@@ -31,11 +35,18 @@ class Expression:
         self._reserve = RESERVE_SECONDS
         try:
             re.compile(text)
-            self._compiled = regex.compile("" if self.why_disabled else _escape_braces(text))
+            self._compiled = regex.compile(
+                "" if self.why_disabled else _escape_braces(_widen_blanks(text))
+            )
         except (re.error, regex.error, OverflowError, RecursionError) as error:
             raise ValueError(str(error)) from None
 
     def search(self, line: str) -> bool:
+        """A no-break space counts as a space, both in the line and in the expression."""
+        plain = line if line.isascii() else line.translate(_PLAIN)
+        return self._search_in_time(line) or (plain != line and self._search_in_time(plain))
+
+    def _search_in_time(self, line: str) -> bool:
         for _ in range(TRIES):
             if self.why_disabled:
                 break
@@ -59,6 +70,19 @@ class Expression:
             return bool(self._compiled.search(line, timeout=SEARCH_SECONDS, concurrent=False))
         except (TimeoutError, MemoryError):
             return None
+
+
+def _widen_blanks(text: str) -> str:
+    """An odd space also matches a plain one, or an end of the line. Sets such as `[a-z]` stay as they are."""
+
+    def widen(item: re.Match[str]) -> str:
+        char = item[0][-1]
+        if char not in _BLANKS:
+            return item[0]
+        return f"(?:[{char} ]|^|$)" if _BLANKS[char] else f"(?:[{char}]?)"
+
+    # Without a word, the expression looks for these very characters.
+    return _SET_OR_CHAR.sub(widen, text) if any(map(str.isalpha, text)) else text
 
 
 def _escape_braces(text: str) -> str:

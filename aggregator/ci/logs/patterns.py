@@ -1,6 +1,7 @@
 """The operator's own patterns for CI logs: a TOML file with one table for each category."""
 
 import json
+import re
 import shlex
 import tomllib
 from collections.abc import Callable
@@ -45,9 +46,17 @@ def read_named_patterns(text: str) -> dict[str, Pattern]:
     """By the name of the table. Raises `ValueError`."""
     try:
         tables = tomllib.loads(text.removeprefix("\ufeff"))
-    except tomllib.TOMLDecodeError as error:
-        raise ValueError(f"not valid TOML: {error}; put each pattern in 'single quotes'") from None
+    except (tomllib.TOMLDecodeError, RecursionError) as error:
+        raise ValueError(f"not valid TOML: {error}; {_advise(text, str(error))}") from None
     return {name: read_pattern(name, table) for name, table in tables.items()}
+
+
+def _advise(text: str, error: str) -> str:
+    place = re.search(r"\(at line (\d+), column \d+\)$", error)
+    line = text.split("\n")[int(place[1]) - 1 if place else -1]
+    if line.rstrip("\r").expandtabs().isprintable():
+        return "put each pattern in 'single quotes'"
+    return "the line has an invisible character, such as a no-break space: type it again"
 
 
 def read_pattern(name: str, table: object) -> Pattern:

@@ -7,6 +7,7 @@ import time
 import pytest
 
 from aggregator.ci.logs.expression import Expression
+from aggregator.ci.logs.patterns import read_patterns
 
 
 @pytest.mark.parametrize("cpu_time", [None, time.thread_time])
@@ -47,3 +48,27 @@ def test_huge_repeat_is_not_compiled(text):
 def test_braces_mean_the_same_as_in_re(text):
     for line in ("", "x{e}", "${i}", "$", "aa", "b", "a{}", "1"):
         assert Expression(text).search(line) == bool(re.search(text, line))
+
+
+@pytest.mark.parametrize(
+    ("text", "line", "matches"),
+    [
+        ("seat\u00a0\\d+\u202fis taken", "seat 4 is taken", True),
+        ("\u00a0seat\u200b taken\u00a0", "seat taken", True),
+        ("seat\\\u00a0+taken", "seat  taken", True),
+        ("seat taken", "seat\u00a0taken", True),
+        ("seat\u00a0taken", "seat\u00a0taken", True),
+        ("seat\u00a0taken", "seattaken", False),
+        (r"seat\xa0taken", "seat\u00a0taken", True),
+        (r"seat\xa0taken", "seat taken", False),
+        ("seat[\u00a0-\u00ff]", "seats", False),
+        ("\u00a0", "seat taken", False),
+    ],
+)
+def test_no_break_space_counts_as_a_space(text, line, matches):
+    assert Expression(text).search(line) is matches
+
+
+def test_no_break_space_outside_the_quotes_is_named():
+    with pytest.raises(ValueError, match=r"line 2.*no-break space"):
+        read_patterns("[seats]\npattern =\u00a0'taken'\n")

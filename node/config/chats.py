@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from node.config.load import Loaded, find_credential
 from node.config.schema import CHAT_NAME, CHATS
-from node.config.typed import decode_file
+from node.config.typed import read_saved_text
 from node.config.values import ChatAddresses, Secret
 
 KEY, CREDENTIAL = "notify.chats", "notify-chats"
@@ -35,7 +35,7 @@ def find_named_chats(loaded: Loaded, environment: Mapping[str, str]) -> tuple[di
     }
     path = find_credential(environment, CREDENTIAL)
     try:
-        given, trouble = _parse(decode_file(path.read_bytes(), "replace") if path else "")
+        given, trouble = _parse(read_saved_text(path, "replace") if path else "")
     except OSError as error:
         return chats, f"cannot read the {SOURCE} ({error.strerror})"
     chats |= given

@@ -20,7 +20,7 @@ from aggregator.redact import REDACTED, redact_command, redact_text
 from aggregator.text import brief
 from aggregator.times import is_bare_number
 from node.config.schema import SECTIONS, SETTINGS, Config, Setting, value_of
-from node.config.typed import clean_value, decode_file, explain_line
+from node.config.typed import FileTooLargeError, clean_value, explain_line, read_saved_text
 from node.config.values import Duration, Secret, decode, to_toml
 from node.upgrade import settings as old
 
@@ -145,7 +145,9 @@ def standard_files(environment: Mapping[str, str]) -> tuple[Path, Path]:
 def read_text(path: Path) -> str:
     """The text of a settings file. Raises `ConfigError`."""
     try:
-        return decode_file(path.read_bytes())
+        return read_saved_text(path)
+    except FileTooLargeError as error:
+        raise ConfigError(str(error)) from None
     except OSError as error:
         raise ConfigError(
             f"{path}: cannot read this file ({error.strerror}). Check the path and its mode"

@@ -3,19 +3,16 @@
 from pathlib import Path
 
 from node.config.load import ConfigError
-from node.config.typed import decode_file
-
-FILE_BYTES = 1024 * 1024
+from node.config.typed import FILE_BYTES as FILE_BYTES
+from node.config.typed import FileTooLargeError, read_saved_text
 
 
 def read_small_file(path: Path) -> str:
     """Raises `ConfigError`."""
     try:
-        with path.open("rb") as file:
-            data = file.read(FILE_BYTES + 1)
-        if len(data) > FILE_BYTES:
-            raise ConfigError(f"{path}: is larger than 1 MiB. Check that it is the right file")
-        return decode_file(data)
+        return read_saved_text(path)
+    except FileTooLargeError as error:
+        raise ConfigError(str(error)) from None
     except OSError as error:
         raise ConfigError(
             f"{path}: cannot read this file ({error.strerror}). Check its name and mode"

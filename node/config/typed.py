@@ -4,8 +4,10 @@ Only forms with one possible meaning are changed. Everything else stays as it is
 """
 
 import codecs
+import errno
 import re
 from collections.abc import Mapping
+from pathlib import Path
 from typing import Annotated, Any, Literal, cast, get_args, get_origin
 
 from aggregator.client.settings import NO, YES, trim
@@ -20,12 +22,30 @@ from node.config.schema import (
     Text,
 )
 
+FILE_BYTES = 1024 * 1024
 MARKS = (  # the mark of UTF-32 begins with that of UTF-16
     ((codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE), "utf-32"),
     ((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE), "utf-16"),
 )
 GITHUB = r"(?i)(?:(?:https?|ssh|git)://)?(?:git@|www\.)?github\.com[/:]([^/]+/[^/?#]+)(?:[/?#]\S*)?"
 SYNONYMS = {"warn": "warning"}
+
+
+class FileTooLargeError(OSError):
+    def __init__(self, path: Path) -> None:
+        super().__init__(errno.EFBIG, "it is larger than 1 MiB", str(path))
+
+    def __str__(self) -> str:
+        return f"{self.filename}: is larger than 1 MiB. Check that it is the right file"
+
+
+def read_saved_text(path: Path, errors: str = "strict") -> str:
+    """The text of a small file. Raises `FileTooLargeError`, any other `OSError`, and `UnicodeDecodeError`."""
+    with path.open("rb") as file:
+        data = file.read(FILE_BYTES + 1)  # a device or a pipe has no size to check
+    if len(data) > FILE_BYTES:
+        raise FileTooLargeError(path)
+    return decode_file(data, errors)
 
 
 def decode_file(data: bytes, errors: str = "strict") -> str:

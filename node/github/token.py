@@ -18,7 +18,7 @@ import trio
 
 from aggregator.client.settings import trim
 from node.config.load import find_credential
-from node.config.typed import decode_file
+from node.config.typed import FileTooLargeError, read_saved_text
 from node.config.values import Secret
 
 TOKEN_CREDENTIAL = "github-token"  # noqa: S105  # names of systemd credentials
@@ -139,7 +139,9 @@ def _token(source: str, text: str) -> GitHubToken | None:
 
 def _read(path: Path) -> str:
     try:
-        return decode_file(path.read_bytes(), "replace")
+        return read_saved_text(path, "replace")
+    except FileTooLargeError as error:
+        raise TokenError(str(error)) from None
     except OSError as error:
         raise TokenError(
             f"{path}: cannot be read ({error.strerror}); make it readable by this user"

@@ -12,7 +12,7 @@ from node.ci.settings import scope_of
 from node.cli.command import PROBLEM, Answer, Cli, Problem
 from node.cli.settings.fleet_settings import in_force, read_fleet
 from node.cli.tables import safe
-from node.config.typed import decode_file
+from node.config.typed import FileTooLargeError, read_saved_text
 
 FOLDER = ".github/workflows"
 MAKE = f"aggregator ci template > {FOLDER}/report.yml"
@@ -95,7 +95,7 @@ def read_workflow(file: Path) -> Workflow | None:
     """None: the file is empty, like the one into which a shell is about to write the template."""
     path = f"{FOLDER}/{file.name}"
     try:
-        text = decode_file(file.read_bytes())
+        text = read_saved_text(file)
         parsed = ParsedWorkflow(text)
         if parsed.repeated:
             raise Unsuitable(f"it has the key `{parsed.repeated[0][-1]}` twice")
@@ -107,6 +107,8 @@ def read_workflow(file: Path) -> Workflow | None:
             reports = as_list(msgspec.convert(header.on["workflow_run"], Trigger).workflows)
     except EmptyWorkflow:
         return None
+    except FileTooLargeError as error:
+        raise Problem(safe(str(error))) from None
     except (Unsuitable, ValueError, msgspec.ValidationError) as error:
         raise Problem(
             f"{safe(path)} is not a valid workflow: {safe(' '.join(str(error).split()))}"

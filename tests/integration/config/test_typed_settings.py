@@ -8,11 +8,17 @@ import pytest
 
 from aggregator.client.api import disabled
 from aggregator.client.settings import Settings
+from node.ci.cli.template import read_workflow
+from node.ci.patterns import load_patterns
 from node.cli.command import Problem
 from node.cli.fleet import join
 from node.config import SETTINGS, ConfigError, load, places, value_of
+from node.config.chats import find_named_chats
 from node.config.edit import set_values
-from node.github.token import find_token
+from node.config.load import SetupError
+from node.config.schema import Pulls
+from node.github.token import TokenError, find_token
+from node.pulls.agent.models import KEY_CREDENTIAL, find_models
 from tests.unit.people import line, token
 
 SPELLINGS = [
@@ -135,3 +141,25 @@ def test_invitation_is_found_in_a_message(monkeypatch):
             assert join.parse_invitation(join.read_input()) == token()
     with pytest.raises(Problem, match="cut off"):
         join.parse_invitation(quoted[:-70])
+
+
+async def test_huge_files_are_refused_with_their_limit(tmp_path):
+    for name in ("huge", "github-token", "notify-chats", KEY_CREDENTIAL):
+        with (tmp_path / name).open("wb") as file:
+            file.truncate(2**24)
+    huge, environment = (
+        tmp_path / "huge",
+        {"CREDENTIALS_DIRECTORY": str(tmp_path), "PATH": str(tmp_path)},
+    )
+    for refusal, read in (
+        (ConfigError, lambda: load(huge, {})),
+        (ConfigError, lambda: load_patterns(huge)),
+        (Problem, lambda: read_workflow(huge)),
+        (SetupError, lambda: find_models(Pulls(), environment)),
+    ):
+        with pytest.raises(refusal, match=r"larger than 1 MiB\. Check that it is the right file"):
+            read()
+    with pytest.raises(TokenError, match="larger than 1 MiB"):
+        await find_token(environment)
+    huge.write_text("#" * 2**20)
+    assert "larger than 1 MiB" in find_named_chats(load(huge, {}), environment)[1]

@@ -11,6 +11,7 @@ from aggregator import limits
 from aggregator.counts.day import Day
 from aggregator.counts.summary import Brief, Counts, ErrorSummary, Kind, Owner, Rank, add_count
 from aggregator.counts.tally import ServiceFilter, Tally, group_of
+from aggregator.steps import Slowly, finish
 
 RELATED = 100  # one user can report thousands of errors with the same type and place
 T = TypeVar("T")
@@ -311,11 +312,18 @@ class Summaries:
         if len(self._causes.get(cause, ())) > 1:
             self._spreading.add(cause)
 
+    def renew_ranks(self) -> Slowly[None]:
+        """Call this after many changes. Otherwise the next question renews all their ranks without a pause."""
+        for signature in list(self._unranked):
+            yield
+            if signature in self._unranked:  # it may have been ranked or removed meanwhile
+                self._unranked.remove(signature)
+                error = self._errors[signature]
+                self._set_rank(signature, error, error.find_rank(), error.estimate_size())
+        self._unranked = set(self._unranked)  # an emptied set keeps its size
+
     def _rank(self) -> dict[Rank, set[str]]:
-        unranked, self._unranked = self._unranked, set()
-        for signature in unranked:
-            error = self._errors[signature]
-            self._set_rank(signature, error, error.find_rank(), error.estimate_size())
+        finish(self.renew_ranks())
         return self._ranked
 
     def _set_rank(self, signature: str, error: ErrorSummary, rank: Rank | None, size: int) -> None:

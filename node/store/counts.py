@@ -26,6 +26,7 @@ from aggregator.counts.page import (
 from aggregator.counts.tally import Seen
 from aggregator.counts.writer import PageWriter
 from aggregator.state.light import LightMachine
+from aggregator.steps import finish
 from node.clock import Clock, run_in_slices
 from node.config.schema import Retention
 from node.store.count_tables import (
@@ -219,6 +220,7 @@ class CountStore:
             if self._pruned != self.ledger.horizon:
                 await self._prune(now, active)
             await run_in_slices(self.history.refresh())
+            await run_in_slices(self.ledger.renew_ranks())
             await self._save()
         async with self._lock:
             oldest = int((now - retention.samples) // DAY)
@@ -280,6 +282,7 @@ class CountStore:
             await trio.lowlevel.checkpoint()
             if len(ledger.unsaved_sums) > UNSAVED_SUMS:
                 await self.save()
+        finish(ledger.renew_ranks())  # now, while no program waits for an answer
         if ledger.cache.unreadable:
             log.error("ignored unreadable counts in state.db", pages=ledger.cache.unreadable)
 

@@ -321,3 +321,16 @@ def test_estimate_of_the_memory_covers_crafted_errors(names: int) -> None:
     needed, _ = tracemalloc.get_traced_memory()
     tracemalloc.stop()
     assert 0.8 < ledger.memory.total() / needed < 1.5
+
+
+def test_ranks_are_renewed_in_steps_while_errors_come_and_go():
+    gone, late = page_of(ALICE, 0, 0, 1, [(1, 9), (2, 9)]), page_of(CAROL, 0, 0, 1, [(5, 4)])
+    ledger = ledger_of([gone, page_of(BOB, 0, 0, 1, [(3, 1), (4, 7)])])
+    steps = ledger.renew_ranks()
+    next(steps)
+    next(steps)
+    assert sum(bool(each.rank) for each in ledger.summaries.values()) == 1
+    ledger.drop([gone.key])
+    ledger.put(late, [tally(5, 4)])
+    finish(steps)
+    assert list(ledger.by_importance()) == [name(4), name(5), name(3)]

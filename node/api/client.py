@@ -122,9 +122,13 @@ class Client:
     def decisions(self, history: bool = False) -> list[DecisionRow]:
         return self._ask("GET", "decisions?history=1" if history else "decisions", list[DecisionRow])
 
-    def show(self, name: str, listed: OccurrenceFilter | None = None) -> Detail:
-        """`name`: of an error or an occurrence. `listed`: by default, the neighbours' newest occurrences."""
+    def show(self, name: str, listed: OccurrenceFilter | None = None, *, brief: bool = False) -> Detail:
+        """`name`: of an error or an occurrence. `listed`: by default, the neighbours' newest occurrences.
+
+        `brief`: only the machines with the most occurrences. A fleet with a past has hundreds of thousands.
+        """
         query = _format_query(listed) if listed else ""
+        query += "&brief=1" if brief else ""
         return self._ask("GET", f"errors/{quote(name, safe='')}?{query}", Detail, seconds=LIST_SECONDS)
 
     def occurrences(self, name: str, wanted: OccurrenceFilter) -> OccurrenceList:

@@ -69,11 +69,11 @@ class LightAnswers(ErrorList):
         log.info("reloaded the settings", changed=changed)
         return Reloaded(changed, [key for key in changed if needs_restart(key)])
 
-    async def show(self, name: str, listed: OccurrenceFilter = NEARBY) -> Detail:
+    async def show(self, name: str, listed: OccurrenceFilter = NEARBY, *, brief: bool = False) -> Detail:
         if read_issue_name(name):
             raise self.make_refusal()
         try:
-            return await super().show(name, listed)
+            return await super().show(name, listed, brief=brief)
         except UnknownNameError as error:
             raise UnknownNameError(f"{error}. A light node has only its own errors") from None
 

@@ -205,7 +205,9 @@ def _error_handlers(errors: "ErrorList") -> Handlers:
             request.path_params["name"], read_filter(request)
         ),
         ("GET", "errors/{name}"): lambda request: errors.show(
-            request.path_params["name"], read_filter(request, limit=10, nearby=True)
+            request.path_params["name"],
+            read_filter(request, limit=10, nearby=True),
+            brief=bool(request.query_params.get("brief")),
         ),
         ("GET", "patterns"): lambda _: errors.patterns.rows(),
         ("POST", "patterns/match"): _with_body(MatchRequest, errors.patterns.match),

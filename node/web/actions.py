@@ -48,7 +48,7 @@ def decide(node: Client, form: QueryParams) -> Response | View:
 
 def _file_now(node: Client, name: str) -> None:
     """`refile` makes an error due however rare it is. One with an issue is left alone, or it would get a second."""
-    rows = node.show(name).errors
+    rows = node.show(name, brief=True).errors
     if rows and rows[0].state in ("new", "refused") and not rows[0].issues:
         node.decide(DecisionRequest(action="refile", subject=name))
     if problems := node.bundle(dry_run=False, fleet=True).problems:

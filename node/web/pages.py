@@ -104,7 +104,7 @@ def error(node: Client, request: Request) -> View:
         nearby=not (query["text"] or query["all"]),
     )
     try:
-        detail = node.show(request.path_params["name"], listed)
+        detail = node.show(request.path_params["name"], listed, brief=True)
     except Refused as refusal:
         return problem(404, "This error cannot be shown", str(refusal))
     if detail.pattern and not detail.errors:

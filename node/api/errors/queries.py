@@ -124,6 +124,7 @@ class ErrorList:
     async def _catch_up(self) -> None:
         if self._sentry:
             await self._sentry.backlog.catch_up()
+        await run_in_slices(self._known.ledger.renew_ranks())
 
     def _name_row(self, row: ErrorRow) -> ErrorRow:
         """A shared row with the title of its outage, or under the name of its pattern."""
@@ -152,8 +153,11 @@ class ErrorList:
             )
         return found
 
-    async def show(self, name: str, listed: OccurrenceFilter = NEARBY) -> Detail:
-        """An error, perhaps by the name of one occurrence. Raises `UnknownNameError`."""
+    async def show(self, name: str, listed: OccurrenceFilter = NEARBY, *, brief: bool = False) -> Detail:
+        """An error, perhaps by the name of one occurrence. Raises `UnknownNameError`.
+
+        `brief`: the rows name no machines, and the shares only the most frequent ones.
+        """
         finder = self._search.occurrences
         opened = await finder.open(id) if (id := read_name(name)) else None
         group = self._index.canonical(
@@ -171,7 +175,7 @@ class ErrorList:
         plain = map(msgspec.to_builtins, records)  # redacting a crafted one takes up to a second
         hours, days = series_of(parts, self._clock.now(), self._known.ledger.horizon)
         outage = await run_in_slices(known_total(group, self._known)) if is_outage(group) else None
-        listing = Listing(Scope(), self._search.bins_from(None), "all", {})
+        listing = Listing(Scope(), self._search.bins_from(None), "none" if brief else "all", {})
         return Detail(
             group=group,
             repository=repository,
@@ -185,7 +189,7 @@ class ErrorList:
             title=outage.title if outage else "",
             hours=hours,
             days=days,
-            shares=await run_in_slices(shares_of(parts, self._known)),
+            shares=await run_in_slices(shares_of(parts, self._known, brief=brief)),
             events=events_of(parts, groups | {self._index.whole_of(group)}, self._state),
             decisions=decisions_of(self._state, groups),
             rules=list(map(describe_rule, await run_in_slices(find_rules(group, self._known)))),
@@ -266,8 +270,8 @@ class ErrorList:
         return rows
 
     async def stats(self, brief: bool = False) -> Stats:
-        severities = self._known.ledger.severities()
         top = await self.errors(ErrorFilter(limit=TOP))
+        severities = self._known.ledger.severities()
         stats = Stats(
             signatures=self._known.ledger.count_signatures(),
             occurrences=sum(severities),

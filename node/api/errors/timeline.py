@@ -7,7 +7,7 @@ from collections.abc import Container, Iterable, Sequence
 from aggregator.counts.catalog import chunks
 from aggregator.counts.history import DAY, KEPT_DAYS
 from aggregator.counts.tally import OTHER
-from aggregator.counts.trend import HOUR, Bins, Part, most_frequent
+from aggregator.counts.trend import HOUR, UNNAMED, Bins, Part, most_frequent
 from aggregator.issues.knowledge import Knowledge
 from aggregator.state import Decision, SharedState, canonical, kinds, machine_name
 from aggregator.state.lookups import machine_names
@@ -17,6 +17,7 @@ from aggregator.text import rfc3339
 from node.api.schemas.errors import DecisionRow, Event, Series, Shares
 from node.api.triage.deeds import deed_text, deeds_of, with_author
 
+MACHINES = 1_000  # that a brief answer names
 RELEASES = 5  # that the events of an error name: the newest ones
 STEPS = 5  # of filing that they name: so many of the oldest, and of the newest
 BY_PEOPLE = (
@@ -63,7 +64,19 @@ def find_newest_release(parts: Iterable[Part]) -> str:
     return max(began, key=lambda each: (began[each], [*map(int, re.findall(r"[0-9]+", each))]))
 
 
-def shares_of(parts: Sequence[Part], known: Knowledge) -> Slowly[Shares]:
+def _choose_machines(counts: Counter[int], known: Knowledge) -> Slowly[list[int]]:
+    """The machines that a brief answer names. Each name is read from the disk."""
+    chosen = [machine for machine, _ in counts.most_common(MACHINES)]
+    if len(counts) <= MACHINES:
+        return chosen
+    names = [name for _, name in (yield from name_machines(chosen, known)).values()]
+    if len(set(names)) == len(names):
+        return chosen
+    # This fleet uses its host names again, so any machine with occurrences may add to one of them.
+    return list({*chosen, *(machine for machine, count in counts.items() if count)})
+
+
+def shares_of(parts: Sequence[Part], known: Knowledge, *, brief: bool = False) -> Slowly[Shares]:
     by_id = Counter[int]()
     names, machines, releases, environments, services = (Counter[str]() for _ in range(5))
     for part in parts:
@@ -72,7 +85,9 @@ def shares_of(parts: Sequence[Part], known: Knowledge) -> Slowly[Shares]:
         releases.update(part.counted.releases)
         environments.update(part.counted.environments)
         services[part.service] += part.counted.count
-    for chunk in chunks(sorted(by_id)):
+    del by_id[UNNAMED]
+    chosen = (yield from _choose_machines(by_id, known)) if brief else by_id
+    for chunk in chunks(sorted(chosen)):
         for machine, (_, name) in (yield from name_machines(chunk, known)).items():
             machines[name] += by_id[machine]
             names[name] += 1
@@ -85,6 +100,8 @@ def shares_of(parts: Sequence[Part], known: Knowledge) -> Slowly[Shares]:
         most_frequent(environments),
         most_frequent(services),
         namesakes={name: count for name, count in names.items() if count > 1},
+        further_machines=len(by_id) - len(chosen),
+        further_count=by_id.total() - sum(by_id[each] for each in chosen),
     )
 
 

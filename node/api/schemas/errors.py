@@ -138,6 +138,13 @@ class Shares(msgspec.Struct, frozen=True):
     environments: dict[str, int] = {}
     services: dict[str, int] = {}
     namesakes: dict[str, int] = {}  # the number of machines, for each host name that several have
+    further_machines: int = 0  # that a brief answer does not name
+    further_count: int = 0  # their occurrences
+
+    @property
+    def on_machines(self) -> int:
+        """The occurrences whose machine is known."""
+        return sum(self.machines.values()) + self.further_count
 
 
 class Event(msgspec.Struct, frozen=True):

@@ -353,14 +353,15 @@ def share_texts(shares: Shares) -> list[tuple[str, str]]:
         (
             "Machines",
             {machine_text(name, shares): n for name, n in shares.machines.items()},
-            sum(shares.machines.values()),
+            shares.on_machines,
         ),
         ("Services", shares.services, shares.total),
         ("Releases", shares.releases, shares.total),
         ("Environments", shares.environments, shares.total),
     ):
         names = [f"{name}: {n:,} ({percent(n, total)})" if n else name for name, n in counts.items()]
-        more = f" and {len(names) - SHARES:,} more" if len(names) > SHARES else ""
+        further = len(names[SHARES:]) + (shares.further_machines if label == "Machines" else 0)
+        more = f" and {further:,} more" if further else ""
         partly = f"; of {total:,} with a known machine" if 0 < total < shares.total else ""
         if names:
             texts.append((label, ", ".join(names[:SHARES]) + more + partly))

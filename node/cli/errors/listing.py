@@ -201,7 +201,7 @@ def show(cli: Cli, name: str, markdown: bool = False) -> Answer:
         error_markdown,  # slow to import, and the other commands do without
     )
 
-    return Answer(cli.node.show(name), error_markdown if markdown else detail_text)
+    return Answer(cli.node.show(name, brief=cli.for_people), error_markdown if markdown else detail_text)
 
 
 def detail_text(detail: Detail) -> str:

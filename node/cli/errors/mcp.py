@@ -90,6 +90,7 @@ class Tools:
             sort=sort,
             page=page,
             limit=ROWS,
+            list_machines="none",
         )
         return as_data(lambda: self._search(wanted))
 
@@ -117,7 +118,7 @@ class Tools:
             allowed = self._cli.loaded.config.filing.variables
         except ConfigError:  # with `--socket`, nothing else needs the settings
             allowed = False
-        return error_markdown(self._cli.node.show(name), sdk_variables=allowed)
+        return error_markdown(self._cli.node.show(name, brief=True), sdk_variables=allowed)
 
     def _count_machines(self) -> str:
         status = self._cli.node.status()

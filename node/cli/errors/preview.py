@@ -108,7 +108,7 @@ def read_lines() -> Iterator[tuple[bytes, int]]:
 def explain(cli: Cli, name: str = "") -> Answer | Iterator[Answer]:
     if not name:
         return explain_input(cli)
-    detail = cli.node.show(name)
+    detail = cli.node.show(name, brief=True)
     signature = detail.errors[0].signature if detail.errors else detail.group
     explained = Explained(signature=signature, group=detail.group)
     if detail.records:

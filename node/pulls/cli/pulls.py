@@ -138,7 +138,7 @@ def show(cli: Cli, name: str) -> Answer:
     found = [row for row in rows if str(row.number) == number and repository in ("", row.repository)]
     found += [row for row in rows if row.group.startswith(name)]
     if not found and not number.isdigit():  # `aggregator errors` shows signatures, not groups
-        error = cli.node.show(name)
+        error = cli.node.show(name, brief=True)
         found = [row for row in rows if row.group in (error.group, *error.joined)]
     if not found:
         raise Usage(f"{name} has no pull request: `aggregator pulls list` lists the existing ones")

@@ -69,7 +69,7 @@ def try_fix(cli: Cli, name: str = "", checkout: str = "", no_check: bool = False
     if name:
         if not checkout:
             require_full_node(cli)
-        detail = cli.node.show(name)
+        detail = cli.node.show(name, brief=True)
         if not detail.records:
             return Answer(Tried(None, NO_SAMPLE), tried_text)
         record, repository = msgspec.convert(detail.records[0], ErrorRecord), detail.repository

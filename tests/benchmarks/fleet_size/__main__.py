@@ -50,6 +50,7 @@ class Goals(NamedTuple):
     errors: float
     filing: float
     status: float = 0.3
+    show: float = 0.5
     download: float = 1.2
 
 
@@ -173,7 +174,10 @@ class Benchmark:
         yield Figure("CPU for `status` after filing", cost("status"), "s")
         yield Figure("CPU for `errors --limit 50` after filing", cost(*listing), "s")
         (top,) = node.control.errors(ErrorFilter(sort="count", limit=1))
-        yield Figure("CPU for `show` of the most frequent error", cost("show", top.signature), "s")
+        yield Figure(
+            "CPU for `show` of the most frequent error", cost("show", top.signature), "s", goals.show
+        )
+        yield Figure("CPU for its `show --json`", cost("show", top.signature, "--json"), "s")
         yield Figure("CPU for `machines`", cost("machines"), "s")
         yield Figure("CPU for `machines --all`", cost("machines", "--all"), "s")
         yield Figure("peak memory", node.memory("VmHWM"), "MiB")

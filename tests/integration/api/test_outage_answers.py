@@ -142,7 +142,9 @@ async def test_outage_has_one_title_everywhere(tmp_path, monkeypatch, host):
     assert (found.title, found.members) == (row.title, 6)
     sample = None  # as on a node that has none
     detail = await queries.show(row.outage)
-    explained = explain(SimpleNamespace(node=SimpleNamespace(show=lambda _: detail)), row.outage).value
+    explained = explain(
+        SimpleNamespace(node=SimpleNamespace(show=lambda _, brief: detail)), row.outage
+    ).value
     event = finish(new_error(row.outage, view.known, REPOSITORY, NOW))
     assert event.text.startswith(f"6 errors with one cause: {row.title} (")
     view.known.shared.put_fact(FactKey(REPOSITORY, row.outage), Fact(IssueState.FILED, NOW, 8))

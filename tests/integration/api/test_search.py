@@ -7,6 +7,7 @@ import msgspec
 import pytest
 
 from aggregator.counts.history import DAY
+from aggregator.counts.page import Origin
 from aggregator.counts.trend import HOUR
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, encode
 from aggregator.state import merge_subject
@@ -289,3 +290,21 @@ async def test_later_release_of_one_window_has_a_later_time_and_the_first_sample
     assert [each["release"] for each in detail.records] == ["2", "1"]
     times = {each.text: each.at for each in detail.events}
     assert times["First seen in release 1"] < times["Seen in release 2"]
+
+
+@pytest.mark.parametrize(("hosts", "named", "further"), [(20, 10, 15), (8, 8, 5)])
+async def test_brief_show_names_few_machines_and_has_the_same_text(
+    world, monkeypatch, hosts, named, further
+):
+    monkeypatch.setattr("node.api.errors.timeline.MACHINES", 10)
+    for number in range(25):
+        is_former = number >= 20
+        world.decide("machine", f"peer{number}", f"pod{number if is_former else number % hosts}")
+        world.occur(1, number + 1, 3 * DAY * is_former, Origin(f"peer{number}", "a" * 16))
+    world.age()
+    whole, brief = await world.queries.show(name(1)), await world.queries.show(name(1), brief=True)
+    assert (len(whole.shares.machines), len(whole.errors[0].machines)) == (hosts + 5, 20)
+    assert (len(brief.shares.machines), brief.shares.further_machines) == (named, further)
+    assert brief.errors[0].machines == []
+    assert detail_text(brief) == detail_text(whole)
+    assert error_markdown(brief) == error_markdown(whole)

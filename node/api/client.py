@@ -155,8 +155,11 @@ class Client:
     def issues(self) -> list[IssueRow]:
         return self._ask("GET", "issues", list[IssueRow])
 
-    def stats(self, *, brief: bool = False) -> Stats:
-        return self._ask("GET", "stats?brief=1" if brief else "stats", Stats, seconds=LIST_SECONDS)
+    def stats(self, *, brief: bool = False, machines: bool = True) -> Stats:
+        query = urlencode(
+            {"brief": "1" if brief else "", "list_machines": "all" if machines else "none"}
+        )
+        return self._ask("GET", f"stats?{query}", Stats, seconds=LIST_SECONDS)
 
     def decide(self, decision: DecisionRequest) -> Ruled:
         try:

@@ -211,7 +211,10 @@ def _error_handlers(errors: "ErrorList") -> Handlers:
         ),
         ("GET", "patterns"): lambda _: errors.patterns.rows(),
         ("POST", "patterns/match"): _with_body(MatchRequest, errors.patterns.match),
-        ("GET", "stats"): lambda request: errors.stats(bool(request.query_params.get("brief"))),
+        ("GET", "stats"): lambda request: errors.stats(
+            bool(request.query_params.get("brief")),
+            machines=request.query_params.get("list_machines") != "none",
+        ),
     }
 
 

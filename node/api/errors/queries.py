@@ -269,8 +269,8 @@ class ErrorList:
             rows.append(replace(row, title=about.title) if about else row)
         return rows
 
-    async def stats(self, brief: bool = False) -> Stats:
-        top = await self.errors(ErrorFilter(limit=TOP))
+    async def stats(self, brief: bool = False, *, machines: bool = True) -> Stats:
+        top = await self.errors(ErrorFilter(limit=TOP, list_machines="all" if machines else "none"))
         severities = self._known.ledger.severities()
         stats = Stats(
             signatures=self._known.ledger.count_signatures(),

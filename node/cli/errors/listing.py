@@ -304,7 +304,7 @@ def error_text(row: ErrorRow, more: Sequence[tuple[str, str]] = ()) -> str:
 
 
 def stats(cli: Cli) -> Answer:
-    found = cli.node.stats(brief=cli.for_people)
+    found = cli.node.stats(brief=cli.for_people, machines=not cli.for_people)
     if cli.for_people and any(row.pattern for row in found.top):  # its members would fill the list
         found = replace(
             found, top=cli.node.search(ErrorFilter(limit=len(found.top), list_machines="none")).rows

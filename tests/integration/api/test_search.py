@@ -308,3 +308,9 @@ async def test_brief_show_names_few_machines_and_has_the_same_text(
     assert brief.errors[0].machines == []
     assert detail_text(brief) == detail_text(whole)
     assert error_markdown(brief) == error_markdown(whole)
+
+
+async def test_stats_name_machines_unless_they_are_not_wanted(world):
+    world.occur(1, 1)
+    assert (await world.queries.stats(brief=True)).top[0].machines == ["gpu1"]
+    assert (await world.queries.stats(machines=False)).top[0].machines == []

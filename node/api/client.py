@@ -156,10 +156,9 @@ class Client:
         return self._ask("GET", "issues", list[IssueRow])
 
     def stats(self, *, brief: bool = False, machines: bool = True) -> Stats:
-        query = urlencode(
-            {"brief": "1" if brief else "", "list_machines": "all" if machines else "none"}
-        )
-        return self._ask("GET", f"stats?{query}", Stats, seconds=LIST_SECONDS)
+        path = "stats?brief=1" if brief else "stats?"
+        path += "" if machines else "&list_machines=none"
+        return self._ask("GET", path, Stats, seconds=LIST_SECONDS)
 
     def decide(self, decision: DecisionRequest) -> Ruled:
         try:

@@ -22,7 +22,7 @@ from aggregator.state.rules import DEFAULT_CHAT
 from node.config import Loaded, value_of
 from node.config.chats import Chat, find_named_chats
 from node.config.load import find_credential
-from node.config.typed import decode_file
+from node.config.typed import read_saved_text
 from node.config.values import ChatAddresses, Secret, Webhook
 
 SECONDS = 10.0  # for the command, and for one attempt to post
@@ -81,7 +81,7 @@ def _find_secret(
         return value, loaded.sources[key] if value else "", ""
     source = f"systemd credential {credential}"
     try:
-        return kind(trim(decode_file(path.read_bytes(), "replace"))), source, ""
+        return kind(trim(read_saved_text(path, "replace"))), source, ""
     except OSError as error:
         return Secret(""), source, f"cannot read the credential ({error.strerror})"
     except ValueError as error:

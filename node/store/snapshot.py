@@ -1,14 +1,17 @@
 """A consistent copy of the database, whether its node runs or not. The node keeps counting meanwhile."""
 
+import math
 import shutil
 import sqlite3
 import tempfile
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import IO
 
 from node.config import SetupError
 from node.store.database import (
     FULL_BYTES,
+    LOST,
     NAME,
     StoreError,
     Trouble,
@@ -17,6 +20,16 @@ from node.store.database import (
     open_unchanged,
     why_not,
 )
+from node.store.store import read_value
+
+
+def read_loss(path: Path) -> float:
+    """Unix seconds: when the database before this one was found missing. 0: never. Infinite: it is missing now."""
+    if not path.exists():
+        return math.inf
+    with suppress(sqlite3.Error), closing(open_unchanged(path)) as db:  # the copy names any damage
+        return read_value(db, LOST) or 0.0
+    return 0.0
 
 
 class Snapshot:

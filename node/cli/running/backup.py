@@ -33,7 +33,7 @@ from node.cli.command import (
 from node.cli.triage.erase import fill
 from node.cluster import fleet_file
 from node.store import NAME, StoreError
-from node.store.snapshot import Snapshot
+from node.store.snapshot import Snapshot, read_loss
 
 PIPE = "-"
 
@@ -111,7 +111,8 @@ def open_files(directory: Path, names: list[str], scratch: Path) -> Generator[di
 
 def write_to_file(directory: Path, manifest: Manifest, path: Path) -> None:
     """An earlier backup stays until the new one is whole."""
-    check_replaceable(path, manifest.node)
+    if earlier := find_replaced(path, manifest.node):
+        refuse_after_loss(directory, path, earlier)
     with open_files(directory, manifest.files, path.parent) as files:
         handle, new = tempfile.mkstemp(prefix=f".{path.name}.", dir=path.parent)
         try:
@@ -125,19 +126,32 @@ def write_to_file(directory: Path, manifest: Manifest, path: Path) -> None:
         sync_directory(path.parent)
 
 
-def check_replaceable(path: Path, node: str) -> None:
-    """On a new machine, `backup` in place of `restore` must not destroy the only backup."""
+def refuse_after_loss(directory: Path, path: Path, earlier: Manifest) -> None:
+    """A daily backup must not replace the only copy of a database that was lost since."""
+    with acting_as_owner(directory):
+        lost_at = read_loss(directory / NAME)
+    if NAME in earlier.files and earlier.at < lost_at:
+        raise Problem(
+            f"{path}: has a database that this node has lost since, so it was not replaced. "
+            "Restore it, move it away, or choose another name"
+        )
+
+
+def find_replaced(path: Path, node: str) -> Manifest | None:
+    """The backup that is at `path` now. On a new machine, `backup` in place of `restore` must not destroy it."""
     if not path.parent.is_dir() or not os.access(path.parent, os.W_OK):
         raise Problem(
             f"{path.parent}: is not a directory that you can write to: create it, or choose another"
         )
     if not os.path.lexists(path):
-        return
+        return None
     if path.is_symlink() or not path.is_file():
         raise Problem(f"{path}: is not a regular file: name a file, or - for standard output")
+    if not path.stat().st_size:
+        return None
     with suppress(BadBackup):
-        if not path.stat().st_size or peek_manifest(path).node == node:
-            return
+        if (earlier := peek_manifest(path)).node == node:
+            return earlier
     raise Problem(f"{path}: exists, and is not a backup of this node: choose another name, or remove it")
 
 

@@ -29,11 +29,11 @@ ADDRESSES = ("network.listen", "network.announce", "sentry.remote_listen", "web.
 NAMED_FILES = ("ci.patterns", "github.app_key_file")
 LOST_IN_FLEET = (
     "Another full node brings back what happened after the backup. Without one, later counts, bans, erasures, "
-    "mutes and rules are lost, so repeat those commands. If the network key was replaced since, and this machine "
+    "mutes and rules are lost. Make those decisions again. If the network key was replaced since, and this machine "
     "has lost it, the others cannot connect: see docs/backup.md."
 )
 LOST_ALONE = (
-    "Counts, erasures, mutes and rules from after the backup are lost, so repeat those commands."
+    "Counts, erasures, mutes and rules from after the backup are lost. Make those decisions again."
 )
 
 

@@ -13,6 +13,7 @@ import stat
 import sys
 import tarfile
 import tempfile
+import time
 import tomllib
 from contextlib import closing
 from pathlib import Path
@@ -400,3 +401,17 @@ def test_kill_at_any_step_loses_nothing_and_no_node_starts_on_half_a_restore(new
         assert before in map(read_files, place.state.glob("before-restore-*"))
         assert init(place.cli).value.name == "old"
     assert refused >= len(before) + len(after)
+
+
+def test_backup_from_before_a_lost_database_is_not_replaced(old, tmp_path):
+    earlier, later = tmp_path / "earlier", tmp_path / "later"
+    old.say("backup", earlier)
+    content = earlier.read_bytes()
+    for path in old.state.glob("state.db*"):
+        path.unlink()
+    assert "has lost since" in old.say("backup", earlier, code=1)
+    open_writer(old.state / "state.db", time.time()).close()
+    assert "has lost since" in old.say("backup", earlier, code=1)
+    assert earlier.read_bytes() == content
+    for _ in range(2):
+        old.say("backup", later)

@@ -112,7 +112,13 @@ def judge(group: str, known: Knowledge, policy: Policy) -> Slowly[list[Verdict]]
         verdicts.append(Verdict(state, reason, repository, since))
     if len(verdicts) == 1:
         return verdicts
-    return sorted(verdicts, key=lambda verdict: (IMPORTANT.index(verdict.state), verdict.repository))
+    # An issue that was left behind says the most only while nothing has happened in the new repository.
+    routed = set(map(policy.repository_of, services)) - {""}
+    active = routed.intersection(each.repository for each in verdicts if each.state != "new")
+    return sorted(
+        verdicts,
+        key=lambda each: (each.repository not in active, IMPORTANT.index(each.state), each.repository),
+    )
 
 
 def find_repositories(
@@ -122,7 +128,8 @@ def find_repositories(
 
     These are the repositories that its services are routed to, and those that have an issue about it. If this node has
     no route for a service, another node may have one: then the shared state tells the repository. If all services have
-    a route, an error that waits elsewhere was routed otherwise before: it waits here now.
+    a route, an error that waits elsewhere was routed otherwise before: it waits here now. An issue elsewhere counts
+    only until the error has one here.
     """
     routed = {policy.repository_of(service) for service in services} or {policy.repository}
     filed: set[str] = set()
@@ -145,7 +152,8 @@ def find_repositories(
         places = (routed - {""} if elsewhere else routed) | elsewhere
         return {place: waiting.get(place) for place in places}
     moved = min((waiting[place] for place in elsewhere & waiting.keys()), default=None)
-    return {place: waiting.get(place, moved) for place in routed | filed}
+    left_behind = filed if not services or filed.isdisjoint(routed) else ()
+    return {place: waiting.get(place, moved) for place in routed.union(left_behind)}
 
 
 def _judge_in(

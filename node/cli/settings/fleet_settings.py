@@ -48,6 +48,8 @@ def change_fleet(cli: Cli, key: str, value: str | None) -> Answer:
         return Answer(settings, f"The fleet has no value for {safe(key)} now.")
     lines = [f"{safe(key)} = {literal(checked)}", "Saved for the whole fleet."]
     lines += [f"warning: {each}" for each in warn_of_unit(setting, value)]
+    if setting.key in (REPOSITORY, "github.routes"):
+        lines.append("An error with an open issue in another repository also gets one here.")
     source = next((each.overridden_by for each in settings if each.key == setting.key), "")
     if source == setting.variable:
         lines.append(f"warning: {source} in the node's environment overrides it on this machine")

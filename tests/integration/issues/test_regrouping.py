@@ -5,7 +5,7 @@ import pytest
 from aggregator.state.lookups import patterns_of
 from aggregator.state.rules import Rule
 from node.api.schemas.patterns import PatternRequest
-from tests.integration.whole_filer import WholeFiler
+from tests.integration.whole_filer import NEW, WholeFiler
 
 NAMES = ["kim", "lee", "max", "ned", "oli", "pam", "ray", "sam", "tom", "uma", "vic", "wes"]
 GUESTS = [{"message": f"no seat for guest {name}"} for name in NAMES]
@@ -202,3 +202,15 @@ async def test_operator_can_end_a_decision_after_a_move(node, decision, action):
     await node.order(action, name)
     await node.file()
     assert "new" in node.open()
+
+
+@pytest.mark.parametrize("decision", ["open", "resolved"])
+async def test_new_repository_decides_the_state(node, decision):
+    await node.send(*await move(node, decision), release="2.1")
+    await node.file()
+    (row,) = await node.rows()
+    assert (row["issue"]["repository"], row["closed"], row["resolved"]) == (NEW, False, False)
+    node.github.other.virtual.close(1, "completed")
+    await node.file()
+    (row,) = await node.rows()
+    assert (row["closed"], row["resolved"]) == (True, True)

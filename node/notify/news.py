@@ -31,8 +31,8 @@ from aggregator.notify.news import (
 )
 from aggregator.notify.routing import Directory
 from aggregator.reason import Reason
-from aggregator.state import Decision, canonical, kinds
-from aggregator.state.outages import outage_of
+from aggregator.state import Decision, canonical, joined, kinds
+from aggregator.state.outages import is_outage, outage_of
 from aggregator.state.shared import Entry
 from aggregator.steps import Slowly
 from node.clock import run_in_slices
@@ -47,6 +47,7 @@ if TYPE_CHECKING:
 
 SUBJECT = "news"  # of the ranking
 PATIENCE = 60.0  # seconds that a node waits for each one before it in rank
+SPREADING = 10.0  # seconds in which the other errors of an outage usually arrive
 KEPT = 3600.0  # seconds for which a reopening waits for a machine with a target
 RECENT = 60.0  # seconds
 REPEATS = 10  # groups that a look judges although it did so recently; the others wait for their turn
@@ -205,11 +206,21 @@ class NewsWatcher:
             self._judged[group] = elapsed
             found = yield from find_returns(group, self._known, policy, grace, self._window, now)
             found = [each for each in found if each.is_fresh or group in self._reopened]
-            if not found or elapsed - self._noticed.setdefault(group, elapsed) >= rank * PATIENCE:
+            if not found or elapsed - self._noticed.setdefault(group, elapsed) >= self._patience(
+                group, rank
+            ):
                 self._noticed.pop(group, None)
                 self._reopened.pop(group, None)
                 due += found
         return due
+
+    def _patience(self, group: str, rank: int) -> float:
+        """Seconds for which a return waits. If other errors have had its cause, an outage may be beginning."""
+        known = self._known
+        causes = () if is_outage(group) else causes_of(signatures_of(group, known), known)
+        own = joined(known.shared, group)
+        is_shared = any(not known.ledger.groups_caused_by(cause) <= own for cause in causes)
+        return rank * PATIENCE + (SPREADING if is_shared else 0.0)
 
     def _make_events(
         self, returns: list[Return], arrivals: list[Arrival], now: float

@@ -95,7 +95,7 @@ class WholeFiler(Counted):
         directory = Directory("own", {}, {})
         directory.offers = {"own": {"command": ""}}
         for _ in range(2):
-            self.clock.time += 5
+            self.clock.time += 15
             self.told += [each.kind for each in await self.news.take(directory, True)]
             filed = Dedup().learn((await self.issues.bundle()).outcomes, self.clock.time)
             self.told += [each.kind for each in filed if not self.news.take_over(each.outcome)]

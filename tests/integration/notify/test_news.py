@@ -15,7 +15,7 @@ from aggregator.state.rules import Rule
 from aggregator.steps import finish
 from node.api.queries import Queries
 from node.cli.errors.preview import Explained, explained_text
-from node.notify.news import PATIENCE, REPEATS, NewsWatcher
+from node.notify.news import PATIENCE, REPEATS, SPREADING, NewsWatcher
 from tests.integration.view import ON, REPOSITORY, FakeView
 from tests.simulation.github import Faults, VirtualGitHub
 from tests.simulation.world import World
@@ -349,3 +349,15 @@ def test_release_that_is_a_commit_stays_whole():
     commit = "9fceb02d0ae598e95dc970b74767f19372d61af8"
     assert name_release(commit) == commit
     assert "@everyone" not in name_release("@everyone")
+
+
+@pytest.mark.parametrize(("further", "told"), [(0, [BACK]), (4, [OUTAGE])])
+async def test_return_with_a_shared_cause_waits_a_moment_for_an_outage(office, further, told):
+    office.strike([2], count=1)
+    office.fix()
+    await office.look()
+    office.strike([1], release="2")
+    assert await office.look() == []
+    office.wait(SPREADING + 1)
+    office.strike(range(2, 2 + further))
+    assert await office.look() == told

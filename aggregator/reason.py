@@ -15,7 +15,7 @@ class Reason(Enum):
     OUTAGE = "is part of an outage, which has one issue for all its errors"
     MUTED = "muted; to undo this: aggregator unmute"
     DROPPED = "forgotten; it must reach its threshold again"
-    SPLIT = "was split, and only keeps its earlier counts; its errors get their own issues"
+    SPLIT = "this pattern has ended, and only keeps its earlier counts; its errors get their own issues"
     RESOLVED = "was resolved, and has not returned; to undo this: aggregator resolve --undo"
     RETURNED = "occurred again after it was resolved"
     NO_ROUTE = "no repository is configured for its service"

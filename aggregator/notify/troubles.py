@@ -58,7 +58,9 @@ def light_storage_alarm(machine: str, advice: str) -> Alarm:
 
 def token_alarm(machine: str, repositories: Collection[str], waiting: Sequence[Outcome]) -> Alarm:
     """Machines often share a token, so one stands for all."""
-    found = f"{Reason.BAD_CREDENTIALS.value} of {machine}, which cannot create or update issues"
+    found = (
+        f"{Reason.BAD_CREDENTIALS.value} of {machine}, so that machine cannot create or update issues"
+    )
     if waiting:
         found += f"; waiting: {plural(len(waiting), 'error')}"
     return Alarm(
@@ -85,7 +87,7 @@ def invitation_alarm(name: str, use: InvitationUse, now: float) -> Alarm:
         found += f" expires on {date}. Then errors of new machines will not reach the fleet"
     options = "--light" if use.light else "--uses unlimited --expires 90d"
     remedy = (
-        f"run aggregator invite {options} with your earlier addresses, and put the new invitation "
+        f"run aggregator invite {options} with the same --dns or --address as before, and put the new invitation "
         "into your image or secret. This warning ends when a machine joins with it"
     )
     return Alarm(f"invitation-{name}-{stage}", reason, found, remedy, repeat=math.inf, turns=math.inf)

@@ -44,7 +44,7 @@ def explain_silence(detail: str) -> CallTrouble:
     return CallTrouble(
         f"no full node answers ({detail})",
         "check that a full node runs and that its port is open; "
-        "if the network key was replaced, join again with a new invitation",
+        "if its address or the network key has changed, join again with a new invitation",
     )
 
 

@@ -217,7 +217,11 @@ class NewsWatcher:
     def _patience(self, group: str, rank: int) -> float:
         """Seconds for which a return waits. If other errors have had its cause, an outage may be beginning."""
         known = self._known
-        causes = () if is_outage(group) else causes_of(signatures_of(group, known), known)
+        causes = (
+            ()
+            if is_outage(group) or group in self._reopened
+            else causes_of(signatures_of(group, known), known)
+        )
         own = joined(known.shared, group)
         is_shared = any(not known.ledger.groups_caused_by(cause) <= own for cause in causes)
         return rank * PATIENCE + (SPREADING if is_shared else 0.0)

@@ -78,7 +78,8 @@ def ended_text(pattern: PatternRow, members: int, others: Sequence[str]) -> str:
     if members:
         verb, their = ("is", "its") if members == 1 else ("are", "their")
         lines.append(f"{plural(members, 'error')} {verb} separate again, with {their} own counts.")
-        lines.append("Each gets its own issue at its threshold.")
+        if not pattern.muted:
+            lines.append("Each gets its own issue at its threshold.")
     lines += kept_lines(pattern)
     lines += [
         f"Another pattern still applies. To end it, too: aggregator split {each[:NAME]}"

@@ -53,6 +53,7 @@ BUNDLE_SECONDS = 600.0  # the node talks to GitHub, which may ask for a pause
 ERASE_SECONDS = 1800.0  # the node rewrites its database
 MERGE_SECONDS = 300.0  # after a start, the node first reads all its samples
 DOCTOR_SECONDS = 120.0  # the node asks GitHub about each repository
+MODEL_SECONDS = 1860.0  # a little longer than a sandbox may run
 NOTIFY_SECONDS = 900.0  # the node may try several times
 ROTATE_SECONDS = 60.0  # the node waits for the members to confirm
 REMEDY = "start a node with `aggregator node`, or specify its socket with --socket"
@@ -245,6 +246,9 @@ class Client:
     def doctor(self, *, offline: bool) -> list[Finding]:
         path = "doctor?offline=1" if offline else "doctor"
         return self._ask("POST", path, list[Finding], seconds=DOCTOR_SECONDS)
+
+    def try_models(self) -> list[Finding]:
+        return self._ask("POST", "model", list[Finding], seconds=MODEL_SECONDS)
 
     def notified(self) -> Notified:
         return self._ask("GET", "notify", Notified)

@@ -165,6 +165,7 @@ def control_application(queries: "Queries", commands: "Commands", metrics: Commo
         ("POST", "keys"): _with_body(Rotate, commands.rotate_key),
         ("POST", "reload"): lambda _: commands.reload(),
         ("POST", "doctor"): lambda request: commands.doctor(bool(request.query_params.get("offline"))),
+        ("POST", "model"): lambda _: queries.try_models(),
     }
     about_errors = {
         key: as_filer(run) for key, run in handlers.items() if key[1].startswith(ABOUT_ERRORS)

@@ -362,6 +362,7 @@ def add_operation(verbs: Verbs) -> None:
     text = "test GitHub instead, by writing to this scratch repository; needs no node"
     verb.text("--live", text, metavar="OWNER/SCRATCH", default=None)
     verb.flag("--yes", "with --live: do not ask before writing")
+    verb.flag("--model", "test the coding agent instead, with one request to each model")
     verb = verbs.add(
         "enable",
         "settings.config.enable",

@@ -295,6 +295,10 @@ class Pulls(Struct, frozen=True):
     labels: Annotated[
         tuple[Label, ...], "Labels for a new pull request, each of up to 50 characters."
     ] = FILING.pull_labels
+    model_timeout: Annotated[Duration, "Maximum time for one answer of a model."] = Duration("5m")
+    model_tokens: Annotated[
+        int, Meta(ge=1, le=1_000_000), "Maximum tokens in one answer of a model, with its reasoning."
+    ] = 8192
 
     def allows(self, repository: str) -> bool:
         return repository.lower() in map(str.lower, self.repositories)

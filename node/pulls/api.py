@@ -18,10 +18,12 @@ from node.api.errors.index import ErrorIndex
 from node.api.reader import Reader
 from node.api.refusals import BadRequestError, check_further
 from node.api.schemas.decisions import DecisionRequest, Ruled
+from node.api.schemas.status import Finding
 from node.api.services import Services
 from node.api.triage.deeds import local_deed
 from node.clock import run_in_slices
 from node.config import places
+from node.pulls.agent.trial import try_models
 from node.pulls.classifier import load_model
 from node.pulls.schemas import PullRow
 
@@ -64,6 +66,9 @@ class PullQueries(Reader):
     async def fix_report(self) -> FixReport:
         directory = places(self._settings.config, self._settings.environment).directory
         return await run_in_slices(make_report(self._known, load_model(directory)))
+
+    async def try_models(self) -> list[Finding]:
+        return await try_models(self._settings.config.pulls, self._settings.environment)
 
     async def proven_causes(self) -> dict[str, str]:
         return dict(proven_causes(self._state))

@@ -62,7 +62,7 @@ def check_model(case: Case) -> Finding:
         return problem("pulls", found, remedy, about)
     return ok(
         "pulls",
-        f"{pulls.model}, up to ${pulls.cost_per_day:.2f} a day; not tried with its provider",
+        f"{pulls.model}, up to ${pulls.cost_per_day:.2f} a day; `doctor --model` tries it",
         about,
     )
 

@@ -1,13 +1,15 @@
 # pyright: basic, reportMissingImports=false
 """Runs inside of the sandbox, in the environment of mini-swe-agent: gives it the task, and holds it to its limits.
 
-The arguments are the limit in dollars, and the file with the task. The last lines of the output say why it gave up.
+The arguments are the limit in dollars, and the file with the task. The last line of the output says why it gave up.
 It leaves the agent's diagnosis in `$TMPDIR/explanation`, and the cost in `$TMPDIR/cents` if that is certain.
+With `--try` in place of the file, it only asks each model for one tool call: see `try_model`.
 """
 
 import logging
 import math
 import os
+import re
 import shlex
 import shutil
 import signal
@@ -16,11 +18,21 @@ import time
 from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
+from urllib.parse import urlsplit
 
 STEPS = 50  # of a model without a price
 SECONDS = 18 * 60  # the sandbox must have time left for two runs of the tests
 COMMAND_SECONDS = 300
 GRACE = 30  # seconds after the end, for an answer that is on its way
+SHORTEST_KEY = 8  # characters; a shorter one is a placeholder
+TRIAL = "Call the tool `bash` with the command `echo ready`."
+HOSTS = {"anthropic": "api.anthropic.com", "openai": "api.openai.com"}
+REMEDIES = {  # by the status of the answer
+    401: "check its key",
+    403: "check the rights of its key",
+    404: "check its name, and the path of pulls.model_url, such as /v1",
+    429: "check the limits and the credit of its key",
+}
 VARIABLES = {
     "LITELLM_LOCAL_MODEL_COST_MAP": "True",  # or else LiteLLM downloads its prices
     "LITELLM_LOCAL_ANTHROPIC_BETA_HEADERS": "True",
@@ -35,6 +47,19 @@ class Model(NamedTuple):
     url: str
     api_key: str
     price: str  # dollars for a million tokens of input and of output: `3,15`
+    timeout: str = "300"  # seconds for one answer
+    tokens: str = "8192"  # of one answer
+
+    @property
+    def place(self) -> str:
+        """An issue may quote it, so it has neither the password nor the path of the address."""
+        host = urlsplit(self.url).netloc.rpartition("@")[2] or HOSTS.get(self.name.partition("/")[0])
+        return f"{self.name} at {host}" if host else self.name
+
+
+class Trouble(NamedTuple):
+    found: str  # begins with the name of the model
+    remedy: str = ""
 
 
 @dataclass
@@ -45,6 +70,11 @@ class Meter:
     is_exact: bool = True  # every request was answered, and had a price
     words: str = ""  # the last ones of a model
     command: str = ""  # its last one
+    # The rest is about the model that works now.
+    answers: int = 0
+    is_cut_off: bool = False  # its last answer
+    is_waiting: bool = False  # for an answer
+    failure: Exception | None = None  # of the last request
 
     def count(self, response, model: Model) -> float | None:
         """The dollars for one answer; None: unknown."""
@@ -52,11 +82,13 @@ class Meter:
         self.dollars += cost or 0.0
         self.is_exact &= cost is not None
         self.words = (response.choices[0].message.content or "").strip() or self.words
+        self.answers += 1
+        self.is_waiting = False
+        self.is_cut_off = response.choices[0].finish_reason == "length"
         return cost
 
 
 def main() -> None:
-    dollars, task = float(sys.argv[1]), Path(sys.argv[2]).read_text()
     os.environ.update(VARIABLES)
     logging.disable()
     # The commands of the agent inherit the environment, and their output goes to the model.
@@ -64,20 +96,55 @@ def main() -> None:
         Model(*(os.environ.pop(f"AGENT_{role}_{field.upper()}", "") for field in Model._fields))
         for role in ("MODEL", "FALLBACK")
     ]
+    models = [each for each in models if each.name]
+    if sys.argv[2] == "--try":
+        for model in models:
+            try_model(model)
+    else:
+        repair(models, float(sys.argv[1]), Path(sys.argv[2]).read_text())
+
+
+def repair(models: list[Model], dollars: float, task: str) -> None:
     meter, end = Meter(), time.monotonic() + SECONDS
-    problem = author = ""
+    author, remedy, problems = "", "", list[str]()
     for model in models:
-        if not model.name or meter.dollars >= dollars or time.monotonic() >= end:
+        if meter.dollars >= dollars or time.monotonic() >= end:
             break
+        meter.answers = 0
         agent = build_agent(model, meter, dollars - meter.dollars, end)
-        problem = run_agent(agent, task, meter, end)
+        trouble = run_model(agent, task, model, meter, end)
         author = f"{model.name}, {agent.n_calls} steps"
-        if not problem:
-            break
-        sys.stderr.write(f"{model.name} {problem}\n")
+        if trouble is None:
+            write_results(meter, "; ".join([*problems, author]), is_finished=True)
+            return
+        problems.append(trouble.found)
+        remedy = trouble.remedy
         task += "\nAnother model has begun this task and did not finish. Its changes are still there.\n"
-    write_results(meter, author, is_finished=not problem)
-    sys.exit(1 if problem else 0)
+    write_results(meter, author, is_finished=False)
+    sys.exit("; ".join(filter(None, [*problems, remedy])))
+
+
+def try_model(model: Model) -> None:
+    """Print a line `ok: …`, or the lines `problem: …` and `remedy: …`. The model's command does not run."""
+    from minisweagent.exceptions import FormatError
+
+    meter, end = Meter(), time.monotonic() + SECONDS
+    client = build_agent(model, meter, 0, end).model
+    began = time.monotonic()
+    try:
+        client.query([{"role": "user", "content": TRIAL}])
+    except FormatError:
+        trouble = explain_answer(model, meter)
+    except KeyboardInterrupt:
+        trouble = explain_delay(model, meter, end)
+    except Exception as error:
+        trouble = explain_failure(model, error)
+    else:
+        sys.stdout.write(f"ok: {model.place} called a tool after {time.monotonic() - began:.1f} s\n")
+        return
+    finally:
+        signal.alarm(0)
+    sys.stdout.write(f"problem: {trouble.found}\nremedy: {trouble.remedy}\n")
 
 
 def write_results(meter: Meter, author: str, is_finished: bool) -> None:
@@ -138,45 +205,146 @@ def build_agent(model: Model, meter: Meter, dollars: float, end: float):
     access = {
         "api_key": model.api_key or None,
         "api_base": model.url or None,
-        "timeout": COMMAND_SECONDS,
+        "timeout": SECONDS + 2 * GRACE,  # `limit_time` comes first
+        # OpenAI refuses the older name for its newer models, and some other servers ignore the newer name.
+        "max_tokens" if model.url else "max_completion_tokens": limit_tokens(model),
     }
     config["model"]["model_kwargs"] |= access
     client = get_model(model.name, config["model"])
     client._calculate_cost = count_answer  # it gets every answer, also one without a tool call
+    limit_time(client, model, meter, end)
     seconds = max(1, int(end - time.monotonic()))
     limits = {"cost_limit": dollars, "step_limit": 0, "wall_time_limit_seconds": seconds}
     agent = DefaultAgent(client, Bash(**config["environment"]), **config["agent"] | limits)
     return agent
 
 
-def run_agent(agent, task: str, meter: Meter, end: float) -> str:
-    """Why the agent did not finish; empty: it did."""
+def limit_tokens(model: Model) -> int:
+    """A provider refuses a limit that is higher than the model's own."""
+    import litellm
+
+    facts = litellm.model_cost.get(model.name) or litellm.model_cost.get(
+        model.name.partition("/")[2], {}
+    )
+    return min(int(model.tokens), facts.get("max_output_tokens") or sys.maxsize)
+
+
+def limit_time(client, model: Model, meter: Meter, end: float) -> None:
+    """Let `client.query` raise `KeyboardInterrupt` if its answer is late.
+
+    LiteLLM's timeout cannot do that: it begins again with each byte, and with each of up to twelve requests.
+    """
+    send, query = client._query, client.query
+
+    def send_once(messages):
+        began = time.monotonic()
+        try:
+            return send(messages)
+        except KeyboardInterrupt:
+            if time.monotonic() - began > GRACE:  # the server has recovered, but is slow
+                meter.failure = None
+            raise
+        except Exception as error:
+            meter.failure = error
+            raise
+
+    def query_in_time(messages):
+        meter.is_waiting, meter.failure = True, None
+        set_alarm(min(time.monotonic() + float(model.timeout), end + GRACE))
+        try:
+            return query(messages)
+        finally:
+            set_alarm(end + GRACE)
+
+    def query_twice(messages):
+        """If a model was fast enough before, its request may only have been lost."""
+        try:
+            return query_in_time(messages)
+        except KeyboardInterrupt:
+            if not meter.answers or time.monotonic() >= end:
+                raise
+        meter.is_exact = False
+        return query_in_time(messages)
+
+    client._query, client.query = send_once, query_twice
+
+
+def set_alarm(moment: float) -> None:
     # The agent looks at the time only between steps, and retries a request after most other exceptions.
     signal.signal(signal.SIGALRM, signal.default_int_handler)
-    signal.alarm(max(0, int(end - time.monotonic())) + GRACE)
+    # It repeats, because Python drops an exception that is raised in a finalizer.
+    signal.setitimer(signal.ITIMER_REAL, max(1, moment - time.monotonic()), GRACE)
+
+
+def run_model(agent, task: str, model: Model, meter: Meter, end: float) -> Trouble | None:
+    """Why the agent did not finish; None: it did."""
     try:
         result = agent.run(task)
     except KeyboardInterrupt:
         meter.is_exact, result = False, {"exit_status": "TimeExceeded"}
     except Exception as error:
         meter.is_exact = False
-        text = str(error).partition(" You can permanently set")[0]  # that advice does not work here
-        return f"failed: {' '.join(text.split())[:200]}"
+        return explain_failure(model, error)
     finally:
         signal.alarm(0)
     status, meter.words = result["exit_status"], result.get("submission", "").strip() or meter.words
-    is_spent = agent.cost >= agent.config.cost_limit
-    limit = (
-        f"pulls.cost_per_attempt with ${meter.dollars:.2f}"
-        if is_spent
-        else f"the limit of {STEPS} steps"
-    )
-    return {
-        "Submitted": "",
-        "LimitsExceeded": f"reached {limit}",
-        "TimeExceeded": f"needed more than {SECONDS // 60} minutes",
-        "RepeatedFormatError": "does not answer with tool calls",
-    }.get(status, f"ended with {status}")
+    if status == "Submitted":
+        return None
+    if status == "TimeExceeded":
+        return explain_delay(model, meter, end)
+    if status == "RepeatedFormatError":
+        return explain_answer(model, meter)
+    if status != "LimitsExceeded":
+        return Trouble(f"{model.name} ended with {status}")
+    if agent.cost >= agent.config.cost_limit:
+        return Trouble(f"{model.name} reached pulls.cost_per_attempt with ${meter.dollars:.2f}")
+    return Trouble(f"{model.name} reached the limit of {STEPS} steps")
+
+
+def explain_delay(model: Model, meter: Meter, end: float) -> Trouble:
+    if meter.is_waiting and meter.failure:
+        return explain_failure(model, meter.failure)
+    if meter.is_waiting and time.monotonic() < end:
+        step = f" in step {meter.answers + 1}" if meter.answers else ""
+        found = f"{model.place} sent no answer within {float(model.timeout):g} s{step}"
+        return Trouble(found, "raise pulls.model_timeout, or use a faster model")
+    minutes = f"{SECONDS // 60} minutes"
+    if not meter.answers:
+        return Trouble(
+            f"{model.place} sent no answer within the attempt's {minutes}", "use a faster model"
+        )
+    answers = "1 answer" if meter.answers == 1 else f"{meter.answers} answers"
+    return Trouble(f"{model.name} sent {answers}, and needed more than {minutes}")
+
+
+def explain_answer(model: Model, meter: Meter) -> Trouble:
+    """The last answer had no valid tool call."""
+    if meter.is_cut_off:
+        found = f"{model.name} was cut off before a tool call, with a limit of {limit_tokens(model):,} tokens"
+        return Trouble(
+            found, "raise pulls.model_tokens or the server's context size, or use another model"
+        )
+    found = f"{model.name} does not answer with tool calls"
+    return Trouble(found, "use a model that supports them, and turn them on in its server")
+
+
+def explain_failure(model: Model, error: Exception) -> Trouble:
+    # LiteLLM calls a refused connection an internal error of the server. Only its causes tell them apart.
+    cause: BaseException | None = error
+    while cause:
+        if type(cause).__name__ in ("ConnectError", "ConnectTimeout"):
+            found = f"{model.place} cannot be reached ({str(cause).rpartition('] ')[2]})"
+            remedy = "start its server, or correct pulls.model_url"
+            return Trouble(found, remedy if model.url else "check the network of this machine")
+        cause = cause.__context__
+    text = str(error).partition(" You can permanently set")[0]  # that advice does not work here
+    text = re.sub(r"litellm\.\w+: |\w+Error: |\w+Exception - ", "", " ".join(text.split()))
+    remedy = REMEDIES.get(getattr(error, "status_code", 0), "")
+    if type(error).__name__ == "ContextWindowExceededError":
+        remedy = "raise the server's context size, or use another model"
+    if len(model.api_key) >= SHORTEST_KEY:  # before the cut leaves a part that the node cannot recognise
+        text = text.replace(model.api_key, "[key]")
+    return Trouble(f"{model.place} failed: {text[:200].rstrip('.')}", remedy)
 
 
 if __name__ == "__main__":
@@ -184,4 +352,4 @@ if __name__ == "__main__":
 else:  # the sandbox lacks this package
     from aggregator.upgrade.names import serve_old_names
 
-    __getattr__ = serve_old_names(__name__, "create_agent", "run")
+    __getattr__ = serve_old_names(__name__, "create_agent", "run", "run_agent")

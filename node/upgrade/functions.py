@@ -123,7 +123,12 @@ def create_agent(*given: Any, **named: Any) -> Any:
 
 
 def run(agent: Any, task: str, meter: Meter | None = None, end: float | None = None) -> str:
-    return _agent.run_agent(agent, task, meter or Meter(), end or time.monotonic() + _agent.SECONDS)
+    return run_agent(agent, task, meter or Meter(), end or time.monotonic() + _agent.SECONDS)
+
+
+def run_agent(agent: Any, task: str, meter: Meter, end: float) -> str:
+    trouble = _agent.run_model(agent, task, Model("", "", "", ""), meter, end)
+    return trouble.found.strip() if trouble else ""
 
 
 check_sandbox = examine_sandbox

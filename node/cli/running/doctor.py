@@ -2,6 +2,7 @@
 
 import logging
 import os
+import sys
 
 import structlog
 import trio
@@ -9,7 +10,7 @@ import trio
 from aggregator.text import plural
 from node.api.client import OTHER_VERSION, SEE_LOG, Forbidden, Refused, Silent, Unreachable
 from node.api.schemas.status import Finding
-from node.cli.command import DONE, PROBLEM, Answer, Cli
+from node.cli.command import DONE, PROBLEM, Answer, Cli, Usage
 from node.cli.fleet.role import why_file_is_not_full
 from node.cli.running.doctor_live import doctor_live
 from node.cli.tables import paint, safe, wrap
@@ -30,13 +31,34 @@ STYLES = {case.OK: "32", case.PROBLEM: "1;31", case.UNKNOWN: "33"}
 
 
 def doctor(
-    cli: Cli, offline: bool = False, verbose: bool = False, live: str | None = None, yes: bool = False
+    cli: Cli,
+    offline: bool = False,
+    verbose: bool = False,
+    live: str | None = None,
+    yes: bool = False,
+    model: bool = False,
 ) -> Answer:
+    if model and (offline or live is not None):
+        raise Usage("--model contacts the model, and nothing else: leave out --offline and --live")
     if live is not None or yes:
         return doctor_live(cli, live, yes=yes, offline=offline)
-    found = find_problems(cli, offline)
+    found = examine_models(cli) if model else find_problems(cli, offline)
     has_problem = any(each.state == case.PROBLEM for each in found)
-    return Answer(found, findings_text(found, verbose), PROBLEM if has_problem else DONE)
+    return Answer(found, findings_text(found, verbose or model), PROBLEM if has_problem else DONE)
+
+
+def examine_models(cli: Cli) -> list[Finding]:
+    """A running node asks them itself, because only it has the keys from systemd."""
+    from node.ops.doctor.full import MODEL_CHECK  # slow to import
+
+    if sys.stderr.isatty():
+        print("Installing the coding agent in the sandbox, and asking its model ...", file=sys.stderr)
+    try:
+        return cli.node.try_models()
+    except Unreachable as error:
+        if isinstance(error, Silent) or belongs_to_other_user(cli, error):
+            raise
+    return trio.run(MODEL_CHECK, cli.loaded.config.pulls, cli.environment)
 
 
 def find_problems(cli: Cli, offline: bool) -> list[Finding]:

@@ -2,6 +2,7 @@
 
 from node.ops.doctor import fleet, github
 from node.ops.doctor.checks import COMMON_CHECKS, Checks
+from node.pulls.agent.trial import try_models
 from node.pulls.doctor import check_pulls, examine_sandbox
 
 CHECKS: Checks = {
@@ -16,3 +17,4 @@ CHECKS: Checks = {
     "pulls": check_pulls,
     "sandbox": examine_sandbox,
 }
+MODEL_CHECK = try_models  # only with `--model`, because it costs money

@@ -1,1 +1,4 @@
-"""The coding agent. Begin with its `setup`; `models` and `priced_models` know its language models."""
+"""The coding agent. Begin with its `setup`; `models` and `priced_models` know its language models.
+
+`trial` is `doctor --model`.
+"""

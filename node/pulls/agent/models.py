@@ -19,19 +19,25 @@ class LanguageModel(NamedTuple):
     url: str  # empty: that of the provider
     key: Secret
     price: str = ""  # see `Price`; empty: that of LiteLLM's table
+    timeout: float = Pulls().model_timeout  # seconds for one answer
+    tokens: int = Pulls().model_tokens  # of one answer
 
 
 def find_models(config: Pulls, environment: Mapping[str, str]) -> list[LanguageModel]:
     """The model, and its fallback. A key never goes to another provider. Raises `SetupError`."""
     first = _find(config.model, config.model_url, _read_key(environment, KEY_CREDENTIAL), environment)
-    first = first._replace(price=str(config.model_price))
+    first = _configure(first, str(config.model_price), config)
     if not config.fallback_model:
         return [first]
     url, key = "", _read_key(environment, FALLBACK_CREDENTIAL)
     if not key and _provider(config.fallback_model) == _provider(config.model):
         url, key = first.url, first.key.reveal()
     second = _find(config.fallback_model, url, key, environment, FALLBACK_CREDENTIAL)
-    return [first, second._replace(price=str(config.fallback_model_price))]
+    return [first, _configure(second, str(config.fallback_model_price), config)]
+
+
+def _configure(model: LanguageModel, price: str, config: Pulls) -> LanguageModel:
+    return model._replace(price=price, timeout=config.model_timeout, tokens=config.model_tokens)
 
 
 def _find(

@@ -37,6 +37,8 @@ def agent_variables(models: Sequence[LanguageModel]) -> dict[str, str]:
             "URL": model.url,
             "API_KEY": model.key.reveal(),
             "PRICE": model.price,
+            "TIMEOUT": str(float(model.timeout)),
+            "TOKENS": str(model.tokens),
         }
         variables |= {f"AGENT_{role}_{field}": value for field, value in fields.items()}
     return variables

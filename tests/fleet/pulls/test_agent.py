@@ -84,3 +84,15 @@ async def test_model_without_a_price_stops_after_50_steps_and_its_fallback_at_th
         checked = await check_fix(fix, PROJECT, **agent_variables(models))
     assert (len(steps), len(calls)) == (50, 3), checked.output
     assert "gpt-5 reached pulls.cost_per_attempt" in checked.output
+
+
+def test_doctor_tries_the_model_with_the_key_of_the_node(start):
+    with serve_model("echo ready") as (address, requests):
+        node = start(
+            changed={"pulls.model": "openai/gpt-5", "pulls.environment": list(INDEX)},
+            environment={"OPENAI_API_KEY": KEY, "OPENAI_BASE_URL": address, **INDEX},
+        )
+        del node.environment["OPENAI_API_KEY"], node.environment["OPENAI_BASE_URL"]
+        (finding,) = node.cli("doctor", "--model")
+    assert "called a tool" in finding["found"]
+    assert len(requests) == 1

@@ -3,10 +3,12 @@
 import json
 import os
 import re
+import signal
+import socket
 import subprocess
 import sys
 import threading
-from http.server import BaseHTTPRequestHandler, HTTPServer
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from types import SimpleNamespace
 
 import pytest
@@ -16,13 +18,14 @@ from node.config.values import Secret
 from node.pulls.agent.models import LanguageModel
 from node.pulls.agent.priced_models import PRICED
 from node.pulls.agent.setup import agent_command, agent_variables
+from node.pulls.agent.trial import read_results
 
 pytestmark = pytest.mark.long
 
 EXAMPLE = re.search(r'"(anthropic/.*)"', SETTINGS["pulls.model"].effect)[1]
 UNKNOWN = "anthropic/claude-sonnet-99"
 FINISH = "echo COMPLETE_TASK_AND_SUBMIT_FINAL_OUTPUT"
-REFUSE, HANG = object(), object()
+REFUSE, HANG, LOSE, CUT_OFF = object(), object(), object(), object()
 *INSTALL, PROGRAM, DOLLARS = agent_command(1.0)
 
 
@@ -41,7 +44,7 @@ def installed(tmp_path_factory):
 
 @pytest.fixture
 def attempt(installed, tmp_path):
-    def run(*steps, models=((EXAMPLE, ""),)):
+    def run(*steps, models=((EXAMPLE, ""),), task="task", **fields):
         """A step is the model's words and its command. Each has 100,000 tokens of input, and 10,000 of output."""
         script, requests, ended = iter(steps), [], threading.Event()
 
@@ -49,7 +52,9 @@ def attempt(installed, tmp_path):
             def do_POST(self):
                 requests.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
                 words, command = next(script, ("", "true"))
-                if command is HANG:
+                if command is LOSE:  # the time for this answer ends at once
+                    os.kill(int((tmp_path / "pid").read_text()), signal.SIGALRM)
+                if command in (HANG, LOSE):
                     ended.wait()
                     return
                 if command is REFUSE:
@@ -67,24 +72,29 @@ def attempt(installed, tmp_path):
                     "stop_reason": "tool_use" if command else "end_turn",
                     "usage": {"input_tokens": 100_000, "output_tokens": 10_000},
                 }
+                if command is CUT_OFF:
+                    call["input"], answer["stop_reason"] = {}, "max_tokens"
                 self.send_response(200)
                 self.send_header("Content-Type", "application/json")
                 self.end_headers()
                 self.wfile.write(json.dumps(answer).encode())
 
         (tmp_path / "task").write_text("Repair it.")
-        with HTTPServer(("127.0.0.1", 0), Model) as server:
+        with ThreadingHTTPServer(("127.0.0.1", 0), Model) as server:
             threading.Thread(target=server.serve_forever, args=(0.01,)).start()
             url = f"http://127.0.0.1:{server.server_port}"
             variables = agent_variables(
-                [LanguageModel(name, url, Secret("key"), price) for name, price in models]
+                [
+                    LanguageModel(name, url, Secret("key"), price)._replace(**fields)
+                    for name, price in models
+                ]
             )
             variables |= {
                 "TMPDIR": str(tmp_path),
                 "HOME": str(tmp_path),
                 "PATH": f"/project/bin:{os.defpath}",
             }
-            command = [installed / "bin/python", "-I", "-c", PROGRAM, DOLLARS, "task"]
+            command = [installed / "bin/python", "-I", "-c", PROGRAM, DOLLARS, task]
             try:
                 done = subprocess.run(
                     command, env=variables, cwd=tmp_path, capture_output=True, text=True, check=False
@@ -97,7 +107,10 @@ def attempt(installed, tmp_path):
             for name in ("cents", "explanation")
         }
         gave_up = done.stderr.splitlines()[-1] if done.returncode else ""
-        return SimpleNamespace(steps=len(requests), gave_up=gave_up, **files)
+        findings = read_results(done.stdout)
+        return SimpleNamespace(
+            steps=len(requests), requests=requests, findings=findings, gave_up=gave_up, **files
+        )
 
     return run
 
@@ -141,6 +154,7 @@ def test_free_model_and_one_without_a_price_get_50_steps(attempt, price, cents):
 def test_refusal_without_a_tool_call_is_counted_and_quoted(attempt):
     done = attempt(*[("The bug is in the database.", "")] * 3)
     assert done.cents == "90"
+    assert "does not answer with tool calls; use a model" in done.gave_up
     assert done.explanation.startswith("The bug is in the database.")
 
 
@@ -149,9 +163,47 @@ def test_fallback_has_its_own_price_and_a_failed_request_leaves_the_cost_open(at
     done = attempt(*steps, models=[(EXAMPLE, ""), (UNKNOWN, "1,1")])
     assert (done.gave_up, done.cents) == ("", None)
     assert done.explanation.endswith("at least $0.41)")
+    assert f"({EXAMPLE} at 127.0.0.1:" in done.explanation
 
 
 def test_diagnosis_remains_if_the_time_ends_in_a_step(attempt):
     done = attempt(("The lock is held twice.", "kill -ALRM $PPID"), ("", HANG))
     assert done.gave_up.endswith("needed more than 18 minutes")
     assert (done.cents, done.explanation.partition(" (")[0]) == (None, "The lock is held twice.")
+
+
+def test_silent_model_leaves_time_for_its_fallback_and_both_are_named(attempt):
+    done = attempt(*[("", HANG)] * 2, models=[(EXAMPLE, ""), (UNKNOWN, "")], timeout=2)
+    silent = r"at 127.0.0.1:\d+ sent no answer within 2 s"
+    assert re.match(f"{EXAMPLE} {silent}; {UNKNOWN} {silent}; raise pulls.model_timeout", done.gave_up)
+
+
+def test_lost_request_is_repeated_once_if_the_model_has_answered_before(attempt):
+    done = attempt(("", "echo $PPID >pid"), ("", LOSE), ("", "true"), ("", LOSE), ("", LOSE))
+    assert (done.steps, done.cents) == (5, None)
+    assert "sent no answer within 300 s in step 3" in done.gave_up
+
+
+def test_server_that_is_down_is_named_without_its_password(attempt):
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        host = f"127.0.0.1:{closed.getsockname()[1]}"
+        done = attempt(models=[("openai/local", "")], url=f"http://me:hunter2@{host}/v1")
+    assert done.gave_up.startswith(f"openai/local at {host} cannot be reached (Connection refused); ")
+
+
+def test_answers_that_are_cut_off_name_the_limit(attempt):
+    done = attempt(*[("Let me", CUT_OFF)] * 3, tokens=500)
+    assert [each["max_tokens"] for each in done.requests] == [500] * 3
+    assert "a limit of 500 tokens; raise pulls.model_tokens" in done.gave_up
+
+
+def test_trial_asks_each_model_once_within_its_own_limit_and_runs_no_command(attempt, tmp_path):
+    models = [(EXAMPLE, ""), (UNKNOWN, "")]
+    done = attempt(("", "touch ran"), ("", REFUSE), models=models, task="--try", tokens=1_000_000)
+    assert [(each.state, each.mend) for each in done.findings] == [
+        ("ok", ""),
+        ("problem", "check its key"),
+    ]
+    assert [each["max_tokens"] < 1_000_000 for each in done.requests] == [True, False]
+    assert not (tmp_path / "ran").exists()

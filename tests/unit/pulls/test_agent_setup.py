@@ -6,6 +6,7 @@ from aggregator.pulls.checks.suggest import suggest_check
 from node.config import SetupError
 from node.config.schema import Pulls
 from node.pulls.agent.models import find_models
+from node.pulls.agent.trial import read_results, try_models
 
 
 def test_key_goes_only_to_its_provider(tmp_path):
@@ -27,6 +28,25 @@ def test_key_goes_only_to_its_provider(tmp_path):
 def test_own_server_needs_no_key():
     (model,) = find_models(Pulls(model="coder", model_url="http://127.0.0.1:8000/v1"), {})
     assert (model.name, model.url) == ("openai/coder", "http://127.0.0.1:8000/v1")
+
+
+def test_both_models_get_the_limits_of_an_answer():
+    config = Pulls(model="a", fallback_model="b", model_timeout=60, model_tokens=99)
+    models = find_models(config, {"OPENAI_API_KEY": "key"})
+    assert [(each.timeout, each.tokens) for each in models] == [(60, 99)] * 2
+
+
+async def test_trial_says_why_it_cannot_begin():
+    for config, remedy in [
+        (Pulls(), "set pulls.model"),
+        (Pulls(model="gpt-5"), "OPENAI_API_KEY"),
+        (Pulls(model="gpt-5", network=False), "pulls.network"),
+        (Pulls(model="gpt-5", engine=("repair",)), "clear one"),
+    ]:
+        (finding,) = await try_models(config, {})
+        assert remedy in finding.mend
+    (finding,) = read_results("Retrying\nERROR: No matching distribution\n")
+    assert finding.found == "the coding agent did not start: ERROR: No matching distribution"
 
 
 def test_check_is_suggested_from_the_files():

@@ -37,6 +37,7 @@ FLEET_COMMANDS = (
     "disable", "disable --ci", "pause", "resume", "bundle --now", "notify --test",
     "errors --state due", "show 6", "preview ERROR", "web --listen 0", "mcp", "mute ERROR", "merge --like a",
     "panic", "pulls list", "pulls try ERROR", "pulls train", "config set --fleet bundle.threshold 5",
+    "doctor --model",
 )  # fmt: skip
 NOT_IMPORTED = {
     "aggregator.cluster.sync2", "aggregator.notify", "aggregator.pulls", "apprise", "github", "jinja2", "libp2p",

@@ -1,0 +1,63 @@
+"""`aggregator doctor --model`: ask each model for one tool call.
+
+The real agent asks from inside the sandbox, so the trial meets the same package index, network and client as a fix.
+"""
+
+import re
+import tarfile
+import tempfile
+from collections.abc import Mapping
+from pathlib import Path
+
+from aggregator.pulls.fix import Fix
+from aggregator.text import brief
+from node.api.schemas.status import Finding
+from node.config import SetupError
+from node.config.schema import Pulls
+from node.ops.doctor.case import ok, problem
+from node.pulls.agent.models import find_models
+from node.pulls.agent.setup import agent_command, agent_variables
+from node.sandbox.check import run_checks
+from node.sandbox.start import LIMITS, SandboxError
+
+_RESULT = re.compile(r"^(?:ok: (.*)|problem: (.*)\nremedy: ?(.*))$", re.MULTILINE)
+
+
+async def try_models(config: Pulls, environment: Mapping[str, str]) -> list[Finding]:
+    if not config.model:
+        return [problem("model", "none is set", "aggregator config set pulls.model PROVIDER/NAME")]
+    if config.engine:
+        return [problem("model", "pulls.model has no effect beside pulls.engine", "clear one of them")]
+    if not config.network:
+        return [problem("model", "needs the network", "aggregator config set pulls.network true")]
+    try:
+        return read_results(await _run_trial(config, environment))
+    except SetupError as error:
+        found, _, remedy = str(error).partition(": ")
+        return [problem("model", found, remedy)]
+    except SandboxError as error:
+        return [problem("sandbox", str(error), "see 'Sandbox' in docs/pulls.md")]
+
+
+async def _run_trial(config: Pulls, environment: Mapping[str, str]) -> str:
+    """The output of the agent, without secrets."""
+    variables = {name: environment[name] for name in config.environment if name in environment}
+    variables |= agent_variables(find_models(config, environment))
+    command = (*agent_command(0), "--try")
+    fix = Fix(fixer="trial", title="", reason="", edit=(command,), check=(), network=True)
+    with tempfile.TemporaryDirectory() as folder:
+        archive = Path(folder, "empty")
+        tarfile.open(archive, "w:gz").close()
+        return (await run_checks(fix, archive, variables, (), config.network, LIMITS)).output
+
+
+def read_results(output: str) -> list[Finding]:
+    if results := _RESULT.findall(output):
+        usual = "check pulls.model and pulls.model_url, and read the server's log"
+        return [
+            ok("model", success) if success else problem("model", found, remedy or usual)
+            for success, found, remedy in results
+        ]
+    last_line = brief(output.strip().rpartition("\n")[2])
+    remedy = "if pip needs a mirror or a proxy, name its variables in pulls.environment"
+    return [problem("model", f"the coding agent did not start: {last_line}", remedy)]

@@ -21,6 +21,7 @@ SAME = {
     "include_stack_trace": ("client.include_stack_trace", "filing.stack_trace"),
     "issue_labels": ("filing.labels",),
     "issue_settings.add_labels": ("filing.labels",),
+    "pr_settings.add_labels": ("pulls.labels",),
     "rate_limits.max_issues_per_hour": ("filing.issues_per_hour",),
     "excluded_workflows": ("ci.excluded_workflows",),
 }
@@ -45,7 +46,6 @@ NO_COUNTERPART = {
     "min_confidence": "every failure gets an issue; pulls.min_confidence limits only coding agents",
     "rate_limits.max_prs_per_hour": "the limit is always 3 an hour and 10 a day",
     "pr_settings.create_draft": "pull requests always begin as drafts",
-    "pr_settings.add_labels": "pull requests get the label error-aggregator",
     "notifications.on_fix_completed": "the issue closes instead",
 }
 VARIABLES = tuple(name for name in (*SAME, *SWITCHES, *NO_COUNTERPART) if name.isupper())

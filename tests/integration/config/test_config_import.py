@@ -30,6 +30,7 @@ excluded_workflows: ["Docs, nightly"]
 error_patterns:
   licence: {pattern: 'seat \\d+ is taken', confidence: 85, fix_type: wait, auto_pr: false}
 issue_settings: {create_issue: true, add_labels: [automated]}
+pr_settings: {add_labels: [automated-fix, needs review]}
 notifications: {on_failure_detected: false}
 """
 
@@ -60,7 +61,7 @@ def test_usual_files_and_variables_are_imported(tmp_path, monkeypatch, encoding)
         "filing": {"issues": True, "issues_per_hour": 5, "labels": ["automated", "auto-heal"]},
         "github": {"repository": "acme/shop"},
         "client": {"max_log_lines": 50},
-        "pulls": {"repositories": ["acme/shop"]},
+        "pulls": {"repositories": ["acme/shop"], "labels": ["automated-fix", "needs review"]},
         "ci": {"enabled": True, "excluded_workflows": ["Docs, nightly"], "patterns": "ci-patterns.toml"},
     }
     left_out = {

@@ -14,6 +14,7 @@ from node.ci.api import find_ci_problems, measure_workflows
 from node.ci.doctor import examine_watch
 from node.context import Context
 from node.pulls.api import decide_on_fix, warn_of_fixers
+from node.pulls.categories import OwnCategories
 from node.pulls.comments import FixOrders
 from node.pulls.doctor import examine_agent
 
@@ -36,3 +37,4 @@ PROBLEMS: list[Callable[[Services], list[tuple[str, str]]]] = [find_ci_problems]
 WARNINGS: list[Callable[[Services], list[str]]] = [warn_of_fixers]
 FINDINGS: list[Callable[[Services], list[Finding]]] = [examine_agent, examine_watch]
 METRICS: list[Callable[[Services, Callable[..., None]], None]] = [measure_workflows]
+CATEGORIES = OwnCategories  # for `preview` without a node

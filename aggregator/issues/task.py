@@ -1,7 +1,7 @@
 """The settings of filing, the task for one error, what is remembered between runs, and the outcome."""
 
 import math
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -14,6 +14,7 @@ from aggregator.reason import Reason
 if TYPE_CHECKING:  # the command line imports the settings from here, and must start quickly
     from aggregator.github import Issue, Kind
     from aggregator.issues.bundles import Bundle
+    from aggregator.records.record import ErrorRecord
 
 OWN_LABEL = "error-aggregator"  # on every issue of ours; the list of issues is filtered by it
 
@@ -70,6 +71,8 @@ class FilingSettings(msgspec.Struct, frozen=True, kw_only=True):
     repositories: frozenset[str] = frozenset()  # that this fleet may write to, lower case
     variables: bool = False  # issues also show the local variables that an SDK has sent
     site: str = ""  # `web.url`
+    # a paragraph with the team's category and advice, or nothing; it may be slow, so it belongs in a `Compute`
+    describe_cause: "Callable[[ErrorRecord], str]" = lambda _: ""
 
     def __repr__(self) -> str:
         return f"Settings(node={self.node!r}, login={self.login!r})"  # never the key

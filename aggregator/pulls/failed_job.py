@@ -10,6 +10,8 @@ from aggregator.pulls.causes.classify import Cause
 from aggregator.pulls.proposing.restraint import why_manual
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, parse_traceback
 
+FIX_IS_OFF = "the pattern in ci.patterns that matches it has `fix = false`"
+
 _WORKSPACE = re.compile(r"^(?:(?:file://)?(?:[/~].*?)?/_{0,2}w(?:ork)?/([^/]+)/\1/|\./)")
 _PLACE = re.compile(
     r'File "([^"]+)", line (\d+)|(?<!\S)(\S*(?:Dockerfile[\w.-]*|\.[a-z]{1,5}))(?::\[?|\()(\d+)'
@@ -56,7 +58,7 @@ def describe_job(record: ErrorRecord, facts: JobFacts) -> dict[str, str]:
 def why_no_fix(facts: JobFacts, default_branch: str) -> str:
     """Empty: fixers may try."""
     if not facts.fix:
-        return "the pattern in ci.patterns that matches it has `fix = false`"
+        return FIX_IS_OFF
     if facts.branch not in ("", default_branch):
         return "fixes are made only for the default branch"
     return ""

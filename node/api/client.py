@@ -54,6 +54,7 @@ ERASE_SECONDS = 1800.0  # the node rewrites its database
 MERGE_SECONDS = 300.0  # after a start, the node first reads all its samples
 DOCTOR_SECONDS = 120.0  # the node asks GitHub about each repository
 MODEL_SECONDS = 1860.0  # a little longer than a sandbox may run
+REPORT_SECONDS = 120.0  # the node may fetch samples from other machines
 NOTIFY_SECONDS = 900.0  # the node may try several times
 ROTATE_SECONDS = 60.0  # the node waits for the members to confirm
 REMEDY = "start a node with `aggregator node`, or specify its socket with --socket"
@@ -207,7 +208,7 @@ class Client:
         return self._ask("GET", "pulls", list[PullRow])
 
     def fix_report(self) -> FixReport:
-        return self._ask("GET", "fixes", FixReport)
+        return self._ask("GET", "fixes", FixReport, seconds=REPORT_SECONDS)
 
     def proven_causes(self) -> dict[str, str]:
         """The causes that merged fixes prove, by the title of the error."""

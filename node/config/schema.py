@@ -325,7 +325,7 @@ class Ci(Struct, frozen=True):
         tuple[Text, ...], "Workflows that are not watched, by name or file."
     ] = ()
     patterns: Annotated[
-        str, "File with your own patterns for logs, relative to the configuration file."
+        str, "File with your own patterns for logs and errors, relative to the configuration file."
     ] = ""
     interval: Annotated[Duration, "For tests: time between two polls."] = Duration("20s")
 

@@ -1,8 +1,10 @@
 """The answers and decisions of the control socket about fixes."""
 
+import trio
+
 from aggregator.issues.knowledge import known_total
 from aggregator.pulls.causes.figures import FixReport
-from aggregator.pulls.causes.report import make_report, proven_causes
+from aggregator.pulls.causes.report import list_groups, make_report, proven_causes
 from aggregator.pulls.comments.approval import approve_error, why_waiting
 from aggregator.pulls.comments.requests import find_requests, read_request
 from aggregator.pulls.fixers import FIXERS
@@ -24,8 +26,11 @@ from node.api.triage.deeds import local_deed
 from node.clock import run_in_slices
 from node.config import places
 from node.pulls.agent.trial import try_models
+from node.pulls.categories import OwnCategories, log_problem
 from node.pulls.classifier import load_model
 from node.pulls.schemas import PullRow
+
+SAMPLE_SECONDS, SAMPLES_SECONDS = 3.0, 60.0  # for one sample of a report, and for all
 
 
 class PullQueries(Reader):
@@ -65,7 +70,24 @@ class PullQueries(Reader):
 
     async def fix_report(self) -> FixReport:
         directory = places(self._settings.config, self._settings.environment).directory
-        return await run_in_slices(make_report(self._known, load_model(directory)))
+        own = await self._find_own_categories()
+        return await run_in_slices(make_report(self._known, load_model(directory), own))
+
+    async def _find_own_categories(self) -> dict[str, str]:
+        """By group. A title lacks the values that a pattern may name, so it only replaces a missing sample."""
+        categories = OwnCategories(lambda: self._settings.loaded, log_problem)
+        if not await trio.to_thread.run_sync(categories.read):
+            return {}
+        found, end = dict[str, str](), trio.current_time() + SAMPLES_SECONDS
+        for group in list_groups(self._known):
+            if total := await run_in_slices(known_total(group, self._known)):
+                sample = None
+                with trio.move_on_at(min(end, trio.current_time() + SAMPLE_SECONDS)):
+                    sample = await self._issues.read_sample(total)
+                found[group] = await trio.to_thread.run_sync(
+                    categories.name_category, sample or total.title
+                )
+        return found
 
     async def try_models(self) -> list[Finding]:
         return await try_models(self._settings.config.pulls, self._settings.environment)

@@ -8,7 +8,8 @@ from aggregator.pulls.checks.judge import CANNOT_RUN
 from aggregator.state import SharedState, kinds
 from node.api.schemas.status import Finding
 from node.api.services import Services
-from node.config import SetupError
+from node.ci.patterns import find_patterns_file, load_patterns
+from node.config import ConfigError, SetupError
 from node.config.schema import Pulls
 from node.ops.doctor.case import OK, Case, advice, ok, problem
 from node.pulls.agent.models import find_models
@@ -40,6 +41,15 @@ def check_pulls(case: Case) -> list[Finding]:
         remedy = "set pulls.check to the command that runs your tests"
         found.append(problem("pulls", "does not run without a check", remedy, "pulls.engine"))
     return found
+
+
+def check_patterns(case: Case) -> Finding | None:
+    path = find_patterns_file(case.loaded)
+    try:
+        load_patterns(path)
+    except ConfigError as error:
+        return problem("patterns", str(error), "correct the file, or ci.patterns")
+    return ok("patterns", str(path)) if path else None
 
 
 def check_model(case: Case) -> Finding:

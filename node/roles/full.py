@@ -39,6 +39,7 @@ from node.ops.doctor.filing import TOKEN_TOPIC, answer_token_check
 from node.ops.doctor.running import examine_node
 from node.patterns.service import PatternService
 from node.ports import serve_control, serve_sentry
+from node.pulls.categories import OwnCategories, log_problem
 from node.pulls.tasks.own_fixers import with_own_fixers
 from node.pulls.tasks.service import PullService, Workshop
 from node.roles.common import Running, keep_occurrences, open_machine, stop_listening
@@ -130,7 +131,11 @@ async def build(
     ingest.batcher.on_check_ins(schedules.record, schedules.has_schedule)
     notifier = Notifier(context, known, window, cluster, issues.outages.name_cause, issue_key)
     search_fix = with_own_fixers(lambda: context.settings.loaded)
-    workshop = Workshop(sandbox.read_checkout, search_fix, sandbox.check, sandbox.SandboxError)
+    categories = OwnCategories(lambda: context.settings.loaded, log_problem)
+    issues.describe_causes(categories.describe)
+    workshop = Workshop(
+        sandbox.read_checkout, search_fix, sandbox.check, sandbox.SandboxError, categories.find
+    )
     pulls = PullService(context, known, issues, paths.directory, workshop, notifier.on_pull)
     ci = CiService(context, state, issues, ingest, notifier.on_event)
     outlets = Outlets(ingest.report_once, issues, notifier.on_event)

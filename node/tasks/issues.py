@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import msgspec
 import structlog
 import trio
+from msgspec.structs import replace
 
 from aggregator.cluster.presence import pulse_of
 from aggregator.counts.catalog import chunks
@@ -135,6 +136,7 @@ class IssueService:
         self._retries: defaultdict[str, dict[str, RetryState]] = defaultdict(dict)
         self._listeners: list[Callable[[Sequence[Outcome]], None]] = []
         self._preparations: list[Callable[[], Awaitable[None]]] = []
+        self._describe_cause: Callable[[ErrorRecord], str] = lambda _: ""
         self._hurry = trio.Event()
         self._bundling = trio.Lock()
         self._runs_ended = Counter[str]()  # by repository
@@ -158,9 +160,14 @@ class IssueService:
     @property
     def filing_settings(self) -> FilingSettings:
         loaded = self._context.settings.loaded
-        return settings_of(
+        settings = settings_of(
             loaded.config, self._context.peer, self.github.login, self._marker_key, caps_of(loaded)
         )
+        return replace(settings, describe_cause=self._describe_cause)
+
+    def describe_causes(self, describe: Callable[[ErrorRecord], str]) -> None:
+        """New issues get the paragraph that `describe` writes about their sample. It runs in a thread."""
+        self._describe_cause = describe
 
     def before_run(self, prepare: Callable[[], Awaitable[None]]) -> None:
         """Every run waits for `prepare`, which may raise `StoreError`."""

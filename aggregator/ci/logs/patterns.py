@@ -25,6 +25,7 @@ class Pattern(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
     fallback: bool = False  # it ranks below the failures that we recognise
     command: tuple[str, ...] = ()  # repairs the failure, in the sandbox
     check: tuple[str, ...] = ()  # fails without the changes of `command`, and passes with them
+    programs: bool = False  # it also applies to the errors of programs
 
 
 class Matcher(Expression):
@@ -67,7 +68,7 @@ def read_pattern(name: str, table: object) -> Pattern:
         found = msgspec.convert(table, Pattern)
         matches_all = Expression(found.pattern).search("")
     except msgspec.ValidationError as error:
-        keys = "pattern, and may have category, confidence (0 to 1), advice, fix, fallback, command and check"
+        keys = "pattern, and may have category, confidence (0 to 1), advice, fix, fallback, programs, command and check"
         raise ValueError(f"[{name}]: {error}; each table has {keys}") from None
     except ValueError as error:
         raise ValueError(f"[{name}]: the pattern is not a regular expression: {error}") from None

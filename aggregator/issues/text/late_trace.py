@@ -60,21 +60,24 @@ def add_trace(filed: Filed, known: FiledIssue, listed: Issue, settings: FilingSe
         return
     sample = withhold_variables(sample, allowed=settings.variables)
     source = (yield from link_source(filed.repository, sample)) if settings.stack_trace else ""
+    cause = yield from ask(Compute(partial(settings.describe_cause, sample)))
     issue = yield from try_ask(ReadIssue(filed.repository, known.number))  # the list may lag
     if issue is None or not lacks_trace(filed, known, issue, settings):
         return
     if body := (
         yield from ask(
-            Compute(partial(fill_gap, issue, total.title, sample, settings.stack_trace, source))
+            Compute(partial(fill_gap, issue, total.title, sample, settings.stack_trace, source, cause))
         )
     ):
         yield from try_ask(EditIssue(issue.repository, issue.number, body=body))
 
 
-def fill_gap(issue: Issue, title: str, sample: ErrorRecord, stack_trace: bool, source: str) -> str:
+def fill_gap(
+    issue: Issue, title: str, sample: ErrorRecord, stack_trace: bool, source: str, cause: str = ""
+) -> str:
     """The new body, with as many sections as GitHub's limit allows. Empty if the issue must stay as it is."""
     gap = find_unedited_gap(issue, title)
-    parts = render.describe_sample(sample, stack_trace, source)
+    parts = render.describe_sample(sample, stack_trace, source, cause)
     while gap and parts:
         body = issue.body[: gap.start()] + "\n\n".join(parts) + issue.body[gap.end() :]
         if len(body) <= render.BODY_CHARS:

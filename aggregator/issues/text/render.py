@@ -349,6 +349,7 @@ def body(bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings, n
         f"{status_line(bundle, status_of(bundle, now))} {marker}",
         write_pattern_line(bundle.pattern, len(bundle.groups), record),
         _error(record, settings.stack_trace) if record else describe_gap(bundle.total.title),
+        settings.describe_cause(record) if record else "",
         _origin(bundle),
         link_page(bundle.group, settings),
         describe_outage(bundle),
@@ -361,10 +362,10 @@ def body(bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings, n
     return "\n\n".join(part for part in parts if part)
 
 
-def describe_sample(record: ErrorRecord, stack_trace: bool, source: str) -> list[str]:
+def describe_sample(record: ErrorRecord, stack_trace: bool, source: str, cause: str = "") -> list[str]:
     """The paragraphs of a body that need a sample, the most important first. `source`: see `Bundle`."""
-    link = [f"Source: {source}."] if source else []
-    return [_error(record, stack_trace), *link, *_sections(record, stack_trace)]
+    notes = filter(None, [cause, source and f"Source: {source}."])
+    return [_error(record, stack_trace), *notes, *_sections(record, stack_trace)]
 
 
 def describe_gap(error_title: str) -> str:

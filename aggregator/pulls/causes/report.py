@@ -74,8 +74,11 @@ def _proposed(shared: SharedState) -> dict[tuple[int, str], tuple[str, PullRecor
     }
 
 
-def make_report(known: Knowledge, model: Model) -> Slowly[FixReport]:
-    return FixReport((yield from count_causes(known, model)), count_fixes(known.shared))
+def make_report(
+    known: Knowledge, model: Model, own: Mapping[str, str] | None = None
+) -> Slowly[FixReport]:
+    """`own`: the team's categories, by group."""
+    return FixReport((yield from count_causes(known, model, own)), count_fixes(known.shared))
 
 
 def proven_causes(shared: SharedState) -> dict[str, Category]:
@@ -84,12 +87,16 @@ def proven_causes(shared: SharedState) -> dict[str, Category]:
     return {fix.title: PROVEN[fix.fixer] for fix in lasting if fix.fixer in PROVEN}
 
 
-def count_causes(known: Knowledge, model: Model) -> Slowly[list[CauseRow]]:
+def list_groups(known: Knowledge) -> set[str]:
+    return {canonical(known.shared, each) for each in (*known.ledger.groups(), *known.history.groups())}
+
+
+def count_causes(
+    known: Knowledge, model: Model, own: Mapping[str, str] | None = None
+) -> Slowly[list[CauseRow]]:
     """An error counts in each month in which it occurred. Of expired errors, only those with a merged fix are known."""
     titles, months = dict[str, str](), dict[str, Counter[str]]()
-    for group in {
-        canonical(known.shared, each) for each in (*known.ledger.groups(), *known.history.groups())
-    }:
+    for group in list_groups(known):
         yield
         for _, counts in find_spans(signatures_of(group, known), known.ledger, known.history):
             titles[group] = counts.title or titles.get(group, "")
@@ -103,7 +110,7 @@ def count_causes(known: Knowledge, model: Model) -> Slowly[list[CauseRow]]:
     errors, occurrences = Counter[tuple[str, str]](), Counter[tuple[str, str]]()
     for group, title in titles.items():
         yield
-        cause = proven.get(title) or classify(title, model).category
+        cause = (own or {}).get(group) or proven.get(title) or classify(title, model).category
         for month, count in months[group].items():
             errors[month, cause] += 1
             occurrences[month, cause] += count

@@ -83,7 +83,10 @@ def why_manual(cause: Cause, needed: float = 0.0) -> str:
     """Why no coding agent gets an error: it could only hide the cause. Empty: an agent may try."""
     if cause.category in OUTSIDE and cause.confidence >= SURE:
         return f"the cause seems to be outside the code: {OUTSIDE[cause.category]}"
-    confidence = 0.0 if cause.category == "unknown" else cause.confidence
+    return why_unsure(0.0 if cause.category == "unknown" else cause.confidence, needed)
+
+
+def why_unsure(confidence: float, needed: float) -> str:
     if confidence < needed:
         return f"the cause is known with a confidence of {confidence:g}, and pulls.min_confidence is {needed:g}"
     return ""

@@ -164,7 +164,8 @@ class IssueQueries(Reader):
 
     def _filing_settings(self) -> FilingSettings:
         own = self._issues.filing_settings
-        return settings_of(self._services.filers.config, own.node, own.login, own.marker_key)
+        settings = settings_of(self._services.filers.config, own.node, own.login, own.marker_key)
+        return replace(settings, describe_cause=own.describe_cause)
 
     async def _plan(self, group: str, verdict: Verdict) -> Planned | None:
         """The text of an issue; None if no service of its repository is known any more."""

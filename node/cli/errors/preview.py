@@ -225,6 +225,10 @@ def preview(cli: Cli, name: str = "") -> Answer | Iterator[Answer]:
     config = in_force(cli, read_fleet(cli)).config
     # A random key signs the marker in the issue, so nobody can use it.
     settings = settings_of(config, "preview", "", secrets.token_bytes(32))
+    if config.ci.patterns:
+        from node.features import CATEGORIES  # slow to import
+
+        settings = replace(settings, describe_cause=CATEGORIES(lambda: cli.loaded).describe)
     rules = read_rules(cli)
     return (preview_record(record, config, settings, rules) for record in read_records())
 

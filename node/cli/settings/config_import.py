@@ -135,6 +135,8 @@ def add_patterns(path: Path, found: Translation) -> tuple[list[str], str]:
     for name, pattern in found.patterns.items():
         if name in added:
             document[name] = msgspec.to_builtins(msgspec.structs.replace(pattern, category=""))
-        elif pattern not in (msgspec.structs.replace(each, fallback=True) for each in known):
+        elif pattern not in (
+            msgspec.structs.replace(each, fallback=True, programs=False) for each in known
+        ):
             found.left_out[f"error_patterns.{name}"] = f"{path} has another pattern with this name"
     return added, document.as_string()

@@ -6,18 +6,19 @@ import shutil
 import sys
 import textwrap
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from itertools import zip_longest
 
 import msgspec
 
-from aggregator.output.categories import Category
+from aggregator.ci.logs.patterns import Pattern
 from aggregator.pulls.causes.advice import ADVICE
 from aggregator.pulls.causes.classify import Model, classify, text_of
+from aggregator.pulls.causes.own import advice_of
 from aggregator.pulls.comments.requests import name_for_people
 from aggregator.pulls.proposing.propose import CHECKING
-from aggregator.records.record import BadRecord, decode
+from aggregator.records.record import BadRecord, ErrorRecord, decode
 from aggregator.redact import redact_text
 from node.cli.command import PROBLEM, Answer, Cli, Usage
 from node.cli.errors.preview import read_lines
@@ -37,35 +38,47 @@ OUTCOMES = {  # the columns, by state
 class Classified(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The cause of the error in one line."""
 
-    category: Category | None = None
+    category: str | None = None
     confidence: float | None = None
     advice: str = ""
     error: str = ""  # why a line is neither a record nor a text
+    fix: bool | None = None  # of the team's pattern that matches
 
 
 def classify_lines(cli: Cli, words: Sequence[str] = ()) -> Iterator[Answer]:
     """The cause of the error in `words`, or else of each line in standard input."""
+    from node.pulls.categories import OwnCategories
     from node.pulls.classifier import load_model  # slow to import, and the other commands do without
 
+    own = OwnCategories(lambda: cli.for_writing().loaded)
     try:
         model = load_model(cli.for_writing().places.directory)  # the settings file need not exist
+        own.read()
     except ConfigError:
         print("Cannot read the settings, so a trained model is not used.", file=sys.stderr)
         model = load_model()
     if words and list(words) != ["-"]:
-        yield classify_line(" ".join(words).encode(), model)
+        yield classify_line(" ".join(words).encode(), model, own.match)
         return
     for line, _ in read_lines():
-        yield classify_line(line, model)
+        yield classify_line(line, model, own.match)
 
 
-def classify_line(line: bytes, model: Model) -> Answer:
+def classify_line(
+    line: bytes, model: Model, match: Callable[[ErrorRecord | str], Pattern | None] = lambda _: None
+) -> Answer:
     try:
-        text = read_text(line)
+        given = read_error(line)
     except BadRecord as error:
         reason = redact_text(str(error))
         return Answer(Classified(error=reason), reason, PROBLEM)
-    cause = classify(text, model)
+    if own := match(given):
+        found = Classified(
+            category=own.category, confidence=own.confidence, advice=advice_of(own), fix=own.fix
+        )
+        head = f"{own.category} ({own.confidence:.0%}{'' if own.fix else ', no pull request'})"
+        return Answer(found, f"{head}: {found.advice}" if found.advice else head)
+    cause = classify(read_text(line), model)
     classified = Classified(
         category=cause.category, confidence=cause.confidence, advice=ADVICE[cause.category]
     )
@@ -73,10 +86,15 @@ def classify_line(line: bytes, model: Model) -> Answer:
 
 
 def read_text(line: bytes) -> str:
-    """The text of a record, a JSON string or a plain line. Raises `BadRecord` for a broken record."""
+    error = read_error(line)
+    return error if isinstance(error, str) else text_of(error)
+
+
+def read_error(line: bytes) -> ErrorRecord | str:
+    """A record, a JSON string or a plain line. Raises `BadRecord` for a broken record."""
     line = line.removeprefix(codecs.BOM_UTF8).strip()
     if re.match(rb'\{\s*(?:["}]|\Z)', line):
-        return text_of(decode(line, json=True))
+        return decode(line, json=True)
     with suppress(msgspec.DecodeError, UnicodeDecodeError):
         return msgspec.json.decode(line, type=str)
     return line.decode(errors="replace")

@@ -10,11 +10,14 @@ from msgspec.structs import replace
 
 from aggregator.ci.logs.facts import read_facts
 from aggregator.ci.logs.own_commands import OWN
+from aggregator.ci.logs.patterns import Pattern
 from aggregator.commands import Command
 from aggregator.github import Head, Issue, OldFile
-from aggregator.pulls.causes.classify import classify, text_of
+from aggregator.output.categories import CATEGORIES
+from aggregator.pulls.causes.classify import Cause, classify, text_of
+from aggregator.pulls.causes.own import describe_category
 from aggregator.pulls.checks.suggest import Suggestion, suggest, why_unsafe
-from aggregator.pulls.failed_job import why_no_agent, why_no_fix
+from aggregator.pulls.failed_job import FIX_IS_OFF, why_no_agent, why_no_fix
 from aggregator.pulls.fix import Checked, Checkout, Fix, NoFix, script
 from aggregator.pulls.fixers import choose_history, find_importers
 from aggregator.pulls.fixers.engine import ENGINE, Evidence, engine_fix
@@ -42,6 +45,7 @@ class Workshop(NamedTuple):
     # raises `trouble`
     check: Callable[[Fix, Path, Mapping[str, str], tuple[Command, ...], bool], Awaitable[Checked]]
     trouble: type[Exception]
+    find_category: Callable[[ErrorRecord], Pattern | None] = lambda _: None  # the team's own
 
 
 class Files(NamedTuple):
@@ -119,9 +123,13 @@ class Fixing(NamedTuple):
         job = read_facts(sample)
         if job and (why := why_no_fix(job, files.head.branch)):
             return None, why
+        own = await trio.to_thread.run_sync(self.workshop.find_category, sample)
+        if own and not own.fix:
+            return None, FIX_IS_OFF
         checkout = await files.add_history(sample)
         try:
             if fix := await trio.to_thread.run_sync(self.workshop.find_fix, sample, checkout):
+                fix = _add_category(fix, own)
                 return await trio.to_thread.run_sync(self._add_pythons, fix, sample, files), ""
         except NoFix as refusal:
             fix, why = await trio.to_thread.run_sync(self.plan_agent, Evidence(sample, issue), files)
@@ -137,7 +145,8 @@ class Fixing(NamedTuple):
     def plan_agent(self, evidence: Evidence, files: Files) -> tuple[Fix | None, str]:
         """The fix that a coding agent would make, or why it gets no turn. A request overrules the classifier."""
         config = self.config
-        if evidence.record and not evidence.issue and (why := self._why_manual(evidence.record)):
+        own = self.workshop.find_category(evidence.record) if evidence.record else None
+        if evidence.record and not evidence.issue and (why := self._why_manual(evidence.record, own)):
             return None, why
         if not config.engine and not config.model:
             return None, NO_FIXER
@@ -149,6 +158,7 @@ class Fixing(NamedTuple):
             shown = withhold_variables(evidence.record, allowed=self.with_variables)
             evidence = evidence._replace(record=shown)
         fix = engine_fix(config.engine or agent_command(config.cost_per_attempt), checks[0], evidence)
+        fix = _add_category(fix, own)
         return replace(fix, other_checks=checks[1:], pythons=suggestion.pythons), ""
 
     def plan_second_fix(
@@ -160,9 +170,13 @@ class Fixing(NamedTuple):
         failed = {"change": fix.title, "output": checked.output}
         return self.plan_agent(evidence._replace(failed_fix=failed), files)[0]
 
-    def _why_manual(self, sample: ErrorRecord) -> str:
+    def _why_manual(self, sample: ErrorRecord, own: Pattern | None) -> str:
         if job := read_facts(sample):
             return why_no_agent(job)
+        if own and own.category in CATEGORIES:
+            return restraint.why_manual(Cause(own.category, own.confidence), self.config.min_confidence)
+        if own:
+            return restraint.why_unsure(own.confidence, self.config.min_confidence)
         cause = classify(text_of(sample), load_model(self.directory))
         return restraint.why_manual(cause, self.config.min_confidence)
 
@@ -173,3 +187,12 @@ class Fixing(NamedTuple):
         if fix.fixer == ENGINE and self.uses_model:
             variables |= agent_variables(find_models(config, environment))
         return await self.workshop.check(fix, self.archive, variables, self.extra, config.network)
+
+
+def _add_category(fix: Fix, own: Pattern | None) -> Fix:
+    """The pull request shows the team's category and advice, and an agent reads them."""
+    if own is None:
+        return fix
+    note = describe_category(own)
+    task = fix.task and f"{fix.task}\nThe maintainers know this kind of error. {note}\n"
+    return replace(fix, reason=f"{fix.reason} {note}", task=task)

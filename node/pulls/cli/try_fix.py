@@ -18,6 +18,7 @@ import trio
 from aggregator.ci.logs.facts import read_facts
 from aggregator.commands import show
 from aggregator.github import Failure, Head, ReadHead
+from aggregator.pulls.causes.own import describe_category
 from aggregator.pulls.checks.judge import why_doubt, why_wrong
 from aggregator.pulls.files import diff as diffs
 from aggregator.pulls.fix import Checked, Comparison, Fix
@@ -35,6 +36,7 @@ from node.cli.fleet.role import require_full_node
 from node.clock import SystemClock
 from node.config import SetupError
 from node.config.live import LiveSettings, policy_of
+from node.pulls.categories import OwnCategories
 from node.pulls.tasks.fixing import Files, Fixing, Workshop
 from node.pulls.tasks.own_fixers import with_own_fixers
 from node.sandbox.check import read_contents
@@ -78,7 +80,8 @@ def try_fix(cli: Cli, name: str = "", checkout: str = "", no_check: bool = False
         repository = policy_of(cli.loaded.config).repository_of(record.service)
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.CRITICAL))
     find = with_own_fixers(lambda: cli.loaded)
-    workshop = Workshop(sandbox.read_checkout, find, sandbox.check, sandbox.SandboxError)
+    own = OwnCategories(lambda: cli.loaded)
+    workshop = Workshop(sandbox.read_checkout, find, sandbox.check, sandbox.SandboxError, own.find)
 
     async def run(archive: Path) -> Tried:
         config, state = cli.loaded.config, cli.places.directory
@@ -170,7 +173,8 @@ def print_suggestion(fixing: Fixing, files: Files, record: ErrorRecord | None = 
 async def attempt(fixing: Fixing, record: ErrorRecord, files: Files, no_check: bool) -> Tried:
     fix, why = await fixing.find(record, files)
     if fix is None:
-        return Tried(None, why)
+        own = fixing.workshop.find_category(record)
+        return Tried(None, f"{why}. {describe_category(own).rstrip('.')}" if own else why)
     if no_check and fix.resolver and not fix.changes:
         return Tried(
             None, "only the sandbox can find out whether a release removed the name: omit --no-check"

@@ -20,7 +20,7 @@ from node.sandbox import why_not as why_no_sandbox
 
 def check_pulls(case: Case) -> list[Finding]:
     """The settings of pull requests that have no effect."""
-    pulls, found = case.config.pulls, list[Finding]()
+    pulls, found = case.config.pulls, check_patterns(case)
     for name in pulls.repositories:
         if name.lower() not in map(str.lower, case.config.github.repositories):
             remedy = "correct pulls.repositories, or add the repository to github.routes"
@@ -43,13 +43,12 @@ def check_pulls(case: Case) -> list[Finding]:
     return found
 
 
-def check_patterns(case: Case) -> Finding | None:
-    path = find_patterns_file(case.loaded)
+def check_patterns(case: Case) -> list[Finding]:
     try:
-        load_patterns(path)
+        load_patterns(find_patterns_file(case.loaded))
     except ConfigError as error:
-        return problem("patterns", str(error), "correct the file, or ci.patterns")
-    return ok("patterns", str(path)) if path else None
+        return [problem("ci", str(error), "correct the file, or ci.patterns")]
+    return []
 
 
 def check_model(case: Case) -> Finding:

@@ -3,7 +3,7 @@
 from node.ops.doctor import fleet, github
 from node.ops.doctor.checks import COMMON_CHECKS, Checks
 from node.pulls.agent.trial import try_models
-from node.pulls.doctor import check_patterns, check_pulls, examine_sandbox
+from node.pulls.doctor import check_pulls, examine_sandbox
 
 CHECKS: Checks = {
     **COMMON_CHECKS,
@@ -14,7 +14,6 @@ CHECKS: Checks = {
     "key": fleet.check_key,
     "machines": fleet.check_machines,
     "notify": fleet.check_notify,
-    "patterns": check_patterns,
     "pulls": check_pulls,
     "sandbox": examine_sandbox,
 }

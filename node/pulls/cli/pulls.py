@@ -13,6 +13,7 @@ from itertools import zip_longest
 import msgspec
 
 from aggregator.ci.logs.patterns import Pattern
+from aggregator.output.categories import Category
 from aggregator.pulls.causes.advice import ADVICE
 from aggregator.pulls.causes.classify import Model, classify, text_of
 from aggregator.pulls.causes.own import advice_of
@@ -38,7 +39,7 @@ OUTCOMES = {  # the columns, by state
 class Classified(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The cause of the error in one line."""
 
-    category: str | None = None
+    category: Category | str | None = None  # one of ours, or of the team
     confidence: float | None = None
     advice: str = ""
     error: str = ""  # why a line is neither a record nor a text

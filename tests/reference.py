@@ -59,6 +59,7 @@ PURPOSES = {
     "POST /v1/keys": "Replaces the network key.",
     "POST /v1/reload": "Reads the settings and the token again.",
     "POST /v1/doctor": "Runs the checks of `doctor`.",
+    "POST /v1/model": "Asks each model of the [coding agent](../agent.md) for one tool call, which may cost money.",
     "GET /metrics": "All [metrics](metrics.md), in the Prometheus format.",
 }
 

@@ -68,6 +68,9 @@ class CommitCheck(NamedTuple):
     summary: str = ""  # what another app says about the result
     skipped_jobs: tuple[str, ...] = ()  # of a green run
     failed_jobs: tuple[str, ...] = ()  # of a red run
+    path: str = ""  # of a run's workflow
+    event: str = ""  # that started a run
+    since: float = 0.0  # Unix seconds when it began; 0 if that is unknown, or a workflow is at work
 
     @property
     def is_red(self) -> bool:
@@ -142,6 +145,13 @@ class ListReviews(Call[tuple[Review, ...]], frozen=True):
 
 class ListChecks(Call[CommitChecks], frozen=True):
     """The run that counts of each check of a commit. It costs nothing if they are unchanged."""
+
+    repository: str
+    sha: str
+
+
+class ListPullWorkflows(Call[tuple[str, ...]], frozen=True):
+    """The paths of a commit's workflows that start on pull requests. Each file is read once."""
 
     repository: str
     sha: str

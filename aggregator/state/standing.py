@@ -16,6 +16,8 @@ class Standing(msgspec.Struct, frozen=True, omit_defaults=True):
     was_ready: bool = False  # on GitHub, so only a person marks it as ready again
     turned_back: bool = False  # into a draft, by a person
     announced: int | None = None  # the last attempt that was reported as ready
+    only_apps_failed: bool = False  # the checks are red, but no workflow is, so there is no log
+    named_stuck: bool = False  # a comment has named the checks that wait
 
     @property
     def has_passed(self) -> bool:

@@ -299,6 +299,10 @@ class Pulls(Struct, frozen=True):
     model_tokens: Annotated[
         int, Meta(ge=1, le=1_000_000), "Maximum tokens in one answer of a model, with its reasoning."
     ] = 8192
+    ignore_checks: Annotated[
+        tuple[Text, ...],
+        'Statuses, checks of apps and workflows that do not count for a draft, such as "Vercel*".',
+    ] = ()
 
     def allows(self, repository: str) -> bool:
         return repository.lower() in map(str.lower, self.repositories)

@@ -33,6 +33,7 @@ from aggregator.pulls.calls import (
     ListFiles,
     ListOwnCommits,
     ListPulls,
+    ListPullWorkflows,
     ListReviews,
     MarkReady,
     OwnCommit,
@@ -118,6 +119,8 @@ class PullGitHub(VirtualGitHub):
             case ListChecks(sha=sha):
                 results = enumerate(self.checks.get(sha, ()), 1)
                 return CommitChecks(tuple(CommitCheck(f"check {n}", each) for n, each in results))
+            case ListPullWorkflows():
+                return ()
             case ListReviews(number=number):
                 return self.reviews.get(number, ())
             case ReadConflict(number=number):

@@ -1,5 +1,5 @@
 """A pull request from draft to its end. Begin with `follow`.
 
-`readiness` judges checks and reviews, `standing` shares them, and `reviews` asks Copilot. `merges` lists the merged
-fixes, and `outcome` says whether they have worked.
+`statuses` says which checks count, `readiness` judges checks and reviews, `standing` shares them, and `reviews` asks
+Copilot. `merges` lists the merged fixes, and `outcome` says whether they have worked.
 """

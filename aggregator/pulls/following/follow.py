@@ -1,6 +1,6 @@
 """Follow a pull request to its end: mark it as ready for review, try again, or note that it was merged or closed."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Any, NamedTuple
 
 from msgspec.structs import replace
@@ -10,7 +10,7 @@ from aggregator.github import AddLabels, EditIssue, ReadIssue, Rejected, RemoveL
 from aggregator.issues.knowledge import Knowledge, all_totals, signatures_of
 from aggregator.issues.listing import DAY, comment_once
 from aggregator.issues.task import FilingSettings
-from aggregator.pulls.calls import CommitCheck, ListChecks, ListReviews, MarkReady, Pull, ReadConflict
+from aggregator.pulls.calls import CommitCheck, ListReviews, MarkReady, Pull, ReadConflict
 from aggregator.pulls.checks.judge import why_doubt
 from aggregator.pulls.fixers.engine import ENGINE
 from aggregator.pulls.following.readiness import find_change_requests
@@ -23,6 +23,12 @@ from aggregator.pulls.following.standing import (
     save_standing,
     with_checks,
     with_pull,
+)
+from aggregator.pulls.following.statuses import (
+    IGNORE_ADVICE,
+    awaits_workflow,
+    find_stuck,
+    list_counted_checks,
 )
 from aggregator.pulls.proposing.propose import (
     MANUAL,
@@ -61,6 +67,7 @@ class OpenPull(NamedTuple):
     group: str
     record: PullRecord
     releases: frozenset[UserRelease]  # see `known_releases`
+    ignored_checks: tuple[str, ...] = ()
 
 
 def known_releases(group: str, known: Knowledge) -> Slowly[frozenset[UserRelease]]:
@@ -117,7 +124,7 @@ def follow_copilot(this: OpenPull, pull: Pull, now: float) -> Steps[PullRecord]:
         return (yield from update(this, state="ignored"))
     if pull.unfinished:
         return this.record
-    checks, hidden = yield from ask(ListChecks(this.repository, pull.head))
+    checks, hidden = yield from list_counted_checks(this.repository, pull.head, this.ignored_checks)
     verdict = judge_checks([each.result for each in checks]) or this.record.checks
     return (yield from amend(this, why=describe_hidden(hidden), checks=verdict)).record
 
@@ -127,7 +134,7 @@ def follow_open(
 ) -> Steps[Followed]:
     repository, untouched = this.repository, pull.head == this.record.head
     conflict = yield from ask(ReadConflict(repository, pull.number, pull.head))
-    checks, hidden = yield from ask(ListChecks(repository, pull.head))
+    checks, hidden = yield from list_counted_checks(repository, pull.head, this.ignored_checks)
     reviews = yield from ask(ListReviews(repository, pull.number, with_comments=False))
     requests = yield from find_change_requests(repository, reviews)
     new = replace(
@@ -135,6 +142,14 @@ def follow_open(
         attempt=this.record.attempt,
         reviewers=limit_names(each.author for each in requests),
     )
+    had_passed = old.has_passed and old.head == new.head
+    if new.has_passed and not had_passed:
+        age = now - max(pull.created_at, new.pushed_at)
+        if (yield from awaits_workflow(repository, pull.head, checks, age)):
+            new = replace(new, checks="")
+    if pull.draft and not new.named_stuck and (stuck := find_stuck(checks, now)):
+        yield from report_stuck(this, settings, stuck)
+        new = replace(new, named_stuck=True)
     if new.conflict and not old.conflict:
         yield from report_conflict(this, settings)
     has_recovered = this.record.state == "failed" or (this.record.checks == "red" and not old.has_passed)
@@ -163,7 +178,11 @@ def choose_state(record: PullRecord, old: Standing, new: Standing) -> str:
     """Only `mark_ready` makes a pull request ready. It stays so while the checks of the same commit run again."""
     if record.state == "ready" and (new.is_blocked or new.head != old.head or not new.was_ready):
         return "draft"
-    return "draft" if record.state == "failed" and new.has_passed else record.state
+    # A preview often fails before the tests end. If they fail too, their log is worth a round.
+    has_first_log = old.only_apps_failed and new.checks == "red" and not new.only_apps_failed
+    if record.state == "failed" and (new.has_passed or (has_first_log and new.head == record.head)):
+        return "draft"
+    return record.state
 
 
 def choose_verdict(record: PullRecord, new: Standing) -> str:
@@ -183,6 +202,15 @@ def report_conflict(this: OpenPull, settings: FilingSettings) -> Steps[None]:
     return comment(this, settings, "conflict", text)
 
 
+def report_stuck(this: OpenPull, settings: FilingSettings, names: Iterable[str]) -> Steps[None]:
+    text = f"This draft has waited an hour for {quote_names(limit_names(names))}. {IGNORE_ADVICE}"
+    return comment(this, settings, "stuck", text)
+
+
+def quote_names(names: Iterable[str]) -> str:
+    return join_with_and([code_span(redact_public(name)) for name in names])
+
+
 def advise(record: PullRecord, offer: str) -> str:
     return NO_ROUND if record.fixer == REVERT else offer
 
@@ -193,7 +221,7 @@ def name_gaps(this: OpenPull, settings: FilingSettings, checks: Iterable[CommitC
         text = f"No visible check has failed, but {this.record.why}. Look at them before you merge."
         yield from comment(this, settings, "unseen", text)
     if skipped := limit_names(name_skipped(checks), SKIPPED_NAMES):
-        names = join_with_and([code_span(redact_public(name)) for name in skipped])
+        names = quote_names(skipped)
         text = (
             f"No check has failed, so this pull request is ready for review. GitHub skipped {names}. "
             "A check that skips drafts may start now, so look at the checks before you merge."
@@ -247,14 +275,22 @@ def try_again(
     )
 
 
-def give_up(this: OpenPull, settings: FilingSettings) -> Steps[PullRecord]:
-    """No further attempt makes sense: tell a person, once."""
-    advice = advise(this.record, "Comment `/fix` with a hint, push to its branch, or close it.")
-    text = (
-        "The checks on this pull request are failing, and no further attempt starts by itself. "
-        f"{advice} If the checks pass, it becomes ready for review."
+def give_up(
+    this: OpenPull, settings: FilingSettings, without_log: Sequence[str] = ()
+) -> Steps[PullRecord]:
+    """No further attempt makes sense: tell a person, once. `without_log`: the red checks, if none has a log."""
+    if without_log:
+        event = "no-log"
+        names = quote_names(without_log)
+        reason = f"{names} failed. The node found no job's log, so it did not start the coding agent."
+    else:
+        event = "failed"
+        reason = "The checks on this pull request are failing, and no further attempt starts by itself."
+    advice = advise(
+        this.record, "Comment `/fix` with a hint, push to the branch, or close this pull request."
     )
-    yield from comment(this, settings, "failed", text)
+    text = f"{reason} {advice} If the checks pass, it becomes ready for review.\n\n{IGNORE_ADVICE}"
+    yield from comment(this, settings, event, text)
     yield from ask(AddLabels(this.repository, this.record.number, (MANUAL,)))
     return (yield from update(this, state="failed", checks="red"))
 

@@ -60,12 +60,13 @@ def with_checks(old: Standing, checks: Sequence[CommitCheck]) -> Standing:
     results = {each.result for each in checks}
     are_skipped = "skipped" in results and results <= GOOD
     are_cancelled = "cancelled" in results and "pending" not in results
-    red = (name for each in checks if each.is_red for name in _name_jobs(each, each.failed_jobs))
+    red = [each for each in checks if each.is_red]
     return replace(
         old,
         checks=judge_checks(results)
         or ("skipped" if are_skipped else "cancelled" if are_cancelled else ""),
-        failed=limit_names(red),
+        failed=limit_names(name for each in red for name in _name_jobs(each, each.failed_jobs)),
+        only_apps_failed=bool(red) and not any(each.run for each in red),
         skipped=limit_names(name_skipped(checks)),
     )
 

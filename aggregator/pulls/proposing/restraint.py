@@ -101,14 +101,15 @@ def find_conflict(changes: Iterable[Change], others: Iterable[PullRecord]) -> in
     return 0
 
 
-# The breaker. Each pull request whose checks turned green takes one point away, and each other one adds two. With seven
-# points the fixer is off. `tests/unit/pulls/test_pull_restraint.py` shows what follows from these numbers.
+# The breaker. Each pull request whose checks turned green, or that a person merged unchanged, takes one point away.
+# Each other one with red checks adds two. With seven points the fixer is off.
+# `tests/unit/pulls/test_pull_restraint.py` shows what follows from these numbers.
 
 WRONG, RIGHT, OFF = 2, 1, 7
 
 
 def is_off(outcomes: Iterable[bool]) -> bool:
-    """Whether a fixer is off after these outcomes, the oldest first. True: the checks turned green."""
+    """Whether a fixer is off after these outcomes, the oldest first. True: the fix was right."""
     points = 0
     for right in outcomes:
         points = max(0, points - RIGHT) if right else points + WRONG
@@ -119,7 +120,8 @@ def is_off(outcomes: Iterable[bool]) -> bool:
 
 def why_off(fixer: str, shared: SharedState) -> str:
     """Why the breaker has stopped a fixer; empty: it has not."""
-    if is_off(record.checks == "green" for record in _since_reset(fixer, shared) if record.checks):
+    decided = (each for each in _since_reset(fixer, shared) if each.checks or each.state == "merged")
+    if is_off(each.checks == "green" or each.state == "merged" for each in decided):
         return (
             f"too many pull requests from {fixer} failed; to try again: aggregator pulls reset {fixer}"
         )

@@ -37,6 +37,7 @@ from aggregator.pulls.rounds.words import read_words
 from aggregator.signature.s1 import digest
 from aggregator.state import PullRecord, SharedState, canonical, kinds
 from aggregator.state.conversation import Conversation, Round, RoundRequest
+from aggregator.state.standing import Standing
 
 NO_AGENT = "only a coding agent can follow such a request. Set `pulls.model`, or push to the branch"
 NO_FACTS = (
@@ -105,9 +106,13 @@ class Dialogue(NamedTuple):
         return list_earlier(self.shared, self.repository, self.group)
 
     @property
+    def standing(self) -> Standing:
+        return read_standing(self.shared, self.group, self.repository)
+
+    @property
     def is_red(self) -> bool:
         """Whether our own commit is the head, and its checks have failed."""
-        standing = read_standing(self.shared, self.group, self.repository)
+        standing = self.standing
         return standing.checks == "red" and standing.head == self.record.head
 
     @property
@@ -128,7 +133,7 @@ class Dialogue(NamedTuple):
         repository = self.repository
         conflict = yield from ask(ReadConflict(repository, pull.number, pull.head))
         if conflict is None:
-            conflict = read_standing(self.shared, self.group, repository).conflict
+            conflict = self.standing.conflict
         head = yield from self.read_head(pull)
         base = yield from ask(ReadRef(repository, f"heads/{pull.base}"))
         base = base or (yield from ask(ReadHead(repository))).sha
@@ -138,13 +143,15 @@ class Dialogue(NamedTuple):
     def begin(self, planned: Round) -> Steps[None]:
         return self.save(running=planned, rounds=self.conversation.rounds + 1)
 
-    def read_briefing(self, running: Round, new_analyzer: NewAnalyzer) -> Steps[Briefing]:
+    def read_briefing(
+        self, running: Round, new_analyzer: NewAnalyzer, ignored_checks: Collection[str] = ()
+    ) -> Steps[Briefing]:
         """The words and the red checks. `/fix` alone repeats the requests that a failed round had."""
         words = yield from read_words(self.repository, self.requests)
         earlier = yield from read_words(self.repository, self.earlier)
         if not words and running.requests and self.conversation.has_failed:
             words, earlier = earlier, []
-        red = yield from read_red_checks(self.repository, running.head, new_analyzer)
+        red = yield from read_red_checks(self.repository, running.head, new_analyzer, ignored_checks)
         return Briefing(words, earlier, red)
 
     def postpone(self, why: str) -> Steps[None]:

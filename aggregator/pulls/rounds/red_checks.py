@@ -1,11 +1,13 @@
 """The red checks of a commit with the key lines of their logs, for the coding agent."""
 
+from collections.abc import Collection
 from typing import NamedTuple
 
 from aggregator.ci.calls import ListJobs, NewAnalyzer, ReadRun
 from aggregator.ci.logs.failures import read_log
 from aggregator.github import Rejected, Steps, ask
-from aggregator.pulls.calls import CommitCheck, ListChecks
+from aggregator.pulls.calls import CommitCheck
+from aggregator.pulls.following.statuses import list_counted_checks
 
 MOST_CHECKS, MOST_LOGS = 10, 5
 MOST_TESTS = 20
@@ -20,10 +22,16 @@ class RedCheck(NamedTuple):
     failed_tests: str = ""
     output: str = ""
 
+    @property
+    def has_log(self) -> bool:
+        return bool(self.output)
 
-def read_red_checks(repository: str, sha: str, new_analyzer: NewAnalyzer) -> Steps[list[RedCheck]]:
+
+def read_red_checks(
+    repository: str, sha: str, new_analyzer: NewAnalyzer, ignored: Collection[str] = ()
+) -> Steps[list[RedCheck]]:
     """Workflows share the logs that are read, so that a large matrix hides no other failure."""
-    checks, _ = yield from ask(ListChecks(repository, sha))
+    checks, _ = yield from list_counted_checks(repository, sha, ignored)
     red = [each for each in checks if each.is_red][:MOST_CHECKS]
     runs = [each for each in red if each.run][:MOST_LOGS]
     found = list[RedCheck]()

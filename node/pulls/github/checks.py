@@ -6,6 +6,7 @@ never read the check runs of a private repository.
 
 from collections import defaultdict
 from collections.abc import Iterable
+from datetime import datetime
 from functools import partial
 from typing import TypeVar
 
@@ -41,6 +42,8 @@ class WireWorkflowRun(msgspec.Struct, frozen=True):
     check_suite_id: int = 0
     run_attempt: int = 1
     run_started_at: str | None = None  # of its newest attempt
+    path: str = ""
+    status: str | None = None
 
 
 class WireOutput(msgspec.Struct):
@@ -60,12 +63,14 @@ class WireCheckRun(msgspec.Struct, frozen=True):
     app: WireId | None = None
     check_suite: WireId | None = None
     output: WireOutput | None = None
+    started_at: str | None = None
 
 
 class WireStatus(msgspec.Struct, frozen=True):
     state: str
     context: str = ""
     description: str | None = None
+    created_at: str | None = None
 
 
 async def read_checks(session: Session, call: ReadChecks) -> tuple[str, ...]:
@@ -100,7 +105,7 @@ async def list_checks(session: Session, call: ListChecks) -> CommitChecks:
     found = (
         *await _judge_workflows(session, url, runs),
         *_judge_apps(each for each in checks if each.check_suite not in of_workflows),
-        *(CommitCheck(each.context, each.state, summary=each.description or "") for each in statuses),
+        *map(_check_of_status, statuses),
     )
     return CommitChecks(found, tuple(hidden))
 
@@ -109,12 +114,35 @@ def _decode(field: str, kind: type[T], text: str) -> list[T]:
     return [msgspec.convert(each, kind) for each in msgspec.json.decode(text)[field]]
 
 
+def _read_time(text: str | None) -> float:
+    return datetime.fromisoformat(text).timestamp() if text else 0.0
+
+
+def _check_of_status(status: WireStatus) -> CommitCheck:
+    since = _read_time(status.created_at)
+    return CommitCheck(status.context, status.state, summary=status.description or "", since=since)
+
+
+def _check_of_run(run: WireWorkflowRun) -> CommitCheck:
+    return CommitCheck(
+        name=run.name or "workflow",
+        result=run.conclusion or "pending",
+        run=run.id,
+        attempt=run.run_attempt,
+        path=run.path,
+        event=run.event,
+        since=0.0 if run.status == "in_progress" else _read_time(run.run_started_at),
+    )
+
+
 def _judge_apps(runs: Iterable[WireCheckRun]) -> list[CommitCheck]:
     series = defaultdict[object, list[CommitCheck]](list)
     for run in sorted(runs, key=lambda run: run.id):
         said = "\n".join(filter(None, (run.output.title, run.output.summary))) if run.output else ""
         series[run.app, run.name].append(
-            CommitCheck(run.name, run.conclusion or "pending", summary=said)
+            CommitCheck(
+                run.name, run.conclusion or "pending", summary=said, since=_read_time(run.started_at)
+            )
         )
     return [choose_run(each) for each in series.values()]
 
@@ -123,7 +151,7 @@ async def _judge_workflows(session: Session, url: str, runs: list[WireWorkflowRu
     """A push and its pull request may each start a workflow. Both count, unless only one has done its work."""
     series = defaultdict[tuple[int, str], list[CommitCheck]](list)
     for index, run in enumerate(sorted(runs, key=lambda run: (run.run_started_at or "", run.id))):
-        check = CommitCheck(run.name or "workflow", run.conclusion or "pending", run.id, run.run_attempt)
+        check = _check_of_run(run)
         if len(runs) - index <= MOST_RUNS:
             check = await _add_jobs(session, url, check)
         series[run.workflow_id, run.event].append(check)

@@ -11,6 +11,7 @@ from aggregator.pulls.calls import (
     ListLabelled,
     ListOwnCommits,
     ListPulls,
+    ListPullWorkflows,
     MarkReady,
     PushCommit,
     ReadChecks,
@@ -19,7 +20,7 @@ from aggregator.pulls.calls import (
     UnassignCopilot,
 )
 from node.github.repository import Session
-from node.pulls.github import branches, checks, labels, merges, pulls, reviews
+from node.pulls.github import branches, checks, labels, merges, pulls, reviews, workflows
 
 HANDLERS: dict[type[Call[Any]], Callable[[Session, Any], Awaitable[Any]]] = {
     ListPulls: pulls.list_pulls,
@@ -27,6 +28,7 @@ HANDLERS: dict[type[Call[Any]], Callable[[Session, Any], Awaitable[Any]]] = {
     ListOwnCommits: pulls.list_own_commits,
     ListFiles: pulls.list_files,
     ReadChecks: checks.read_checks,
+    ListPullWorkflows: workflows.list_pull_workflows,
     ListLabelled: labels.list_labelled,
     RequestReview: pulls.request_review,
     PushCommit: pulls.push_commit,
@@ -38,6 +40,15 @@ HANDLERS: dict[type[Call[Any]], Callable[[Session, Any], Awaitable[Any]]] = {
     **merges.HANDLERS,
     **reviews.HANDLERS,
 }
-POLLS = {ListLabelled, ListPulls, ListOwnCommits, ListFiles, ReadPull, ReadChecks}.union(
-    branches.HANDLERS, merges.HANDLERS, reviews.HANDLERS
-)
+POLLS = {
+    ListLabelled,
+    ListPulls,
+    ListPullWorkflows,
+    ListOwnCommits,
+    ListFiles,
+    ReadPull,
+    ReadChecks,
+    *branches.HANDLERS,
+    *merges.HANDLERS,
+    *reviews.HANDLERS,
+}

@@ -72,7 +72,8 @@ class Follower:
         tools = self._tools
         try:
             if record.number:
-                await self._follow(OpenPull(repository, group, record, frozenset()), listed)
+                this = OpenPull(repository, group, record, frozenset(), tools.config.ignore_checks)
+                await self._follow(this, listed)
             elif task := await tools.task(repository, group):
                 await tools.drive(copilot.verify(task, record, listed, tools.filing))
         except Rejected as failure:
@@ -82,7 +83,7 @@ class Follower:
             log.warning("cannot check the state of a pull request", reason=str(failure), **about)
 
     async def _follow(self, this: OpenPull, listed: Pulls) -> None:
-        (repository, group, record, _), tools, shared = this, self._tools, self._shared
+        (repository, group, record, *_), tools, shared = this, self._tools, self._shared
         pull = next((each for each in listed.pulls if each.number == record.number), None)
         pull = pull or await tools.perform(ReadPull(repository, record.number))
         if pull.merged:

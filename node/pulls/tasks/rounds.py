@@ -86,10 +86,17 @@ class RoundRunner:
         is_automatic = not dialogue.requests
         log.info("a round pushed nothing", repository=self._repository, group=self._group, reason=why)
         await self._drive(dialogue.refuse(why, checked))
+        if is_automatic:
+            await self._give_up()
+
+    async def _give_up(self, without_log: tuple[str, ...] = ()) -> None:
+        dialogue = self._dialogue
         async with self._tools.lock:
-            if is_automatic and dialogue.record.state == "draft" and dialogue.is_red:
+            if dialogue.record.state == "draft" and dialogue.is_red:
                 this = dialogue.this
-                self._tools.report(this, await self._drive(give_up(this, dialogue.settings)))
+                self._tools.report(
+                    this, await self._drive(give_up(this, dialogue.settings, without_log))
+                )
 
     async def _advance(self) -> None:
         dialogue, tools = self._dialogue, self._tools
@@ -138,6 +145,9 @@ class RoundRunner:
         if not dialogue.requests and not has_agent:
             await self._remake()
             return
+        if not dialogue.requests and dialogue.standing.only_apps_failed:
+            await self._give_up(without_log=dialogue.standing.failed)
+            return
         planned = await self._drive(dialogue.plan(pull))
         if not planned.requests and (planned.replaces or planned.head != dialogue.record.head):
             return
@@ -156,12 +166,15 @@ class RoundRunner:
                 await self._drive(dialogue.postpone(why))
                 await self._drive(dialogue.save(running=None))
                 return
-            briefing = await self._drive(dialogue.read_briefing(running, self._new_analyzer))
-            if not (running.replaces or briefing.words or briefing.red):
-                if running.requests:
-                    raise Refusal(NO_FACTS)
-                await self._drive(dialogue.save(running=None))  # somebody has started the checks again
+            ignored = self._tools.config.ignore_checks
+            briefing = await self._drive(dialogue.read_briefing(running, self._new_analyzer, ignored))
+            if not running.requests and not any(each.has_log for each in briefing.red):
+                await self._drive(dialogue.save(running=None))
+                if briefing.red:  # or else somebody has started the checks again
+                    await self._give_up(without_log=dialogue.standing.failed)
                 return
+            if not (running.replaces or briefing.words or briefing.red):
+                raise Refusal(NO_FACTS)
         if running.replaces:
             await self._replace(running, briefing)
         elif self._tools.has_agent(self._repository):

@@ -59,6 +59,7 @@ COPILOT_BOT = "copilot-swe-agent[bot]"
 COPILOT_LOGINS = (COPILOT_BOT, "Copilot")
 REVIEWER = "copilot-pull-request-reviewer[bot]"
 SIGNER = "noreply@github.com"  # the committer of the commits that GitHub signs
+SERVER_SIGNER = "GitHub Enterprise"  # its name on a server, whose operator chooses the address
 CLOSES = re.compile(r"\b(?:fixes|closes|resolves) [\w./-]{0,140}#(\d{1,9})\b", re.IGNORECASE)
 
 
@@ -180,9 +181,11 @@ async def list_own_commits(session: Session, call: ListOwnCommits) -> tuple[OwnC
 
 def _is_own(commit: dict[str, Any]) -> bool:
     """A person who amends our commit becomes its committer, but not its author."""
-    committer = commit["committer"]["email"]
-    by_app = committer == SIGNER and commit["author"]["name"].endswith("[bot]")
-    return bool(FIXER.search(commit["message"])) if by_app else committer == AUTHOR["email"]
+    author, committer = commit["author"], commit["committer"]
+    is_untouched = committer["email"] in (SIGNER, author["email"]) or committer["name"] == SERVER_SIGNER
+    if author["name"].endswith("[bot]") and is_untouched:
+        return bool(FIXER.search(commit["message"]))
+    return committer["email"] == AUTHOR["email"]
 
 
 async def list_files(session: Session, call: ListFiles) -> tuple[str, ...]:

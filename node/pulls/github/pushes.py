@@ -5,7 +5,7 @@ first, and the change is an ordinary commit on top of it.
 """
 
 from typing import Any
-from urllib.parse import quote
+from urllib.parse import quote, urlsplit
 
 from github import Github, GithubException, UnknownObjectException
 from github.Repository import Repository
@@ -41,10 +41,7 @@ async def push_commit(session: Session, call: PushCommit) -> str:
         for change in changes
     ]
     earlier = await _list_earlier_changes(session, call)
-    author = {**AUTHOR, "date": rfc3339(call.at)}
-    # GitHub signs the commit of an app, unless it names an author or a committer.
-    is_app = session.client.token.kind in (TokenKind.APP, TokenKind.INSTALLATION)
-    people = {} if is_app else {"author": author, "committer": author}
+    people = await _name_people(session, rfc3339(call.at))
 
     def create_tree(g: Github, entries: list[dict[str, Any]]) -> str:
         return create_object(g, repository, "trees", {"base_tree": base_tree, "tree": entries})
@@ -74,6 +71,36 @@ async def push_commit(session: Session, call: PushCommit) -> str:
             text = "the token may not change workflow files; run aggregator doctor"
             raise Rejected(Reason.REJECTED, text) from None
         raise
+
+
+async def _name_people(session: Session, date: str) -> dict[str, dict[str, str]]:
+    """CLA and preview services look up the account of the author. We know our commits by their committer."""
+    if session.client.token.kind in (TokenKind.APP, TokenKind.INSTALLATION):
+        return {}  # GitHub then makes the app the author, and signs the commit
+    committer = {**AUTHOR, "date": date}
+    try:
+        author = await session.client.read(_read_author)
+    except Rejected as failure:
+        if failure.reason is not Reason.FORBIDDEN:
+            raise
+        return {
+            "committer": committer
+        }  # an app's token without the usual prefix; GitHub adds the author
+    return {"author": {**author, "date": date}, "committer": committer}
+
+
+def _read_author(g: Github) -> dict[str, str]:
+    user = get(g, "/user")
+    domain = find_noreply_domain(g.requester.base_url)
+    return {"name": user["login"], "email": f"{user['id']}+{user['login']}@{domain}"}
+
+
+def find_noreply_domain(api_url: str) -> str:
+    host = urlsplit(api_url).hostname or ""
+    if host.endswith(".ghe.com"):
+        return f"users.noreply.{host.removeprefix('api.')}"
+    is_own_server = api_url.rstrip("/").endswith("/api/v3")
+    return f"users.noreply.{host if is_own_server else 'github.com'}"
 
 
 async def _list_earlier_changes(session: Session, call: PushCommit) -> list[dict[str, Any]] | None:

@@ -140,7 +140,7 @@ class ListReviews(Call[tuple[Review, ...]], frozen=True):
 
     repository: str
     number: int
-    with_comments: bool = True  # they are read only if a review requests changes
+    with_comments: bool = True  # they are read only if there is a review
 
 
 class ListChecks(Call[CommitChecks], frozen=True):

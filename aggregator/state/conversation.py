@@ -17,6 +17,12 @@ class RoundRequest(msgspec.Struct, frozen=True, omit_defaults=True):
     is_review: bool = False
     state: Literal["new", "taken", "answered"] = "new"  # taken: it waits for a new pull request
     series: int = 0  # unless it is new: the `PullRound.number` for which its words hold
+    has_command: bool = False  # of a review: its text or one of its inline comments begins with `/fix`
+    carried: tuple[int, ...] = ()  # the author's reviews of `pull` whose inline comments belong to it
+
+    @property
+    def says_fix(self) -> bool:
+        return self.has_command or not self.is_review
 
     @property
     def name(self) -> str:

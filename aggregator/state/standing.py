@@ -18,6 +18,7 @@ class Standing(msgspec.Struct, frozen=True, omit_defaults=True):
     announced: int | None = None  # the last attempt that was reported as ready
     only_apps_failed: bool = False  # the checks are red, but no workflow is, so there is no log
     named_stuck: bool = False  # a comment has named the checks that wait
+    is_reviewed: bool = False  # it has a review or an inline comment, which may say `/fix`
 
     @property
     def has_passed(self) -> bool:

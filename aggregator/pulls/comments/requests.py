@@ -28,11 +28,17 @@ from aggregator.issues.text.content import Bundle
 from aggregator.issues.text.render import MUTE_CHARS
 from aggregator.issues.triage.comments import Command, Order, find_groups
 from aggregator.issues.triage.orders import read_issue_name
-from aggregator.pulls.calls import ListLabelled, ReadPull
+from aggregator.pulls.calls import ListLabelled, ListReviews, ReadPull
 from aggregator.pulls.comments.approval import approve_by_comment
 from aggregator.pulls.proposing.recurring import is_fixable
 from aggregator.pulls.reverts.reverted import NO_ROUND, REVERT_PREFIX, is_revert
-from aggregator.pulls.rounds.conversation import find_record, group_of_pull, is_recorded, note_request
+from aggregator.pulls.rounds.conversation import (
+    find_record,
+    find_unread,
+    group_of_pull,
+    is_recorded,
+    note_request,
+)
 from aggregator.pulls.rounds.words import own_words
 from aggregator.records.record import ErrorRecord, parse_traceback
 from aggregator.redact import redact_public
@@ -150,7 +156,11 @@ def fix(order: Order) -> Steps[str]:
     request = RoundRequest(group, comment.id, order.issue.number, order.author, int(comment.at), number)
     if not is_recorded(shared, repository, request):
         groups = order.groups or find_groups(shared, repository, issue_of(shared, group, repository))
-        yield from order._replace(groups=groups).save("fix", [note_request(repository, request)])
+        reviews = (yield from try_ask(ListReviews(repository, number))) if number else None
+        change = note_request(
+            repository, request, carried=find_unread(shared, repository, request, reviews or ())
+        )
+        yield from order._replace(groups=groups).save("fix", [change])
     if number:
         return f"Looking at #{number} again. A comment with the result follows."
     return "Looking for a fix. A draft pull request follows, or a comment that says why there is none."

@@ -141,6 +141,7 @@ def follow_open(
         with_checks(with_pull(old, pull, conflict, now), checks),
         attempt=this.record.attempt,
         reviewers=limit_names(each.author for each in requests),
+        is_reviewed=bool(reviews),
     )
     had_passed = old.has_passed and old.head == new.head
     if new.has_passed and not had_passed:

@@ -5,13 +5,13 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from aggregator.github import ReadIssue, Rejected, SaveDecision, Steps, ask
+from aggregator.github import ReadIssue, ReadRights, Rejected, SaveDecision, Steps, ask
 from aggregator.issues.listing import comment_once
 from aggregator.issues.task import FilingSettings
-from aggregator.pulls.calls import ListReviews
-from aggregator.pulls.following.readiness import find_change_requests
+from aggregator.pulls.calls import ListReviews, Review
 from aggregator.pulls.proposing.recurring import read_round
 from aggregator.pulls.proposing.restraint import OPEN, records
+from aggregator.pulls.rounds.words import MOST_REMARKS, has_command
 from aggregator.state import Decision, PullRecord, SharedState, canonical, joined, kinds
 from aggregator.state.conversation import Conversation, RoundRequest
 from aggregator.state.declaration import Change
@@ -103,15 +103,41 @@ def note_request(repository: str, request: RoundRequest, **changes: Any) -> Chan
 
 
 def record_reviews(shared: SharedState, repository: str, group: str, number: int) -> Steps[None]:
-    """A review that requests changes becomes a request once, unless its author has approved since."""
-    reviews = yield from ask(ListReviews(repository, number, with_comments=False))
-    for last in (yield from find_change_requests(repository, reviews)):
-        for review in reversed([each for each in reviews if each.author == last.author]):
-            if review.state in ("APPROVED", "DISMISSED"):
-                break
-            request = RoundRequest(group, review.id, number, review.author, int(review.at), number, True)
-            if review.requests_changes and not is_recorded(shared, repository, request):
-                yield from ask(SaveDecision(*note_request(repository, request)))
+    """A review with `/fix`, or one that requests changes, becomes a request once."""
+    reviews = yield from ask(ListReviews(repository, number))
+    for review in _find_asking(reviews):
+        request = RoundRequest(group, review.id, number, review.author, int(review.at), number, True)
+        if is_recorded(shared, repository, request):
+            continue
+        if (yield from ask(ReadRights(repository, review.author))).write:
+            carried = find_unread(shared, repository, request, reviews)
+            change = note_request(repository, request, has_command=has_command(review), carried=carried)
+            yield from ask(SaveDecision(*change))
+
+
+def _find_asking(reviews: Sequence[Review]) -> list[Review]:
+    """A request for changes no longer counts once its author has approved. The oldest first."""
+    found, satisfied = list[Review](), set[str]()
+    for review in reversed(reviews):
+        if review.state in ("APPROVED", "DISMISSED"):
+            satisfied.add(review.author)
+        if review.is_app or review.state == "DISMISSED":
+            continue
+        if has_command(review) or (review.requests_changes and review.author not in satisfied):
+            found.append(review)
+    return found[::-1]
+
+
+def find_unread(
+    shared: SharedState, repository: str, request: RoundRequest, reviews: Iterable[Review]
+) -> tuple[int, ...]:
+    """The reviews of a request's author with inline comments that no other request has carried.
+
+    GitHub makes a review of each single inline comment, and of each reply to one.
+    """
+    carried = {review for each in list_requests(shared, repository) for review in each.carried}
+    own = (each.id for each in reviews if each.author == request.author and each.comments)
+    return tuple(each for each in own if each not in carried)[-MOST_REMARKS:]
 
 
 # Answers

@@ -54,6 +54,10 @@ class ReadEditors(Call[dict[str, set[str]] | None], frozen=True):
     node_ids: tuple[str, ...]
 
 
+def has_command(review: Review) -> bool:
+    return any(_COMMAND.match(each.body) for each in (review, *review.comments))
+
+
 def own_words(body: str) -> str:
     """The text without the command, quotations and hidden parts. Code stays as it is."""
     kept, fence, ends = list[str](), "", list[str]()
@@ -112,23 +116,36 @@ def _is_own(remark: Remark, author: str, editors: dict[str, set[str]] | None) ->
 
 
 def _read_remarks(repository: str, request: RoundRequest) -> Steps[list[Remark]]:
+    reviews = list[Review]()
+    if request.is_review or request.carried:
+        listed = yield from try_ask(ListReviews(repository, request.pull))
+        reviews = [each for each in listed or () if each.state != "DISMISSED"]
     if request.is_review:
-        reviews = yield from try_ask(ListReviews(repository, request.number))
-        return _find_remarks(reviews or (), request.id)
+        return _find_remarks(reviews, request)
     remark = yield from try_ask(ReadRemark(repository, request.number, request.id))
-    return [remark] if remark else []
+    return (
+        [remark, *_list_inline(each for each in reviews if each.id in request.carried)] if remark else []
+    )
 
 
-def _find_remarks(reviews: Sequence[Review], review_id: int) -> list[Remark]:
-    """GitHub makes a review of each single comment, so those of the same person on the same commit belong to it."""
-    review = next((each for each in reviews if each.id == review_id and each.requests_changes), None)
+def _find_remarks(reviews: Sequence[Review], request: RoundRequest) -> list[Remark]:
+    """The person's single comments on the same commit belong to a review, even if they come a moment later."""
+    review = next((each for each in reviews if each.id == request.id), None)
     if review is None:
         return []
     kin = (review.author, review.commit, "COMMENTED")
-    singles = [each for each in reviews if (each.author, each.commit, each.state) == kin]
-    inline = (
+    others = [
+        each
+        for each in reviews
+        if each is not review
+        and (each.id in request.carried or (each.author, each.commit, each.state) == kin)
+    ]
+    return [Remark(review.node_id, review.body), *_list_inline([review, *others])]
+
+
+def _list_inline(reviews: Iterable[Review]) -> list[Remark]:
+    return [
         Remark(each.node_id, each.body, f"{each.path}:{each.line}" if each.line else each.path)
-        for part in (review, *singles)
-        for each in part.comments
-    )
-    return [Remark(review.node_id, review.body), *inline]
+        for review in reviews
+        for each in review.comments
+    ]

@@ -55,6 +55,10 @@ NO_TOKEN = (
 FLEET_UNKNOWN = "The node does not answer, so this list lacks the settings of the fleet."
 LIGHT_SETTINGS = "A light node does not have the settings of the fleet."
 NEXT_RUN = "To create the first issues without waiting: aggregator bundle --now"
+OWN_ACCOUNT = """\
+With your own token, you are the author of all issues and drafts. GitHub does
+not notify you of them, and does not let you request changes. Begin a review or
+a comment with /fix instead. For notifications or an app, see docs/github.md."""
 NO_REPOSITORY = "no repository is configured yet: aggregator enable --github-repo owner/repository"
 
 
@@ -207,6 +211,8 @@ def enable(
                 f"the fleet uses {shared}. To change that: "
                 f"aggregator config set --fleet {REPOSITORY} {changed.values[REPOSITORY]}"
             )
+    if not filing.issues and not github.app_id:
+        lines.append(OWN_ACCOUNT)
     if changed.node == RELOADED and not changed.warnings:
         lines.append(NEXT_RUN)
     return Answer(changed, "\n".join([changed_text(changed), *lines]))

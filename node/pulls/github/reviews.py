@@ -42,7 +42,7 @@ async def list_reviews(session: Session, call: ListReviews) -> tuple[Review, ...
     url = f"{repository.url}/pulls/{call.number}"
     reviews = await poll_list(session, f"{url}/reviews", {}, _read_reviews)
     comments = dict[tuple[int, str], list[InlineComment]]()
-    if call.with_comments and any(each.requests_changes for each in reviews):
+    if call.with_comments and reviews:
         for review, comment in await poll_list(session, f"{url}/comments", {}, _read_comments):
             comments.setdefault(review, []).append(comment)
     return tuple(

@@ -106,7 +106,7 @@ class Follower:
             self.red[repository].add(group)
         else:
             self.red[repository].discard(group)
-        if record.state in restraint.OPEN and read_standing(shared, group, repository).reviewers:
+        if record.state in restraint.OPEN and read_standing(shared, group, repository).is_reviewed:
             await tools.drive(record_reviews(shared, repository, group, record.number))
 
     async def close_all(self, repository: str, with_lost: bool) -> None:

@@ -160,7 +160,7 @@ class RoundRunner:
         if not self._has_change(running):
             if running.runs != dialogue.hash_runs():
                 raise Refusal(LOST)
-            if running.replaces and all(each.is_review for each in dialogue.requests):
+            if running.replaces and not any(each.says_fix for each in dialogue.requests):
                 raise Refusal(HAS_CONFLICT)
             if why := await self._why_wait(running):
                 await self._drive(dialogue.postpone(why))

@@ -273,6 +273,15 @@ async def test_enable_stores_the_repository_and_never_the_token(tmp_path: Path):
     assert not files_with(token, tmp_path)
 
 
+@pytest.mark.parametrize("app_id", [0, 7])
+async def test_enable_says_once_how_the_owner_of_the_token_steers(tmp_path: Path, app_id: int):
+    home = Home(tmp_path)
+    home.config.write_text(f"[github]\napp_id = {app_id}\ninstallation_id = {app_id}\n")
+    runs = [await home.run(verb) for verb in ("enable", "enable", "pause", "enable")]
+    assert {each.code for each in runs} == {0}
+    assert ["with /fix" in each.out for each in runs] == [not app_id, False, False, False]
+
+
 def files_with(text: str, directory: Path) -> list[Path]:
     return [
         path

@@ -122,7 +122,20 @@ def _compose(text: str) -> Any:
         return _new_parser().compose(text)
     # The last two come from an unknown version of YAML, and from an escape that is no character.
     except (YAMLError, RecursionError, AssertionError, ValueError) as error:
-        raise Unsuitable(str(error)) from None
+        raise Unsuitable(_describe_fault(error, text)) from None
+
+
+def _describe_fault(error: Exception, text: str) -> str:
+    """The parser's own text speaks of tokens and streams. It often notices a fault some lines after its cause."""
+    end: Any = getattr(error, "problem_mark", None)
+    if end is None:
+        return "it is not YAML text; look for control characters and wrong escapes"
+    if text[end.index : end.index + 1] == "\t":
+        return f"line {end.line + 1} is indented with a tab; use spaces"
+    start: Any = getattr(error, "context_mark", None) or end
+    last = min(end.line, text.rstrip().count("\n"))
+    place = f"lines {start.line + 1} to {last + 1}" if start.line < last else f"line {last + 1}"
+    return f"its YAML has a mistake in {place}; check indentation, quotes and brackets"
 
 
 def _replace_tabs(text: str) -> str:

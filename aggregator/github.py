@@ -43,7 +43,7 @@ from aggregator.state import Fact, FactKey
 from aggregator.state.declaration import Declared, Names
 from aggregator.upgrade.formats import former_event, upgrade_claim
 
-Kind = Literal["issue", "pull"]  # what a claim gives the right to create
+Kind = Literal["issue", "pull", "attempt"]  # what a claim gives the right to create
 State = Literal["creating", "released", "filed"]
 
 

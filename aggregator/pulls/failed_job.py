@@ -1,10 +1,14 @@
 """Translates a failed CI job for the fixers and coding agents, which know the errors of programs."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
 
-from aggregator.ci.logs.facts import JobFacts
+from msgspec.structs import replace
+
+from aggregator.ci.logs.facts import JobFacts, read_facts
 from aggregator.ci.logs.record import key_line_of
+from aggregator.ci.workflows import ParsedWorkflow, Unsuitable, is_workflow
 from aggregator.output.categories import CATEGORIES, match_rule
 from aggregator.pulls.causes.classify import Cause
 from aggregator.pulls.proposing.restraint import why_manual
@@ -35,6 +39,27 @@ def find_program_errors(record: ErrorRecord, facts: JobFacts) -> Iterator[ErrorR
     if found := _JEST.search(output):
         yield ErrorRecord(message=f"{found[1]}\nRequire stack:\n- {found[2]}")
     yield ErrorRecord(message=key_line_of(record), logs=record.logs)
+
+
+def locate_job(record: ErrorRecord, files: Mapping[str, str]) -> ErrorRecord:
+    """A log alone names neither its workflow nor its job. Add them if only one job has the failed step."""
+    facts = read_facts(record)
+    found = list(_find_jobs(facts, files)) if facts else []
+    if len(found) != 1:
+        return record
+    return replace(record, context={"ci": record.context["ci"] | found[0]})
+
+
+def _find_jobs(facts: JobFacts, files: Mapping[str, str]) -> Iterator[dict[str, str]]:
+    for path in filter(is_workflow, files):
+        try:
+            workflow = ParsedWorkflow(files[path])
+        except Unsuitable:
+            continue
+        for key, job in workflow.jobs.items():
+            with suppress(Unsuitable):
+                workflow.find_step(key, facts.step, facts.command)
+                yield {"workflow": path, "job": str(job.get("name", key))}
 
 
 def describe_job(record: ErrorRecord, facts: JobFacts) -> dict[str, str]:

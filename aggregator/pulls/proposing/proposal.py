@@ -55,7 +55,7 @@ def keep_checks(text: str) -> str:
     return SKIP_CHECKS.sub(r"(\1)", text)
 
 
-def body(proposal: Proposal) -> str:
+def body(proposal: Proposal, footer: str = "") -> str:
     """The description of a pull request: the change, its reason, its checks, and how to reject it."""
     if proposal.description:
         return proposal.description
@@ -82,7 +82,8 @@ def body(proposal: Proposal) -> str:
             for command in extra
         ),
         list_findings(checked),
-        "---\nerror-aggregator proposes this change. It stays a draft until all checks are green, and only a person "
+        footer
+        or "---\nerror-aggregator proposes this change. It stays a draft until all checks are green, and only a person "
         "merges it. To reject the fix for good, close this pull request. To edit the fix, push to this branch. "
         "To ask a coding agent for changes, comment `/fix` and your words, such as `/fix keep the old default`. "
         "This text is about the first commit, and a comment describes each later round.",

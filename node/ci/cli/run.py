@@ -18,7 +18,7 @@ from aggregator.ci.logs.failures import describe_run, read_attempt, read_log
 from aggregator.ci.runs import RED, Run
 from aggregator.ci.watching.tags import Tags
 from aggregator.github import Call, Compute, Elapsed, Failure, ReadSample, SaveDecision, SaveFact
-from aggregator.issues.task import Outcome
+from aggregator.issues.task import FilingSettings, Outcome
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.records.sample import redact_in_steps
@@ -29,6 +29,7 @@ from node.ci.settings import scope_of
 from node.cli.command import DONE, PROBLEM, Answer, Cli, Problem, Usage
 from node.cli.settings.fleet_settings import in_force, read_fleet
 from node.clock import SystemClock
+from node.config import Config
 from node.config.live import LiveSettings, issue_address, settings_of
 from node.github.access import GitHub, GitHubAccess
 from node.tasks.perform import draw_nonce, drive
@@ -62,43 +63,48 @@ class Reported(msgspec.Struct, frozen=True):
 
 
 def report(cli: Cli, run_id: int | str, repository: str = "") -> Answer:
+    # A later attempt may be green.
+    answer, _ = with_run(cli, repository, run_id, partial(report_run, cli), latest=True)
+    return answer
+
+
+async def report_run(cli: Cli, github: GitHub, run: Run) -> tuple[Answer, dict[str, ErrorRecord]]:
+    """Also returns the errors of the run by group, not redacted."""
     config = cli.loaded.config
     patterns = load_matchers(find_patterns_file(cli.loaded))
-
-    async def work(github: GitHub, run: Run) -> Answer:
-        run = await drive(Tags().identify(run), github.perform)
-        if why := scope_of(config).why_not(run) or ("" if run.is_green else run.why_ignored):
-            return Answer(Reported(run.id, run.conclusion, why, []), f"Run {run.id} is ignored: {why}.")
-        if not run.conclusion and run.attempt == 1 and not await has_ended_job(github, run):
-            raise Problem(f"run {run.id} has not finished yet; report it afterwards")
-        names = await github.perform(ListWorkflows(run.repository))
-        settings = settings_of(
-            config, WITHOUT_FLEET, await github.login(), marker_key_of(run.repository)
+    run = await drive(Tags().identify(run), github.perform)
+    if why := scope_of(config).why_not(run) or ("" if run.is_green else run.why_ignored):
+        return Answer(Reported(run.id, run.conclusion, why, []), f"Run {run.id} is ignored: {why}."), {}
+    if not run.conclusion and run.attempt == 1 and not await has_ended_job(github, run):
+        raise Problem(f"run {run.id} has not finished yet; report it afterwards")
+    names = await github.perform(ListWorkflows(run.repository))
+    settings = await read_settings(config, github, run.repository)
+    job = Report(
+        replace(run, name=names.get(run.path, run.name)),
+        settings,
+        partial(Analyzer, patterns),
+    )
+    outcomes = await file_patiently(github, job, TAKEOVER_AGES * settings.takeover_age)
+    warn_of_disabled(patterns)
+    issues = [
+        ReportedIssue(
+            each.group,
+            each.reason.name,
+            WORDS.get(each.reason, each.reason.value),
+            each.number,
+            issue_address(config, run.repository, each.number) if each.number else "",
         )
-        job = Report(
-            replace(run, name=names.get(run.path, run.name)),
-            settings,
-            partial(Analyzer, patterns),
-        )
-        outcomes = await file_patiently(github, job, TAKEOVER_AGES * settings.takeover_age)
-        warn_of_disabled(patterns)
-        issues = [
-            ReportedIssue(
-                each.group,
-                each.reason.name,
-                WORDS.get(each.reason, each.reason.value),
-                each.number,
-                issue_address(config, run.repository, each.number) if each.number else "",
-            )
-            for each in outcomes
-        ]
-        # No text of the run is printed, because a runner obeys commands in the output.
-        lines = [f"{each.url}: {each.text}" if each.url else each.text for each in issues]
-        code = DONE if all(each.number for each in issues) else PROBLEM
-        text = "\n".join(lines) or f"Run {run.id} changes no issue."
-        return Answer(Reported(run.id, run.conclusion, "", issues), text, code)
+        for each in outcomes
+    ]
+    # No text of the run is printed, because a runner obeys commands in the output.
+    lines = [f"{each.url}: {each.text}" if each.url else each.text for each in issues]
+    code = DONE if all(each.number for each in issues) else PROBLEM
+    text = "\n".join(lines) or f"Run {run.id} changes no issue."
+    return Answer(Reported(run.id, run.conclusion, "", issues), text, code), job.samples
 
-    return with_run(cli, repository, run_id, work, latest=True)  # a later attempt may be green
+
+async def read_settings(config: Config, github: GitHub, repository: str) -> FilingSettings:
+    return settings_of(config, WITHOUT_FLEET, await github.login(), marker_key_of(repository))
 
 
 async def has_ended_job(github: GitHub, run: Run) -> bool:
@@ -168,6 +174,18 @@ def analyze_run(
     return with_run(cli, repository, run_id, work)
 
 
+async def connect(cli: Cli) -> GitHub:
+    """Raises `Problem` without a token."""
+    structlog.configure(logger_factory=structlog.ReturnLoggerFactory())  # the answer names every problem
+    access = GitHubAccess(LiveSettings(cli.loaded, cli.environment), SystemClock())
+    await access.find_token()
+    if access.github is None:
+        raise Problem(
+            access.token_trouble or "no GitHub token was found: set GITHUB_TOKEN, or run `gh auth login`"
+        )
+    return access.github
+
+
 def with_run(
     cli: Cli,
     repository: str,
@@ -189,25 +207,18 @@ def with_run(
     site, elsewhere = cli.loaded.config.github.site, ""
     if address.host not in ("", host_of(site)):  # the token goes only to the configured server
         elsewhere = f"This command asked {site}. For {address.host}, set github.api_url"
-    structlog.configure(logger_factory=structlog.ReturnLoggerFactory())  # the answer names every problem
 
-    async def connect() -> T:
-        access = GitHubAccess(LiveSettings(cli.loaded, cli.environment), SystemClock())
-        await access.find_token()
-        if access.github is None:
-            raise Problem(
-                access.token_trouble
-                or "no GitHub token was found: set GITHUB_TOKEN, or run `gh auth login`"
-            )
-        run = await access.github.perform(ReadRun(name, address.id, address.attempt))
+    async def start() -> T:
+        github = await connect(cli)
+        run = await github.perform(ReadRun(name, address.id, address.attempt))
         if run is None:
             attempt = f" with an attempt {address.attempt}" if address.attempt else ""
             remedy = elsewhere or "Its ID is the number after /actions/runs/ in its address"
             raise Problem(f"{name} has no run {address.id}{attempt}. {remedy}")
-        return await work(access.github, run)
+        return await work(github, run)
 
     try:
-        return trio.run(connect)
+        return trio.run(start)
     except Failure as failure:
         remedy = PERMISSIONS if failure.reason is Reason.FORBIDDEN else elsewhere
         raise Problem(f"{failure}. {remedy}" if remedy else str(failure)) from None

@@ -6,7 +6,15 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from aggregator.ci.template import COMMAND, PACKAGE_VARIABLE, as_pattern, make_template, quote
+from aggregator.ci.template import (
+    ALLOW_PULLS,
+    CLAIM_COMMAND,
+    COMMAND,
+    PACKAGE_VARIABLE,
+    as_pattern,
+    make_template,
+    quote,
+)
 from aggregator.ci.workflows import EmptyWorkflow, ParsedWorkflow, Unsuitable
 from node.ci.settings import scope_of
 from node.cli.command import PROBLEM, Answer, Cli, Problem
@@ -34,7 +42,7 @@ class Workflow(NamedTuple):
     reports: list[str] | None  # the workflows that it reports; None: it is an ordinary one
 
 
-def template(cli: Cli, check: bool = False, package: str = "") -> Answer:
+def template(cli: Cli, check: bool = False, package: str = "", fix: bool = False) -> Answer:
     workflows, scope = (
         read_workflows(Path.cwd(), strict=check),
         scope_of(in_force(cli, read_fleet(cli)).config),
@@ -48,7 +56,12 @@ def template(cli: Cli, check: bool = False, package: str = "") -> Answer:
         raise Problem(f"{FOLDER} has no workflow to report")
     if not package:
         print(f"note: set the repository variable {PACKAGE_VARIABLE}, or use --package", file=sys.stderr)
-    text = make_template(names, package.strip())
+    if fix:
+        print(
+            f"note: in the repository's Settings > Actions > General, turn on\n  {ALLOW_PULLS}",
+            file=sys.stderr,
+        )
+    text = make_template(names, package.strip(), fix)
     return Answer({"workflows": names, "text": text}, text.rstrip())
 
 
@@ -103,17 +116,22 @@ def read_workflow(file: Path) -> Workflow | None:
             raise Unsuitable("it needs the keys `on` and `jobs`")
         header = msgspec.convert(parsed.data, Header)
         reports = None
-        if COMMAND in text and isinstance(header.on, dict) and "workflow_run" in header.on:
+        is_ours = COMMAND in text or CLAIM_COMMAND in text
+        if is_ours and isinstance(header.on, dict) and "workflow_run" in header.on:
             reports = as_list(msgspec.convert(header.on["workflow_run"], Trigger).workflows)
     except EmptyWorkflow:
         return None
     except FileTooLargeError as error:
         raise Problem(safe(str(error))) from None
-    except (Unsuitable, ValueError, msgspec.ValidationError) as error:
-        raise Problem(
-            f"{safe(path)} is not a valid workflow: {safe(' '.join(str(error).split()))}"
-        ) from None
-    return Workflow(path, header.name or path, as_list(header.on), reports)
+    except msgspec.ValidationError:
+        why = "`name` must be a text, and `on` must name events"
+    except ValueError:
+        why = "it is not UTF-8 text"
+    except Unsuitable as error:
+        why = str(error)
+    else:
+        return Workflow(path, header.name or path, as_list(header.on), reports)
+    raise Problem(f"{safe(path)} is not a valid workflow:\n  {safe(why)}")
 
 
 def as_list(value: str | list[str] | dict[str, Any]) -> list[str]:

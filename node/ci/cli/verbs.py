@@ -25,6 +25,7 @@ def add_ci(verbs: Verbs) -> None:
     verb = verbs.add(
         "template", "node.ci.cli.template.template", "print a workflow that runs `ci report`"
     )
+    verb.flag("--fix", "let it also open a checked draft pull request")
     verb.flag("--check", "check that it lists all workflows of this checkout")
     verb.text(
         "--package", "where pip finds error-aggregator, such as git+https://HOST/PATH", metavar="URL"

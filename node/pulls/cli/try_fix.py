@@ -6,7 +6,8 @@ import shutil
 import sys
 import tempfile
 import textwrap
-from collections.abc import Iterator, Sequence
+from collections.abc import Generator, Iterator, Sequence
+from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 from shlex import quote
@@ -20,8 +21,9 @@ from aggregator.commands import show
 from aggregator.github import Failure, Head, ReadHead
 from aggregator.pulls.causes.own import describe_category
 from aggregator.pulls.checks.judge import why_doubt, why_wrong
+from aggregator.pulls.failed_job import locate_job
 from aggregator.pulls.files import diff as diffs
-from aggregator.pulls.fix import Checked, Comparison, Fix
+from aggregator.pulls.fix import Checked, Comparison, Fix, script
 from aggregator.pulls.fixers.engine import ENGINE, Evidence
 from aggregator.pulls.proposing.propose import NO_SAMPLE
 from aggregator.pulls.proposing.restraint import why_ask
@@ -36,11 +38,12 @@ from node.cli.fleet.role import require_full_node
 from node.clock import SystemClock
 from node.config import SetupError
 from node.config.live import LiveSettings, policy_of
-from node.pulls.categories import OwnCategories
+from node.config.typed import clean_repository
 from node.pulls.tasks.fixing import Files, Fixing, Workshop
 from node.pulls.tasks.own_fixers import with_own_fixers
 from node.sandbox.check import read_contents
 from node.sandbox.folder import pack_folder, read_date, read_history
+from node.pulls.categories import OwnCategories
 
 NAMES = 10  # of tests or files in one sentence
 
@@ -61,40 +64,38 @@ class Tried(msgspec.Struct, frozen=True):
     diagnosis: str = ""
 
 
-def try_fix(cli: Cli, name: str = "", checkout: str = "", no_check: bool = False) -> Answer:
-    if not name and (not checkout or sys.stdin.isatty()):
+def try_fix(
+    cli: Cli,
+    name: str = "",
+    checkout: str = "",
+    no_check: bool = False,
+    log: str = "",
+    run_id: int | str = "",
+    repository: str = "",
+) -> Answer:
+    sources = [each for each in (name, log, run_id) if each]
+    if len(sources) > 1:
+        raise Usage("give only one of ERROR, --log and --run")
+    if not sources and (not checkout or sys.stdin.isatty()):
         raise Usage(
-            "name an error from `aggregator errors`, or give --checkout DIR and a record on standard input"
+            "name an error from `aggregator errors`, or give --run RUN, --log FILE, "
+            "or --checkout DIR and a record on standard input"
         )
     if checkout and not Path(checkout).is_dir():
         raise Usage(f"--checkout: {checkout} is not a directory; give the folder of the repository")
-    if name:
-        if not checkout:
-            require_full_node(cli)
-        detail = cli.node.show(name, brief=True)
-        if not detail.records:
-            return Answer(Tried(None, NO_SAMPLE), tried_text)
-        record, repository = msgspec.convert(detail.records[0], ErrorRecord), detail.repository
-    else:
-        record = read_record()
-        repository = policy_of(cli.loaded.config).repository_of(record.service)
-    structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.CRITICAL))
-    find = with_own_fixers(lambda: cli.loaded)
-    own = OwnCategories(lambda: cli.loaded)
-    workshop = Workshop(sandbox.read_checkout, find, sandbox.check, sandbox.SandboxError, own.find)
+    if name and not checkout:
+        require_full_node(cli)
+    record, repository = find_error(cli, name, log, run_id, clean_repository(repository))
+    if record is None:
+        return Answer(Tried(None, NO_SAMPLE), tried_text)
 
-    async def run(archive: Path) -> Tried:
-        config, state = cli.loaded.config, cli.places.directory
-        fixing = Fixing(
-            workshop, config.pulls, cli.environment, repository, archive, state, config.filing.variables
-        )
+    async def run(fixing: Fixing) -> Tried:
         try:
             files = await (
                 open_folder(fixing, Path(checkout), record) if checkout else download(fixing, cli)
             )
-            if not cli.as_json:
-                print_suggestion(fixing, files, record)
-            return await attempt(fixing, record, files, no_check)
+            located = locate_job(record, files.checkout.files) if log else record
+            return await attempt(fixing, located, files, no_check, suggests=not cli.as_json)
         except (sandbox.SandboxError, SetupError) as error:
             return Tried(None, str(error))
         except Failure as failure:
@@ -102,8 +103,41 @@ def try_fix(cli: Cli, name: str = "", checkout: str = "", no_check: bool = False
                 f"cannot read {repository}: {failure}. To use a clone, add --checkout DIR"
             ) from None
 
+    with open_fixing(cli, repository) as fixing:
+        return Answer(trio.run(run, fixing), tried_text)
+
+
+def find_error(
+    cli: Cli, name: str, log: str, run_id: int | str, repository: str
+) -> tuple[ErrorRecord | None, str]:
+    """The error, if a machine has its details, and its repository."""
+    if name:
+        detail = cli.node.show(name, brief=True)
+        record = msgspec.convert(detail.records[0], ErrorRecord) if detail.records else None
+        return record, repository or detail.repository
+    if log or run_id:
+        from node.ci.cli import records  # slow to import
+
+        return (
+            records.from_log(cli, log, repository) if log else records.from_run(cli, run_id, repository)
+        )
+    record = read_record()
+    return record, repository or policy_of(cli.loaded.config).repository_of(record.service)
+
+
+@contextmanager
+def open_fixing(cli: Cli, repository: str) -> Generator[Fixing]:
+    """The fixers and the sandbox, with a temporary place for the archive."""
+    structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.CRITICAL))
+    find = with_own_fixers(lambda: cli.loaded)
+    own = OwnCategories(lambda: cli.loaded)
+    workshop = Workshop(sandbox.read_checkout, find, sandbox.check, sandbox.SandboxError, own.find)
+    config, state = cli.loaded.config, cli.places.directory
     with tempfile.TemporaryDirectory() as folder:
-        return Answer(trio.run(run, Path(folder, "repository.tar.gz")), tried_text)
+        archive = Path(folder, "repository.tar.gz")
+        yield Fixing(
+            workshop, config.pulls, cli.environment, repository, archive, state, config.filing.variables
+        )
 
 
 def read_record() -> ErrorRecord:
@@ -139,7 +173,8 @@ async def open_folder(fixing: Fixing, folder: Path, record: ErrorRecord) -> File
     )
 
 
-async def download(fixing: Fixing, cli: Cli) -> Files:
+async def download(fixing: Fixing, cli: Cli, head: Head | None = None) -> Files:
+    """The files at `head`, or of the default branch."""
     from node.github.access import GitHubAccess  # slow to import
 
     if not fixing.repository:
@@ -151,7 +186,7 @@ async def download(fixing: Fixing, cli: Cli) -> Files:
         raise Problem(
             f"{trouble}: set GITHUB_TOKEN, or add --checkout DIR with a clone of {fixing.repository}"
         )
-    head = await github.perform(ReadHead(fixing.repository))
+    head = head or await github.perform(ReadHead(fixing.repository))
     await github.download_archive(fixing.repository, head.sha, fixing.archive)
     return await fixing.read_files(
         head,
@@ -160,17 +195,35 @@ async def download(fixing: Fixing, cli: Cli) -> Files:
     )
 
 
-def print_suggestion(fixing: Fixing, files: Files, record: ErrorRecord | None = None) -> None:
-    if not fixing.extra and (scripts := files.suggest(record).scripts):
-        line = quote(scripts[0].replace("\n", "; "))
+def print_suggestion(
+    fixing: Fixing, files: Files, record: ErrorRecord | None = None, checked: Checked | None = None
+) -> None:
+    """Recommend the check that has just run. One that cannot run would block every fix."""
+    if fixing.extra or checked is None or checked.cannot_run:
+        return
+    ran = [each for each in files.suggest(record).scripts if script("", each) in checked.check]
+    if ran and (checked.passed_after or checked.tests_run):
+        line = quote(ran[0].replace("\n", "; "))
         command = f"aggregator config set pulls.checks.{fixing.repository or 'OWNER/REPOSITORY'} {line}"
         print(
-            f"A coding agent gets this check. To run it with all other fixes, too:\n  {escape_controls(command)}\n",
+            f"The coding agent's check ran. To run it with all other fixes, too:\n  {escape_controls(command)}\n",
             file=sys.stderr,
         )
 
 
-async def attempt(fixing: Fixing, record: ErrorRecord, files: Files, no_check: bool) -> Tried:
+async def check_or_hand_over(
+    fixing: Fixing, record: ErrorRecord, files: Files, fix: Fix
+) -> tuple[Fix, Checked]:
+    """If the change of a fixer fails its check, the coding agent gets a turn."""
+    checked = await fixing.check(fix)
+    if second := fixing.plan_second_fix(Evidence(record), files, fix, checked):
+        return second, await fixing.check(second)
+    return fix, checked
+
+
+async def attempt(
+    fixing: Fixing, record: ErrorRecord, files: Files, no_check: bool, suggests: bool = False
+) -> Tried:
     fix, why = await fixing.find(record, files)
     if fix is None:
         own = fixing.workshop.find_category(record)
@@ -185,9 +238,9 @@ async def attempt(fixing: Fixing, record: ErrorRecord, files: Files, no_check: b
         )
     if sys.stderr.isatty():
         print(f"Checking the fix of {fix.fixer} in the sandbox ...", file=sys.stderr)
-    checked = await fixing.check(fix)
-    if second := fixing.plan_second_fix(Evidence(record), files, fix, checked):
-        fix, checked = second, await fixing.check(second)
+    fix, checked = await check_or_hand_over(fixing, record, files, fix)
+    if suggests:
+        print_suggestion(fixing, files, record, checked)
     why = why_wrong(checked)
     return msgspec.structs.replace(
         Tried(None, restore(why)) if why else present(fixing, files, fix, checked),

@@ -1,5 +1,8 @@
 """The verbs of `aggregator pulls`, with their options."""
 
+from pathlib import Path
+
+from node.ci.cli.verbs import add_run
 from node.cli.parser import ERROR, Verbs
 
 
@@ -21,6 +24,8 @@ def add_pulls(verbs: Verbs) -> None:
         "name", f"{ERROR} (default: read one record from standard input)", metavar="ERROR", nargs="?"
     )
     verb.text("--checkout", "use the repository in this folder; needs no node", metavar="DIR")
+    verb.text("--log", "the log of a failed CI job, or - for standard input", metavar="FILE", type=str)
+    add_run(verb, required=False)
     verb.flag("--no-check", "skip the check in the sandbox")
     verbs.add(
         "log",
@@ -48,3 +53,20 @@ def add_pulls(verbs: Verbs) -> None:
         "train", "node.pulls.cli.causes.train_model", "teach the classifier your own errors"
     )
     verb.text("--custom", 'JSON lines, each with "text" and "category"', metavar="FILE")
+    add_actions(Verbs(verbs.add_bare("actions", "", "the three jobs that `ci template --fix` writes")))
+
+
+def add_actions(verbs: Verbs) -> None:
+    claim = verbs.add(
+        "claim", "node.pulls.cli.actions.claim", "report a run, and choose one error to fix"
+    )
+    make = verbs.add("make", "node.pulls.cli.actions.make", "make and check the change")
+    propose = verbs.add(
+        "propose", "node.pulls.cli.actions.propose", "open the draft, or say in the issue why not"
+    )
+    add_run(claim, required=True)
+    for verb in (claim, make):
+        verb.text("--error", "the file with the chosen error", metavar="FILE", type=Path, required=True)
+    for verb in (make, propose):
+        verb.text("--plan", "the output of `claim`", metavar="JSON", type=str, required=True)
+        verb.text("--result", "the file with the change", metavar="FILE", type=Path, required=True)

@@ -10,6 +10,7 @@ from ruamel.yaml import YAML
 
 from node.ci.cli.template import template
 from node.cli.command import Cli, Problem
+from node.sandbox.start import APPARMOR_REMEDY
 
 CLI = Cli(Path(os.devnull), environment={"AGGREGATOR_CI_EXCLUDED_WORKFLOWS": "docs"})
 
@@ -48,12 +49,45 @@ def test_template_is_a_valid_workflow_that_gives_the_shell_no_names(folder):
     assert "$(id)" not in scripts
 
 
-def test_template_leaves_itself_out_and_check_names_each_change(folder):
+def test_only_the_job_that_cannot_write_gets_secrets_and_the_sandbox(folder):
+    text = template(CLI, fix=True).text
+    workflow = YAML(typ="safe", pure=True).load(text)
+    validate(workflow, get_builtin_schema("github-workflows"))
+    for step in (step for job in workflow["jobs"].values() for step in job["steps"]):
+        action, options = step.get("uses", ""), step.get("with", {})
+        assert "${{" not in step.get("run", "")
+        assert "cache" not in f"{action} {options}"
+        assert "checkout" not in action or options["persist-credentials"] is False
+    assert workflow["jobs"].pop("fix")["permissions"] == {"contents": "read"}
+    assert "secrets." not in str(workflow)
+    for profile_or_command in APPARMOR_REMEDY.split("`")[1::2]:
+        assert profile_or_command in text
+
+
+@pytest.mark.parametrize(
+    ("content", "why"),
+    [
+        ("on: push\njobs:\n\ta: b\n", "line 3 is indented with a tab"),
+        ("name: a\non: [push\njobs: {}\n", "mistake in lines 2 to 3"),
+        ("name: a: b\n", "mistake in line 1;"),
+        ("name: 'a\n", "mistake in line 1;"),
+        ("name: \x01", "not YAML text"),
+        ("name: [a]", "`name` must be a text"),
+    ],
+)
+def test_mistake_in_a_workflow_is_explained_in_plain_words(folder, content, why):
+    (folder / "c.yml").write_text(content)
+    with pytest.raises(Problem, match=why):
+        template(CLI, check=True)
+
+
+@pytest.mark.parametrize("fix", [False, True])
+def test_template_leaves_itself_out_and_check_names_each_change(folder, fix):
     with pytest.raises(Problem, match="To make one"):
         template(CLI, check=True)
-    text = template(CLI).text
+    text = template(CLI, fix=fix).text
     (folder / "report.yml").write_text(text)
-    assert (template(CLI).text, template(CLI, check=True).code) == (text, 0)
+    assert (template(CLI, fix=fix).text, template(CLI, check=True).code) == (text, 0)
     (folder / "c.yml").write_text("name: New\non: push\n")
     outdated = template(CLI, check=True)
     assert (outdated.code, outdated.value) == (1, {"add": ["New"], "remove": ["3.10"]})

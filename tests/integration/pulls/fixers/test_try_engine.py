@@ -32,7 +32,11 @@ echo 'The rate was missing.' >"$TMPDIR/explanation"
 
 
 def try_engine(tmp_path, engine, *options, **variables):
-    for path, text in (FILES | {"engine.sh": engine}).items():
+    return run_engine(tmp_path, engine, *options, **variables).stdout
+
+
+def run_engine(tmp_path, engine, *options, files=FILES, **variables):
+    for path, text in (files | {"engine.sh": engine}).items():
         (tmp_path / path).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / path).write_text(text)
     variables |= {
@@ -43,7 +47,7 @@ def try_engine(tmp_path, engine, *options, **variables):
     command = [sys.executable, "-m", "aggregator", "pulls", "try", "--checkout", tmp_path, *options]
     return subprocess.run(
         command, cwd=ROOT, env=variables, input=ERROR, text=True, capture_output=True, check=True
-    ).stdout
+    )
 
 
 @pytest.mark.long
@@ -60,6 +64,16 @@ def test_check_of_the_workflow_gives_the_comparison_and_the_doubt(tmp_path):
         assert name in found
         assert name in tried["reason"]
     assert "test_dropped" in tried["approval"]
+
+
+@pytest.mark.long
+def test_check_is_recommended_only_after_it_has_run(tmp_path):
+    assert "python -m unittest" in run_engine(tmp_path, REPAIR).stderr
+    assert run_engine(tmp_path, REPAIR, "--no-check").stderr == ""
+    without_tests = {path: text for path, text in FILES.items() if path.startswith(".github")}
+    done = run_engine(tmp_path / "other", REPAIR, files=without_tests | {"unittest.py": "exit(127)"})
+    assert "cannot run" in done.stdout
+    assert done.stderr == ""
 
 
 def test_check_that_cannot_run_keeps_the_engine_from_starting(tmp_path):

@@ -29,6 +29,8 @@ ELSEWHERE = {
     "aggregator ban": "needs another member; tests/integration/cluster/test_members.py bans one",
     "aggregator pulls try ERROR": "needs a repository on GitHub; tests/fleet/pulls/test_fix_reasons.py",
     "aggregator pulls try '#12'": "needs an issue on GitHub",
+    "aggregator pulls try --run": "tests/fleet/pulls/test_actions.py",
+    "aggregator pulls try --log": "tests/fleet/pulls/test_actions.py",
     "aggregator web": "runs for ever; tests/web starts it",
     "aggregator node": "runs for ever; the test starts it",
 }

@@ -2,7 +2,6 @@
 
 import re
 from collections.abc import Iterator, Mapping
-from contextlib import suppress
 
 from msgspec.structs import replace
 
@@ -57,9 +56,11 @@ def _find_jobs(facts: JobFacts, files: Mapping[str, str]) -> Iterator[dict[str, 
         except Unsuitable:
             continue
         for key, job in workflow.jobs.items():
-            with suppress(Unsuitable):
+            try:
                 workflow.find_step(key, facts.step, facts.command)
-                yield {"workflow": path, "job": str(job.get("name", key))}
+            except Unsuitable:
+                continue
+            yield {"workflow": path, "job": str(job.get("name", key))}
 
 
 def describe_job(record: ErrorRecord, facts: JobFacts) -> dict[str, str]:

@@ -39,11 +39,11 @@ from node.clock import SystemClock
 from node.config import SetupError
 from node.config.live import LiveSettings, policy_of
 from node.config.typed import clean_repository
+from node.pulls.categories import OwnCategories
 from node.pulls.tasks.fixing import Files, Fixing, Workshop
 from node.pulls.tasks.own_fixers import with_own_fixers
 from node.sandbox.check import read_contents
 from node.sandbox.folder import pack_folder, read_date, read_history
-from node.pulls.categories import OwnCategories
 
 NAMES = 10  # of tests or files in one sentence
 

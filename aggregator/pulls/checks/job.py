@@ -9,7 +9,13 @@ from typing import Any, NamedTuple
 from aggregator.ci.workflows import ParsedWorkflow, Unsuitable, as_list, as_map
 from aggregator.pulls.checks.commands import ASSIGNMENT, Purpose, adapt, find_purpose, split_script
 from aggregator.pulls.checks.expressions import UNKNOWN, Values, expand, flatten, may_run
-from aggregator.pulls.checks.tools import MANAGERS, NODE_MANAGERS, prepare_tools, read_versions
+from aggregator.pulls.checks.tools import (
+    MANAGERS,
+    NODE_MANAGERS,
+    prepare_tools,
+    read_versions,
+    separate_managers,
+)
 from aggregator.pulls.fix import join_path
 from aggregator.pulls.fixers.python.manifest import dig
 
@@ -162,7 +168,8 @@ class JobRun:
                 purpose = find_purpose(_name_session(command, variables), exists)
                 is_test = purpose is Purpose.TEST or (has_failed and purpose is not Purpose.OTHER)
                 if is_test or purpose is Purpose.PREPARE:
-                    self.lines.append(Line(command, is_test, folder, tuple(variables.values())))
+                    for part in separate_managers(command):
+                        self.lines.append(Line(part, is_test, folder, tuple(variables.values())))
 
 
 def _name_session(command: str, variables: Mapping[str, str]) -> str:

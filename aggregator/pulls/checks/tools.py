@@ -18,6 +18,31 @@ PYTHON = re.compile(
     r"\b(?:python3?|pip3?|py\.?test|coverage run|uvx?|poetry|pdm|pipenv|[tn]ox|hatch)\b|\.py\b"
 )
 NODE = re.compile(r"\b(?:node|np[mx]|pnpm|yarn|bun)\b")
+_TOOLS_PIP = '"$TMPDIR/tools/bin/pip"'
+_PIP_INSTALL = re.compile(r"(?:python3? -I?m )?pip3?(?: -\S+)* install (.*)")
+# An option with its value, or one word.
+_ARGUMENT = re.compile(
+    r"""(?:(?:-[cefir]|--(?:constraint|editable|requirement|find-links|[\w-]*index-url)) )?(?:'[^']*'|"[^"]*"|\S)+"""
+)
+# A plugin would bring Poetry along.
+_MANAGER = re.compile(rf"""(?i)['"]?(?:{"|".join(MANAGERS)}|poetry[-_](?!core)[\w-]+)(?![\w./-])""")
+_OPTION = re.compile(r"-(?![er]|-editable|-requirement)")
+
+
+def separate_managers(command: str) -> list[str]:
+    """Split a command such as `pip install poetry pytest`, so that each package gets into its environment."""
+    install = _PIP_INSTALL.fullmatch(command)
+    arguments: list[str] = _ARGUMENT.findall(install[1]) if install else []
+    managers = [each for each in arguments if _MANAGER.match(each)]
+    if not managers:
+        return [command]
+    options = [each for each in arguments if _OPTION.match(each)]
+    others = [each for each in arguments if each not in managers + options]
+    return [
+        " ".join([pip, "install", *options, *packages])
+        for pip, packages in ((_TOOLS_PIP, managers), ("pip", others))
+        if packages
+    ]
 
 
 def prepare_tools(script: str, versions: Mapping[str, str]) -> Iterator[str]:
@@ -29,8 +54,11 @@ def prepare_tools(script: str, versions: Mapping[str, str]) -> Iterator[str]:
 
     if PYTHON.search(script):
         yield VENV
-    if managers := [pin(name) for name in MANAGERS if name in used]:
-        yield f'python3 -m venv "$TMPDIR/tools"\n"$TMPDIR/tools/bin/pip" install -q {join(managers)}'
+    managers = [pin(name) for name in MANAGERS if name in used]
+    if managers or _TOOLS_PIP in script:
+        yield 'python3 -m venv "$TMPDIR/tools"'
+        if managers:
+            yield f"{_TOOLS_PIP} install -q {join(managers)}"
         yield 'export PATH="$VIRTUAL_ENV/bin:$TMPDIR/tools/bin:$PATH"'
     for name in _RUNNERS:
         if name in used and not re.search(rf"(?:pip3? install|uvx|uv run) .{{0,200}}\b{name}\b", script):

@@ -226,3 +226,14 @@ def test_check_has_all_parts_into_which_a_matrix_divides_the_tests(line, parts, 
 def test_lines_that_write_a_needed_file_stay():
     lines = ["poetry export -o a.txt", "uv export --frozen > b.txt", 'echo "MODE=a" >> .env', "pytest"]
     assert commands(project(a=job(*lines))) == lines
+
+
+def test_poetry_stays_out_of_the_environment_of_the_tests():
+    tools = '"$TMPDIR/tools/bin/pip" install'
+    for packages, expected in {
+        "-U wheel poetry": [f"{tools} -U poetry", "pip install -U wheel"],
+        "'poetry >=1.8,<2' poetry-plugin-export": [f"{tools} 'poetry >=1.8,<2' poetry-plugin-export"],
+        "-c pins.txt poetry": [f"{tools} -c pins.txt poetry"],
+        "poetry-core uvloop -r poetry.txt": ["pip install poetry-core uvloop -r poetry.txt"],
+    }.items():
+        assert commands(project(a=job(f"pip install {packages}", "pytest"))) == [*expected, "pytest"]

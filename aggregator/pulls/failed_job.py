@@ -9,7 +9,7 @@ from aggregator.ci.logs.facts import JobFacts, read_facts
 from aggregator.ci.logs.record import key_line_of
 from aggregator.ci.workflows import ParsedWorkflow, Unsuitable, is_workflow
 from aggregator.output.categories import CATEGORIES, match_rule
-from aggregator.pulls.causes.classify import Cause
+from aggregator.pulls.causes.classify import Cause, is_plain_key_error
 from aggregator.pulls.proposing.restraint import why_manual
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, parse_traceback
 
@@ -90,11 +90,13 @@ def why_no_fix(facts: JobFacts, default_branch: str) -> str:
     return ""
 
 
-def why_no_agent(facts: JobFacts) -> str:
+def why_no_agent(facts: JobFacts, log: str = "") -> str:
     """Empty: a coding agent may try."""
     if facts.kind in ("timeout", "no-log") or facts.category in ("no_output", "killed"):
         return "the log of the job names no cause"
     category = facts.category
+    if category == "environment_variable" and is_plain_key_error(log):
+        return ""
     if category == "docker_build":  # the line below the summary may show that a download failed
         category = match_rule("".join(facts.key_lines[1:2]))
     return why_manual(Cause(category, 1)) if category in CATEGORIES else ""

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Mapping
 
+from aggregator.pulls.causes.classify import is_plain_key_error, text_of
 from aggregator.pulls.files.sources import is_run
 from aggregator.pulls.fix import Checkout, Fix, NoFix, find_files, find_raising_file, folders_above
 from aggregator.pulls.fixers.insert import insert_line
@@ -142,6 +143,9 @@ def _is_exported(name: str, reading: str, files: Mapping[str, str]) -> bool:
 def _find_name(record: ErrorRecord) -> str | None:
     """The variable that was not set. None: the error has another cause, or names several."""
     if record.type_name == "KeyError":
+        has_source = any(frame.source for each in record.exceptions[:1] for frame in each.frames[-1:])
+        if has_source and is_plain_key_error(text_of(record)):
+            return None
         match = re.fullmatch(r"'?([A-Z][A-Z0-9_]+)'?", record.message)
         return match and match[1]
     names = set(re.findall(rf"\b{_NAME}\b", record.message))

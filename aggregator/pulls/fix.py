@@ -53,6 +53,10 @@ class Change(msgspec.Struct, frozen=True):
     executable: bool = False
     removed: bool = False  # the file is deleted, and `content` is empty
 
+    @property
+    def text(self) -> str:
+        return self.content.decode(errors="replace")
+
 
 class Load(msgspec.Struct, frozen=True):
     """After the check has passed, `command` loads the file that crashed, without network."""
@@ -76,11 +80,20 @@ class Resolver(NamedTuple):
     )
 
 
+class Crash(NamedTuple):
+    """An exception of the reported stack trace."""
+
+    type: str  # without its module
+    message: str  # its first line
+
+
 class Reported(msgspec.Struct, frozen=True):
     """The signs by which a check shows the error that is to be fixed."""
 
     lines: tuple[str, ...] = ()  # of its text
     tests: tuple[str, ...] = ()  # as the log of CI names them
+    crashes: tuple[Crash, ...] = ()  # the raised one first, then its causes
+    from_ci: bool = False
 
 
 class Fix(msgspec.Struct, frozen=True, kw_only=True):
@@ -148,6 +161,8 @@ class Checked(msgspec.Struct, frozen=True):
     cents: int | None = None  # the number that `edit` wrote to `$TMPDIR/cents`
     check: tuple[Command, ...] = ()  # that ran for an engine: `Fix.check`, or one of `Fix.other_checks`
     tests_run: int = 0  # on the unchanged files, without skipped ones
+    doubts: tuple[str, ...] = ()  # reasons for an approval besides those in `comparison`, as Markdown
+    never_run: tuple[str, ...] = ()  # paths of the changed tests, if no check runs them
 
 
 def hash_blob(content: bytes) -> str:

@@ -17,6 +17,7 @@ from msgspec.structs import replace
 
 from aggregator.ci.workflows import is_workflow
 from aggregator.commands import Command
+from aggregator.pulls.checks.crash import choose_keyword
 from aggregator.pulls.checks.loading import Fit, describe_load, find_error, judge_fit
 from aggregator.pulls.files.locks import clean_lock
 from aggregator.pulls.files.workflow_file import diff_workflows
@@ -37,7 +38,7 @@ from aggregator.redact import REDACTED, redact_lines, redact_value
 from aggregator.upgrade.names import serve_old_names
 from node.sandbox.connection import MAX_ANSWER, MIB, Connection, is_safe
 from node.sandbox.connection import read_answer as read_answer
-from node.sandbox.start import LIMITS, Limits, SandboxError, find_pythons, open_sandbox
+from node.sandbox.start import LIMITS, Limits, SandboxError, find_pythons, name_time_zone, open_sandbox
 from node.sandbox.steps import check_engine, check_fixer
 from node.sandbox.workflows import why_invalid
 
@@ -108,7 +109,7 @@ async def choose_version(fix: Fix, run: Callable[[Fix], Awaitable[Checked]]) -> 
 
 def conclude(fix: Fix, checked: Checked) -> Checked:
     """Add what the check proves. Raises `SandboxError` if it may have failed only for lack of a Python."""
-    notes = [fix.origin]
+    notes = [fix.origin, *checked.notes]
     if checked.lacks_python and fix.pythons:
         python = f"Python {fix.pythons[0]}"
         if checked.failed_before and not checked.passed_after:
@@ -164,8 +165,10 @@ async def run_checks(
         "versions": fix.pythons,
         "prefers_own_python": fix.fixer != ENGINE,
         "pythons": [f"{prefix}/bin" for prefix in find_pythons()],
+        "keywords": [*map(choose_keyword, fix.reported.crashes), *fix.reported.tests],
         "tag_header": TAG_HEADER,
-        "environment": {name: value for name, value in environment.items() if name not in secrets},
+        "environment": name_time_zone()
+        | {name: value for name, value in environment.items() if name not in secrets},
         "memory": limits.memory,
         "processes": limits.processes,
         "size": size,
@@ -222,6 +225,9 @@ def private(checked: Checked, environment: Mapping[str, str]) -> Checked:
         comparison=checked.comparison
         and Comparison(*map(clean, msgspec.structs.astuple(checked.comparison))),
         left_out=clean(checked.left_out),
+        never_run=clean(checked.never_run),
+        doubts=clean(checked.doubts),
+        notes=clean(checked.notes),
         cannot_run=redact(checked.cannot_run, environment),
         gave_up=redact(checked.gave_up, environment),
         load_failure=redact(checked.load_failure, environment),

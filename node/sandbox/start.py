@@ -40,9 +40,10 @@ PARTS = Path(__file__).with_name("inside")
 PROGRAM = "/program/node/sandbox"  # where bubblewrap shows both
 # For TLS, name resolution, and programs that /usr finds through links. Never all of /etc: it holds passwords.
 ETC = (
-    "alternatives", "ca-certificates", "crypto-policies", "hosts", "ld.so.cache", "localtime", "nsswitch.conf",
-    "pki/ca-trust", "pki/tls/certs", "resolv.conf", "ssl/certs", "ssl/openssl.cnf",
+    "alternatives", "ca-certificates", "crypto-policies", "hosts", "ld.so.cache", "nsswitch.conf",
+    "pki/ca-trust", "pki/tls/certs", "resolv.conf", "ssl/certs", "ssl/openssl.cnf", "timezone",
 )  # fmt: skip
+LOCAL_TIME = Path("/etc/localtime")
 # systemd gives these user ids to its dynamic users. Each node takes another one.
 FIRST_USER, USERS = 61184, 4336
 
@@ -197,6 +198,7 @@ def list_options(network: bool, limits: Limits, sources: dict[str, int]) -> list
         made += ["--perms", "0755", "--dir", str(parent)]
     for path in folders:
         made += ["--ro-bind-try", path, path]
+    made += show_time_zone()
     made += ["--proc", "/proc", "--dev", "/dev"]
     made += ["--perms", "1777", "--size", str(limits.disk), "--tmpfs", "/tmp"]  # noqa: S108
     made += ["--perms", "1777", "--size", str(limits.disk // 8), "--tmpfs", "/dev/shm"]  # noqa: S108
@@ -206,6 +208,20 @@ def list_options(network: bool, limits: Limits, sources: dict[str, int]) -> list
     if os.geteuid() == 0:
         return [*made, "--cap-add", "CAP_SETUID", "--cap-add", "CAP_SETGID"]
     return [*made, "--unshare-user"]
+
+
+def show_time_zone() -> list[str]:
+    """Programs read the name of the zone from the target of a link, which a mount would hide."""
+    target = Path(os.path.realpath(LOCAL_TIME))
+    if target.is_relative_to("/usr"):
+        return ["--symlink", str(target), "/etc/localtime"]
+    return ["--ro-bind-try", str(LOCAL_TIME), "/etc/localtime"]
+
+
+def name_time_zone() -> dict[str, str]:
+    """The variable with this machine's zone, because systemd cannot make that link."""
+    name = os.path.realpath(LOCAL_TIME).partition("/zoneinfo/")[2]
+    return {"TZ": name} if name else {}
 
 
 def runner() -> list[str]:

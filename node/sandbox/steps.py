@@ -10,13 +10,13 @@ from aggregator.ci.logs.own_commands import OWN
 from aggregator.commands import Command
 from aggregator.pulls.checks.comparison import (
     CheckRun,
-    alters_lines,
     compare_failures,
     compare_runs,
-    find_rewritten,
     is_proven,
     why_cannot_run,
 )
+from aggregator.pulls.checks.judge import why_doubt
+from aggregator.pulls.checks.proof import Runs, has_run, weigh_old_tests, weigh_proof
 from aggregator.pulls.files.scratch import find_scratch
 from aggregator.pulls.fix import Change, Checked, Checkout, Fix
 from aggregator.pulls.fixers.engine import complete_task
@@ -86,6 +86,8 @@ async def check_engine(
             nothing, cannot_run=why, check=check, tests_run=count, output_before=baseline.output
         )
     fix = replace(fix, task=complete_task(fix, check, list(baseline.red)), check=(*check, *extra))
+    if check[0] in fix.other_checks:  # those before it cannot run
+        fix = replace(fix, other_checks=fix.other_checks[fix.other_checks.index(check[0]) + 1 :])
     reserve = LATER_RUNS * baseline.seconds + RESERVE * sandbox.seconds
     edited, rewritten = await sandbox.edit(fix, as_project=True, seconds=sandbox.seconds_left - reserve)
     last_line = (
@@ -141,33 +143,89 @@ async def check_change(
     checked = replace(edited, changes=changes, left_out=tuple(sorted({*scratch, *edited.left_out})))
     if not changes:
         return replace(checked, passed_after=False)
+    first, after = await compare_change(sandbox, fix, checkout, baseline, checked)
+    tests = select_tests(fix, changes)
+    if first.failed_before or not tests:
+        return first
+    ran = await trio.to_thread.run_sync(has_run, tests, after, checkout.files)
+    if ran:
+        return first
+    if other := await try_other_checks(sandbox, fix, checkout, checked):
+        # The other check may lack a test that the change has taken from the first one.
+        doubt = why_doubt(first)
+        return replace(other, doubts=(doubt,)) if doubt and not why_doubt(other) else other
+    if ran is None and await may_read(sandbox, fix, tests, baseline):
+        return first
+    return replace(first, never_run=tuple(each.path for each in tests if not each.removed))
+
+
+async def try_other_checks(
+    sandbox: Connection, fix: Fix, checkout: Checkout, checked: Checked
+) -> Checked | None:
+    """The result of the first further check that runs the changed tests."""
+    tests = select_tests(fix, checked.changes)
+    for command in fix.other_checks:
+        other = replace(fix, check=(command, *fix.check[len(checked.check) :]))
+        await sandbox.open_copy("baseline")
+        baseline = await sandbox.run_tests(other.check, usable_seconds(sandbox) / (1 + LATER_RUNS))
+        if await trio.to_thread.run_sync(why_cannot_run, baseline, fix.reported, checkout.files):
+            continue
+        result, after = await compare_change(sandbox, other, checkout, baseline, checked)
+        if result.failed_before or await trio.to_thread.run_sync(has_run, tests, after, checkout.files):
+            count = len(baseline.select("passed", "failed", "error"))
+            return replace(result, check=(command,), tests_run=count)
+    return None
+
+
+async def may_read(sandbox: Connection, fix: Fix, tests: tuple[Change, ...], baseline: CheckRun) -> bool:
+    """False if the check does not even notice a syntax error in these files."""
+    await sandbox.open_copy("spoiled", [replace(each, content=b")(\n") for each in tests])
+    run = await sandbox.run_tests(fix.check, usable_seconds(sandbox))
+    return not run.succeeded or run.red.keys() != baseline.red.keys()
+
+
+def usable_seconds(sandbox: Connection) -> float:
+    return sandbox.seconds_left - RESERVE * sandbox.seconds / 2
+
+
+async def compare_change(
+    sandbox: Connection, fix: Fix, checkout: Checkout, baseline: CheckRun, checked: Checked
+) -> tuple[Checked, CheckRun]:
+    """Run one check without and with the change. Also returns the run with it."""
     before = baseline
-    if tests := select_tests(fix, changes):
+    if tests := select_tests(fix, checked.changes):
         await sandbox.open_copy("before", tests)
-        before = await sandbox.run_tests(
-            fix.check, sandbox.seconds_left / 2
-        )  # the bug may be an endless loop
-    await sandbox.open_copy("after", changes)
-    after = await sandbox.run_tests(fix.check, sandbox.seconds_left - RESERVE * sandbox.seconds / 2)
-    comparison = await trio.to_thread.run_sync(compare_runs, baseline, before, after, fix.reported)
+        # The bug may be an endless loop.
+        before = await sandbox.run_tests(fix.check, sandbox.seconds_left / 2)
+    await sandbox.open_copy("after", checked.changes)
+    after = await sandbox.run_tests(fix.check, usable_seconds(sandbox))
+    runs = Runs(baseline, before, after)
+    comparison = await trio.to_thread.run_sync(compare_runs, *runs, fix.reported)
     passed = after.succeeded and not (comparison and comparison.broken)
-    old = [each for each in tests if each.path in checkout.files]
-    if passed and comparison and old:
-        # A test may have become stricter, or may now expect something else. Only its old form can tell.
-        rewritten = find_rewritten(baseline, before, after)
-        has_time = sandbox.seconds_left > 2 * after.seconds + RESERVE * sandbox.seconds
-        if has_time and (rewritten or any(alters_lines(each, checkout.files) for each in old)):
-            await sandbox.open_copy("old-tests", tuple(each for each in changes if each not in old))
-            mixed = await sandbox.run_tests(
-                fix.check, sandbox.seconds_left - RESERVE * sandbox.seconds / 2
-            )
-            rewritten = find_rewritten(baseline, mixed, after)
-        comparison = replace(comparison, rewritten=rewritten)
-    return replace(
+    checked = replace(
         checked,
-        failed_before=not passed or is_proven(baseline, before, after, comparison),
+        failed_before=not passed or is_proven(*runs, comparison),
         passed_after=passed,
         output=after.output,
         output_before=(before if before.red or not before.succeeded else baseline).output,
         comparison=comparison,
     )
+    if passed:
+        checked = await check_old_tests(sandbox, fix, checkout, runs, checked)
+    if passed and checked.failed_before:
+        checked = await trio.to_thread.run_sync(weigh_proof, checked, runs, fix.reported, checkout.files)
+    return checked, after
+
+
+async def check_old_tests(
+    sandbox: Connection, fix: Fix, checkout: Checkout, runs: Runs, checked: Checked
+) -> Checked:
+    """A test may have become stricter, or may now expect something else. Only its old form can tell."""
+    tests = select_tests(fix, checked.changes)
+    if not any(each.path in checkout.files for each in tests):
+        return checked
+    mixed = None
+    if sandbox.seconds_left > 2 * runs.after.seconds + RESERVE * sandbox.seconds:
+        await sandbox.open_copy("old-tests", [each for each in checked.changes if each not in tests])
+        mixed = await sandbox.run_tests(fix.check, usable_seconds(sandbox))
+    return await trio.to_thread.run_sync(weigh_old_tests, checked, tests, runs, mixed, checkout.files)

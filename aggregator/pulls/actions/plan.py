@@ -122,7 +122,7 @@ def _consider(
     claim = yield from ask(ReadClaim(plan.repository, plan.group, "attempt"))
     if (claim or pull) and not plan.start.is_manual:
         return "has had its attempt; for another one, start this workflow by hand"
-    return _Candidate(plan, claim, bool(why_no_agent(job)))
+    return _Candidate(plan, claim, bool(why_no_agent(job, "\n".join(sample.logs))))
 
 
 def _find_round(plan: Plan, listed: Pulls, login: str) -> Steps[tuple[Plan, Pull | None]]:

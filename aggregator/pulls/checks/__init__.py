@@ -2,5 +2,6 @@
 
 - Begin with `suggest`. It derives a script from a `job` of the project's `workflows`, or makes a `guess`.
 - `judge` decides from the `comparison` of tests, or from `loading` the file that crashed.
+- `proof` asks whether a test shows the reported `crash`, and whether new `handlers` only hide it.
 - `broken_check` remembers a check that cannot run.
 """

@@ -7,6 +7,7 @@ from typing import Literal, NamedTuple
 
 import msgspec
 
+from aggregator.pulls.checks.crash import count_crash, mask_values
 from aggregator.pulls.fix import Change, Comparison, Reported
 
 LINES, LINE_CHARS = 3, 200  # of the output, in a reason
@@ -18,13 +19,15 @@ _TEST_CODE = re.compile(r"\bdef test|\b(?:it|test)(?:\.\w+)?\(")
 _NO_TESTS = re.compile(r"(?i)no tests? (?:ran|found|files found)|Ran 0 tests")
 _PROBLEM = re.compile(r"(?i)error|not found|no such|no module|cannot|could not|missing|fail")
 _NOISE = re.compile(r"complete log of this run|^note:|^hint:|^make.*Error \d|^npm (?:error|ERR!)$")
+_FAILED = re.compile(r"\bFAIL|\bnot ok\b|✖")
+_SAYS_NOTHING = re.compile(r"(?i)(?:error|\W)*")
 _VARYING = re.compile(r"(?<![\w./-])[\w./-]*/|0x[\da-f]+|\d+|\s+")  # folders, numbers and spaces
 
 
 class Result(NamedTuple):
     # failed: an assertion. error: another exception. unloaded: a file or a class whose tests could not start.
     outcome: Literal["passed", "skipped", "failed", "error", "unloaded"]
-    message: str = ""
+    message: str = ""  # further lines may name the causes of the exception
 
 
 class CheckRun(msgspec.Struct, frozen=True):
@@ -35,6 +38,11 @@ class CheckRun(msgspec.Struct, frozen=True):
     tests: dict[str, Result] | None = None  # None: it has started no runner that we know
     timed_out: bool = False
     seconds: float = 0
+    earlier: str = ""  # the parts before `output` that may show the reported error
+
+    @property
+    def searched(self) -> str:
+        return f"{self.earlier}\n{self.output}"
 
     def select(self, *outcomes: str) -> dict[str, str]:
         """The messages of these tests, by name."""
@@ -55,13 +63,13 @@ def why_cannot_run(run: CheckRun, reported: Reported, files: Mapping[str, str]) 
     """Why no fix could pass this check, judged by its run on the unchanged files. Empty: it does run."""
     if run.timed_out:
         return f"it still ran after {run.seconds:.0f} seconds, and an attempt must run it three times"
-    if find_reported(run, reported) or (not run.succeeded and _shows_error(run.output, reported)):
+    if find_reported(run, reported) or shows_reported(run, reported):
         return ""
     if run.select("passed", "failed"):
         return "" if run.succeeded else f"a step besides the tests fails: {_quote(run.output, False)}"
     if red := run.red:
         message, _ = Counter(each.partition("\n")[0] for each in red.values()).most_common(1)[0]
-        return f"every test ends with an error: {message}"
+        return f"every test ends with an error: {message[:LINE_CHARS]}"
     if run.tests:
         return "it skips every test"
     if _NO_TESTS.search(run.output) or run.tests is not None:
@@ -78,9 +86,25 @@ def _quote(output: str, prefers_errors: bool = True) -> str:
     return "; ".join(line.removesuffix(".") for line in chosen) or "it prints nothing"
 
 
+def shows_reported(run: CheckRun, reported: Reported) -> bool:
+    """Whether a step fails whose tests we cannot read, and the output has the error or a test that CI named."""
+    if run.succeeded:
+        return False
+    # Without its key, a KeyError may as well be a variable that the check lacks.
+    telling = (each for each in reported.crashes if mask_values(each.message))
+    failures = [_split_name(line) for line in run.searched.splitlines() if _FAILED.search(line)]
+    named = filter(None, map(_split_name, reported.tests))
+    return (
+        _shows_error(run.searched, reported)
+        or any(count_crash(each, run.searched, any_runner=True) for each in telling)
+        or any(words <= line for words in named for line in failures)
+    )
+
+
 def _shows_error(text: str, reported: Reported) -> bool:
     masked = _VARYING.sub("", text)
-    return any(each and each in masked for each in (_VARYING.sub("", line) for line in reported.lines))
+    signs = (_VARYING.sub("", line) for line in reported.lines)
+    return any(each in masked for each in signs if not _SAYS_NOTHING.fullmatch(each))
 
 
 def find_reported(run: CheckRun, reported: Reported) -> set[str]:
@@ -110,6 +134,9 @@ def compare_runs(
         after.select("passed"),
     )
     named, red_before = find_reported(baseline, reported), before.red
+    named |= {
+        name for name in was_red if any(count_crash(each, was_red[name]) for each in reported.crashes)
+    }
     unloaded, unloaded_before = (
         _prefixes(baseline.select("unloaded")),
         _prefixes(before.select("unloaded")),
@@ -156,7 +183,7 @@ def _find_renamed(*runs: CheckRun) -> set[str]:
 
 def alters_lines(change: Change, files: Mapping[str, str]) -> bool:
     """Whether it does more to a file than add lines."""
-    new = iter(change.content.decode(errors="replace").splitlines())
+    new = iter(change.text.splitlines())
     return not change.removed and not all(
         line in new for line in files.get(change.path, "").splitlines()
     )
@@ -185,7 +212,9 @@ def compare_failures(baseline: CheckRun, after: CheckRun) -> Comparison:
     """For a fixer that brings no test. A test that lacked a package, and now fails in another way, blocks it."""
 
     def kind(result: Result) -> tuple[str, str]:
-        return result.outcome, "" if result.outcome == "failed" else result.message.partition(":")[0]
+        return result.outcome, "" if result.outcome == "failed" else re.split(r"[:\n]", result.message)[
+            0
+        ]
 
     old, new = baseline.tests or {}, after.tests or {}
     same = {name for name in after.red if name in old and kind(old[name]) == kind(new[name])}

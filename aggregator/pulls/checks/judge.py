@@ -25,6 +25,11 @@ def why_wrong(checked: Checked) -> str:
     comparison = checked.comparison
     if comparison and comparison.broken:
         return f"the check fails even with the fix, in {list_names(comparison.broken)}"
+    if checked.never_run:
+        return (
+            f"no known check runs the changed test in {list_names(checked.never_run)}: "
+            "set `pulls.checks` to a command that does"
+        )
     if not checked.failed_before and comparison and comparison.still_red:
         return "no new or reported test goes from red to green"
     if not checked.failed_before:
@@ -44,14 +49,19 @@ def why_wrong(checked: Checked) -> str:
 def why_doubt(checked: Checked) -> str:
     """Why a person must approve a fix that passed its check; empty: nobody must."""
     tests = checked.comparison or Comparison()
-    if doubts := [
-        f"it {verb} the test{'s' * (len(names) > 1)} {list_names(names)}"
+    doubts = [
+        describe_edit(verb, names)
         for verb, names in (("skips or removes", tests.lost), ("rewrites", tests.rewritten))
         if names
-    ]:
-        return ", and ".join(doubts)
+    ]
     removed = [each.path for each in checked.changes if each.removed and TEST_PATH.search(each.path)]
-    return f"it removes {list_names(removed)} from the tests" if removed and checked.check else ""
+    if removed and checked.check and not doubts:
+        doubts.append(f"it removes {list_names(removed)} from the tests")
+    return ", and ".join([*doubts, *checked.doubts])
+
+
+def describe_edit(verb: str, names: Sequence[str], most: int = 3) -> str:
+    return f"it {verb} the test{'s' * (len(names) > 1)} {list_names(names, most)}"
 
 
 def list_names(names: Sequence[str], most: int = 3) -> str:

@@ -5,7 +5,7 @@ It has to write a test too. The test must fail without the rest of the change, s
 
 import json
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any, NamedTuple, cast
 
 from aggregator.ci.logs.facts import read_facts
@@ -14,9 +14,11 @@ from aggregator.commands import Command, show
 from aggregator.github import Issue
 from aggregator.issues.text.render import LOG_LINES
 from aggregator.pulls.checks.comparison import TEST_PATH
-from aggregator.pulls.failed_job import describe_job
+from aggregator.pulls.checks.crash import list_crashes
+from aggregator.pulls.failed_job import describe_job, find_program_errors
 from aggregator.pulls.fix import Fix, Reported
 from aggregator.records.record import ErrorRecord
+from aggregator.records.traceback_text import request_and_task
 from aggregator.redact import REDACTED, redact_strictly
 from aggregator.signature import sign
 from aggregator.text import truncate
@@ -31,7 +33,10 @@ Its dependencies are installed, unless this error prevents it.
 
 1. Find the cause in the code.
 2. Repair it with the smallest change that fits the style of the project.
+   Do not hide the error: add no handler that only passes, logs or returns a constant.
 3. Add a test that fails without your change, unless a test already fails with this error.
+   If the error has a stack trace, the test must fail on the old code with the same type and message.
+   So call the code that crashed, and import nothing into that test's file that only your change adds.
    This command runs the tests: {test}
 4. Explain the cause and your change in two sentences. Write them to the file `$TMPDIR/explanation`.
 
@@ -68,10 +73,12 @@ class Evidence(NamedTuple):
     failed_fix: dict[str, str] | None = None  # a fixer's change that did not pass its check
 
 
-def engine_fix(command: Command, test: Command, record: ErrorRecord | Evidence) -> Fix:
+def engine_fix(
+    command: Command, test: Command, record: ErrorRecord | Evidence, quoted: Iterable[ErrorRecord] = ()
+) -> Fix:
     """A fix that `command` will make. It gets the path of a description of the error as its last argument.
 
-    `test` runs the tests of the project.
+    `test` runs the tests of the project. `quoted`: the errors in the issue, which count if there is no record.
     """
     evidence = record if isinstance(record, Evidence) else Evidence(record)
     title = f"Fix {sign(evidence.record).title}" if evidence.record else ""
@@ -85,16 +92,18 @@ def engine_fix(command: Command, test: Command, record: ErrorRecord | Evidence) 
         task=describe(record, test),
         check=(test,),
         tests=TEST_PATH.pattern,
-        reported=_find_signs(evidence),
+        reported=_find_signs(evidence, quoted),
         network=True,
     )
 
 
-def _find_signs(evidence: Evidence) -> Reported:
+def _find_signs(evidence: Evidence, errors: Iterable[ErrorRecord]) -> Reported:
     record, issue, _ = evidence
     job = failed_job_of(record) if record else None
     lines = list[str]()
     if record:
+        facts = read_facts(record)
+        errors = find_program_errors(record, facts) if facts else [record]
         line = key_line_of(record).partition(REDACTED)[0]
         is_telling = job or len(line) >= _SHORTEST
         lines = [
@@ -103,7 +112,12 @@ def _find_signs(evidence: Evidence) -> Reported:
         ]
     elif issue:
         lines = _EXCEPTION.findall(f"{issue.title}\n{issue.body}")
-    return Reported(tuple(line[:_LONGEST] for line in lines[:_NAMES]), job.tests if job else ())
+    return Reported(
+        lines=tuple(line[:_LONGEST] for line in lines[:_NAMES]),
+        tests=job.tests if job else (),
+        crashes=list_crashes(errors)[:_NAMES],
+        from_ci=job is not None,
+    )
 
 
 def complete_task(fix: Fix, check: Sequence[Command], red: Sequence[str]) -> str:
@@ -141,6 +155,8 @@ def _describe_record(record: ErrorRecord) -> dict[str, Any]:
     error: dict[str, Any] = {
         "type": record.type_name,
         "message": record.message,
+        **({"release": record.release} if record.release else {}),
+        **request_and_task(record),
         "exceptions": exceptions,
         "logs": "\n".join(record.logs[-LOG_LINES:])[-_LOG_CHARS:].splitlines(),
     }

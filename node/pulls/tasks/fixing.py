@@ -30,6 +30,7 @@ from node.config.schema import Pulls
 from node.pulls.agent.models import find_models
 from node.pulls.agent.setup import agent_command, agent_variables
 from node.pulls.classifier import load_model
+from aggregator.pulls.comments.requests import read_errors
 
 ReadHistory = Callable[[str], Awaitable[tuple[OldFile, ...]]]  # the earlier texts of a path
 ReadDate = Callable[[str], Awaitable[float]]  # Unix seconds of the last commit of a path
@@ -157,7 +158,8 @@ class Fixing(NamedTuple):
         if evidence.record:
             shown = withhold_variables(evidence.record, allowed=self.with_variables)
             evidence = evidence._replace(record=shown)
-        fix = engine_fix(config.engine or agent_command(config.cost_per_attempt), checks[0], evidence)
+        quoted = read_errors(evidence.issue) if evidence.issue and not evidence.record else ()
+        fix = engine_fix(config.engine or agent_command(config.cost_per_attempt), checks[0], evidence, quoted)
         fix = _add_category(fix, own)
         return replace(fix, other_checks=checks[1:], pythons=suggestion.pythons), ""
 
@@ -172,7 +174,7 @@ class Fixing(NamedTuple):
 
     def _why_manual(self, sample: ErrorRecord, own: Pattern | None) -> str:
         if job := read_facts(sample):
-            return why_no_agent(job)
+            return why_no_agent(job, "\n".join(sample.logs))
         if own and own.category in CATEGORIES:
             return restraint.why_manual(Cause(own.category, own.confidence), self.config.min_confidence)
         if own:

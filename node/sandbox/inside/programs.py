@@ -16,6 +16,8 @@ from typing import Any, NamedTuple
 COLOUR = re.compile(r"\x1b\[[\d;]*m")
 GRACE = 5  # seconds in which an interrupted engine can write its diagnosis
 OUTPUT_BYTES = 16 * 1024
+SEARCHED_BYTES = 16 * 1024**2
+AROUND = 400  # characters on each side of a keyword
 LOAD_SECONDS = 60  # a program without a `main` function may run for ever when it is loaded
 # By processor: its number for seccomp, and the number of the system call `socket`.
 SOCKET_CALLS = {"x86_64": (0xC000003E, 41), "aarch64": (0xC00000B7, 198)}
@@ -32,6 +34,7 @@ class Shell(NamedTuple):
     memory: int  # bytes of all programs in the sandbox
     seconds: float | None = None  # for all commands
     offline: bool = False
+    keywords: tuple[str, ...] = ()  # the lines around them are kept, even if much output follows
 
     def run(self, commands: list[list[str]]) -> dict[str, Any]:
         """Run `commands` until one fails. Returns a `CheckRun` with the end of their output."""
@@ -43,9 +46,11 @@ class Shell(NamedTuple):
             except TimeoutError:
                 output.write(f"\nTimeoutError: it still ran after {self.seconds:.0f} s\n".encode())
                 passed, timed_out = False, True
-            output.seek(max(0, output.seek(0, os.SEEK_END) - OUTPUT_BYTES))
+            cut = output.seek(max(0, output.seek(0, os.SEEK_END) - OUTPUT_BYTES))
             text = COLOUR.sub("", output.read(OUTPUT_BYTES).decode(errors="replace"))
+            start = os.pread(output.fileno(), min(cut + AROUND, SEARCHED_BYTES), 0) if cut else b""
         return {
+            "earlier": find_excerpts(COLOUR.sub("", start.decode(errors="replace")), self.keywords),
             "succeeded": passed,
             "output": text,
             "timed_out": timed_out,
@@ -89,6 +94,16 @@ class Shell(NamedTuple):
                 os.killpg(process.pid, signal.SIGINT)
                 process.wait(GRACE)
         raise TimeoutError
+
+
+def find_excerpts(text: str, keywords: tuple[str, ...]) -> str:
+    excerpts = ""
+    for keyword in filter(None, keywords):
+        at = text.find(keyword)
+        while at >= 0 and len(excerpts) < OUTPUT_BYTES:
+            excerpts += text[max(0, at - AROUND) : at + AROUND] + "\n"
+            at = text.find(keyword, at + AROUND // 2)
+    return excerpts[:OUTPUT_BYTES]
 
 
 def forbid_sockets() -> None:

@@ -13,7 +13,8 @@ from typing import Any
 
 from node.sandbox.inside.watch_python import plant
 
-NAME_CHARS, MESSAGE_CHARS = 300, 300
+NAME_CHARS, MESSAGE_CHARS = 300, 2000
+ALL_MESSAGES_CHARS = 4_000_000  # thousands of red tests must fit into one answer
 # Tests often point these at a mock, but the agent must reach its model and the package index.
 _STEERS_AGENT = re.compile(r"(?i)^(?:AGENT|OPENAI|ANTHROPIC|LITELLM|MSWEA|PIP|SSL)_|_PROXY$")
 _COMMIT = """\
@@ -111,12 +112,14 @@ def collect_tests(root: Path) -> tuple[dict[str, list[str]] | None, list[str], d
         return text.replace(f"{root}/", "")[:chars].encode(errors="replace").decode()
 
     tests, seen = dict[str, list[str]](), Counter[str]()
-    for name, outcome, message in (row for report in reports for row in report["tests"]):
+    rows = [row for report in reports for row in report["tests"]]
+    share = ALL_MESSAGES_CHARS // (1 + sum(bool(message) for _, _, message in rows))
+    for name, outcome, message in rows:
         name = clean(name, NAME_CHARS)
         seen[name] += 1
         tests[f"{name} ({seen[name]})" if seen[name] > 1 else name] = [
             outcome,
-            clean(message, MESSAGE_CHARS),
+            clean(message, min(share, MESSAGE_CHARS)),
         ]
     if not reports:
         return None, [], {}

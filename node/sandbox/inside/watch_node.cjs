@@ -8,7 +8,16 @@ const VITEST = /\/vitest\/vitest\.mjs$/;
 
 const nameFile = (file) => path.relative(path.join(__dirname, "../repository"), file);
 const classify = (message) => (/^(AssertionError|Error: (expect|Snapshot))/.test(message) ? "failed" : "error");
-const plain = (text) => String(text || "").replace(/\x1b\[[\d;]*m|● Test suite failed to run/g, "").trim();
+const plain = (text) => String(text || "").replace(/\x1b\[[\d;]*m|● Test suite failed to run|\n +at .*/g, "").trim();
+
+// An assertion of Vitest shortens an unexpected exception, and has all of it in `actual` or `cause`.
+function describe(error, depth = 0) {
+  if (!error || depth > 5) return "";
+  const thrown = /throw/.test(error.message) && typeof error.actual === "string" ? error.actual : "";
+  const actual = thrown.replace(/^"|"$/g, "");
+  const received = actual && `${actual}\nReceived message: "${actual}"`;
+  return [`${error.name}: ${error.message}`, received, describe(error.cause, depth + 1)].filter(Boolean).join("\n");
+}
 
 // Returns whether a test is red.
 function save(tests) {
@@ -34,7 +43,7 @@ function readJest(results) {
 
 function readTask(task, name) {
   const { state, errors } = task.result || {};
-  const message = errors && errors.length ? plain(`${errors[0].name}: ${errors[0].message}`) : "";
+  const message = errors && errors.length ? plain(describe(errors[0])) : "";
   if (!task.tasks) {
     const outcomes = { pass: task.fails ? "skipped" : "passed", fail: classify(message) };
     return [[name, outcomes[state] || "skipped", message]];

@@ -9,6 +9,7 @@ import contextlib
 import glob
 import json
 import os
+import re
 import sys
 import time
 
@@ -18,17 +19,25 @@ REPOSITORY = os.path.join(os.path.dirname(HERE), "repository")
 BUSY = "AGGREGATOR_TESTING"  # workers, and runners that a test starts, must stay as they are
 VARIABLES = dict(os.environ)  # before tests change them
 RED = ("failed", "error", "unloaded")
+MESSAGE_CHARS = 400  # of one exception
+BELOW_STACK = re.compile(r'(?m)^((?: +\| )?)  File ".*\n(?:\1    .*\n)*\1(\w.*)')
 
 
 def save(tests: dict) -> None:
     rows = [[name, *result] for name, result in tests.items()]
     folders = [os.path.dirname(sys.executable)] if sys.prefix != sys.base_prefix else []
-    with open(os.path.join(RESULTS, f"{time.time():.6f}-{os.getpid()}"), "w") as file:
+    with open(os.path.join(RESULTS, f"{time.time():.6f}-{os.getpid()}"), "w", encoding="utf-8") as file:
         json.dump({"tests": rows, "path": [*folders, *os.get_exec_path()], "variables": VARIABLES}, file)
 
 
 def classify(message: str) -> str:
     return "failed" if message.startswith(("assert", "AssertionError", "Failed")) else "error"
+
+
+def add_causes(message: str, trace: str) -> str:
+    """Append the line below each stack in `trace`. It names a cause, or a member of a group."""
+    causes = [line[:MESSAGE_CHARS] for _, line in BELOW_STACK.findall(trace)]
+    return "\n".join(dict.fromkeys([message[:MESSAGE_CHARS], *causes]))
 
 
 class PytestPlugin:
@@ -64,6 +73,9 @@ class PytestPlugin:
         marked = [line[1:].strip() for line in lines if line.startswith("E ")]
         crash = getattr(report.longrepr, "reprcrash", None)
         message = crash.message if crash else (marked or lines)[-1]
+        chain = getattr(report.longrepr, "chain", ())[:-1]
+        causes = [cause.message[:MESSAGE_CHARS] for _, cause, _ in chain if cause]
+        message = "\n".join([add_causes(message, "\n".join(lines)), *causes])
         self.tests[self.folder + report.nodeid] = outcome or classify(message), message
         self.failures += 1
 
@@ -137,6 +149,7 @@ def read_result(result) -> dict:
     for test, trace, *_ in result.failures + result.errors:
         lines = trace.rpartition('\n  File "')[2].splitlines()[1:]
         message = next((line for line in lines if line[:1].strip()), trace)
+        message = add_causes(message, trace)
         is_group = type(test).__name__ in ("_FailedTest", "_ErrorHolder")
         for each in (test, test.test_case) if type(test).__name__ == "_SubTest" else (test,):
             tests[name_test(each)] = "unloaded" if is_group else classify(message), message
@@ -146,7 +159,7 @@ def read_result(result) -> dict:
 def plant(site_packages: str, folder: str = HERE) -> None:
     """Let a Python load this file even if the check replaces PYTHONPATH."""
     path = os.path.join(site_packages, "watch_python.pth")
-    with contextlib.suppress(OSError), open(path, "w") as file:
+    with contextlib.suppress(OSError), open(path, "w", encoding="utf-8") as file:
         file.write(f"{folder}\nimport watch_python\n")
 
 

@@ -45,6 +45,9 @@ class Copy:
     def __init__(self, job: dict[str, Any], room: str, name: str, changes: list[dict[str, Any]]) -> None:
         self.memory: int = job["memory"]
         self.python: str = job["python"]
+        self.keywords = tuple(
+            job.get("keywords", ())
+        )  # a node that started before an upgrade sends none
         self.root, self.archive = Path(room, name), os.path.join(room, "archive")
         self.code, home, temporary = (str(self.root / each) for each in ("repository", "home", "tmp"))
         for folder in (self.code, home, temporary):
@@ -89,7 +92,7 @@ class Copy:
 
     def run_tests(self, commands: list[list[str]], seconds: float | None) -> dict[str, Any]:
         environment = watch_tests(self.root, self.python, self.variables(as_project=True))
-        run = Shell(self.code, environment, self.memory, seconds).run(commands)
+        run = Shell(self.code, environment, self.memory, seconds, keywords=self.keywords).run(commands)
         run["tests"], self.path_of_tests, variables = collect_tests(self.root)
         self.variables_of_tests = select_assigned(variables, commands)
         return {"run": run}

@@ -1,0 +1,94 @@
+"""Whether a text shows the reported exception: its type and its message, apart from quoted values and numbers."""
+
+import re
+from collections.abc import Iterable, Iterator
+
+from aggregator.pulls.fix import Crash
+from aggregator.records.record import MESSAGE, ErrorRecord
+
+_READ_CHARS, _COMPARED_CHARS = 1000, 100  # of a message, with and without its values
+_VALUE = re.compile(
+    r"""(?<!\w)b?(?:'[^']*(?:'|$)|"[^"]*(?:"|$)|`[^`']*[`'])"""
+    r"|(?<![\w./-])[\w.-]*/[\w./-]+"  # a path differs between machines
+    r"|\b(?:0x)?(?=[a-f-]{0,40}\d)[\da-f-]{6,}\b|\d+(?:e[+-]?\d+)?"
+)
+_HINT = re.compile(r"\. Did you (?:mean|forget).*| \[recovered.*")  # only a printed trace has it
+_HIDDEN = re.compile(r"\[(?:redacted|email|card|cut)\]|…")
+
+# The ways in which runners print an exception. NAME stands for its type, and the group is its message.
+_HEADING = r"(?:[\w$<>]{1,80}(?:\.|::|\\)){0,12}NAME(?: \[\w+\])?"
+_FORMS = (
+    rf"^(?:E |Caused by:| *\[cause\]:)?[ \t|#]*+{_HEADING}(?:$|:\s+(.*)|:$)",
+    r'^ *(?:Error name: +"NAME"\s+Error|Actual|Received) message: +"(.*?)"?$',  # "does not throw"
+    r"^ *Rejected to value: \[NAME: (.*?)\]?$",
+)
+_FORMS_OF_OTHERS = (
+    r"\bNAME(?: \[\w+\])?: (.*)",
+    r"""['"]NAME: (.*)['"](?: was thrown)?$""",
+    r"""\bNAME\(['"](.*)['"]\)$""",  # Python's `repr`
+    r"^(?:.*?:in \S+: )(.*) \(NAME\)$",  # Ruby
+    r"\bNAMEked at .*:\n(.*)",  # Rust's panic
+    r'Received "NAME"\s+Error message:\s+(.*)',  # `assert.throws` of Node
+    r"""^ *\+ +message: ['"`](.*)['"`],?$""",
+)
+# `node --test` prints the message in quotes, and some lines later any type other than `Error`.
+_TAP = re.compile(
+    r"""^( ++)error: (?:['"`](.*)['"`]|\|-\n +(.*))\n(?=(?:\1(?: |code:).*\n|\n){0,50}+(?:\1name: '(\w+)')?)""",
+    re.MULTILINE,
+)
+_BUILT_IN = ("TypeError", "RangeError", "ReferenceError", "SyntaxError")  # other classes may set no name
+# The title of a test and a comment in its code may quote the error.
+_MENTION = re.compile(r"^ *+(?:(?:not )?ok \d|# Subtest|[✔✓✖▶●]).*|(?<=\S) ++(?:#|//) .*", re.MULTILINE)
+
+
+def list_crashes(records: Iterable[ErrorRecord]) -> tuple[Crash, ...]:
+    """The exceptions with their causes, because a test of the inner function fails only with the cause."""
+    found = (
+        Crash(re.split(r"[.:\\]", each.type)[-1], _first_line(record.message_of(index)))
+        for record in records
+        if any(each.frames for each in record.exceptions)
+        for index, each in enumerate(record.exceptions)
+        if each.type != MESSAGE
+    )
+    return tuple(dict.fromkeys(found))
+
+
+def _first_line(message: str) -> str:
+    return message.strip().partition("\n")[0][:_READ_CHARS]
+
+
+def mask_values(message: str) -> str:
+    """The words of a message that are the same in each occurrence."""
+    bare = _VALUE.sub(" ", _HINT.sub("", message[:_READ_CHARS]))
+    return " ".join(re.findall(r"\w+", bare))[:_COMPARED_CHARS]
+
+
+def choose_keyword(crash: Crash) -> str:
+    """A text by which the sandbox finds the exception in a long output."""
+    known = _HIDDEN.split(_HINT.sub("", crash.message))[0]
+    phrases = re.findall(r"\w[\w ]+\w", _VALUE.sub("|", known))
+    return max(phrases, key=len, default=crash.type)[:_COMPARED_CHARS]
+
+
+def count_crash(crash: Crash, text: str, any_runner: bool = False) -> int:
+    """How often `text` shows it. With `any_runner`, other words may precede the type."""
+    known, *hidden = _HIDDEN.split(crash.message)
+    wanted = mask_values(known)
+    if not wanted and crash.type in ("", "Error"):
+        return 0
+    found = map(mask_values, _find_messages(crash.type, text, any_runner))
+    return sum(each.startswith(wanted) if hidden else each == wanted for each in found)
+
+
+def _find_messages(name: str, text: str, any_runner: bool) -> Iterator[str]:
+    text = "".join(f"{line[:_READ_CHARS]}\n" for line in text.splitlines())
+    for form in _FORMS:
+        yield from re.findall(form.replace("NAME", re.escape(name)), text, re.MULTILINE)
+    if not any_runner:
+        return
+    for _, quoted, block, kind in _TAP.findall(text):
+        if (kind or "Error") == name or (not kind and name not in _BUILT_IN):
+            yield quoted or block
+    text = _MENTION.sub("", text)
+    for form in _FORMS_OF_OTHERS:
+        yield from re.findall(form.replace("NAME", re.escape(name)), text, re.MULTILINE)

@@ -1,0 +1,146 @@
+"""Whether the tests of an engine concern the reported error, and whether the old tests are still there."""
+
+import re
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from aggregator.pulls.checks.comparison import (
+    CheckRun,
+    alters_lines,
+    find_reported,
+    find_rewritten,
+    shows_reported,
+)
+from aggregator.pulls.checks.crash import count_crash
+from aggregator.pulls.checks.handlers import find_silencing
+from aggregator.pulls.checks.judge import describe_edit, list_names
+from aggregator.pulls.fix import Change, Checked, Crash, Reported
+
+_TITLE = re.compile(
+    r"""^[ \t]*+(?:(?:await )?(?:t\.)?(?:it|test)\(\s*+(['"`])((?:(?!\1).)++)\1(?!, *\{ *(?:skip|todo))"""
+    r"|(?:async )?(?:def|func) ([Tt]est\w*))",
+    re.MULTILINE,
+)
+_MISSING_NAME = re.compile(r"^.*?\b(?:no attribute|name) '(\w+)'.*", re.MULTILINE)
+_DEFINITION = re.compile(r"\b(?:def|class) (\w+)")
+
+
+class Runs(NamedTuple):
+    baseline: CheckRun  # on the unchanged files
+    before: CheckRun  # with the tests of the change
+    after: CheckRun  # with all of it
+
+
+def weigh_proof(checked: Checked, runs: Runs, reported: Reported, files: Mapping[str, str]) -> Checked:
+    """Add to a fix that passed its check what that proves, or why a person must approve it."""
+    doubts = list(checked.doubts)
+    proof = _find_crash(checked, runs, reported) or _find_ci_failure(checked, runs, reported)
+    if not proof and (reported.crashes or reported.tests):
+        error = list_names([reported.crashes[0].type]) if reported.crashes else "error"
+        doubts.append(f"no test failed with the reported {error} before the change")
+    if paths := find_silencing(checked.changes, files):
+        doubts.append(
+            f"it may hide the error: a new handler in {list_names(paths, 1)} only passes, logs or returns a constant"
+        )
+    return replace(checked, doubts=tuple(doubts), notes=(proof,) if proof else ())
+
+
+def _find_crash(checked: Checked, runs: Runs, reported: Reported) -> str:
+    for crash in reported.crashes:
+        if witness := _find_witness(checked, runs, crash):
+            return f"Without the change, {witness} fails with the reported {list_names([crash.type])}."
+    return ""
+
+
+def _find_witness(checked: Checked, runs: Runs, crash: Crash) -> str:
+    """Words for the test that the change rids of this exception; empty if there is none."""
+    _, before, after = runs
+    new_names = {name for each in checked.changes for name in _DEFINITION.findall(each.text)}
+    new_names -= set(re.findall(r"\w+", crash.message))
+
+    def count(text: str, any_runner: bool = False) -> int:
+        # A call of a method that the change adds looks like any other AttributeError.
+        text = _MISSING_NAME.sub(lambda line: "" if line[1] in new_names else line[0], text)
+        return count_crash(crash, text, any_runner)
+
+    repaired = checked.comparison.repaired if checked.comparison else ()
+    crashed = [name for name, message in before.red.items() if count(message)]
+    unloaded = tuple(before.select("unloaded").keys() & crashed)
+    if names := [name for name in repaired if name in crashed or name.startswith(unloaded)]:
+        return list_names(names[:1])
+    if not before.succeeded:
+        is_gone = count(before.searched, True) > count(after.searched, True)
+        return "the check" if is_gone else ""
+    # A web framework logs the exception, and the test only sees the status 500.
+    is_logged = not crashed and not before.select("failed", "error").keys().isdisjoint(repaired)
+    return "a test" if is_logged and count(before.searched) > count(after.searched) else ""
+
+
+def _find_ci_failure(checked: Checked, runs: Runs, reported: Reported) -> str:
+    if not reported.from_ci:
+        return ""
+    repaired = checked.comparison.repaired if checked.comparison else ()
+    for run in (runs.baseline, runs.before):
+        named = find_reported(run, reported)
+        unloaded = tuple(named & run.select("unloaded").keys())
+        if any(name in named or name.startswith(unloaded) for name in repaired):
+            return "Without the change, a test fails as it did in CI."
+    # A runner may also print the names of green tests, so only the unchanged files can tell.
+    return (
+        "Without the change, the check fails as in CI."
+        if shows_reported(runs.baseline, reported)
+        else ""
+    )
+
+
+def is_watched(path: str, run: CheckRun) -> bool:
+    """Whether the run has results of single tests from this file."""
+    module = re.compile(rf"(?:^|\.){re.escape(path.rpartition('/')[2].removesuffix('.py'))}\.")
+    return any(path in name or module.search(name) for name in run.tests or ())
+
+
+def _count_titles(texts: Iterable[str]) -> Counter[str]:
+    return Counter(title or name for text in texts for _, title, name in _TITLE.findall(text))
+
+
+def weigh_old_tests(
+    checked: Checked,
+    tests: Sequence[Change],
+    runs: Runs,
+    mixed: CheckRun | None,
+    files: Mapping[str, str],
+) -> Checked:
+    """Add what the change does to them. `mixed` had the old tests and the new code; None: no time was left."""
+    old = [each for each in tests if each.path in files]
+    if checked.comparison:
+        rewritten = find_rewritten(runs.baseline, mixed or runs.before, runs.after)
+        checked = replace(checked, comparison=replace(checked.comparison, rewritten=rewritten))
+        # The exit status says nothing about a known runner's files: the old tests may just cover too little.
+        old = [each for each in old if not is_watched(each.path, runs.baseline)]
+        old = [each for each in old if not each.path.endswith("conftest.py")]
+    if not old:
+        return checked
+    had = _count_titles(files[each.path] for each in old if not each.removed)
+    names = list_names([each.path for each in old], 1)
+    if mixed and not mixed.succeeded:
+        doubt = f"the old form of {names} fails with the new code"
+    elif dropped := had - _count_titles(each.text for each in tests):
+        doubt = describe_edit("skips or removes", sorted(dropped), 1)
+    elif not mixed and any(alters_lines(each, files) for each in old):
+        doubt = f"no time was left to run the old form of {names}"
+    else:
+        return checked
+    return replace(checked, doubts=(doubt,))
+
+
+def has_run(tests: Sequence[Change], run: CheckRun, files: Mapping[str, str]) -> bool | None:
+    """Whether the check has run a changed test. None: neither its results nor its output tell."""
+    added = _count_titles(each.text for each in tests)
+    added -= _count_titles(files.get(each.path, "") for each in tests)
+    started = "\n".join(run.select("passed", "failed", "error")) or run.output
+    if any(re.search(rf"(?<!\w){re.escape(title)}(?!\w)", started) for title in added):
+        return True
+    return not added if any(is_watched(each.path, run) for each in tests) else None

@@ -1,0 +1,104 @@
+"""Which texts show a crash, which handlers hide one, and which keys are variables."""
+
+import pytest
+
+from aggregator.pulls.causes.classify import classify
+from aggregator.pulls.checks.comparison import CheckRun, Result, shows_reported
+from aggregator.pulls.checks.crash import count_crash
+from aggregator.pulls.checks.handlers import find_silencing
+from aggregator.pulls.checks.proof import Runs, weigh_proof
+from aggregator.pulls.fix import Change, Checked, Comparison, Crash, Reported
+from aggregator.pulls.fixers.engine import describe
+from aggregator.pulls.proposing.restraint import why_manual
+from aggregator.records.record import ErrorRecord
+from node.pulls.classifier import load_model
+
+
+@pytest.mark.parametrize(
+    ("reported", "text", "is_same"),
+    [
+        ("KeyError: 'a'", "KeyError: 7", True),
+        ("KeyError: 'a'", "    except KeyError:", False),
+        ("Bad: can't read 'a' at 1.5", "shop.Bad: can't read \"it's\" at -20", True),
+        ("Bad: no row", "Bad: no row or column", False),
+        ("Bad: no row", "TooBad: no row", False),
+        ("Bad: no row", "FAIL rows: Bad: no row", True),
+        ("Bad: no row", "a.rb:1:in `b': no row (Bad)", True),
+        ("Bad: no user [email] here", "Bad: no user a@example.org here", True),
+        ("Bad: cannot open /srv/a.txt", "Bad: cannot open tmp/b.txt", True),
+        ("NameError: name 'a' is unknown. Did you mean: 'b'?", "NameError: name 'a' is unknown", True),
+        ("StopIteration", "StopIteration", True),
+        ("Error", "Error\nError: 1", False),
+        ("Error: no row", "  error: 'no row'\n  code: 'ERR_TEST_FAILURE'\n  stack: |-", True),
+        ("TypeError: no row", "  error: 'no row'\n  code: 'A'\n  name: 'RangeError'", False),
+        ("panic: no row 3", "panic: no row 4 [recovered]", True),
+        ("panic: no row", "thread 'a' panicked at src/a.rs:1:2:\nno row", True),
+    ],
+)
+def test_type_and_message_must_match_apart_from_values(reported, text, is_same):
+    name, _, message = reported.partition(": ")
+    assert bool(count_crash(Crash(name, message), text, any_runner=True)) is is_same
+
+
+def test_bare_word_error_is_no_sign():
+    assert not shows_reported(CheckRun(False, "make: *** [test] Error 1"), Reported(("Error",)))
+
+
+@pytest.mark.parametrize(("name", "is_doubted"), [("total", False), ("safe_total", True)])
+def test_call_of_a_new_method_is_not_the_reported_attribute_error(name, is_doubted):
+    message = "'Cart' object has no attribute '%s'"
+    before = CheckRun(True, tests={"a": Result("error", f"AttributeError: {message % name}")})
+    changes = (Change("cart.py", f"def {name}(): pass".encode()),)
+    checked = Checked(True, True, changes, "", comparison=Comparison(repaired=("a",)))
+    reported = Reported(crashes=(Crash("AttributeError", message % "total"),))
+    weighed = weigh_proof(checked, Runs(CheckRun(True), before, CheckRun(True)), reported, {})
+    assert bool(weighed.doubts) is is_doubted
+
+
+@pytest.mark.parametrize(
+    ("path", "code", "is_silent"),
+    [
+        ("a.py", "except: pass", True),
+        (
+            "a.py",
+            "  except (\n    A,\n  ):\r\n    # why\n\n    self._log.info(a)\n    return []\n  b()",
+            True,
+        ),
+        ("a.py", "except A:\n  try: b()\n  except B: continue", True),
+        ("a.py", "with contextlib.suppress(KeyError):", True),
+        ("a.py", "except A:\n  log.info(a)\n\n  raise B", False),
+        ("a.py", "except A: return parse_old(text)", False),
+        ("a.py", "except A: return LABELS.get(key)", False),
+        ("a.py", "except A: return CLIENT.reconnect()", False),
+        ("a.py", "except A: login()", False),
+        ("test_a.py", "except: pass", False),
+        ("a.js", "try { a() } catch { /* } */ }", True),
+        ("a.ts", "catch (e: any) { console.warn(`a ${b(e)})`); return { items: [] }; }", True),
+        ("a.js", "a().catch(() => null)", True),
+        ("a.js", "a().catch(console.error)", True),
+        ("a.js", "a().catch(next)", False),
+        ("a.js", "catch (e) { console.error(e); throw e }", False),
+        ("a.js", "catch (e) { return res.status(400).end() }", False),
+        ("a.js", "// catch {}", False),
+    ],
+)
+def test_only_an_added_handler_without_work_hides_an_error(path, code, is_silent):
+    changes = [Change(path, f"\n{code}".encode())]
+    assert bool(find_silencing(changes, {})) is is_silent
+    assert not find_silencing(changes, {path: code})
+
+
+@pytest.mark.parametrize(
+    ("file", "source", "is_variable"),
+    [("a.py", "LABELS[state]", False), ("a.py", "os.environ[name]", True), ("<frozen os>", "", True)],
+)
+def test_key_is_a_variable_only_if_the_stack_reads_the_environment(file, source, is_variable):
+    text = f"File \"{file}\", line 1, in read\n{source}\nKeyError: 'ON_HOLD'"
+    assert bool(why_manual(classify(text, load_model()))) is is_variable
+
+
+def test_task_gives_release_and_route():
+    record = ErrorRecord(message="a", release="2.4.1", context={"request": {"route": "/orders/<id>"}})
+    task = describe(record, ("true",))
+    assert "2.4.1" in task
+    assert "/orders/<id>" in task

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterable, Iterator
 
 from aggregator.pulls.fix import Crash
-from aggregator.records.record import MESSAGE, ErrorRecord
+from aggregator.records.record import MESSAGE, ErrorRecord, ExceptionInfo
 
 _READ_CHARS, _COMPARED_CHARS = 1000, 100  # of a message, with and without its values
 _VALUE = re.compile(
@@ -36,7 +36,7 @@ _TAP = re.compile(
     r"""^( ++)error: (?:['"`](.*)['"`]|\|-\n +(.*))\n(?=(?:\1(?: |code:).*\n|\n){0,50}+(?:\1name: '(\w+)')?)""",
     re.MULTILINE,
 )
-_BUILT_IN = ("TypeError", "RangeError", "ReferenceError", "SyntaxError")  # other classes may set no name
+_BUILT_IN = ("TypeError", "RangeError", "ReferenceError", "SyntaxError", "URIError")
 # The title of a test and a comment in its code may quote the error.
 _MENTION = re.compile(r"^ *+(?:(?:not )?ok \d|# Subtest|[✔✓✖▶●]).*|(?<=\S) ++(?:#|//) .*", re.MULTILINE)
 
@@ -44,13 +44,21 @@ _MENTION = re.compile(r"^ *+(?:(?:not )?ok \d|# Subtest|[✔✓✖▶●]).*|(?<
 def list_crashes(records: Iterable[ErrorRecord]) -> tuple[Crash, ...]:
     """The exceptions with their causes, because a test of the inner function fails only with the cause."""
     found = (
-        Crash(re.split(r"[.:\\]", each.type)[-1], _first_line(record.message_of(index)))
+        Crash(name, _first_line(record.message_of(index)))
         for record in records
         if any(each.frames for each in record.exceptions)
         for index, each in enumerate(record.exceptions)
         if each.type != MESSAGE
+        for name in _list_names(each)
     )
     return tuple(dict.fromkeys(found))
+
+
+def _list_names(exception: ExceptionInfo) -> list[str]:
+    """Node prints the name of a program's own class, but its test runners may print only `Error`."""
+    name = re.split(r"[.:\\]", exception.type)[-1]
+    is_script = any(re.search(r"\.[cm]?[jt]sx?$", frame.file) for frame in exception.frames)
+    return [name, "Error"] if is_script and name not in _BUILT_IN else [name]
 
 
 def _first_line(message: str) -> str:
@@ -87,7 +95,7 @@ def _find_messages(name: str, text: str, any_runner: bool) -> Iterator[str]:
     if not any_runner:
         return
     for _, quoted, block, kind in _TAP.findall(text):
-        if (kind or "Error") == name or (not kind and name not in _BUILT_IN):
+        if (kind or "Error") == name:
             yield quoted or block
     text = _MENTION.sub("", text)
     for form in _FORMS_OF_OTHERS:

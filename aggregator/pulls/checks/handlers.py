@@ -56,19 +56,19 @@ def _find_in_python(text: str) -> Iterator[str]:
     for types in _SUPPRESS.findall(text):
         yield from re.findall(r"[\w.]+", types)
     for found in _EXCEPT.finditer(text):
-        handler = _parse_handler(found[0])
-        if handler and all(map(_is_silent, handler.body)):
-            yield from re.findall(r"[\w.]+", ast.unparse(handler.type)) if handler.type else [""]
-        else:  # it may contain further handlers
-            yield from _find_in_python(found[0].partition("\n")[2][:_HANDLER_CHARS])
+        inner = found[0].partition("\n")[2][:_HANDLER_CHARS]  # it may contain further handlers
+        yield from _list_silenced(found[0]) or _find_in_python(inner)
 
 
-def _parse_handler(text: str) -> ast.ExceptHandler | None:
+def _list_silenced(text: str) -> list[str]:
+    """The types that one `except` block catches; none if it does real work."""
     try:
         tree = ast.parse(f"try: pass\n{text.lstrip()[:_HANDLER_CHARS]}")
+        handler = next(each for each in ast.walk(tree) if isinstance(each, ast.ExceptHandler))
+        types = ast.unparse(handler.type) if handler.type else "BaseException"
+        return re.findall(r"[\w.]+", types) if all(map(_is_silent, handler.body)) else []
     except (SyntaxError, ValueError, RecursionError, MemoryError):
-        return None
-    return next((each for each in ast.walk(tree) if isinstance(each, ast.ExceptHandler)), None)
+        return []
 
 
 def _is_silent(statement: ast.stmt) -> bool:

@@ -4,13 +4,13 @@ import pytest
 
 from aggregator.pulls.causes.classify import classify
 from aggregator.pulls.checks.comparison import CheckRun, Result, shows_reported
-from aggregator.pulls.checks.crash import count_crash
+from aggregator.pulls.checks.crash import count_crash, list_crashes
 from aggregator.pulls.checks.handlers import find_silencing
 from aggregator.pulls.checks.proof import Runs, weigh_proof
 from aggregator.pulls.fix import Change, Checked, Comparison, Crash, Reported
 from aggregator.pulls.fixers.engine import describe
 from aggregator.pulls.proposing.restraint import why_manual
-from aggregator.records.record import ErrorRecord
+from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from node.pulls.classifier import load_model
 
 
@@ -38,6 +38,13 @@ from node.pulls.classifier import load_model
 def test_type_and_message_must_match_apart_from_values(reported, text, is_same):
     name, _, message = reported.partition(": ")
     assert bool(count_crash(Crash(name, message), text, any_runner=True)) is is_same
+
+
+def test_causes_count_and_a_class_of_javascript_may_lose_its_name():
+    chain = [ExceptionInfo(name, frames=[Frame(file="a.js")]) for name in ("CartError", "TypeError")]
+    record = ErrorRecord(message="a\nmore", messages=["b"], exceptions=chain)
+    assert list_crashes([record]) == (("CartError", "a"), ("Error", "a"), ("TypeError", "b"))
+    assert not list_crashes([ErrorRecord(message="no stack trace")])
 
 
 def test_bare_word_error_is_no_sign():

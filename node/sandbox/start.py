@@ -40,7 +40,7 @@ PARTS = Path(__file__).with_name("inside")
 PROGRAM = "/program/node/sandbox"  # where bubblewrap shows both
 # For TLS, name resolution, and programs that /usr finds through links. Never all of /etc: it holds passwords.
 ETC = (
-    "alternatives", "ca-certificates", "crypto-policies", "hosts", "ld.so.cache", "nsswitch.conf",
+    "alternatives", "ca-certificates", "crypto-policies", "hosts", "ld.so.cache", "localtime", "nsswitch.conf",
     "pki/ca-trust", "pki/tls/certs", "resolv.conf", "ssl/certs", "ssl/openssl.cnf", "timezone",
 )  # fmt: skip
 LOCAL_TIME = Path("/etc/localtime")
@@ -187,7 +187,7 @@ def list_options(network: bool, limits: Limits, sources: dict[str, int]) -> list
     for path in ("/bin", "/sbin", "/lib", "/lib64"):
         made += ["--symlink", os.readlink(path), path] if os.path.islink(path) else []
     folders = [path for path in ("/usr", "/bin", "/sbin", "/lib", "/lib64") if not os.path.islink(path)]
-    folders += [f"/etc/{name}" for name in ETC]
+    folders += [f"/etc/{name}" for name in ETC if name != "localtime"]  # see `show_time_zone`
     for prefix in sorted({sys.base_prefix, *find_pythons()}):
         if not Path(prefix).is_relative_to("/usr"):
             # Only Python's own folders, because the prefix may be a home.

@@ -17,6 +17,7 @@ from aggregator.output.categories import CATEGORIES
 from aggregator.pulls.causes.classify import Cause, classify, text_of
 from aggregator.pulls.causes.own import describe_category
 from aggregator.pulls.checks.suggest import Suggestion, suggest, why_unsafe
+from aggregator.pulls.comments.requests import read_errors
 from aggregator.pulls.failed_job import FIX_IS_OFF, why_no_agent, why_no_fix
 from aggregator.pulls.fix import Checked, Checkout, Fix, NoFix, script
 from aggregator.pulls.fixers import choose_history, find_importers
@@ -30,7 +31,6 @@ from node.config.schema import Pulls
 from node.pulls.agent.models import find_models
 from node.pulls.agent.setup import agent_command, agent_variables
 from node.pulls.classifier import load_model
-from aggregator.pulls.comments.requests import read_errors
 
 ReadHistory = Callable[[str], Awaitable[tuple[OldFile, ...]]]  # the earlier texts of a path
 ReadDate = Callable[[str], Awaitable[float]]  # Unix seconds of the last commit of a path
@@ -159,7 +159,9 @@ class Fixing(NamedTuple):
             shown = withhold_variables(evidence.record, allowed=self.with_variables)
             evidence = evidence._replace(record=shown)
         quoted = read_errors(evidence.issue) if evidence.issue and not evidence.record else ()
-        fix = engine_fix(config.engine or agent_command(config.cost_per_attempt), checks[0], evidence, quoted)
+        fix = engine_fix(
+            config.engine or agent_command(config.cost_per_attempt), checks[0], evidence, quoted
+        )
         fix = _add_category(fix, own)
         return replace(fix, other_checks=checks[1:], pythons=suggestion.pythons), ""
 

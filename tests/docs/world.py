@@ -8,6 +8,7 @@ from collections.abc import Generator
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 
+from node.config.load import standard_files
 from tests.docs.commands import ROOT, Command
 from tests.fleet.founding import reserve
 from tests.fleet.shop import eventually
@@ -49,6 +50,10 @@ class World:
             "PYTHONPATH": str(ROOT),
             "LC_ALL": "C.UTF-8",
         }
+        own, system = standard_files(self.environment)
+        if os.path.exists(system):  # the commands must not change the settings of an installed service
+            own.parent.mkdir(parents=True)
+            own.touch(0o600)
 
     def run(self, command: Command | str, given: str = "", status: int | None = 0) -> str:
         """Return the output. Raises `AssertionError` unless the command exits with `status`; None accepts any."""

@@ -295,3 +295,14 @@ _RULES = (
         r"duplicate key value|no such (?:table|column)|maximum call stack|stack ?overflow(?!\.)|deadlock",
     ),
 )
+
+
+KEY_ERROR = re.compile(r"""KeyError: ['"]?[A-Z][A-Z\d_]+['"]?(?=\r?$)""", re.MULTILINE)
+_READS_ENVIRONMENT = re.compile(r"(?i)\benvironb?\b|(?<![a-z])env\[|<frozen os>|\bos\.py\b")
+
+
+def is_plain_key_error(text: str) -> bool:
+    """Whether a missing key only looks like a variable: the frame that raised reads no environment."""
+    stacks = KEY_ERROR.split(text)[:-1]
+    frames = (each.rpartition('File "')[2] for each in stacks)
+    return bool(stacks) and not any(map(_READS_ENVIRONMENT.search, frames))

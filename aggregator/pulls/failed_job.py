@@ -8,8 +8,8 @@ from msgspec.structs import replace
 from aggregator.ci.logs.facts import JobFacts, read_facts
 from aggregator.ci.logs.record import key_line_of
 from aggregator.ci.workflows import ParsedWorkflow, Unsuitable, is_workflow
-from aggregator.output.categories import CATEGORIES, match_rule
-from aggregator.pulls.causes.classify import Cause, is_plain_key_error
+from aggregator.output.categories import CATEGORIES, is_plain_key_error, match_rule
+from aggregator.pulls.causes.classify import Cause
 from aggregator.pulls.proposing.restraint import why_manual
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, parse_traceback
 

@@ -15,7 +15,7 @@ import msgspec
 from aggregator.ci.logs.advice import ADVICE, choose_advice
 from aggregator.ci.logs.patterns import Matcher, Pattern
 from aggregator.output import forms
-from aggregator.output.categories import match_rule
+from aggregator.output.categories import is_plain_key_error, match_rule
 from aggregator.output.clue import Clue
 from aggregator.output.clue import NumberedLine as Line
 from aggregator.output.docker import Build
@@ -228,7 +228,11 @@ class Analyzer:
         title = step.title.text if step.title else ""
         command = "\n".join(line.text for line in step.script).strip() or title.removeprefix("Run ")
         own = own or self._find_pattern(best)
-        category = (own and own.category) or _categorize(best, detail, title)
+        excerpt = _cut_excerpt(list(chosen.values()), step.clues.lines or step.script)
+        category = _categorize(best, detail, title)
+        if category == "environment_variable" and is_plain_key_error(excerpt):
+            category = best.form.category or "unknown"
+        category = (own and own.category) or category
         if category == "unknown" and inner:
             category = inner[-1].form.category or category
         if step.was_killed and outer.form.weight < forms.FATAL:
@@ -238,7 +242,7 @@ class Analyzer:
         tests, has_more = step.tests.finish(form) if form else ([], False)
         return Analysis(
             key_lines=tuple(KeyLine(clue.line.number, text) for text, clue in chosen.items()),
-            excerpt=_cut_excerpt(list(chosen.values()), step.clues.lines or step.script),
+            excerpt=excerpt,
             step=title,
             command=command,
             tests=() if inner else names,

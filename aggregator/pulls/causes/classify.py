@@ -11,7 +11,14 @@ from itertools import combinations, pairwise
 
 import msgspec
 
-from aggregator.output.categories import CATEGORIES, Category, match_rule, normalize
+from aggregator.output.categories import (
+    CATEGORIES,
+    KEY_ERROR,
+    Category,
+    is_plain_key_error,
+    match_rule,
+    normalize,
+)
 from aggregator.records.record import ErrorRecord
 
 START_CHARS, END_CHARS = 1_000, 3_000  # of a text; the middle is left out
@@ -37,24 +44,13 @@ def classify(text: str, model: Model) -> Cause:
     """The cause of the error in `text`, which is a message, a stack trace or the end of a log."""
     text = cut(text)
     if is_plain_key_error(text):  # rules and model take a name in capitals for a variable
-        text = _KEY_ERROR.sub("KeyError: 'name'", text)
+        text = KEY_ERROR.sub("KeyError: 'name'", text)
     scores = weigh(words_of(text), match_rule(text), model)
     highest = max(scores)
     softmax = 1 / sum(math.exp(each - highest) for each in scores)
     chance = round(min(softmax, 0.99), 3)
     best = CATEGORIES[scores.index(highest)]
     return Cause(best if chance >= GUESS else "unknown", chance)
-
-
-_KEY_ERROR = re.compile(r"""KeyError: ['"]?[A-Z][A-Z\d_]+['"]?(?=\r?$)""", re.MULTILINE)
-_READS_ENVIRONMENT = re.compile(r"(?i)\benvironb?\b|(?<![a-z])env\[|<frozen os>|\bos\.py\b")
-
-
-def is_plain_key_error(text: str) -> bool:
-    """Whether a missing key only looks like a variable: the frame that raised reads no environment."""
-    stacks = _KEY_ERROR.split(text)[:-1]
-    frames = (each.rpartition('File "')[2] for each in stacks)
-    return bool(stacks) and not any(map(_READS_ENVIRONMENT.search, frames))
 
 
 def weigh(words: set[str], rule: Category | None, model: Model) -> list[float]:

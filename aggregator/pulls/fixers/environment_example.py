@@ -3,7 +3,8 @@
 import re
 from collections.abc import Mapping
 
-from aggregator.pulls.causes.classify import is_plain_key_error, text_of
+from aggregator.output.categories import is_plain_key_error
+from aggregator.pulls.causes.classify import text_of
 from aggregator.pulls.files.sources import is_run
 from aggregator.pulls.fix import Checkout, Fix, NoFix, find_files, find_raising_file, folders_above
 from aggregator.pulls.fixers.insert import insert_line

@@ -191,3 +191,10 @@ def test_memory_does_not_grow_with_the_log():
         return most
 
     assert peak(6_000) < 1.5 * peak(1_500)
+
+
+@pytest.mark.parametrize(("table", "is_variable"), [("os.environ", True), ("LABELS", False)])
+def test_missing_key_is_a_variable_only_if_the_stack_reads_the_environment(table, is_variable):
+    trace = f'Traceback (most recent call last):\n  File "a.py", line 1, in f\n    {table}[name]\n'
+    found = analyze(step("python a.py", trace + "KeyError: 'ON_HOLD'"))
+    assert (found.category == "environment_variable") == is_variable

@@ -21,7 +21,7 @@ ALL_BYTES = 14_000  # an issue shows the last 15,000
 FIELD_CHARS = (4_000, 2_000, 500, 100)  # the first limit that makes a line fit applies
 WORD_CHARS = 200  # a longer word may be cut
 
-_QUOTED = re.compile(r'"((?:[^"\\]++|\\.)*+)("?)')
+_QUOTED = re.compile(r'"((?>(?:[^"\\]++|\\.)*))("?)')
 
 
 class Excerpts:

@@ -84,7 +84,7 @@ _STATUS = re.compile(
     r"<!-- error-aggregator-status (count=\d++) ever=\d++ (first=\d++)[.\d]*+ (last=\d++)[.\d]*+"
     r" severity=\d nodes=\d++ services=[^\s<]*+ releases=[^\s<]*+ (reopened=\d++) (updated=\d++)[.\d]*+"
     r" as_of=[.\d]++ -->"
-    r"(?:(?:\r?\n\|[^\r\n]*+){1,12}+\s*+<!-- /error-aggregator-status -->)?"
+    r"(?:(?>(?:\r?\n\|[^\r\n]*+){1,12})\s*+<!-- /error-aggregator-status -->)?"
 )
 
 

@@ -18,7 +18,7 @@ _ITEM = re.compile(r"(?s)\\N\{[\w \-]{1,99}\}|\\.|\{(?=[\d,])(\d{0,10})(?:,\d{0,
 # Text that was copied from a web page or a chat has characters that look like a space, or like nothing.
 _BLANKS = dict.fromkeys("\u00a0\u2007\u2009\u202f", " ") | dict.fromkeys("\u200b\u2060\ufeff", "")
 _PLAIN = str.maketrans(_BLANKS)
-_SET_OR_CHAR = re.compile(r"(?s)\[\^?\]?(?:\\.|[^\\\]]){0,999}+\]|\\?.")
+_SET_OR_CHAR = re.compile(r"(?s)\[\^?\]?(?>(?:\\.|[^\\\]]){0,999})\]|\\?.")
 
 
 class Expression:

@@ -17,20 +17,20 @@ class Purpose(Enum):
     INSPECT = auto()  # a linter or a program of the project: it counts only in the step that failed
 
 
-_QUOTED = r"""'[^']*+'|"(?:[^"\\]|\\.)*+"|\$\([^)]*+\)"""
+_QUOTED = r"""'[^']*+'|"(?>(?:[^"\\]|\\.)*)"|\$\([^)]*+\)"""
 _TOKEN = re.compile(rf"#.*|&&|\|\||[;|\n]|(?:{_QUOTED}|\\.|&(?!&)|[^\s;|&])+")
 _DOCUMENT = re.compile(r"<<-? ?['\"]?(\w+).*?(?:^[ \t]*\1$|\Z)", re.DOTALL | re.MULTILINE)
 _EXISTS = re.compile(r"(?:\[\[?|test) -[efs] ['\"]?([\w./-]+)['\"]?(?: \]\]?)?")
 _REDIRECTION = re.compile(r" [12&]?>>? ?[^\s'\"]+(?= |$)")
-ASSIGNMENT = re.compile(rf"[A-Za-z_]\w*=(?:{_QUOTED}|\S)*+")
+ASSIGNMENT = re.compile(rf"[A-Za-z_]\w*=(?>(?:{_QUOTED}|\S)*)")
 
 _OPTIONS = (
-    r"(?: (?:--(?:with[\w-]*|extra|(?:only-)?group|from|project|directory|package|source|rcfile|omit|include"
-    r"|prefix|filter|workspace|cwd|dir|env-file)|-[WXCF]) \S+| -\S+)*+"
+    r"(?>(?: (?:--(?:with[\w-]*|extra|(?:only-)?group|from|project|directory|package|source|rcfile|omit|include"
+    r"|prefix|filter|workspace|cwd|dir|env-file)|-[WXCF]) \S+| -\S+)*)"
 )
 _WRAPPERS = re.compile(
-    rf"(?:(?:{ASSIGNMENT.pattern}|env|timeout \w+|(?:uv|poetry|pdm|pipenv|coverage) run|uvx|npx|c8|nyc"
-    rf"|(?:npm|pnpm|bundle) exec|python3?|bash|sh){_OPTIONS} )*+(?:\./)?(?:(?:node_modules/\.|vendor/)bin/)?"
+    rf"(?>(?:(?:{ASSIGNMENT.pattern}|env|timeout \w+|(?:uv|poetry|pdm|pipenv|coverage) run|uvx|npx|c8|nyc"
+    rf"|(?:npm|pnpm|bundle) exec|python3?|bash|sh){_OPTIONS} )*)(?:\./)?(?:(?:node_modules/\.|vendor/)bin/)?"
 )
 _PACKAGES = re.compile(
     rf"(?:(?:uv )?pip3?|uv|poetry|pdm|pipenv|flit|npm|pnpm|yarn|bun|bundle|composer){_OPTIONS}"

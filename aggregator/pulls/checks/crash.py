@@ -33,7 +33,7 @@ _FORMS_OF_OTHERS = (
 )
 # `node --test` prints the message in quotes, and some lines later any type other than `Error`.
 _TAP = re.compile(
-    r"""^( ++)error: (?:['"`](.*)['"`]|\|-\n +(.*))\n(?=(?:\1(?: |code:).*\n|\n){0,50}+(?:\1name: '(\w+)')?)""",
+    r"""^( ++)error: (?:['"`](.*)['"`]|\|-\n +(.*))\n(?=(?>(?:\1(?: |code:).*\n|\n){0,50})(?:\1name: '(\w+)')?)""",
     re.MULTILINE,
 )
 _BUILT_IN = ("TypeError", "RangeError", "ReferenceError", "SyntaxError", "URIError")

@@ -22,7 +22,7 @@ _CONSTRUCTORS = {"list", "dict", "set", "frozenset", "tuple", "str", "bytes", "i
 
 _JAVASCRIPT = re.compile(r"\.(?:[cm]?[jt]sx?|vue|svelte)$")
 _COMMENT_OR_TEXT = re.compile(
-    r"""(//.*|/\*[\s\S]*?(?:\*/|\Z))|\\.|"(?:[^"\\\n]|\\.)*+"|'(?:[^'\\\n]|\\.)*+'|`(?:[^`\\]|\\.)*+`"""
+    r"""(//.*|/\*[\s\S]*?(?:\*/|\Z))|\\.|"(?>(?:[^"\\\n]|\\.)*)"|'(?>(?:[^'\\\n]|\\.)*)'|`(?>(?:[^`\\]|\\.)*)`"""
 )
 _CATCH = re.compile(r"\.catch\s*\(|\bcatch\s*+(?:\([^()]*\)\s*)?\{")
 _PARAMETERS = re.compile(r"(?:async\s*)?(?:function[\w\s]*\([^()]*\)|(?:\([^()]*\)[\w :]*|\w+)\s*=>)\s*")

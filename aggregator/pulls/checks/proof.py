@@ -20,7 +20,7 @@ from aggregator.pulls.checks.judge import describe_edit, list_names
 from aggregator.pulls.fix import Change, Checked, Crash, Reported
 
 _TITLE = re.compile(
-    r"""^[ \t]*+(?:(?:await )?(?:t\.)?(?:it|test)\(\s*+(['"`])((?:(?!\1).)++)\1(?!, *\{ *(?:skip|todo))"""
+    r"""^[ \t]*+(?:(?:await )?(?:t\.)?(?:it|test)\(\s*+(['"`])((?>(?:(?!\1).)+))\1(?!, *\{ *(?:skip|todo))"""
     r"|(?:async )?(?:def|func) ([Tt]est\w*))",
     re.MULTILINE,
 )

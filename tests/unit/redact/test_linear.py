@@ -146,7 +146,10 @@ def test_no_expression_has_possessive_groups():
 
     Debian 12 has Python 3.11.2. There, secrets stayed in the text, and each value led to a separate error.
     """
-    for module in MODULES + FIXERS:
+    others = modules_of(
+        "aggregator.pulls", "aggregator.ci", "aggregator.client.excerpt", "aggregator.upgrade.formats"
+    )
+    for module in MODULES + others:
         for name, pattern in patterns_of(module).items():
             assert not possessive_groups(pattern), f"{name}: write (?>(?:...)*) instead of (?:...)*+"
 

@@ -129,10 +129,11 @@ def find_repositories(
     These are the repositories that its services are routed to, and those that have an issue about it. If this node has
     no route for a service, another node may have one: then the shared state tells the repository. If all services have
     a route, an error that waits elsewhere was routed otherwise before: it waits here now. An issue elsewhere counts
-    only until the error has one here.
+    only until the error gets a later one here.
     """
     routed = {policy.repository_of(service) for service in services} or {policy.repository}
     filed: set[str] = set()
+    created: dict[str, float] = {}
     waiting: dict[str, float] = {}
     for each in joined(known.shared, group):
         for key, fact in known.shared.facts_about(each):
@@ -141,6 +142,7 @@ def find_repositories(
                 continue
             if fact.state is IssueState.FILED:
                 filed.add(repository)
+                created[repository] = fact.since
             else:
                 waiting[repository] = min(fact.since, waiting.get(repository, fact.since))
     if routed.issuperset(filed) and routed.issuperset(waiting):
@@ -152,8 +154,9 @@ def find_repositories(
         places = (routed - {""} if elsewhere else routed) | elsewhere
         return {place: waiting.get(place) for place in places}
     moved = min((waiting[place] for place in elsewhere & waiting.keys()), default=None)
-    left_behind = filed if not services or filed.isdisjoint(routed) else ()
-    return {place: waiting.get(place, moved) for place in routed.union(left_behind)}
+    if services and (latest := max((created[place] for place in filed & routed), default=0)):
+        filed = {place for place in filed if created[place] >= latest}
+    return {place: waiting.get(place, moved) for place in routed | filed}
 
 
 def _judge_in(

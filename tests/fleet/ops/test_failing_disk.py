@@ -79,8 +79,10 @@ def test_node_with_a_full_disk_refuses_records_and_counts_exactly_after_it_recov
             # the first few may still fit
             assert len(first) <= seen.acknowledged == seen.received < len(burst)
             assert seen.told_to_wait == {"storage": 1}
-            assert "free some space" in seen.storage or "a quota or file size limit" in seen.storage
-            with pytest.raises(Refused, match=r"free some space|a quota or file size limit"):
+            assert (
+                "free some space" in seen.storage or "raise the quota or file size limit" in seen.storage
+            )
+            with pytest.raises(Refused, match=r"free some space|raise the quota or file size limit"):
                 node.control.decide(DecisionRequest(action="mute", subject=name(0)))
             findings = {each.check: each for each in node.control.doctor(offline=True)}
             assert (findings["database"].state, findings["database"].mend in seen.storage) == (
@@ -182,7 +184,7 @@ def test_node_does_not_start_on_a_full_disk_and_gives_the_reason(tmp_path: Path)
             assert (
                 "free some space" in output[0]
                 or "space" in output[0]
-                or "a quota or file size limit" in output[0]
+                or "raise the quota or file size limit" in output[0]
             )
         for disk in full:
             disk.free()

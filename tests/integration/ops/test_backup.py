@@ -207,6 +207,7 @@ def test_node_that_starts_during_the_copy_is_noticed(old):
 def test_machine_without_a_fleet_or_a_database_is_restored(old, new, file):
     for name in ("fleet.json", "fleet.key", "state.db"):
         (old.state / name).unlink()
+    file.unlink()  # it has the lost database, so it would not be replaced
     assert "no database" in old.say("backup", file)
     assert "network key" not in new.found().say("restore", file, "--yes")
     assert read_files(new.state) == read_state(file)

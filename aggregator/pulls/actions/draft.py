@@ -23,6 +23,7 @@ from aggregator.pulls.proposing.restraint import find_conflict, why_ask
 from aggregator.reason import Reason
 from aggregator.signature.s1 import digest
 from aggregator.state import PullRecord
+from aggregator.text import BREAK
 
 FOOTER = (
     "---\nerror-aggregator proposes this change from GitHub Actions, and does not follow it. "
@@ -53,7 +54,9 @@ def why_no_draft(proposal: Proposal, own: Iterable[Pull], protected: Iterable[st
 
 
 def with_diff(why: str, proposal: Proposal) -> str:
-    return f"{why}. If you agree with this change, apply it yourself:\n\n{proposal.shown}"
+    # An invisible character follows each `@` of a mention.
+    command = r"perl -pe 's/\xe2\x80\x8b//g' | " * (BREAK in proposal.shown) + "git apply --recount"
+    return f"{why}. If you agree with this change, paste it into `{command}`:\n\n{proposal.shown}"
 
 
 def open_draft(proposal: Proposal, issue: Issue, settings: FilingSettings) -> Steps[int]:
@@ -73,7 +76,8 @@ def open_draft(proposal: Proposal, issue: Issue, settings: FilingSettings) -> St
 def explain_attempt(plan: Plan, issue: Issue, why: str, settings: FilingSettings) -> Steps[None]:
     text = (
         f"This error gets no pull request, because {why}\n\n"
-        f"To try again, start the workflow that reports failures by hand, with the run ID `{plan.run}`."
+        f"To try again, open *Report and fix failed workflows* under *Actions*, "
+        f"and choose *Run workflow* with the run ID `{plan.run}`."
     )
     event = f"pull-attempt-{issue.number}-{digest([plan.start.nonce, why], 8)}"
     yield from comment_once(settings, issue, event, text, set())

@@ -7,10 +7,11 @@ from aggregator.ci.workflows import is_workflow
 from aggregator.pulls.files.diff import write_diff
 from aggregator.pulls.fix import Change, Checked, Checkout, hash_blob
 from aggregator.redact import redact_text
-from aggregator.text import brief, code_span, fenced, own_block, plural
+from aggregator.text import BREAK, brief, code_span, fenced, own_block, plural
 
 ROOM = 50_000  # bytes for all diffs; GitHub takes 65,536 characters
 WORKFLOW_ROOM = 30_000  # workflows are shown whole, or their fix is refused
+_HUNK = re.compile(r"(?m)^@@ [-+, 0-9]{1,60} @@$")
 NAMED = 15  # files that are not shown whole
 
 
@@ -72,4 +73,8 @@ def _show_file(path: str, diff: str, room: int, is_own: bool) -> tuple[str, list
 
 def _fence(diff: str, is_own: bool) -> str:
     """`actions/checkout@v4` stays exact. But a workflow may also contain the mention that starts it."""
+    if BREAK not in fenced(
+        _HUNK.sub("", diff)
+    ):  # nothing in it is live, so it stays fit for `git apply`
+        return own_block(diff)
     return own_block(diff) if is_own and not re.search(r"(?<!\w)@\w", diff) else fenced(diff)

@@ -100,7 +100,7 @@ def make(cli: Cli, plan: str, error: Path, result: Path) -> Answer:
     made = run_job(cli, planned, partial(make_change, cli, planned, record))
     result.write_bytes(encode_result(made))
     fixer = made.fix.fixer if made.fix else ""
-    text = f"The fixer {fixer} has run." if fixer else "There is no change."
+    text = f"The fixer `{fixer}` has run." if fixer else "There is no change."
     return Answer({"fixer": fixer}, f"{text} The next job reports on #{planned.issue}.")
 
 

@@ -13,6 +13,7 @@ _VALUE = re.compile(
     r"|\b(?:0x)?(?=[a-f-]{0,40}\d)[\da-f-]{6,}\b|\d+(?:e[+-]?\d+)?"
 )
 _HINT = re.compile(r"\. Did you (?:mean|forget).*| \[recovered.*")  # only a printed trace has it
+_ATTRIBUTE = re.compile(r"(?<=has no attribute )'(\w+)'")  # a name in the code, and no value
 _HIDDEN = re.compile(r"\[(?:redacted|email|card|cut)\]|…")
 
 # The ways in which runners print an exception. NAME stands for its type, and the group is its message.
@@ -67,7 +68,7 @@ def _first_line(message: str) -> str:
 
 def mask_values(message: str) -> str:
     """The words of a message that are the same in each occurrence."""
-    bare = _VALUE.sub(" ", _HINT.sub("", message[:_READ_CHARS]))
+    bare = _VALUE.sub(" ", _ATTRIBUTE.sub(r"\1", _HINT.sub("", message[:_READ_CHARS])))
     return " ".join(re.findall(r"\w+", bare))[:_COMPARED_CHARS]
 
 

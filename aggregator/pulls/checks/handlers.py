@@ -26,6 +26,7 @@ _COMMENT_OR_TEXT = re.compile(
 )
 _CATCH = re.compile(r"\.catch\s*\(|\bcatch\s*+(?:\([^()]*\)\s*)?\{")
 _PARAMETERS = re.compile(r"(?:async\s*)?(?:function[\w\s]*\([^()]*\)|(?:\([^()]*\)[\w :]*|\w+)\s*=>)\s*")
+_ONE_TYPE = re.compile(r"\bif \((?:!\()?\w+ instanceof \w+\)+")
 _CALL = re.compile(r"(?:await |void )?([\w$.?]++)\(")
 _CONSTANT_WORD = re.compile(
     r"return|continue|break|null|undefined|void|true|false|NaN|Infinity|new|Map|Set|Promise\.resolve|[A-Z\d_.]+"
@@ -81,6 +82,8 @@ def _is_silent(statement: ast.stmt) -> bool:
             return all(map(_is_silent, body + otherwise))
         case ast.Return():
             return not any(map(_is_computed, ast.walk(statement)))
+        case ast.Assign([ast.Name()], value):  # to return it later
+            return not any(map(_is_computed, ast.walk(value)))
         case _:
             return False
 
@@ -119,5 +122,10 @@ def _find_closing(code: str, start: int) -> int:
 def _is_silent_script(body: str) -> bool:
     while call := next((each for each in _CALL.finditer(body) if _LOGS.search(each[1])), None):
         body = body[: call.start()] + body[_find_closing(body, call.end()) + 1 :]
+    if _ONE_TYPE.search(body) and ("return" in body or "!" in body):  # it lets only other errors pass
+        body = re.sub(
+            r"\bthrow \w+(?![\w (])|\bthrow \w+ *(?=}|$)|\belse\b", "", _ONE_TYPE.sub("", body)
+        )
+    body = re.sub(r"(?<![\w$.])[\w$]+ = ", "", body)  # a constant that is returned later
     without_keys = re.sub(r"(?<=[{,])\s*\w+:", "", body)
     return all(map(_CONSTANT_WORD.fullmatch, re.findall(r"[\w$.]+", without_keys)))

@@ -24,6 +24,7 @@ _TITLE = re.compile(
     r"|(?:async )?(?:def|func) ([Tt]est\w*))",
     re.MULTILINE,
 )
+_COMMENTED = re.compile(r"(?ms)^[ \t]*+/\*.*?(?:\*/|\Z)")
 _MISSING_NAME = re.compile(r"^.*?\b(?:no attribute|name) '(\w+)'.*", re.MULTILINE)
 _DEFINITION = re.compile(r"\b(?:def|class) (\w+)")
 
@@ -103,7 +104,9 @@ def is_watched(path: str, run: CheckRun) -> bool:
 
 
 def _count_titles(texts: Iterable[str]) -> Counter[str]:
-    return Counter(title or name for text in texts for _, title, name in _TITLE.findall(text))
+    return Counter(
+        title or name for text in texts for _, title, name in _TITLE.findall(_COMMENTED.sub("", text))
+    )
 
 
 def weigh_old_tests(

@@ -6,7 +6,7 @@ from aggregator.pulls.causes.classify import classify
 from aggregator.pulls.checks.comparison import CheckRun, Result, shows_reported
 from aggregator.pulls.checks.crash import count_crash, list_crashes
 from aggregator.pulls.checks.handlers import find_silencing
-from aggregator.pulls.checks.proof import Runs, weigh_proof
+from aggregator.pulls.checks.proof import Runs, weigh_old_tests, weigh_proof
 from aggregator.pulls.fix import Change, Checked, Comparison, Crash, Reported
 from aggregator.pulls.fixers.engine import describe
 from aggregator.pulls.proposing.restraint import why_manual
@@ -27,6 +27,8 @@ from node.pulls.classifier import load_model
         ("Bad: no user [email] here", "Bad: no user a@example.org here", True),
         ("Bad: cannot open /srv/a.txt", "Bad: cannot open tmp/b.txt", True),
         ("NameError: name 'a' is unknown. Did you mean: 'b'?", "NameError: name 'a' is unknown", True),
+        ("Bad: 'A' has no attribute 'name'", "Bad: 'B' has no attribute 'name'", True),
+        ("Bad: 'A' has no attribute 'name'", "Bad: 'A' has no attribute 'length'", False),
         ("StopIteration", "StopIteration", True),
         ("Error", "Error\nError: 1", False),
         ("Error: no row", "  error: 'no row'\n  code: 'ERR_TEST_FAILURE'\n  stack: |-", True),
@@ -78,6 +80,13 @@ def test_call_of_a_new_method_is_not_the_reported_attribute_error(name, is_doubt
         ("a.py", "except A: return LABELS.get(key)", False),
         ("a.py", "except A: return CLIENT.reconnect()", False),
         ("a.py", "except A: login()", False),
+        ("a.py", "except A as e: print(e); found = None", True),
+        ("a.py", "except A: found = load(key)", False),
+        ("a.js", "catch (e) { found = null }", True),
+        ("a.js", "catch (e) { if (e instanceof A) return undefined; throw e }", True),
+        ("a.js", "catch (e) { if (!(e instanceof A)) { throw e } }", True),
+        ("a.js", "catch (e) { if (e instanceof A) return load(key); throw e }", False),
+        ("a.js", "catch (e) { if (e instanceof A) console.log(e); throw e }", False),
         ("test_a.py", "except: pass", False),
         ("a.js", "try { a() } catch { /* } */ }", True),
         ("a.ts", "catch (e: any) { console.warn(`a ${b(e)})`); return { items: [] }; }", True),
@@ -109,3 +118,12 @@ def test_task_gives_release_and_route():
     task = describe(record, ("true",))
     assert "2.4.1" in task
     assert "/orders/<id>" in task
+
+
+def test_old_test_inside_a_new_comment_counts_as_removed():
+    old, green = "test('b', () => {})\n", CheckRun(True)
+    tests = (Change("a.test.js", f"/*\n{old}*/\n".encode()),)
+    weighed = weigh_old_tests(
+        Checked(True, True, tests, ""), tests, Runs(green, green, green), green, {"a.test.js": old}
+    )
+    assert weighed.doubts == ("it skips or removes the test `b`",)

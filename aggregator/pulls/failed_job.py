@@ -13,7 +13,7 @@ from aggregator.pulls.causes.classify import Cause
 from aggregator.pulls.proposing.restraint import why_manual
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame, parse_traceback
 
-FIX_IS_OFF = "the pattern in ci.patterns that matches it has `fix = false`"
+FIX_IS_OFF = "its entry in the file of ci.patterns has `fix = false`"
 
 _WORKSPACE = re.compile(r"^(?:(?:file://)?(?:[/~].*?)?/_{0,2}w(?:ork)?/([^/]+)/\1/|\./)")
 _PLACE = re.compile(

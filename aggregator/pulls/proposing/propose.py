@@ -120,6 +120,8 @@ def explain(
         if held.state == "refused":
             name = name_for_people(task.group, task.repository)
             again = f"To try again, comment `/fix`, or run `aggregator pulls reset {name}`."
+            if "fix = false" in held.why:
+                again = "To allow a fix, remove that line, and then comment `/fix`."
             text = f"This error gets no pull request, because {held.why}.{diagnosis}\n\n{again}"
             yield from ask(AddLabels(task.repository, task.number, (MANUAL,)))
         # A fix may wait for many pull requests in turn. One comment about that is enough.

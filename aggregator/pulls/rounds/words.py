@@ -16,6 +16,7 @@ from aggregator.text import truncate
 
 WORDS_BYTES = 16_000  # of one request
 MOST_REMARKS = 100  # of one review
+_CODE = re.compile(r"(?ms)^ {0,3}(```|~~~).*?(?:^ {0,3}\1|\Z)")
 _COMMAND = re.compile(r"(?i)\A[\s\ufeff]*/fix(?!\S)")
 _FENCE = re.compile(r" {0,3}(`{3,}(?!.*`)|~{3,})")
 _QUOTED = re.compile(r"\s*(?:(?:[-*+]|\d{1,9}[.)])\s+){0,9}>")
@@ -55,7 +56,14 @@ class ReadEditors(Call[dict[str, set[str]] | None], frozen=True):
 
 
 def has_command(review: Review) -> bool:
-    return any(_COMMAND.match(each.body) for each in (review, *review.comments))
+    """A review often begins with a remark, so any line counts, unless it is quoted or code."""
+    for each in (review, *review.comments):
+        lines = _CODE.sub("", own_words(each.body)).splitlines()
+        if _COMMAND.match(each.body) or any(
+            _COMMAND.match(line) for line in lines if line.startswith("/")
+        ):
+            return True
+    return False
 
 
 def own_words(body: str) -> str:

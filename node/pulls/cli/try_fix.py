@@ -88,6 +88,8 @@ def try_fix(
     record, repository = find_error(cli, name, log, run_id, clean_repository(repository))
     if record is None:
         return Answer(Tried(None, NO_SAMPLE), tried_text)
+    if cli.loaded.config.pulls.checks and not repository:
+        print("warning: pulls.checks applies only with --repo OWNER/REPOSITORY", file=sys.stderr)
 
     async def run(fixing: Fixing) -> Tried:
         try:

@@ -1,9 +1,19 @@
 """Which parts of a comment are the words of its author."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from aggregator.github import ReadRights, Rights
-from aggregator.pulls.rounds.words import ReadEditors, ReadRemark, Remark, Words, own_words, read_words
+from aggregator.pulls.rounds.words import (
+    ReadEditors,
+    ReadRemark,
+    Remark,
+    Words,
+    has_command,
+    own_words,
+    read_words,
+)
 from aggregator.state.conversation import RoundRequest
 
 
@@ -50,3 +60,16 @@ def test_words_count_only_if_a_writer_has_written_them_alone(marks, editors, may
     except StopIteration as end:
         found = end.value
     assert found == ([Words("ann", "mine")] if counts else [])
+
+
+@pytest.mark.parametrize(
+    ("body", "asks"),
+    [
+        ("Nearly.\r\n\r\n/fix the name", True),
+        ("> /fix it", False),
+        ("```\n/fix\n```", False),
+        ("Try /fix", False),
+    ],
+)
+def test_command_may_begin_any_own_line_of_a_review(body, asks):
+    assert has_command(SimpleNamespace(body=body, comments=())) is asks

@@ -93,6 +93,7 @@ def load(path: Path | None, environment: Mapping[str, str]) -> Loaded:
             values[key] = convert(find(key), value)
             sources[key] = source
             warnings |= dict.fromkeys(warn_of_unit(SETTINGS[key], value), True)
+            warnings |= dict.fromkeys(warn_of_command(SETTINGS[key], value), True)
         except ConfigError as error:
             problems.append(f"{source}: {error}")
     if len(problems) > PROBLEMS:
@@ -274,6 +275,14 @@ def warn_of_unit(setting: Setting, value: object) -> Iterator[str]:
             f"{setting.key} has no unit, so it means {seconds:.10g} seconds. "
             f'Write "{seconds}", or use another unit: m, h or d'
         )
+
+
+def warn_of_command(setting: Setting, value: object) -> Iterator[str]:
+    """A warning if a valid command was typed as one word."""
+    if setting.key in ("pulls.check", "pulls.engine"):
+        words = convert(setting, value)
+        if len(words) == 1 and " " in words[0] and not words[0].startswith("/"):
+            yield f'{setting.key} names one program with spaces. Write its words as a list, such as ["make", "test"]'
 
 
 def warn_of_variables(environment: Mapping[str, str]) -> Iterator[str]:

@@ -36,5 +36,7 @@ def add_run(verb: Verb, *, required: bool) -> None:
     verb.text(
         "--run", "the address of a run, or its ID", dest="run_id", metavar="RUN", required=required
     )
-    text = "the repository of an ID (default: $GITHUB_REPOSITORY, or github.repository)"
+    text = (
+        "the repository, unless an address names it (default: $GITHUB_REPOSITORY, or github.repository)"
+    )
     verb.text("--repo", text, dest="repository", metavar="OWNER/REPO")

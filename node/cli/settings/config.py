@@ -31,7 +31,15 @@ from node.config import SETTINGS, ConfigError, Loaded, Setting, value_of
 from node.config.edit import check, find_place, set_values
 from node.config.fleet import REPOSITORY, SHARED
 from node.config.given import forget_given
-from node.config.load import SYSTEM_FILE, display, find_entry, show, standard_files, warn_of_unit
+from node.config.load import (
+    SYSTEM_FILE,
+    display,
+    find_entry,
+    show,
+    standard_files,
+    warn_of_command,
+    warn_of_unit,
+)
 from node.config.schema import SENTRY_ADDRESS
 from node.config.values import Secret
 from node.upgrade.settings import explain_retired
@@ -344,6 +352,7 @@ def change(cli: Cli, values: Mapping[str, object], warnings: Sequence[str] = ())
         if setting.variable in cli.environment
     ]
     units = [each for key in values for each in warn_of_unit(checked[key][0], values[key])]
+    units += [each for setting, _, value in checked.values() for each in warn_of_command(setting, value)]
     node = f"not reloaded, because it reads another file, {other}" if other else reload_node(cli)
     shown = {key: display(setting, value) for key, (setting, _, value) in checked.items()}
     changed = Changed(str(path), shown, node, [*warnings, *units, *overridden])

@@ -9,6 +9,7 @@ from contextlib import ExitStack
 import pytest
 
 from node.cluster import fleet_file
+from node.cluster.network.addressbook import BOOK_NAME
 from tests.fleet.fleet import name
 from tests.fleet.machines import Machine, let_file, wait_for
 from tests.sender import error
@@ -37,6 +38,12 @@ def add_member(first, machine):
     machine.join(first.invite()).start()
     first.wait_linked(machine)
     return machine
+
+
+def has_saved_address(machine, other):
+    """A node saves its address book only every few seconds."""
+    book = machine.state / BOOK_NAME
+    return book.exists() and other.peer in book.read_text()
 
 
 def counts(machine):
@@ -127,6 +134,7 @@ def test_old_backup_on_another_machine_counts_nothing_twice_and_undoes_nothing(n
     wait_for(lambda: first.has_stack_trace("luck"))
     first.report_now([error(1), error(2)])
     first.run("mute", name(1))
+    wait_for(lambda: has_saved_address(first, second))
     first.run("backup", file)
     first.report_now([error(1, count=10)])
     first.run("unmute", name(1))

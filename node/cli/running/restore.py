@@ -171,7 +171,8 @@ def list_steps(manifest: Manifest, adopted: list[str]) -> list[str]:
     steps.append("Start the node, and run `aggregator doctor`. Keep the old machine off.")
     if manifest.fleet:
         steps.append(
-            "If the address has changed, update your DNS name, or give the workers a new invitation."
+            "If the address has changed, update your DNS name, or give the workers a new invitation. "
+            "If this node then finds no other full node, put the address of one into network.seeds, and restart it."
         )
     return steps
 

@@ -3,6 +3,7 @@
 import json
 import shutil
 import threading
+import tomllib
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
@@ -164,6 +165,23 @@ def test_old_backup_on_another_machine_counts_nothing_twice_and_undoes_nothing(n
         assert not machine.has_stack_trace("luck")
     wait_for(lambda: "moved" in second.run("machines"))
     assert "identity" not in second.warnings()
+
+
+def test_moved_node_finds_a_full_node_that_joined_after_the_backup_through_a_seed(new, file):
+    first = new("first").found()
+    first.run("backup", file)
+    second = add_member(first, new("second"))
+    second.report_now([error(1)])
+    first.kill()
+
+    moved = new("moved")
+    moved.peer = first.peer
+    assert "network.seeds" in moved.run("restore", file, "--yes")
+    (address,) = tomllib.loads(second.config.read_text())["network"]["listen"]
+    moved.run("config", "set", "network.seeds", address.replace("/ip4/127.0.0.1/", "/dns/localhost/"))
+    moved.start()
+    moved.wait_linked(second)
+    wait_for(lambda: counts(moved) == {name(1): 1})
 
 
 @pytest.mark.parametrize("loses_disk", [False, True])

@@ -35,6 +35,11 @@ FOR_CI_FIXES = {"Workflows: write": "to repair workflow files (for a classic tok
 NAMED = 20  # services that are named at most
 
 
+def page_of_tokens(case: Case) -> str:
+    """GitHub Enterprise has its own."""
+    return TOKENS.replace("https://github.com", case.config.github.site)
+
+
 async def check_token(case: Case) -> Finding:
     if case.token_trouble:
         return problem("token", case.token_trouble, LOG_IN)
@@ -104,7 +109,14 @@ async def check_permissions(
     scope = "repo" if facts.private else "public_repo"
     scopes = await github.scopes()
     if scopes and not scopes & {scope, "repo"}:
-        return [problem("permission", f"the token lacks the scope {scope}", f"add it at {TOKENS}", name)]
+        return [
+            problem(
+                "permission",
+                f"the token lacks the scope {scope}",
+                f"add it at {page_of_tokens(case)}",
+                name,
+            )
+        ]
     if not facts.push:
         remedy = "give that account the Write role in the repository's settings"
         return [problem("permission", "the token's account has read-only access", remedy, name)]
@@ -130,10 +142,12 @@ async def check_permissions(
         elif reason is Reason.CLAIM_REFUSED:
             found.append(problem("repository", "has no commits yet", "push a first commit", name))
         elif permission not in needed:
-            remedy = f"if you need that, use a token (or app) with this permission: {TOKENS}"
+            remedy = (
+                f"if you need that, use a token (or app) with this permission: {page_of_tokens(case)}"
+            )
             found.append(unknown("permission", f"{permission} is missing, so {purpose}", remedy, name))
         else:
-            remedy = f"grant this permission to the token (or app) at {TOKENS}"
+            remedy = f"grant this permission to the token (or app) at {page_of_tokens(case)}"
             found.append(
                 problem("permission", f"{permission} is missing; it is needed {purpose}", remedy, name)
             )
@@ -146,13 +160,18 @@ def explain(failure: Failure, check: str, name: str, case: Case) -> Finding:
         case Reason.BAD_CREDENTIALS:
             found = "GitHub does not accept the token: it expired or was revoked"
             return problem(
-                check, found, f"create a new one at {TOKENS}, and give it to the node: {LOG_IN}", name
+                check,
+                found,
+                f"create a new one at {page_of_tokens(case)}, and give it to the node: {LOG_IN}",
+                name,
             )
         case Reason.REPOSITORY_MISSING:
-            remedy = f"check the name, or give the token access to it at {TOKENS}"
+            remedy = f"check the name, or give the token access to it at {page_of_tokens(case)}"
             return problem(check, "does not exist, or the token cannot see it", remedy, name)
         case Reason.FORBIDDEN:
-            return problem(check, str(failure), f"grant the permission to the token at {TOKENS}", name)
+            return problem(
+                check, str(failure), f"grant the permission to the token at {page_of_tokens(case)}", name
+            )
         case Reason.RATE_LIMITED:
             return unknown(
                 check, str(failure), f"try again in {failure.retry_after or LIMIT_WAIT:.0f} s", name

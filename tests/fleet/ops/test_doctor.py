@@ -44,5 +44,6 @@ def test_doctor_reports_a_problem_until_it_is_repaired(shop: Shop, start: Start)
     assert (code, [(each["check"], each["about"]) for each in found]) == (1, [("route", "(no name)")])
     assert "github.repository" in found[0]["mend"]
     shop.hub.steer("/tokens", {"token": node.environment["GITHUB_TOKEN"]}, method="DELETE")
-    assert any("create a new one" in each["mend"] for each in examined(node)[1])
+    remedy = f"create a new one at {shop.hub.url}/settings/tokens"  # not at github.com
+    assert any(remedy in each["mend"] for each in examined(node)[1])
     assert shop.issues() == []

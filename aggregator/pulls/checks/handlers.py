@@ -95,7 +95,10 @@ def _is_computed(part: ast.AST) -> bool:
 
 
 def _list_catch_bodies(text: str) -> Iterator[str]:
-    """Of `catch` blocks and of the callbacks of promises, without comments, and with 0 for each string."""
+    """The code inside each `catch` block and each callback of `.catch()`.
+
+    Comments are removed, and constant strings become 0, so that their text is not taken for code.
+    """
     code = _COMMENT_OR_TEXT.sub(
         lambda found: "" if found[1] else "text" if "${" in found[0] else "0", text
     )

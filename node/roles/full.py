@@ -108,7 +108,6 @@ async def build(
     schedules = ScheduleService(context, state)
 
     cluster = None
-    others = OtherNodes(joiner.why_not_file, may_mark_due=joiner.may_mark_due, window=window)
     if fleet:
         # libp2p takes half of the time of a start, and a single machine does not need it
         from node.cluster.service import Cluster, Membership, make_network
@@ -117,26 +116,15 @@ async def build(
         network = make_network(membership, keep_port(loaded, fleet.port), clock.now())
         cluster = Cluster(context, membership, network, counts, state, github)
         cluster.light.on_check_ins(schedules.record)
-        others = OtherNodes(
-            cluster.election.why_not,
-            cluster.samples.read,
-            TICK_DELAY,
-            cluster.election.may_mark_due,
-            window,
-        )
 
-    issues = IssueService(context, known, state, others, github, issue_key)
+    issues = IssueService(
+        context, known, state, describe_others(cluster, joiner, window), github, issue_key
+    )
     patterns = PatternService(known, state, store, clock)
     ingest = IngestService(config, paths, store, counts, clock, issues.url_of, naming=patterns)
     ingest.batcher.on_check_ins(schedules.record, schedules.has_schedule)
     notifier = Notifier(context, known, window, cluster, issues.outages.name_cause, issue_key)
-    search_fix = with_own_fixers(lambda: context.settings.loaded)
-    categories = OwnCategories(lambda: context.settings.loaded, log_problem)
-    issues.describe_causes(categories.describe)
-    workshop = Workshop(
-        sandbox.read_checkout, search_fix, sandbox.check, sandbox.SandboxError, categories.find
-    )
-    pulls = PullService(context, known, issues, paths.directory, workshop, notifier.on_pull)
+    pulls = build_pulls(context, known, issues, paths, notifier)
     ci = CiService(context, state, issues, ingest, notifier.on_event)
     outlets = Outlets(ingest.report_once, issues, notifier.on_event)
     misses = MissService(context, known, schedules, cluster, outlets)
@@ -184,6 +172,25 @@ async def build(
         patterns,
         misses,
     )
+
+
+def describe_others(cluster: "Cluster | None", joiner: Joiner, window: int) -> OtherNodes:
+    if cluster is None:
+        return OtherNodes(joiner.why_not_file, may_mark_due=joiner.may_mark_due, window=window)
+    election = cluster.election
+    return OtherNodes(election.why_not, cluster.samples.read, TICK_DELAY, election.may_mark_due, window)
+
+
+def build_pulls(
+    context: Context, known: Knowledge, issues: IssueService, paths: Places, notifier: Notifier
+) -> PullService:
+    search_fix = with_own_fixers(lambda: context.settings.loaded)
+    categories = OwnCategories(lambda: context.settings.loaded, log_problem)
+    issues.describe_causes(categories.describe)
+    workshop = Workshop(
+        sandbox.read_checkout, search_fix, sandbox.check, sandbox.SandboxError, categories.find
+    )
+    return PullService(context, known, issues, paths.directory, workshop, notifier.on_pull)
 
 
 def choose_salt(marker_key: bytes, fleet: FleetFile | None, state: StateStore) -> bytes:

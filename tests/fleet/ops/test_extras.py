@@ -149,7 +149,8 @@ def test_extra_node_counts_an_error_files_it_and_serves_the_page(user, shop, tmp
     command = str(user.programs / "aggregator")
     node.program = ("-c", "import os, sys; os.execv(sys.argv[1], sys.argv[1:])", command, "node")
     del node.environment["PYTHONPATH"]
-    user.environment = node.environment | user.environment | {"AGGREGATOR_CONFIG": str(node.config)}
+    user.environment = node.environment | user.environment
+    user.run(f"install -D -m 600 {node.config} ~/.config/error-aggregator/config.toml")
     with node, ExitStack() as stack:
         user.run("aggregator report --count 3 'no bread today'")
         eventually(lambda: list(node.counts().values()) == [3], "the count")
@@ -167,6 +168,7 @@ def test_extra_node_counts_an_error_files_it_and_serves_the_page(user, shop, tmp
         address = next(found[0] for line in server.stdout if (found := re.search(r"http\S+", line)))
         page = httpx.get(address, follow_redirects=True, trust_env=False, timeout=PATIENCE)
         assert "no bread today" in page.text
+        assert (tmp_path / "state/web.key").exists()
     user.run("aggregator init", AGGREGATOR_NODE_DIRECTORY=str(tmp_path / "new"))
     assert "mcp]" in user.run("aggregator mcp", status=1)
 

@@ -69,7 +69,7 @@ class FilingSettings(msgspec.Struct, frozen=True, kw_only=True):
     title: str = "{type}: {message} in {function}"
     stack_trace: bool = True
     repositories: frozenset[str] = frozenset()  # that this fleet may write to, lower case
-    variables: bool = False  # issues also show the local variables that an SDK has sent
+    variables: bool = False  # Issues show all that an SDK has sent, including local variables.
     site: str = ""  # `web.url`
     # a paragraph with the team's category and advice, or nothing; it may be slow, so it belongs in a `Compute`
     describe_cause: "Callable[[ErrorRecord], str]" = lambda _: ""

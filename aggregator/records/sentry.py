@@ -30,6 +30,7 @@ from aggregator.records.fields import (
     drop_empty,
     tags_of,
 )
+from aggregator.records.public import PUBLIC_FIELDS
 from aggregator.records.record import (
     MESSAGE,
     ErrorRecord,
@@ -56,6 +57,10 @@ USER_BYTES = 8
 # SDKs add these contexts by themselves. All others come from the program.
 USUAL_CONTEXTS = frozenset(
     "app browser cloud_resource culture device gpu os otel profile response runtime trace".split()  # noqa: SIM905
+)
+# The node gives these fields of the context a meaning, so a custom context must not take their place.
+RESERVED_FIELDS = frozenset(
+    {*PUBLIC_FIELDS, "transaction_source", "extra", "attributes", "sender", "ci"}
 )
 FATAL = ("fatal", "critical")
 WANTED_LOSSES = ("before_send", "event_processor", "ignored", "sample_rate")
@@ -400,18 +405,22 @@ def _add_class(function: str, frame: Map) -> str:
 
 def _read_context(event: Map) -> dict[str, Any]:
     contexts = dict(islice(as_map(event.get("contexts")).items(), limits.CONTEXT_ITEMS))
+    is_url = as_map(event.get("transaction_info")).get("source") == "url"
     context: dict[str, Any] = {
         "host": as_text(event.get("server_name")),
         "request": _read_request(event),
         "task": _read_task(event),
         "transaction": as_long_text(event.get("transaction")),
+        "transaction_source": is_url and "url",
         "runtime": _name_with_version(contexts.get("runtime")),
         "platform": _name_with_version(contexts.get("os")),
         "library": _name_with_version(event.get("sdk")),
         "tags": tags_of(event),
         "extra": event.get("extra"),
-        **{name: value for name, value in contexts.items() if name not in USUAL_CONTEXTS},
     }
+    for name, value in contexts.items():
+        if name not in USUAL_CONTEXTS:
+            context[f"custom_{name}" if name in RESERVED_FIELDS else name] = value
     return drop_empty(context)
 
 

@@ -189,7 +189,8 @@ class Filing(Struct, frozen=True):
     ] = Duration(FILING.update_interval)
     variables: Annotated[
         bool,
-        "Also give the local variables from Sentry SDKs to GitHub, coding agents and MCP. They may hold personal data.",
+        "Also give local variables, extra data, custom contexts and span attributes from SDKs to GitHub, "
+        "coding agents and MCP. They may hold personal data.",
     ] = FILING.variables
 
     @property

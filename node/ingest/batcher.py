@@ -318,7 +318,8 @@ class Batcher:
                     break
                 self._add_to_batch(error, at)
                 frame = bytes(data[start + prefix : stop])
-                self._latest.put(Received(error.template, frame, False, {"uid": user}, at))
+                sender = {"uid": user, "repeated": True}  # The account alone would mark an SDK's event.
+                self._latest.put(Received(error.template, frame, False, sender, at))
             elif at > error.last:
                 error.last = at
             elif at < error.first:

@@ -16,8 +16,8 @@ from aggregator.issues.task import FilingSettings
 from aggregator.issues.text import render
 from aggregator.issues.text.gap import find_gap
 from aggregator.issues.text.source import link_source
+from aggregator.records.public import select_public
 from aggregator.records.record import ErrorRecord
-from aggregator.records.variables import withhold_variables
 from aggregator.state import canonical, kinds
 
 SOUGHT = 20  # issues for which a run seeks a sample; the others follow in later runs
@@ -58,7 +58,7 @@ def add_trace(filed: Filed, known: FiledIssue, listed: Issue, settings: FilingSe
     sample = yield from read_sample_of(group, total)
     if sample is None:
         return
-    sample = withhold_variables(sample, allowed=settings.variables)
+    sample = select_public(sample, everything=settings.variables)
     source = (yield from link_source(filed.repository, sample)) if settings.stack_trace else ""
     cause = yield from ask(Compute(partial(settings.describe_cause, sample)))
     issue = yield from try_ask(ReadIssue(filed.repository, known.number))  # the list may lag

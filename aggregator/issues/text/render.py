@@ -47,9 +47,9 @@ from aggregator.issues.task import OWN_LABEL, FilingSettings
 from aggregator.issues.text.advice import advise
 from aggregator.issues.text.gap import NO_TRACE
 from aggregator.records.languages import language_of
+from aggregator.records.public import select_public
 from aggregator.records.record import ErrorRecord
 from aggregator.records.traceback_text import describe_frame, request_and_task, trace
-from aggregator.records.variables import withhold_variables
 from aggregator.redact import hide_personal, redact_public, redact_strictly, redact_value
 from aggregator.signature import raised_at, sign
 from aggregator.signature.wrappers import find_telling, with_worker_frames
@@ -343,7 +343,7 @@ def short(text: str, size: int) -> str:
 
 def body(bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings, now: float) -> str:
     """The issue's body, at most 65,536 bytes."""
-    record = record and withhold_variables(record, allowed=settings.variables)
+    record = record and select_public(record, everything=settings.variables)
     marker = issue_marker(settings.marker_key, bundle.repository, bundle.group, bundle.generation)
     parts = [
         f"{status_line(bundle, status_of(bundle, now))} {marker}",

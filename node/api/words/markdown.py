@@ -5,9 +5,10 @@ import msgspec
 from aggregator import limits
 from aggregator.issues.text.advice import advise
 from aggregator.issues.triage.orders import reason_of
+from aggregator.occurrences.terms import read_tags
+from aggregator.records.public import is_from_sdk, select_public
 from aggregator.records.record import ErrorRecord
 from aggregator.records.traceback_text import request_and_task, trace
-from aggregator.records.variables import withhold_variables
 from aggregator.text import exact_block, exact_span, how_often, restore, truncate
 from node.api.schemas.errors import Detail, ErrorRow
 from node.api.schemas.patterns import PatternRow
@@ -48,6 +49,14 @@ def heading_row(rows: list[ErrorRow], pattern: PatternRow | None = None, title: 
 
 
 def error_markdown(detail: Detail, *, sdk_variables: bool = True) -> str:
+    """Without `sdk_variables`, the text has only what may leave the fleet."""
+    records = [msgspec.convert(each, ErrorRecord) for each in detail.records]
+    shown = [select_public(each, everything=sdk_variables) for each in records]
+    common = common_texts(detail.occurrences)
+    if not sdk_variables and (not records or any(map(is_from_sdk, records))):
+        # Occurrences also count span attributes and paths as tags.
+        public_tags = {tag for each in shown for tag in read_tags(each)}
+        common = [(tag, shares) for tag, shares in common if tag in public_tags]
     pattern = (
         [(name, exact_span(text)) for name, text in pattern_facts(detail.pattern)]
         if detail.pattern
@@ -73,7 +82,7 @@ def error_markdown(detail: Detail, *, sdk_variables: bool = True) -> str:
         ("Trend", change_text(row)),
         ("By hour, until now", " ".join(map(str, detail.hours.counts))),
         *((name, exact_span(text)) for name, text in share_texts(detail.shares)),
-        *(("In common", exact_span(" = ".join(each))) for each in common_texts(detail.occurrences)),
+        *(("In common", exact_span(" = ".join(each))) for each in common),
         (
             "Occurrence",
             exact_span(f"{one.name} at {one.at} on {one.machine}") if (one := detail.opened) else "",
@@ -88,9 +97,8 @@ def error_markdown(detail: Detail, *, sdk_variables: bool = True) -> str:
         f"## {exact_span(restore(row.title))}",
         _list_facts(facts),
     ]
-    if detail.records:
-        record = msgspec.convert(detail.records[0], ErrorRecord)
-        record = withhold_variables(record, allowed=sdk_variables)
+    if shown:
+        record = shown[0]
         context = record.context | request_and_task(record)
         blocks = {
             "Stack trace": _shorten(trace(record) or f"{record.type_name}: {record.message}"),

@@ -9,17 +9,20 @@ from collections.abc import Callable
 from importlib.util import find_spec
 from typing import Literal
 
+import msgspec
 from msgspec.structs import replace
 
 from aggregator import __version__
+from aggregator.records.public import select_public
+from aggregator.records.record import ErrorRecord
 from aggregator.text import restore
 from node.api.client import Refused, Unreachable
 from node.api.schemas.errors import ErrorFilter, ErrorRow
 from node.api.words.answers import ONLY_SAMPLES, change_text, state_text
 from node.api.words.markdown import error_markdown
 from node.api.words.occurrences import kept_text, message_text, reach_text
-from node.cli.command import DONE, Answer, Cli, Problem, format_json
-from node.cli.errors.preview import explain, explained_text
+from node.cli.command import DONE, Cli, Problem, format_json
+from node.cli.errors.preview import explain_detail, explained_text
 from node.cli.fleet.role import require_full_node
 from node.config import ConfigError
 
@@ -113,12 +116,15 @@ class Tools:
         """Count the full nodes by state, and sum up the light machines: their last error, and errors that they lost."""
         return as_data(self._count_machines)
 
-    def _show(self, name: str) -> str:
+    def _may_show_everything(self) -> bool:
         try:
-            allowed = self._cli.loaded.config.filing.variables
+            return self._cli.loaded.config.filing.variables
         except ConfigError:  # with `--socket`, nothing else needs the settings
-            allowed = False
-        return error_markdown(self._cli.node.show(name, brief=True), sdk_variables=allowed)
+            return False
+
+    def _show(self, name: str) -> str:
+        detail = self._cli.node.show(name, brief=True)
+        return error_markdown(detail, sdk_variables=self._may_show_everything())
 
     def _count_machines(self) -> str:
         status = self._cli.node.status()
@@ -126,11 +132,19 @@ class Tools:
         return format_json({"full": full, "light": status.light_machines}, -1)
 
     def _explain(self, name: str) -> str:
-        answer = name and explain(self._cli, name)  # without a name, it would read standard input
-        if not isinstance(answer, Answer):
+        if not name:
             raise Refused("give a name from search_errors")
-        steps = [(step, restore(text) if step == "title" else text) for step, text in answer.value.steps]
-        return explained_text(replace(answer.value, steps=steps))
+        detail = self._cli.node.show(name, brief=True)
+        explained = explain_detail(detail).value
+        steps: list[tuple[str, str]] = []
+        for step, text in explained.steps:
+            if step == "fingerprint":
+                record = msgspec.convert(detail.records[0], ErrorRecord)
+                text = ", ".join(
+                    select_public(record, everything=self._may_show_everything()).fingerprint
+                )
+            steps.append((step, restore(text) if step == "title" else text))
+        return explained_text(replace(explained, steps=steps))
 
     def _search(self, wanted: ErrorFilter) -> str:
         found = self._cli.node.search(wanted)

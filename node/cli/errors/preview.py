@@ -34,7 +34,7 @@ from aggregator.state.rules import Rules
 from aggregator.steps import finish
 from aggregator.text import how_often
 from node.api.client import Refused, Unreachable
-from node.api.schemas.errors import ErrorRow
+from node.api.schemas.errors import Detail, ErrorRow
 from node.api.schemas.issues import Planned
 from node.api.schemas.patterns import MatchRequest, PatternRow
 from node.api.schemas.rules import RuleRow
@@ -106,9 +106,10 @@ def read_lines() -> Iterator[tuple[bytes, int]]:
 
 
 def explain(cli: Cli, name: str = "") -> Answer | Iterator[Answer]:
-    if not name:
-        return explain_input(cli)
-    detail = cli.node.show(name, brief=True)
+    return explain_detail(cli.node.show(name, brief=True)) if name else explain_input(cli)
+
+
+def explain_detail(detail: Detail) -> Answer:
     signature = detail.errors[0].signature if detail.errors else detail.group
     explained = Explained(signature=signature, group=detail.group)
     if detail.records:

@@ -24,8 +24,8 @@ from aggregator.pulls.fixers import choose_history, find_importers
 from aggregator.pulls.fixers.engine import ENGINE, Evidence, engine_fix
 from aggregator.pulls.proposing import restraint
 from aggregator.pulls.proposing.propose import NO_FIXER, UNFIT, why_wrong
+from aggregator.records.public import select_public
 from aggregator.records.record import ErrorRecord
-from aggregator.records.variables import withhold_variables
 from node.config import SetupError
 from node.config.schema import Pulls
 from node.pulls.agent.models import find_models
@@ -156,7 +156,7 @@ class Fixing(NamedTuple):
         if not checks:
             return None, why_unsafe(files.checkout.files, self.repository) or NO_CHECK
         if evidence.record:
-            shown = withhold_variables(evidence.record, allowed=self.with_variables)
+            shown = select_public(evidence.record, everything=self.with_variables)
             evidence = evidence._replace(record=shown)
         quoted = read_errors(evidence.issue) if evidence.issue and not evidence.record else ()
         fix = engine_fix(

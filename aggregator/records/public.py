@@ -1,0 +1,140 @@
+"""Decides which parts of a record may leave the fleet: to GitHub, to a coding agent, or through MCP.
+
+SDKs attach whatever they find to an event, such as the arguments of a task, and `erase` reaches neither GitHub nor a
+model's provider. So this module lists the fields that may leave, and withholds every other field, including any that
+an SDK adds in the future. It reads stored records, so it also covers the samples of earlier releases.
+
+A record that a program has sent to our own socket keeps its context, because the program chose that context.
+"""
+
+import re
+from collections.abc import Callable
+from typing import Any
+
+from aggregator.records.fields import Map, as_map, drop_empty
+from aggregator.records.record import ErrorRecord
+from aggregator.records.variables import OWN_LIBRARY, withhold_variables
+from aggregator.redact import REDACTED
+
+# The node makes these records itself: the first part of their fingerprint, and their field in the context.
+_NODE_RECORDS = {"github-actions": "ci", "scheduled-job": "job"}
+
+_METHOD = re.compile(r"[A-Z]{3,10}")
+_STATUS = re.compile(r"\d{3}")
+_TRACE_ID = re.compile(r"[0-9a-fA-F\-]{16,36}")
+_VERSION = re.compile(r"[v^~]?\d{1,9}\.[\w.+\-!]{1,64}")
+
+
+def select_public(record: ErrorRecord, *, everything: bool) -> ErrorRecord:
+    """The part of a record that readers outside the fleet may see. `everything`: the setting `filing.variables`."""
+    if everything:
+        return record
+    is_sdk = is_from_sdk(record)
+    public = ErrorRecord(
+        message=record.message,
+        messages=record.messages,
+        type=record.type,
+        exceptions=record.exceptions,
+        logs=record.logs,
+        severity=record.severity,
+        service=record.service,
+        release=record.release,
+        environment=record.environment,
+        handled=record.handled,
+        ended=record.ended,
+        at_least=record.at_least,
+        count=record.count,
+        time=record.time,
+        id=record.id,
+        fingerprint=[REDACTED] * len(record.fingerprint) if is_sdk else record.fingerprint,
+        context=_select_context(record.context) if is_sdk else record.context,
+    )
+    return withhold_variables(public, allowed=False)
+
+
+def is_from_sdk(record: ErrorRecord) -> bool:
+    """Whether a stored record came from a Sentry SDK or from OpenTelemetry."""
+    library = str(record.context.get("library"))
+    if library.startswith(("sentry.", OWN_LIBRARY)):
+        return not library.startswith(OWN_LIBRARY)
+    if record.fingerprint and _NODE_RECORDS.get(record.fingerprint[0]) in record.context:
+        return False
+    # The node writes `sender` itself. For the socket and the spool, it has more fields than the account.
+    return as_map(record.context.get("sender")).keys() == {"uid"}
+
+
+def _select_context(context: Map) -> dict[str, Any]:
+    return drop_empty({name: select(context, name) for name, select in PUBLIC_FIELDS.items()})
+
+
+def _match(pattern: re.Pattern[str], value: object) -> object:
+    return value if isinstance(value, str | int) and pattern.fullmatch(str(value)) else None
+
+
+def _select_text(fields: Map, name: str) -> str:
+    value = fields.get(name)
+    return value if isinstance(value, str) else ""
+
+
+def _select_number(context: Map, name: str) -> object:
+    value = context.get(name)
+    return value if isinstance(value, int | float) else None
+
+
+def _select_trace_id(context: Map, name: str) -> object:
+    return _match(_TRACE_ID, context.get(name))
+
+
+def _select_tags(context: Map, name: str) -> Map:
+    tags = as_map(context.get(name))
+    return {tag: value for tag, value in tags.items() if isinstance(value, str | int | float)}
+
+
+def _select_versions(context: Map, name: str) -> Map:
+    versions = as_map(context.get(name))
+    return {package: version for package, version in versions.items() if _match(_VERSION, version)}
+
+
+def _select_transaction(context: Map, name: str) -> str:
+    """The name of a route, view or task. An SDK that knows none of these uses the URL, which may name a customer."""
+    text = _select_text(context, name)
+    return "" if context.get("transaction_source") == "url" or "://" in text else text
+
+
+def _select_request(context: Map, name: str) -> Map:
+    """If a Sentry SDK names no route, the record has the request's path there. The view's name replaces that path."""
+    request = as_map(context.get(name))
+    route = _select_text(request, "route")
+    is_opentelemetry = _select_text(context, "span") or "attributes" in context
+    if route and not is_opentelemetry:
+        transaction = _select_transaction(context, "transaction")
+        route = route if transaction.endswith(route) else transaction
+    method, status = _match(_METHOD, request.get("method")), _match(_STATUS, request.get("status"))
+    return drop_empty({"method": method, "route": route, "status": status})
+
+
+def _select_task(context: Map, _name: str) -> Map:
+    """Celery's task. It is read from its source, because a custom context replaced `task` in earlier releases."""
+    job, tags = as_map(as_map(context.get("extra")).get("celery-job")), as_map(context.get("tags"))
+    return drop_empty(
+        {"name": _select_text(job, "task_name"), "id": _select_text(tags, "celery_task_id")}
+    )
+
+
+# The context of an SDK's record: each field that may leave the fleet, and the function that checks its shape.
+PUBLIC_FIELDS: dict[str, Callable[[Map, str], object]] = {
+    "host": _select_text,
+    "request": _select_request,
+    "task": _select_task,
+    "transaction": _select_transaction,
+    "span": _select_text,
+    "runtime": _select_text,
+    "platform": _select_text,  # the operating system
+    "browser": _select_text,
+    "library": _select_text,  # the SDK
+    "packages": _select_versions,
+    "trace": _select_trace_id,
+    "tags": _select_tags,
+    "logged": _select_text,  # the log line of the exception
+    "seconds": _select_number,  # the duration of a job that failed
+}

@@ -13,6 +13,7 @@ from typing import Any
 
 from aggregator.records.fields import Map, as_map, drop_empty
 from aggregator.records.record import ErrorRecord
+from aggregator.records.sample import mask_sql_values
 from aggregator.records.variables import OWN_LIBRARY, withhold_variables
 from aggregator.redact import REDACTED
 
@@ -27,6 +28,7 @@ _VERSION = re.compile(r"[v^~]?\d{1,9}\.[\w.+\-!]{1,64}")
 
 def select_public(record: ErrorRecord, *, everything: bool) -> ErrorRecord:
     """The part of a record that readers outside the fleet may see. `everything`: the setting `filing.variables`."""
+    record = mask_sql_values(record)  # Earlier releases stored these values.
     if everything:
         return record
     is_sdk = is_from_sdk(record)

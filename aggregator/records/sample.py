@@ -20,6 +20,7 @@ from aggregator.redact import (
     make_private_in_steps,
     redact_context_in_steps,
 )
+from aggregator.redact.sql import mask_sql, mask_sql_lines
 from aggregator.steps import Slowly
 
 T = TypeVar("T", bound=msgspec.Struct)
@@ -78,7 +79,23 @@ def redact_in_steps(record: ErrorRecord, sender: Mapping[str, Any]) -> Slowly[Er
         context={**context, "sender": dict(sender)},
     )
     yield
-    return redacted.cut()  # `[redacted]` may be longer than the secret
+    return mask_sql_values(redacted).cut()  # `[redacted]` may be longer than the secret
+
+
+def mask_sql_values(record: ErrorRecord) -> ErrorRecord:
+    """The record without the values of SQL statements. A CI job keeps its log, because fixers read code from it."""
+    if "ci" in record.context and record.fingerprint:
+        return record
+    context = record.context
+    if isinstance(logged := context.get("logged"), str):
+        context = {**context, "logged": mask_sql(logged)}
+    return replace(
+        record,
+        message=mask_sql(record.message),
+        messages=list(map(mask_sql, record.messages)),
+        logs=mask_sql_lines(record.logs),
+        context=context,
+    )
 
 
 def _redact_each(texts: list[str]) -> Slowly[list[str]]:

@@ -75,6 +75,12 @@ _WORDINGS: tuple[tuple[str, re.Pattern[str], str | Callable[[re.Match[str]], str
     ("Failing row", re.compile(r"(Failing row contains) \(.*?(?:\)\.(?= |$)|$)"), rf"\1 {Q}."),
     ("[SQL: ", re.compile(rf"({_PARAMETER})(?>(?:\)?, ?\(?{_PARAMETER}){{1,1000}})"), r"\1"),
     ("[parameters: ", re.compile(r"(\[parameters:) .*?(?=\](?: \(Background|$)|$)"), rf"\1 {Q}"),
+    # Drizzle, DbUtils, EclipseLink, OpenJPA and Jdbi list these values without quotes.
+    ("Failed query: ", re.compile(r"( params:) .*+"), rf"\1 {N}"),
+    (" Query: ", re.compile(r"( Parameters:) \[(?!\]).*+"), rf"\1 {Q}"),
+    ("bind => [", re.compile(r"(bind =>) \[(?!\d{1,5}+ parameters? bound).*?(?:\](?= Query: |$)|$)"), rf"\1 {Q}"),
+    ("[params=", re.compile(r"\[params=(?:\(|\[masked).*?(?=\]\}|$)"), f"[params={Q}"),
+    (", arguments:{", re.compile(r"(, arguments:)\{.*+"), rf"\1 {Q}"),
     # PyTorch has a sentence for each process on the GPU. In a container, it does not know which one is its own.
     (
         " has a total capac",

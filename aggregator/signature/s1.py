@@ -28,6 +28,7 @@ import msgspec
 from aggregator.output.http_status import find_status
 from aggregator.records.record import MESSAGE, ErrorRecord, ExceptionInfo, Frame, bare_name
 from aggregator.redact import REDACTED, redact_for_signature, redact_text
+from aggregator.redact.sql import mask_sql
 from aggregator.signature import browsers, minified
 from aggregator.signature.ci_title import make_ci_title
 from aggregator.signature.commands import find_command
@@ -397,7 +398,7 @@ _redact = lru_cache(maxsize=64)(
 
 def _redact_for_title(message: str) -> str:
     redacted = _redact(message[:READ])
-    return redact_text(message[:READ]) if REDACTED in redacted else redacted
+    return mask_sql(redact_text(message[:READ]) if REDACTED in redacted else redacted)
 
 
 # The group of an error, if a module or command is missing. For all other errors the signature is the group.

@@ -21,6 +21,7 @@ from aggregator.records.sample import redact_in_steps
 from aggregator.records.sentry import read_event
 from aggregator.records.severity import severity_of
 from aggregator.redact import hide_multiline, hide_queries, redact_text
+from aggregator.redact.sql import mask_sql
 from aggregator.signature import explain
 from aggregator.signature.message import find_values, unquote
 from aggregator.signature.values import compile_values
@@ -97,8 +98,9 @@ def hide_keys_in(text: str) -> list[str]:
         (hide_keys_in, "Comment:PRIVATE KEY-----END\n", SIZE),
         (find_values.__wrapped__, "b'", SIZE // 16),
         (unquote_without_end, "no ", SIZE // 4),
+        (mask_sql, "SELECT params: [] ", SIZE),
     ],
-    ids=["headers", "entries", "lists", "brackets", "ends of keys", "apostrophes", "open quote"],
+    ids=["headers", "entries", "lists", "brackets", "ends of keys", "apostrophes", "open quote", "SQL"],
 )
 @pytest.mark.slow
 def test_repeated_pieces_take_linear_time(work: Callable[[str], object], piece: str, size: int):

@@ -72,6 +72,7 @@ class SettingValue(TypedDict):
 class LastFiler(TypedDict):
     peer: str
     paused: bool
+    settings: NotRequired[dict[str, str]]  # the shared settings that it overrides, as in its presence
 
 
 def is_host_name(value: Any) -> bool:

@@ -1,7 +1,7 @@
 """The filer of each repository writes its name into the shared state.
 
 Presences are lost with a restart. This decision stays, so every machine can tell a fleet whose filer is down from one
-that wants no issues. The election does not read it.
+that wants no issues, and knows whether the absent filer has other thresholds. The election does not read it.
 """
 
 from collections.abc import Iterator
@@ -41,7 +41,7 @@ def _find_values(
     if not election.is_synced():  # this node may have a successor
         return
     filing = context.settings.config.filing
-    own = LastFiler(peer=context.peer, paused=filing.paused)
+    own = LastFiler(peer=context.peer, paused=filing.paused, settings=context.settings.own)
     for repository, filer in shared.items(kinds.FILER):
         if filer["peer"] == context.peer:
             is_wanted = filing.issues and repository in context.settings.repositories

@@ -4,7 +4,7 @@ A node counts and files without it. If the network is down, the node goes on alo
 """
 
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -23,6 +23,7 @@ from aggregator.cluster.replica import LocalNode, Replica
 from aggregator.issues.creating.election import ranked
 from aggregator.notify.routing import Offer
 from aggregator.reason import Reason
+from aggregator.state import kinds
 from node.cluster import (
     direct,
     history,
@@ -145,19 +146,27 @@ class Election:
     def may_mark_due(self, repository: str) -> bool:
         """A due error binds the filer. So a node with other thresholds or routes leaves that decision to it."""
         order = self.rank_candidates(repository).order
-        if not order and not self._settings.config.filing.is_on:
-            order = [self.find_last_filers().get(repository.lower(), "")]
-        filer = self._replica.peers.seen.get(order[0]) if order else None
-        if filer is None:
+        recorded = None
+        if not order and repository not in self.candidates():
+            filers = {name.lower(): each for name, each in self._replica.state.items(kinds.FILER)}
+            recorded = filers.get(repository.lower())
+            order = [
+                recorded["peer"] if recorded else self.find_last_filers().get(repository.lower(), "")
+            ]
+        if not order or order[0] == self._replica.peer:
             return True
-        if "settings" not in filer.presence.features:
-            return not self._settings.fleet
-        if "bundle.threshold" in filer.presence.settings and not self._settings.policy.is_threshold_set:
+        if filer := self._replica.peers.seen.get(order[0]):
+            if "settings" not in filer.presence.features:
+                return not self._settings.fleet
+            return self._judges_alike(filer.presence.settings)
+        # A restart of this node has lost the presence of the absent filer.
+        return not recorded or "settings" not in recorded or self._judges_alike(recorded["settings"])
+
+    def _judges_alike(self, overridden: Mapping[str, str]) -> bool:
+        """Whether a node that overrides these shared settings has the same thresholds and routes as this node."""
+        if "bundle.threshold" in overridden and not self._settings.policy.is_threshold_set:
             return False
-        theirs, own = (
-            self._settings.summaries(filer.presence.settings),
-            self._settings.summaries(self._settings.own),
-        )
+        theirs, own = self._settings.summaries(overridden), self._settings.summaries(self._settings.own)
         return all(theirs[key] == own[key] for key in own if key.startswith(("bundle.", "github.")))
 
 

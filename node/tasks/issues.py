@@ -94,6 +94,7 @@ class BundleResult(msgspec.Struct, frozen=True):
     meeting_threshold: int  # of these: due or filed
     outcomes: tuple[Outcome, ...]
     calls: int  # to GitHub, while it ran
+    addresses: tuple[str, ...] = ()  # of the issues that it created
 
     @property
     def created(self) -> int:
@@ -363,7 +364,10 @@ class IssueService:
         groups = await run_in_slices(canonical_names(self._known.shared, self._known.ledger.groups()))
         reached = {canonical(self._known.shared, key.group) for key, _ in self._known.shared.facts()}
         meeting = with_covered(self._known.shared, reached).intersection(groups)
-        done = BundleResult(at, len(groups), len(meeting), tuple(outcomes), calls)
+        config = self._context.settings.config
+        created = (each for each in outcomes if each.reason is Reason.CREATED)
+        addresses = tuple(issue_address(config, each.repository, each.number) for each in created)
+        done = BundleResult(at, len(groups), len(meeting), tuple(outcomes), calls, addresses)
         reasons = Counter(each.reason.name for each in outcomes)
         log.info(
             "bundle",

@@ -245,5 +245,6 @@ def summary_of(done: "BundleResult") -> Summary:
         refused=states["refused"],
         existing_checked=done.existing_checked,
         calls=done.calls,
+        issues=list(done.addresses),
         reason=reasons.pop() if len(reasons) == 1 and not filed_something else "",
     )

@@ -102,6 +102,7 @@ async def run_everywhere(services: Services) -> Summary:
         max(summaries, key=lambda each: each.meeting_threshold),
         **sums,
         reason=reasons.pop() if len(reasons) == 1 else "",
+        issues=[address for each in summaries for address in each.issues],
         asked=asked,
         problems=problems,
         pauses=pauses,

@@ -88,6 +88,7 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
     existing_checked: int = 0  # issues that GitHub listed
     calls: int = 0  # to GitHub
     reason: str = ""  # why nothing was filed, if all errors have the same reason
+    issues: list[str] = []  # the addresses of the created issues
     planned: list[Planned] = []
     asked: list[str] = []  # other machines whose runs are included
     problems: list[str] = []  # why other machines did not run

@@ -43,6 +43,7 @@ def summary_text(summary: Summary) -> str:
         lines.append(
             f"{created} created, {updated} updated, {summary.waiting:,} waiting, {summary.refused:,} refused"
         )
+    lines += [f"  {safe(address)}" for address in summary.issues]
     if summary.reason and (summary.waiting or summary.refused):
         lines.append(f"no issue was created: {why(summary.reason)}")
     if summary.asked:

@@ -1,14 +1,19 @@
 """Real nodes share their settings, and each gives the filer's answer."""
 
 import json
+import sqlite3
 import subprocess
 import sys
+from contextlib import closing
 from functools import partial
 
 import pytest
 import trio
+from msgspec.msgpack import decode
 
+from aggregator.state import Decision
 from node.api.schemas.fleet import SettingChange
+from node.store.store import read_entries
 from tests.fleet.fleet import PATIENCE, fleet, name, until
 from tests.sender import error
 
@@ -93,7 +98,9 @@ async def test_machine_without_a_token_gives_the_answers_of_the_filer(founded, h
 
         await bob.report(error(1, count=9), error(2, count=5), error(3, count=4))
         await some.agree({name(1): 9, name(2): 5, name(3): 4})
-        assert "1 issue created, 0 issues updated, 1 waiting" in await run(bob, "bundle", "--now")
+        said = await run(bob, "bundle", "--now")
+        assert "1 issue created, 0 issues updated, 1 waiting" in said
+        assert f"/{some.hub.repository}/issues/" in said
         await eventually(lambda: verdicts(bob) == verdicts(alice))
         assert verdicts(alice)[name(3)] == ("new", "BELOW_THRESHOLD", 5, None)
         await eventually(lambda: "holds back 1 error" in " ".join(bob.control.status().warnings))
@@ -113,6 +120,41 @@ async def test_machine_without_a_token_gives_the_answers_of_the_filer(founded, h
         assert "to come back online" in await run(bob, "status")
         assert "is offline. To fix it: start the node" in await run(bob, "bundle", "--now", code=1)
         assert "the node has no GitHub token" in await run(bob, "enable")
+
+
+@pytest.mark.parametrize("absence", ["paused", "restarted"])
+@pytest.mark.parametrize("thresholds", [("40", "3"), ("4", "4")], ids=["different", "equal"])
+@pytest.mark.long
+async def test_threshold_of_an_absent_filer_holds(founded, hub, tmp_path, absence, thresholds):
+    def read_pending():
+        with closing(sqlite3.connect(bob.database)) as db:
+            return read_entries(db, "fact")
+
+    def knows_filer(paused):
+        with closing(sqlite3.connect(bob.database)) as db:
+            decisions = [decode(each, type=Decision) for each in read_entries(db, "decision")]
+        return any(each.kind == "filer" and each.value["paused"] == paused for each in decisions)
+
+    async with fleet(founded, hub, tmp_path, "alice", "bob", start=()) as some:
+        alice, bob = some
+        del bob.environment["GITHUB_TOKEN"]
+        await run(bob, "config", "unset", "filing.issues")
+        for node, threshold in zip(some, thresholds, strict=True):
+            await run(node, "config", "set", "bundle.threshold", threshold)
+        await some.start("alice", "bob")
+        await some.linked()
+        await eventually(lambda: knows_filer(paused=False))
+        if absence == "paused":
+            await run(alice, "pause")
+            await eventually(lambda: knows_filer(paused=True))
+            await eventually(lambda: not any(row.candidate for row in bob.control.peers()))
+        else:
+            for node in some:
+                node.kill()
+            await some.start("bob")
+        await bob.report(error(1, count=5))
+        await trio.to_thread.run_sync(partial(bob.control.bundle, dry_run=False))
+        assert len(read_pending()) == (thresholds[0] == thresholds[1])
 
 
 @pytest.mark.long

@@ -14,6 +14,7 @@ from aggregator.times import DAY, SECONDS, may_be_months, read_duration
 
 MOST_JOBS = 1000  # that a fleet watches
 LEAST_GRACE = 600  # seconds, unless the user sets one
+EARLY = 600  # A run may start at most this many seconds before its scheduled time.
 PLUS_RUN = "+run"  # after a grace: add the duration of the last run
 LONGEST = 10 * 366 * DAY
 # By word: as an interval, and as in a crontab.
@@ -79,12 +80,21 @@ def expect(plan: Plan, after: int, took: int) -> Expected | str:
                 "it has no schedule: give either --every or --schedule, or in Sentry a monitor_config"
             )
         at, period = _next_by_interval(plan, after) if plan.every else _next_by_cron(plan, after)
-        if not plan.grace:
-            return Expected(at, at + max(period // 10, LEAST_GRACE) + took)
-        grace = _read_seconds(plan.grace.removesuffix(PLUS_RUN), "grace", 0)
-        return Expected(at, at + grace + (took if plan.grace.endswith(PLUS_RUN) else 0))
+        # If the job's clock is a little ahead, a quick run ends before its scheduled time. It still counts for it.
+        if plan.schedule and at - (after - took) <= min(
+            _find_grace(plan, period, 0), EARLY, period // 4
+        ):
+            at, period = _next_by_cron(plan, at)
+        return Expected(at, at + _find_grace(plan, period, took))
     except BadScheduleError as error:
         return str(error)
+
+
+def _find_grace(plan: Plan, period: int, took: int) -> int:
+    if not plan.grace:
+        return max(period // 10, LEAST_GRACE) + took
+    grace = _read_seconds(plan.grace.removesuffix(PLUS_RUN), "grace", 0)
+    return grace + (took if plan.grace.endswith(PLUS_RUN) else 0)
 
 
 def describe_plan(plan: Plan) -> str:

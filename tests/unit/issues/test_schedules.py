@@ -160,3 +160,19 @@ def test_two_commands_under_one_name_get_a_warning():
 
 def test_interval_needs_a_unit():
     assert "such as 30m" in check_schedule(run(100, every="5"))
+
+
+@pytest.mark.parametrize(
+    ("plan", "ended", "took", "expected"),
+    [
+        (Plan(schedule="0 3 * * *"), "07-03 02:59:59", 0, "07-04 03:00"),
+        (Plan(schedule="0 3 * * *", grace="5m"), "07-03 02:56:00", 30, "07-04 03:00"),
+        (Plan(schedule="* * * * *"), "07-03 02:59:58", 1, "07-03 03:01"),
+        (Plan(schedule="0 3 * * *", grace="5m"), "07-03 02:54:00", 0, "07-03 03:00"),
+        (Plan(schedule="0 3 * * *"), "07-03 02:30:00", 0, "07-03 03:00"),
+        (Plan(schedule="*/5 * * * *"), "07-03 02:59:59", 299, "07-03 03:00"),
+        (Plan(schedule="* * * * *"), "07-03 02:59:20", 0, "07-03 03:00"),
+    ],
+)
+def test_run_that_starts_a_little_early_counts_for_its_scheduled_time(plan, ended, took, expected):
+    assert expect(plan, at(ended), took).at == at(expected)

@@ -17,6 +17,7 @@ from node.cluster import NetworkError
 from node.config import ConfigError, Loaded, SetupError, load
 from node.ingest.sockets import Passed
 from node.ops import logs
+from node.ops.messages import wrap_message
 from node.ops.systemd import Manager, manager_in, passed_in
 from node.store import StoreError
 
@@ -69,7 +70,7 @@ def raise_file_limit() -> None:
 
 def print_error(error: BaseException) -> None:
     with contextlib.suppress(OSError, AttributeError):  # standard error may be closed
-        print(error, file=sys.stderr, flush=True)
+        print(wrap_message(str(error)), file=sys.stderr, flush=True)
 
 
 def flatten(error: BaseException) -> list[BaseException]:

@@ -121,6 +121,27 @@ def socket_paths(settings: Settings, environ: Mapping[str, str] = os.environ) ->
     """Where the node may listen, best first."""
     if settings.socket:
         return [settings.socket]
+    fallback = os.path.join(fallback_runtime_directory(environ), "ingest.sock")
+    try:
+        has_fallback = os.stat(fallback).st_uid == os.geteuid()
+    except OSError:
+        has_fallback = False
+    return [fallback, *_usual_sockets(environ)] if has_fallback else _usual_sockets(environ)
+
+
+def fallback_runtime_directory(environ: Mapping[str, str]) -> str:
+    """Where a user's own node has its sockets if there is no usable `XDG_RUNTIME_DIR`, as after `su`."""
+    return os.path.join(_state_directory(environ), "run")
+
+
+def _state_directory(environ: Mapping[str, str]) -> str:
+    home = environ.get("HOME") or os.path.expanduser("~")
+    return os.path.join(
+        environ.get("XDG_STATE_HOME") or os.path.join(home, ".local/state"), "error-aggregator"
+    )
+
+
+def _usual_sockets(environ: Mapping[str, str]) -> list[str]:
     runtime = environ.get("XDG_RUNTIME_DIR")
     if not runtime:
         return [SYSTEM_SOCKET]
@@ -139,5 +160,4 @@ def spool_directory(settings: Settings, environ: Mapping[str, str] = os.environ)
         return settings.spool
     if os.access(SYSTEM_SPOOL, os.W_OK | os.X_OK):
         return SYSTEM_SPOOL
-    state = environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state")
-    return os.path.join(state, "error-aggregator", "spool")
+    return os.path.join(_state_directory(environ), "spool")

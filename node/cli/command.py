@@ -20,6 +20,7 @@ from aggregator.text import escape_controls
 from node.api.client import Client, Refused, Unreachable
 from node.cli.encoding import escape_json
 from node.config import Loaded, Places, SetupError, load, places
+from node.ops.messages import wrap_message
 
 DONE, PROBLEM, USAGE, UNREACHABLE = range(4)
 WATCH_SECONDS = 2.0
@@ -148,7 +149,7 @@ def close_output() -> None:
 
 
 def complain(error: object, code: int) -> int:
-    print(f"aggregator: {error}", file=sys.stderr)
+    print(wrap_message(f"aggregator: {error}"), file=sys.stderr)
     return code
 
 

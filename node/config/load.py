@@ -15,7 +15,7 @@ from typing import Any, Literal, cast, get_origin
 
 import msgspec
 
-from aggregator.client.settings import read_variable, trim
+from aggregator.client.settings import fallback_runtime_directory, read_variable, trim
 from aggregator.redact import REDACTED, redact_command, redact_text
 from aggregator.text import brief
 from aggregator.times import is_bare_number
@@ -303,6 +303,7 @@ def warn_of_variables(environment: Mapping[str, str]) -> Iterator[str]:
 
 NAME = "error-aggregator"
 SYSTEM_STATE = Path("/var/lib") / NAME
+SYSTEM_RUNTIME = Path("/run") / NAME
 
 
 @dataclass(frozen=True)
@@ -327,7 +328,9 @@ def places(config: Config, environment: Mapping[str, str], user: int | None = No
     is_service = service is not None and user in (0, service)
     home = Path(environment.get("HOME", "/"))
     state = Path(environment.get("XDG_STATE_HOME") or home / ".local" / "state") / NAME
-    runtime = Path("/run" if is_service else environment.get("XDG_RUNTIME_DIR") or "/run") / NAME
+    default_directory = SYSTEM_STATE if user == 0 or is_service else state
+    directory = _absolute(config.node.directory or default_directory)
+    runtime = SYSTEM_RUNTIME if is_service else _choose_runtime(environment, user, directory)
     ingest = Path(
         config.ingest.socket
         or read_variable("AGGREGATOR_SOCKET", environment)
@@ -335,14 +338,36 @@ def places(config: Config, environment: Mapping[str, str], user: int | None = No
     ).absolute()
     spool = read_variable("AGGREGATOR_SPOOL", environment)
     spools = config.ingest.spool or ([spool] if spool else [f"/var/spool/{NAME}", str(state / "spool")])
-    default_directory = SYSTEM_STATE if user == 0 or is_service else state
     return Places(
-        directory=_absolute(config.node.directory or default_directory),
+        directory=directory,
         ingest=ingest,
         datagram=_absolute(config.ingest.datagram_socket or ingest.with_name("datagram.sock")),
         control=_absolute(config.control.socket or ingest.with_name("control.sock")),
         spools=tuple(map(_absolute, spools)),
     )
+
+
+def _choose_runtime(environment: Mapping[str, str], user: int, directory: Path) -> Path:
+    """The directory for the sockets of a user who does not run the service. `directory` has that user's keys."""
+    given = environment.get("XDG_RUNTIME_DIR")
+    usual = Path(given) / NAME if given else SYSTEM_RUNTIME
+    fallback = Path(fallback_runtime_directory(environment))
+    if user != os.getuid():
+        return usual
+    if may_create(usual):  # The node may have been started in a shell that lacked the variable.
+        is_elsewhere = os.path.exists(fallback / "control.sock") and not os.path.exists(
+            usual / "control.sock"
+        )
+        return fallback if is_elsewhere else usual
+    has_own_node = os.path.exists(directory / "key")  # `init` and `join` create it.
+    uses_service = service_user() is not None or (os.path.exists(usual) and not has_own_node)
+    return usual if not given and uses_service else fallback
+
+
+def may_create(directory: Path) -> bool:
+    """Whether this user can write to a directory, or create it."""
+    existing = next(each for each in (directory, *directory.absolute().parents) if os.path.exists(each))
+    return os.access(existing, os.W_OK | os.X_OK)
 
 
 def _absolute(path: str | Path) -> Path:

@@ -73,8 +73,8 @@ class Ingest(Struct, frozen=True):
     socket: Annotated[
         Text,
         "The stream socket. Empty: $AGGREGATOR_SOCKET, else "
-        "$XDG_RUNTIME_DIR/error-aggregator/ingest.sock. For the service, or if $XDG_RUNTIME_DIR is not set, "
-        "the default path is /run/error-aggregator/ingest.sock.",
+        "$XDG_RUNTIME_DIR/error-aggregator/ingest.sock. The service uses /run/error-aggregator/ingest.sock. "
+        "Without $XDG_RUNTIME_DIR, a user's own node uses $XDG_STATE_HOME/error-aggregator/run/ingest.sock.",
     ] = ""
     datagram_socket: Annotated[Text, "The datagram socket. Empty: datagram.sock beside `socket`."] = ""
     socket_mode: Annotated[

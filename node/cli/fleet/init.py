@@ -10,19 +10,21 @@ import msgspec
 from aggregator.times import DAY, read_duration
 from node import identity
 from node.api.client import Unreachable, connect
-from node.cli.command import Answer, Cli, Problem, Usage, become_owner
+from node.cli.command import PROBLEM, Answer, Cli, Problem, Usage, become_owner
 from node.cli.settings.config import target
 from node.cli.tables import fields
 from node.cluster import fleet_file
 from node.cluster.join import make_fleet
 from node.config.edit import replace, sample
-from node.config.load import SYSTEM_FILE
+from node.config.load import SYSTEM_FILE, SYSTEM_RUNTIME, may_create, service_user
 from node.identity import MARKER_KEY
+from node.ops.messages import wrap_message
 from node.store.database import expect_new_database
 
 FOR_ROOT = """\
 You are root, so these paths are system-wide.
 To use your home directory instead, run this as another user."""
+TURN_ON = ("aggregator enable", "turns on GitHub issues, which are currently off")
 FILES = (fleet_file.NODE_KEY, MARKER_KEY, fleet_file.KEY_NAME, fleet_file.NAME)
 
 
@@ -37,6 +39,7 @@ class Made(msgspec.Struct, frozen=True):
     name: str  # of the fleet
     window: float  # seconds
     running: bool  # a node runs here, and must be restarted
+    warning: str = ""  # why the node will not start
 
 
 def init(cli: Cli, name: str = "", window: str = "") -> Answer:
@@ -56,7 +59,7 @@ def init(cli: Cli, name: str = "", window: str = "") -> Answer:
     )
     make_config(config)
     created = [str(each) for each in missing if each.exists()]
-    running = directory / fleet_file.NAME in missing and is_running(cli)
+    is_new, running = directory / fleet_file.NAME in missing, is_running(cli)
     made = Made(
         node.peer,
         str(directory),
@@ -65,11 +68,36 @@ def init(cli: Cli, name: str = "", window: str = "") -> Answer:
         fleet.id.hex(),
         fleet.name,
         fleet.length,
-        running,
+        running and is_new,
+        "" if running else _check_sockets(cli),
     )
+    if made.warning:
+        return Answer(made, wrap_message(made.warning), PROBLEM)
     if fleet.light:
         return Answer(made, f"This machine is ready. It is a light node of the fleet {made.name}.")
-    return Answer(made, made_text)
+    return Answer(made, made_text(made, running, _suggest_issues(cli, is_new)))
+
+
+def _check_sockets(cli: Cli) -> str:
+    """Why this user's node cannot start, or an empty text."""
+    sockets = cli.for_writing().places.ingest.parent  # The new keys may change the choice.
+    if os.getuid() in (0, service_user()) or may_create(sockets):
+        return ""
+    remedy = "use the service with `sudo aggregator status`, or " if sockets == SYSTEM_RUNTIME else ""
+    return (
+        f"The settings and keys are ready, but your node cannot create its sockets in {sockets}: "
+        f"{remedy}choose another directory with `export AGGREGATOR_SOCKET=~/.aggregator/ingest.sock`"
+    )
+
+
+def _suggest_issues(cli: Cli, is_new: bool) -> tuple[str, str]:
+    """The next command for GitHub, and what it does."""
+    filing = cli.loaded.config.filing
+    if not filing.issues:
+        return TURN_ON if is_new else ("aggregator enable", "lets this machine create GitHub issues")
+    if filing.paused:
+        return "aggregator resume", "continues GitHub issues, which are currently paused"
+    return "aggregator doctor", "checks GitHub issues, which are already on"
 
 
 def parse_window(text: str) -> int:
@@ -107,18 +135,16 @@ def is_running(cli: Cli) -> bool:
     return True
 
 
-def made_text(made: Made) -> str:
+def made_text(made: Made, is_running: bool = False, issues: tuple[str, str] = TURN_ON) -> str:
     title = f"This machine is ready. It belongs to the fleet {made.name}."
     places = fields([("Settings", made.config), ("Data", made.directory)])
     if os.geteuid() == 0 and made.config == str(SYSTEM_FILE):
         places += f"\n\n{FOR_ROOT}"
-    following = fields(
-        [
-            ("restart the node", "makes the running node use the new settings")
-            if made.running
-            else ("aggregator node", "starts counting errors"),
-            ("aggregator invite", "lets the next machine join"),
-            ("aggregator enable", "turns on GitHub issues, which are currently off"),
-        ]
-    )
+    if made.running:
+        first = ("restart the node", "makes the running node use the new settings")
+    elif is_running:
+        first = ("aggregator status", "shows the node, which is already running")
+    else:
+        first = ("aggregator node", "starts counting errors")
+    following = fields([first, ("aggregator invite", "lets the next machine join"), issues])
     return f"{title}\n\n{places}\n\n{following}"

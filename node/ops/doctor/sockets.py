@@ -15,6 +15,8 @@ from aggregator.client.settings import (
     spool_directory,
 )
 from node.api.schemas.status import Finding
+from node.cluster.fleet_file import NODE_KEY
+from node.config.load import may_create
 from node.ingest.sockets import CONTROL_MODE, OTHER_PLACE, SocketError, bind_loopback, group_name
 from node.ops.doctor.case import Case, no_access, ok, problem, unknown, user_name
 from node.ops.systemd import remedy_of
@@ -45,9 +47,10 @@ def check_socket(role: str, mode: int, group: str, case: Case) -> Finding:
             return problem(
                 "socket", "does not exist, although the node is running", "restart the node", about
             )
-        parent = next(each for each in path.parents if each.exists())
-        if not os.access(parent, os.W_OK | os.X_OK):
-            return unknown(
+        if not may_create(path.parent):
+            # A user without a node of their own may only be looking at the service.
+            finding = problem if os.path.exists(case.places.directory / NODE_KEY) else unknown
+            return finding(
                 "socket", "does not exist, and this user cannot create it", OTHER_PLACE, about
             )
         return ok("socket", "does not exist yet; the node creates it when it starts", about)

@@ -557,7 +557,7 @@ async def test_the_mode_of_a_socket_from_systemd_is_changed_in_its_unit(tmp_path
 async def test_users_who_cannot_create_the_sockets_learn_where_to_put_them(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """In a session without XDG_RUNTIME_DIR the sockets would be in /run, which belongs to root."""
+    """The chosen directory may belong to another user, as /run does."""
 
     def deny(*_: object, **__: object) -> None:
         raise PermissionError(errno.EACCES, os.strerror(errno.EACCES))

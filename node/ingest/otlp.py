@@ -21,7 +21,16 @@ from node.ingest.delivery import pack, with_personal
 from node.ingest.envelope import BODY_BYTES, read_pieces
 from node.ingest.otlp_batch import Item, Signal, encode_failure, encode_success, read_batch
 from node.ingest.python_modules import ModuleNames
-from node.ingest.sentry import BUSY, NOT_STORED, PATIENCE, RETRY_AFTER, Salt, SentryReceiver, find_key
+from node.ingest.sentry import (
+    BUSY,
+    NOT_STORED,
+    PATIENCE,
+    RETRY_AFTER,
+    SHARE_KEY,
+    Salt,
+    SentryReceiver,
+    find_key,
+)
 from node.ingest.sentry_check_ins import FailedRuns
 
 JSON, PROTOBUF = "application/json", "application/x-protobuf"
@@ -33,7 +42,7 @@ SIGNALS: dict[str, Signal | None] = {
     "/v1development/profiles": None,
 }
 SPANS = 20_000  # with an exception, that are remembered
-WRONG_KEY = "key is wrong: `aggregator enable --otlp` prints the header"
+WRONG_KEY = f"key is wrong: `aggregator enable --otlp` prints this machine's header. {SHARE_KEY}"
 
 
 class _Found(NamedTuple):

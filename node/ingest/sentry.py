@@ -43,6 +43,8 @@ from node.ingest.sentry_check_ins import FailedRuns, find_trace, read_sentry_che
 
 log = structlog.get_logger("ingest")
 
+SHARE_KEY = "To accept the key of another machine, copy its setting sentry.key_hash to this machine"
+WRONG_SENTRY_KEY = f"key is wrong: `aggregator enable --sentry` prints this machine's DSN. {SHARE_KEY}"
 KEY_FILE = "sentry.key"
 KEY_CHARS = 32  # as in other DSNs
 READ_AT_ONCE = 4  # requests of one user; each may need 16 MiB for Brotli
@@ -198,7 +200,7 @@ class SentryReceiver:
 
     def _admit(self, key: str, *addresses: re.Match[str] | None) -> str:
         """Check the key. Returns the service that the first of the addresses names."""
-        self._check_key(key, "key is wrong: `aggregator enable --sentry` prints the DSN")
+        self._check_key(key, WRONG_SENTRY_KEY)
         self._batcher.load.on_request()
         for address in filter(None, addresses):
             if service := address["service"] or (

@@ -93,6 +93,6 @@ def find_losses(losses: Mapping[tuple[str, str], "Loss"], now: float) -> list[Fi
         text = f"lost {plural(count, 'error')}, which this node refused: {answers[service]}"
         remedy = "correct what the program sends (docs/ingest.md), or update its library"
         if answers[service].startswith("key "):
-            remedy = "set that DSN in the program's Sentry SDK"
+            remedy = "give the program this machine's key, or copy that setting (docs/sentry.md, Access)"
         found.append(Finding("program", service, "problem", text, remedy))
     return found

@@ -10,7 +10,6 @@ from playwright.sync_api import expect
 
 from node.api.schemas.decisions import DecisionRequest
 from node.api.schemas.errors import ErrorFilter
-from node.web.render import STATIC
 from tests.fleet import javascript
 from tests.fleet.fleet import PATIENCE
 from tests.fleet.shop import eventually
@@ -190,7 +189,27 @@ def test_list_renews_itself_unless_rows_are_selected(visit, nodes):
     )
     page.get_by_label("Select").check()
     page.mouse.move(0, 0)
-    assert page.evaluate("!htmx.trigger('#live', 'htmx:beforeRequest')")
+    nodes[0].report_now([{"message": "arrived last", "service": "live"}])
+    page.evaluate("refreshLive()")
+    assert page.locator("li.row").count() == 1
+    page.get_by_label("Select").uncheck()
+    page.mouse.move(0, 0)
+    eventually(
+        lambda: page.evaluate("refreshLive()") or page.locator("li.row").count() == 2, "the new row"
+    )
+
+
+def test_page_says_while_the_node_does_not_answer(visit):
+    page = visit()
+    page.goto("/")
+    expect(page.locator("#health")).not_to_have_text("Status")
+    page.route("**/*", lambda route: route.fulfill(status=503))
+    page.evaluate("refreshLive()")
+    expect(page.locator("#stale")).to_be_visible()
+    assert page.locator("li.row").count()
+    page.unroute("**/*")
+    page.evaluate("refreshLive()")
+    expect(page.locator("#stale")).to_be_hidden()
 
 
 def test_order_number_opens_its_occurrence_on_another_machine(visit, nodes):
@@ -326,9 +345,7 @@ def test_pages_fit_the_screen_and_axe_finds_no_fault(visit, packages, scheme, wi
     ):
         assert page.goto(path).ok
         assert page.evaluate("document.documentElement.scrollWidth") <= width, path
-        page.evaluate(
-            "document.querySelector('#live')?.addEventListener('htmx:confirm', e => e.preventDefault())"
-        )
+        page.evaluate("void (isInUse = () => true)")  # The page must not change during the audit.
         page.evaluate(axe)
         found = page.evaluate("async () => (await axe.run({preload: false})).violations")
         faults += [
@@ -336,7 +353,3 @@ def test_pages_fit_the_screen_and_axe_finds_no_fault(visit, packages, scheme, wi
             for each in found
         ]
     assert not faults
-
-
-def test_vendored_script_is_the_one_of_the_lock_file(packages):
-    assert STATIC["htmx.min.js"] == (packages / "htmx.org" / "dist" / "htmx.min.js").read_bytes()

@@ -1,11 +1,9 @@
-// Local times, keys, the copy button, and rules for the parts that htmx renews. The page works without all of this.
+// Local times, keys, the copy button, and the parts that refresh themselves. The page works without all of this.
 "use strict";
 
 const one = (selector) => document.querySelector(selector);
 const all = (selector) => [...document.querySelectorAll(selector)];
 const on = (name, listener) => document.addEventListener(name, listener);
-
-on("htmx:load", () => all("[data-scripted]").forEach((each) => (each.hidden = false)));
 
 // The server writes times in UTC. These are the forms of times.py.
 const format = (options) => new Intl.DateTimeFormat("en-US", { hourCycle: "h23", ...options });
@@ -33,8 +31,12 @@ function showLocalTimes() {
     bar.textContent = bar.textContent.replace(/^\d+:\d+/, clock(new Date(bar.dataset.at)));
   }
 }
-showLocalTimes();
-on("htmx:afterSwap", showLocalTimes);
+
+function enhance() {
+  all("[data-scripted]").forEach((each) => (each.hidden = false));
+  showLocalTimes();
+}
+enhance();
 
 // A reload or a shared link must not repeat the notice of an action.
 const address = new URL(location);
@@ -49,13 +51,35 @@ function isInUse() {
   if (search && search.value !== search.defaultValue) return true;
   return one("#live :is(input:checked, details[open], :focus-visible, li:hover)") || String(getSelection());
 }
-on("htmx:beforeRequest", (event) => {
-  if (event.target.id === "live" && (document.hidden || isInUse())) event.preventDefault();
-});
-on("htmx:beforeSwap", (event) => {
-  if (event.target.id === "live" && isInUse()) event.detail.shouldSwap = false;
-});
-on("htmx:afterRequest", (event) => (one("#stale").hidden = event.detail.xhr.status === 200));
+
+// Returns the page at an address, or null if the node does not answer.
+async function load(url) {
+  const text = await fetch(url)
+    .then((answer) => (answer.status === 200 ? answer.text() : null))
+    .catch(() => null);
+  one("#stale").hidden = text !== null;
+  return text && new DOMParser().parseFromString(text, "text/html");
+}
+
+async function refreshHealth() {
+  const page = await load("/health");
+  if (page) one("#health").replaceChildren(...page.body.childNodes);
+  setTimeout(refreshHealth, 30_000);
+}
+if (one("#health")) refreshHealth();
+
+async function refreshLive() {
+  const page = !document.hidden && !isInUse() && (await load(one("#live").dataset.source));
+  const fresh = page && page.querySelector("#live");
+  if (fresh && !isInUse()) {
+    one("#live").replaceWith(fresh);
+    document.title = page.title;
+    enhance();
+  }
+  scheduleLive();
+}
+const scheduleLive = () => setTimeout(refreshLive, 1000 * one("#live").dataset.seconds);
+if (one("#live[data-source]")) scheduleLive();
 
 function move(step) {
   const rows = all("li.row");

@@ -1,4 +1,7 @@
-"""Each public function, class and method of a release still imports from its module, and takes its old arguments."""
+"""Each public function, class and method of a release still imports from its module, and takes its old arguments.
+
+Because we keep each such name for ever, a new function may be public only if another source file uses it.
+"""
 
 import ast
 import inspect
@@ -6,10 +9,12 @@ import pkgutil
 
 import pytest
 
+from tests.fleet.harness import ROOT
 from tests.fleet.machines import unpack_release
 
-# By release: the names that no short wrapper can serve. The changelog names them. Never add one.
+# By release, the latest first: the names that no short wrapper can serve. The changelog names them. Never add one.
 LOST = {
+    "7725e727": set(),
     "0065cf76": set(),
     "125679bd": {
         "aggregator.counts.catalog:summarise",
@@ -50,12 +55,17 @@ def takes_calls(function, old):
     return True
 
 
-def find_broken(source):
-    for path in source.rglob("*.py"):
+def parse_modules(source, pattern="**/*.py"):
+    for path in source.glob(pattern):
         module = ".".join(path.relative_to(source).with_suffix("").parts).removesuffix(".__init__")
+        yield module, ast.parse(path.read_text())
+
+
+def find_broken(source):
+    for module, tree in parse_modules(source):
         if module.startswith("node.sandbox.inside."):  # these patch the process that imports them
             continue
-        for name, old in list_definitions(ast.parse(path.read_text())):
+        for name, old in list_definitions(tree):
             try:
                 found = pkgutil.resolve_name(f"{module}:{name}")
             except (ImportError, AttributeError):
@@ -89,3 +99,50 @@ def test_lost_name_and_changed_arguments_are_noticed(tmp_path):
     assert list(find_broken(tmp_path)) == [
         f"shutil:{name}" for name in ("vanished", "move", "copy2", "copyfile")
     ]
+
+
+def list_functions(tree):
+    kinds = ast.FunctionDef | ast.AsyncFunctionDef
+    return [each.name for each in tree.body if isinstance(each, kinds) and not each.name.startswith("_")]
+
+
+def list_used_names(tree):
+    """The names that a module imports, reads from another module, or has in a text, as the list of commands does."""
+    for each in ast.walk(tree):
+        if isinstance(each, ast.alias):
+            yield each.name
+        elif isinstance(each, ast.Attribute):
+            yield each.attr
+        elif isinstance(each, ast.Constant) and isinstance(each.value, str) and "." in each.value:
+            yield each.value.rpartition(".")[2]
+
+
+def find_needless(modules, released):
+    """The new public functions that only their own module uses. A released function may have moved to another one."""
+    old = {(module, name) for module, tree in released.items() for name in list_functions(tree)}
+    new = {(module, name) for module, tree in modules.items() for name in list_functions(tree)}
+    moved = {name for _, name in old - new}
+    used = {module: set(list_used_names(tree)) for module, tree in modules.items()}
+    return sorted(
+        f"{module}:{name}"
+        for module, name in new - old
+        if name not in moved
+        and not module.endswith(".upgrade.functions")  # It serves released names.
+        and not any(name in names for other, names in used.items() if other != module)
+    )
+
+
+@pytest.mark.long
+def test_new_function_is_public_only_if_another_source_file_uses_it(tmp_path):
+    released = dict(parse_modules(unpack_release(next(iter(LOST)), tmp_path / "source")))
+    modules = dict([*parse_modules(ROOT, "aggregator/**/*.py"), *parse_modules(ROOT, "node/**/*.py")])
+    assert find_needless(modules, released) == [], "begin their names with an underscore"
+
+
+def test_needless_public_function_is_noticed():
+    released = {"cart": ast.parse("def old(): ...\ndef moved(): ...")}
+    modules = {
+        "cart": ast.parse("def old(): ...\ndef shared(): ...\ndef local(): ...\ndef _own(): local()"),
+        "shop": ast.parse("from cart import shared\ndef moved(): ..."),
+    }
+    assert find_needless(modules, released) == ["cart:local"]

@@ -26,7 +26,7 @@ from tests.fleet.workflows import Workflows
 from tests.integration.standin import started
 from tests.sender import error
 from tests.upgrade.machine import ERRORS, FIXTURES, Machine
-from tests.upgrade.stored import BEFORE_0_3, FIRST_RELEASES
+from tests.upgrade.stored import BEFORE_0_3, BEFORE_0_4, FIRST_RELEASES
 
 
 def sign_group(record):
@@ -41,6 +41,7 @@ LATER_ERRORS = {
     "paused": error(22, count=3),
     **{f"caller {number}": error(30 + number) | REFUSED for number in range(5)},
 }
+ORDER = {"message": "order 7041 is stuck", "service": "lab"}
 SESSION = bytes(range(16))
 SPOOL = """
 import os, sys
@@ -153,6 +154,19 @@ def use_features_of_0_3(first, worker):
         first.wait(lambda: sign_group(error(43)) in first.counts(), "counts of the light node")
 
 
+def use_features_of_0_4(first):
+    """Occurrences with a tag and an id."""
+    context = {"tags": {"tenant": "north"}}
+    first.report(
+        *(ORDER | {"message": f"order {7041 + n} is stuck", "context": context} for n in range(3))
+    )
+    first.wait(lambda: len(read_occurrences(first)) == 3, "the occurrences")
+
+
+def read_occurrences(machine):
+    return machine.ask(f"errors/{sign_group(ORDER)}")["occurrences"]["rows"]
+
+
 def read_lists(machine):
     return {path: machine.ask(path) for path in ("rules", "patterns", "jobs", "light/machines")}
 
@@ -211,6 +225,8 @@ def record(checkout, stack):
                 use_features_of_0_2(first, second, shop)
             if release not in BEFORE_0_3:
                 use_features_of_0_3(first, worker)
+            if release not in BEFORE_0_4:
+                use_features_of_0_4(first)
             first.report(ERRORS["waiting"] | {"count": 3})
             first.wait(lambda: first.counts() == second.counts(), "equal counts")
             second.wait((second.state / "addresses.json").exists, "the address book")
@@ -219,13 +235,17 @@ def record(checkout, stack):
                 shown["errors"] = first.ask("errors")
             if release not in BEFORE_0_3:
                 shown["lists"] = read_lists(first)
+            if release not in BEFORE_0_4:
+                shown["occurrences"] = read_occurrences(first)
+    if release not in BEFORE_0_4:
+        first.cli("backup", "backup")
     if release not in FIRST_RELEASES:
         shown["decisions"] = msgspec.to_builtins(read_decisions(first))
     first.python("-c", SPOOL)
     text = json.dumps(shown, indent=1).replace(hub.url, "https://github.example")
     (FIXTURES / f"{release}.json").write_text(text + "\n")
     with tarfile.open(FIXTURES / f"{release}.tar.gz", "w:gz") as archive:
-        for name in ("first/state", "first/spool", "second/state", "worker/state"):
+        for name in ("first/state", "first/spool", "first/backup", "second/state", "worker/state"):
             if (home / name).exists():
                 archive.add(home / name, name, filter=without_owner)
 

@@ -8,6 +8,8 @@ from tests.upgrade.machine import FIXTURES
 RELEASES = sorted(path.stem for path in FIXTURES.glob("*.json"))
 FIRST_RELEASES = ("f80939c", "1705ea1")  # both call themselves 0.1.0
 BEFORE_0_3 = (*FIRST_RELEASES, "125679b", "78dc6cc")
+BEFORE_0_4 = (*BEFORE_0_3, "0065cf7")
+SINCE_0_4 = [release for release in RELEASES if release not in BEFORE_0_4]
 
 
 def unpack(release, directory):

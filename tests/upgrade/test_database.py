@@ -83,7 +83,12 @@ def test_an_upgraded_database_has_the_layout_of_a_new_one(release, tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("release", "kinds"), [("125679b", ()), ("0065cf7", ("rule", "pattern", "resolve", "erase", "job"))]
+    ("release", "kinds"),
+    [
+        ("125679b", ()),
+        ("0065cf7", ("rule", "pattern", "resolve", "erase", "job")),
+        ("7725e72", ("rule", "pattern", "resolve", "erase", "job", "invitation", "filer")),
+    ],
 )
 def test_decisions_stay_valid_and_keep_their_values(release, kinds, tmp_path):
     before = unpack(release, tmp_path)["decisions"]

@@ -185,6 +185,16 @@ async def test_erase_covers_stored_and_waiting_ones_of_its_service(tmp_path):
         assert b"flour" not in shop.path.read_bytes()
 
 
+async def test_record_from_before_an_erasure_is_not_kept_if_it_arrives_late(tmp_path):
+    async with keeping(tmp_path) as shop:
+        shop.eraser.add({scope_of_service("mill"): milliseconds(NOW - 60)})
+        await shop.report(
+            {"message": "no flour in sack 1", "service": "mill", "time": NOW - 61},
+            {"message": "no flour in sack 2", "service": "mill", "time": NOW - 59},
+        )
+        assert [row.message for row in (await shop.list()).rows] == ["no flour in sack 2"]
+
+
 @pytest.mark.long
 async def test_file_stays_within_its_room_and_the_commonest_error_gives_way(tmp_path):
     async with keeping(tmp_path) as shop:

@@ -10,6 +10,7 @@ one by one, and the name of the folder for the old ones says how far that has co
 No node starts during the first two steps, and the next `restore` goes on from either.
 """
 
+import errno
 import os
 import shutil
 import tempfile
@@ -103,5 +104,8 @@ def sync_directory(directory: Path) -> None:
     handle = os.open(directory, os.O_RDONLY)
     try:
         os.fsync(handle)
+    except OSError as error:
+        if error.errno not in (errno.EINVAL, errno.ENOTSUP):  # Some network file systems cannot do this.
+            raise
     finally:
         os.close(handle)

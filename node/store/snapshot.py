@@ -1,5 +1,6 @@
 """A consistent copy of the database, whether its node runs or not. The node keeps counting meanwhile."""
 
+import io
 import math
 import shutil
 import sqlite3
@@ -32,6 +33,18 @@ def read_loss(path: Path) -> float:
     return 0.0
 
 
+class _RemovedFile(io.BufferedReader):
+    """An open file whose directory is removed. NFS and FUSE allow that only after the file is closed."""
+
+    def __init__(self, path: Path) -> None:
+        self._directory = path.parent
+        super().__init__(io.FileIO(path))
+
+    def close(self) -> None:
+        super().close()
+        shutil.rmtree(self._directory, ignore_errors=True)
+
+
 class Snapshot:
     """Create it as the owner of the database, because SQLite may add files beside it. Any user may then `copy`.
 
@@ -51,17 +64,20 @@ class Snapshot:
     def copy(self, folder: Path) -> IO[bytes]:
         """A checked copy without deleted rows. It takes room in `folder` until the caller closes it."""
         needed = 2 * self._bytes + FULL_BYTES  # the copy and the backup
-        if shutil.disk_usage(folder).free < needed:  # an attempt could fill the disk of the node
+        space = shutil.disk_usage(folder)  # Some FUSE file systems report no size.
+        if space.total and space.free < needed:  # An attempt could fill the disk of the node.
             raise SetupError(
                 f"{folder}: a backup needs {needed // 10**6 + 1:,} MB here: "
                 "free some space, or name a file on another disk"
             )
-        with tempfile.TemporaryDirectory(prefix=f"{NAME}.", suffix=".tmp", dir=folder) as private:
-            copy = Path(private).absolute() / NAME
+        copy = Path(tempfile.mkdtemp(prefix=f"{NAME}.", suffix=".tmp", dir=folder)).absolute() / NAME
+        try:
             self._write(copy)
             if error := why_not(copy):
                 raise StoreError(error.trouble, self._path, error.detail)
-            return copy.open("rb")
+            return _RemovedFile(copy)
+        finally:
+            shutil.rmtree(copy.parent, ignore_errors=True)  # Then a kill leaves no copy behind.
 
     def _write(self, copy: Path) -> None:
         try:

@@ -34,11 +34,12 @@ from node.ingest import sentry
 from node.pulls import classifier
 from node.store.database import lock_directory, open_writer
 from node.store.snapshot import Snapshot
+from node.store.store import read_entries
 from node.web import access
 from tests import forked
 from tests.fleet.disk import small_disk
 from tests.integration.run_cli import Home
-from tests.upgrade.stored import RELEASES, unpack
+from tests.upgrade.stored import RELEASES, SINCE_0_4, unpack
 
 pytestmark = pytest.mark.long
 
@@ -158,6 +159,25 @@ def test_backup_and_restore_work_through_pipes(old, new, tmp_path):
     assert "aside" not in said
 
 
+def test_backup_and_restore_work_where_an_open_file_cannot_be_deleted(old, new, tmp_path, monkeypatch):
+    """NFS and FUSE give such a file a hidden name, so its directory is not empty."""
+    unlink = os.unlink
+
+    def hide_if_open(path, *, dir_fd=None):
+        full = Path("." if dir_fd is None else f"/proc/self/fd/{dir_fd}", path).resolve()
+        if any(each.resolve() == full for each in Path("/proc/self/fd").iterdir()):
+            return full.rename(full.with_name(".nfs0001"))
+        return unlink(path, dir_fd=dir_fd)
+
+    (mount := tmp_path / "mount").mkdir()
+    monkeypatch.setattr(os, "unlink", hide_if_open)
+    backup(old.cli, str(mount / "backup"))
+    restore(new.cli, str(mount / "backup"), yes=True)
+    assert [each.name for each in mount.iterdir()] == ["backup"]
+    assert (new.state / "state.db").read_bytes() == read_archive(mount / "backup")["state.db"]
+    assert not list(new.state.glob(".restore*"))
+
+
 def test_backup_into_a_closed_pipe_fails(old):
     reader, writer = os.pipe()
     os.close(reader)
@@ -228,6 +248,16 @@ def test_files_of_each_earlier_release_are_restored(release, new, tmp_path):
     backup(old.cli, file := str(tmp_path / "backup"))
     restore(new.cli, file, yes=True)
     assert dump(new) == dump(old)
+
+
+@pytest.mark.parametrize("release", SINCE_0_4)
+def test_backup_file_of_each_earlier_release_is_restored(release, new, tmp_path):
+    before = unpack(release, tmp_path / "old")
+    restore(new.cli, str(tmp_path / "old/first/backup"), yes=True)
+    for name in ("key", "marker.key", "fleet.key"):
+        assert (new.state / name).read_bytes() == (tmp_path / "old/first/state" / name).read_bytes()
+    with closing(open_writer(new.state / "state.db")) as db:
+        assert len(read_entries(db, "decision")) == len(before["decisions"])
 
 
 def test_restore_refuses_a_running_node(old, file):

@@ -62,7 +62,7 @@ def is_from_sdk(record: ErrorRecord) -> bool:
     if record.fingerprint and _NODE_RECORDS.get(record.fingerprint[0]) in record.context:
         return False
     # The node writes `sender` itself. For the socket and the spool, it has more fields than the account.
-    return as_map(record.context.get("sender")).keys() == {"uid"}
+    return list(as_map(record.context.get("sender"))) == ["uid"]
 
 
 def _select_context(context: Map) -> dict[str, Any]:

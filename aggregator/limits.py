@@ -22,6 +22,7 @@ SNIPPET_CHARS = 160  # of each
 FINGERPRINT_PARTS = 8
 STACK_TRACE_CHARS = 32_768  # of a stack trace that is sent as text; the end counts
 LOG_LINES = 1_000  # the client keeps 100 unless it was told otherwise
+LOG_FIELDS = 20  # of a record; each has a name and a text of at most NAME_CHARS
 LOG_LINE_CHARS = 2_000
 CONTEXT_ITEMS = 200  # in any one map or list of the context
 CONTEXT_CHARS = 4_096  # of one value in the context

@@ -135,6 +135,7 @@ REPORT = {
     "fingerprint": ["Mfingerprint"],
     "exceptions": [{"type": "ValueError", "frames": [_FRAME | {"variables": {"note": "Mvariable"}}]}],
     "logs": ["Mcrumb"],
+    "log_fields": {"note": "Mfield"},
     "context": {"host": "Mhost", "order": "Morder"},
 }
 LIBRARY = REPORT | {

@@ -12,7 +12,16 @@ import msgspec
 
 from aggregator.counts.history import DAY
 from aggregator.counts.tally import Seen
-from aggregator.occurrences.terms import TAG_CHARS, TAGS, WORDS, list_terms, read_logged, read_tags
+from aggregator.occurrences.terms import (
+    TAG_CHARS,
+    TAGS,
+    WORDS,
+    has_id,
+    list_terms,
+    read_fields,
+    read_logged,
+    read_tags,
+)
 from aggregator.records.record import BadRecord, ErrorRecord, decode, encode
 from aggregator.text import UNREADABLE
 
@@ -20,6 +29,7 @@ KEPT_SECONDS = 7 * DAY
 LINE_CHARS = 200  # of the message in a list
 BODY_BYTES = 256 * 1024  # compressed
 UNPACKED_BYTES = 4 * 1024 * 1024
+LISTED_FIELDS, FIELD_CHARS = 6, 60  # in a list, and of the name or the value of each
 SERIALS = 2**20  # an id is the time in milliseconds and one of these, so ids sort by time
 
 Id = Annotated[int, msgspec.Meta(ge=0, le=2**63 - 1)]
@@ -44,6 +54,8 @@ class Heading(msgspec.Struct, frozen=True, array_like=True):
     count: Annotated[int, msgspec.Meta(ge=1)]  # above 1 if the sender has folded repeats into it
     message: Text
     logged: Text
+    # A few attached values and tags, which tell occurrences with equal messages apart. Nodes up to 0.4.0 drop them.
+    fields: Annotated[dict[Tag, Tag], msgspec.Meta(max_length=LISTED_FIELDS)] = {}
 
     @property
     def seconds(self) -> float:
@@ -74,6 +86,10 @@ def make_occurrence(
     id: int, error: Seen, dated: int, machine: str, record: ErrorRecord, personal: dict[str, str]
 ) -> Occurrence:
     """`record` and `personal` must be redacted. Raises `BadRecord`."""
+    tags = read_tags(record)
+    fields = sorted((tags | read_fields(record)).items(), key=lambda pair: not has_id(pair[1]))[
+        :LISTED_FIELDS
+    ]
     heading = Heading(
         id=id,
         signature=error.signature,
@@ -86,8 +102,8 @@ def make_occurrence(
         count=record.count,
         message=_shorten(_with_cause(record)),
         logged=_shorten(read_logged(record)),
+        fields={name[-FIELD_CHARS:]: _shorten(text, FIELD_CHARS) for name, text in fields},
     )
-    tags = read_tags(record)
     body = zlib.compress(msgspec.msgpack.encode(_Body(encode(record), personal)), level=3)
     if len(body) > BODY_BYTES:
         raise BadRecord("it is too large")
@@ -124,6 +140,6 @@ def _with_cause(record: ErrorRecord) -> str:
     return message if cause in message else f"{message}: {cause}"
 
 
-def _shorten(text: str) -> str:
+def _shorten(text: str, most: int = LINE_CHARS) -> str:
     line = " ".join(text.split())
-    return line if len(line) <= LINE_CHARS else f"{line[: LINE_CHARS - 1]}…"
+    return line if len(line) <= most else f"{line[: most - 1]}…"

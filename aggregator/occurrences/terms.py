@@ -1,10 +1,11 @@
 """The terms by which an occurrence is found. A term is a hash, so that the index is small."""
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from hashlib import blake2b
+from itertools import chain, islice
 
-from aggregator.records.fields import as_map, as_text
+from aggregator.records.fields import as_list, as_map, as_text
 from aggregator.records.personal import USER_HASH
 from aggregator.records.record import ErrorRecord
 
@@ -14,6 +15,17 @@ WORDS = 40  # of an occurrence
 READ = 2_000  # characters of a message
 DIGITS = 3
 ROUTE = "route"
+# So many attached values are examined, so many of them are indexed, and so many characters of each.
+VALUES, FIELDS, READ_VALUE = 200, 30, 200
+DEPTH = 5  # of lists and maps
+
+# These describe the process or the request, or are indexed in another way.
+_NOT_ATTACHED = frozenset(
+    """
+    arch attributes browser ci command cwd env extra frames_left_out host implementation library logged packages pid
+    platform python request runtime sender span tags thread trace transaction transaction_source
+    """.split()  # noqa: SIM905
+)
 
 _WORD = re.compile(r"[^\W_]++(?:[\-_.][^\W_]++){0,16}")
 _JOINT = re.compile(r"[\-_.]")
@@ -27,7 +39,15 @@ def list_terms(
     """`bill_ORD-70413.pdf` is also found as `ORD-70413` and as `70413`."""
     ids = (name, record.id, as_text(record.context.get("trace")))
     request = (read_route(record), *(personal.get(part, "") for part in ("path", "query", "body")))
-    texts = (record.message, read_logged(record), *tags.values(), *record.messages, *request)
+    fields = read_fields(record)
+    texts = (
+        record.message,
+        read_logged(record),
+        *tags.values(),
+        *fields.values(),
+        *record.messages,
+        *request,
+    )
     parts = (
         part
         for text in texts
@@ -37,9 +57,37 @@ def list_terms(
     words = list(dict.fromkeys([*filter(None, ids), *filter(_is_id, parts)]))[:WORDS]
     words += tags.values()
     users = filter(None, (personal.get(USER_HASH), personal.get("e-mail")))
-    return sorted(
-        {*map(word_term, words), *map(user_term, users), *(tag_term(*each) for each in tags.items())}
-    )
+    named_ids = ((name.rpartition(".")[2], text) for name, text in fields.items() if has_id(text))
+    pairs = [*tags.items(), *named_ids][: TAGS + 1]
+    return sorted({*map(word_term, words), *map(user_term, users), *(tag_term(*each) for each in pairs)})
+
+
+def read_fields(record: ErrorRecord) -> dict[str, str]:
+    """The plain values that the program has attached, apart from tags. Those with an id come first.
+
+    They are the fields of a log call, the arguments of a task, an SDK's extra data, and any context of the program's
+    own. A nested value has a name such as `celery-job.args.0`.
+    """
+    context = {name: value for name, value in record.context.items() if name not in _NOT_ATTACHED}
+    extra = {
+        name: value for name, value in as_map(record.context.get("extra")).items() if name != "sys.argv"
+    }
+    sources = (record.log_fields, extra, as_map(record.context.get("attributes")), context)
+    pairs = chain.from_iterable(_flatten("", source, DEPTH) for source in sources)
+    found = dict(sorted(islice(pairs, VALUES), key=lambda pair: not has_id(pair[1])))
+    return dict(islice(found.items(), FIELDS))
+
+
+def _flatten(name: str, value: object, depth: int) -> Iterator[tuple[str, str]]:
+    if isinstance(value, str | int):
+        yield name[1:], str(value)[:READ_VALUE]
+    elif depth:
+        for key, item in as_map(value).items() or enumerate(as_list(value)):
+            yield from _flatten(f"{name}.{key}", item, depth - 1)
+
+
+def has_id(text: str) -> bool:
+    return any(find_ids(text))
 
 
 def read_route(record: ErrorRecord) -> str:

@@ -136,6 +136,7 @@ class ErrorRecord(_Common, frozen=True, omit_defaults=True, kw_only=True):
     logs: list[str] = []
     context: dict[str, Any] = {}
     id: str = ""  # the client gives it to the program; it may not be unique
+    log_fields: dict[str, str] = {}  # the fields of the log call, and the arguments of the task
 
     def check(self) -> Self:
         _Common.check(self)
@@ -167,6 +168,10 @@ class ErrorRecord(_Common, frozen=True, omit_defaults=True, kw_only=True):
             exceptions=[_cut_exception(exception, share) for exception in self.exceptions],
             logs=[line[: limits.LOG_LINE_CHARS] for line in self.logs],
             id=self.id[: limits.NAME_CHARS],
+            log_fields={
+                name[: limits.NAME_CHARS]: as_long_text(text, limits.NAME_CHARS)
+                for name, text in islice(self.log_fields.items(), limits.LOG_FIELDS)
+            },
             time=self.time[: limits.NAME_CHARS] if isinstance(self.time, str) else self.time,
         )
 

@@ -66,6 +66,7 @@ def redact_in_steps(record: ErrorRecord, sender: Mapping[str, Any]) -> Slowly[Er
     fingerprint = yield from _redact_each(record.fingerprint)
     logs = yield from _redact_each(hide_multiline(record.logs))
     context = yield from redact_context_in_steps(record.context)
+    log_fields = yield from redact_context_in_steps(record.log_fields)
     yield
     redacted = replace(
         _redact_fields(record, "type", "service", "release", "environment", "id"),
@@ -76,6 +77,7 @@ def redact_in_steps(record: ErrorRecord, sender: Mapping[str, Any]) -> Slowly[Er
         exceptions=exceptions,
         fingerprint=fingerprint,
         logs=logs,
+        log_fields={name: hide_queries(str(text)) for name, text in log_fields.items()},
         context={**context, "sender": dict(sender)},
     )
     yield

@@ -28,6 +28,12 @@ def request_and_task(record: ErrorRecord) -> dict[str, str]:
     return {name: text for name, text in texts.items() if text}
 
 
+def list_context(record: ErrorRecord) -> dict[str, Any]:
+    """The context as people read it, with the fields of the log call."""
+    fields = {"log_fields": record.log_fields} if record.log_fields else {}
+    return record.context | request_and_task(record) | fields
+
+
 def _read(value: object, *names: str) -> list[str]:
     """These items of a map as text; empty texts for those that are missing."""
     items = cast("dict[Any, Any]", value) if isinstance(value, dict) else {}

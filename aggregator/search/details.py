@@ -47,6 +47,7 @@ class _Details(msgspec.Struct, gc=False):
     exceptions: list[_Exception] = []
     logs: list[str] = []
     context: dict[str, Any] = {}
+    log_fields: dict[str, str] = {}
 
 
 _decoder = msgspec.msgpack.Decoder(_Details)
@@ -94,6 +95,7 @@ class Term:
         parts = [
             {name: value} for name, value in details.context.items() if self._tag or name not in PROCESS
         ]
+        parts += [{"extra": details.log_fields}] if details.log_fields else []
         if self._is_id:
             frames = (frame for each in details.exceptions for frame in each.frames)
             parts += [{"variables": frame.variables} for frame in frames if frame.variables]

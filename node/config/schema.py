@@ -189,7 +189,7 @@ class Filing(Struct, frozen=True):
     ] = Duration(FILING.update_interval)
     variables: Annotated[
         bool,
-        "Also give local variables, extra data, custom contexts and span attributes from SDKs to GitHub, "
+        "Also give local variables, extra data, custom contexts, span attributes and log fields to GitHub, "
         "coding agents and MCP. They may hold personal data.",
     ] = FILING.variables
 

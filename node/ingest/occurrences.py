@@ -32,7 +32,11 @@ from node.store.occurrences import OccurrenceStore
 
 log = structlog.get_logger("occurrences")
 
-AT_ONCE, PERIOD = 100, 60.0  # of each error: so many, and then one in so many seconds
+AT_ONCE, PERIOD = (
+    1_000,
+    60.0,
+)  # Each error keeps so many occurrences at once, and then one in so many seconds.
+FIRST = 100  # An error keeps more than these only while the file, the memory and the node have capacity to spare.
 WAITING_BYTES = 4 * 1024 * 1024
 LEFT_FREE = 1 / 3  # of what a user holds must stay free for others
 # Of a core, after a first stretch of seconds. That leaves some of a tenth for writing.
@@ -72,8 +76,11 @@ class OccurrenceKeeper:
             return 0.0
         if (allowance := self._allowances.get(error.signature)) is None:
             self._allowances.put(error.signature, allowance := Allowance(AT_ONCE, PERIOD))
-        if round(allowance.left(now), 6) < 1:
+        left = round(allowance.left(now), 6)
+        if left < 1:
             return allowance.when_left(1) - now
+        if left < 1 + AT_ONCE - FIRST and not self._has_spare_capacity(now):
+            return QUIET
         allowance.spend(1, now)
         free = WAITING_BYTES - self._bytes.total() - record.size
         if free >= (self._bytes[error.user] + record.size) * LEFT_FREE:
@@ -81,6 +88,10 @@ class OccurrenceKeeper:
             self._queues.setdefault(error.user, deque()).append(self._keep(record, erased))
             self._added.set()
         return 0.0
+
+    def _has_spare_capacity(self, now: float) -> bool:
+        is_behind = now < self._paused_until
+        return self.store.has_space and self._bytes.total() < WAITING_BYTES / 2 and not is_behind
 
     def pause(self) -> None:
         """Call this whenever counting is behind. The work then nearly stops."""

@@ -169,7 +169,8 @@ def leave_out(record: ErrorRecord, client: Client) -> ErrorRecord:
     if lines < DEFAULT.max_log_lines:
         record = replace(record, logs=record.logs[max(0, len(record.logs) - lines) :])
     if not lines:
-        record = replace(record, context={k: v for k, v in record.context.items() if k != "logged"})
+        context = {name: value for name, value in record.context.items() if name != "logged"}
+        record = replace(record, context=context, log_fields={})
     return record
 
 

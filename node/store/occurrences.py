@@ -17,7 +17,7 @@ from aggregator.occurrences.occurrence import KEPT_SECONDS, Heading, Occurrence,
 from node.clock import Clock
 from node.config.schema import Config
 from node.store import occurrence_file
-from node.store.database import StoreError, Trouble, explain, rewrite
+from node.store.database import StoreError, Trouble, explain, measure, rewrite
 from node.store.eraser import Eraser
 
 log = structlog.get_logger("occurrences")
@@ -27,6 +27,7 @@ T = TypeVar("T")
 LIGHT_BYTES = 4 * 1024 * 1024
 UNSAVED_BYTES = 2 * 1024 * 1024  # further ones are dropped
 SPARE_BYTES = 64 * 1024 * 1024  # of the disk are left to the counts
+NEARLY_FULL = 0.75  # of the size limit
 GATHER = 1.0  # seconds until new ones are saved, unless somebody asks for them
 EXPIRE_EVERY = 300.0  # seconds
 
@@ -44,6 +45,7 @@ class OccurrenceStore:
         is_light: bool = False,
     ) -> None:
         self.trouble = ""
+        self.has_space = True  # False: the file was nearly full after the last write.
         self.eraser = eraser
         self._path = directory / occurrence_file.NAME
         self._config, self._clock, self._is_light = config, clock, is_light
@@ -133,16 +135,17 @@ class OccurrenceStore:
 
     def _write(self, new: list[Occurrence], room: int, oldest: int) -> None:
         def write(db: sqlite3.Connection) -> None:
-            occurrence_file.insert(db, new if has_space else (), is_unsent=self._is_light)
+            occurrence_file.insert(db, new if has_disk else (), is_unsent=self._is_light)
             occurrence_file.make_room(db, room, oldest)
+            self.has_space = measure(db) < room * NEARLY_FULL
 
         if not room:
             self._remove_file()
             return
-        has_space = not new or shutil.disk_usage(self._path.parent).free > SPARE_BYTES
-        if (new and has_space) or self._path.exists():
+        has_disk = not new or shutil.disk_usage(self._path.parent).free > SPARE_BYTES
+        if (new and has_disk) or self._path.exists():
             self._transact(write)
-        if not has_space:
+        if not has_disk:
             raise StoreError(Trouble.FULL, self._path, "the disk is nearly full")
 
     def _transact(self, work: Callable[[sqlite3.Connection], T]) -> T:

@@ -425,6 +425,8 @@ def _folded(heading: str, text: str) -> str:
 def _context(record: ErrorRecord) -> str:
     context: dict[str, Any] = redact_value(record.context)
     shown = {name: value for name, value in context.items() if name not in ELSEWHERE}
+    if record.log_fields:  # `select_public` passes them only with `filing.variables`.
+        shown["log_fields"] = redact_value(record.log_fields)
     variables = context.get("env")
     if isinstance(variables, dict):
         shown |= {name: value for name, value in variables.items() if name not in NOISE}  # pyright: ignore[reportUnknownVariableType]

@@ -1,5 +1,6 @@
 """Finds single occurrences on this machine and in the fleet, and says which machines have not answered."""
 
+from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from typing import NamedTuple, get_args
@@ -8,6 +9,7 @@ from msgspec.structs import replace
 
 from aggregator.occurrences.findings import ERRORS, ROWS, Field, Findings, Question, find_common
 from aggregator.occurrences.occurrence import Heading, name_id, read_body, read_name
+from aggregator.occurrences.terms import has_id
 from aggregator.records.record import BadRecord, ErrorRecord
 from aggregator.search.keys import Keys, read_keys
 from aggregator.state import machine_name
@@ -63,9 +65,7 @@ class OccurrenceFinder:
         matching, kept = found.count(names)
         has_more = len(found.headings) == question.rows and matching > limit
         return OccurrenceList(
-            rows=list(
-                map(row_of, found.headings[-limit:] if question.after else found.headings[:limit])
-            ),
+            rows=list_rows(found.headings[-limit:] if question.after else found.headings[:limit]),
             matching=matching,
             kept=kept,
             has_older=has_more or bool(question.after),
@@ -126,6 +126,26 @@ class OccurrenceFinder:
             unnamed=len(missing) - len(names),
             unasked=len(online - asked),
         )
+
+
+def list_rows(headings: Sequence[Heading]) -> list[OccurrenceRow]:
+    """Rows with equal messages get the fields that differ among them. A lone row gets its ids instead."""
+    alike = defaultdict[tuple[str, str], list[Heading]](list)
+    for each in headings:
+        alike[each.message, each.logged].append(each)
+
+    def is_telling(heading: Heading, name: str, text: str) -> bool:
+        if len(headings) == 1:
+            return has_id(text) and text not in f"{heading.logged} {heading.message}"
+        return any(other.fields.get(name) != text for other in alike[heading.message, heading.logged])
+
+    return [
+        replace(
+            row_of(each),
+            fields={name: text for name, text in each.fields.items() if is_telling(each, name, text)},
+        )
+        for each in headings
+    ]
 
 
 def row_of(heading: Heading) -> OccurrenceRow:

@@ -26,7 +26,7 @@ from aggregator.state.outages import is_outage
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
 from node.api.errors.index import OwnErrors
-from node.api.errors.occurrences import row_of
+from node.api.errors.occurrences import list_rows
 from node.api.errors.progress import Overall, present_reason
 from node.api.errors.search import Matches
 from node.api.errors.timeline import (
@@ -289,5 +289,5 @@ def _with_matches(row: ErrorRow, entry: Entry, matches: Matches) -> ErrorRow:
     if not matches.has_occurrence(entry):
         return replace(row, exact=False) if matches.is_partial(entry) and row.matched > 1 else row
     matching, kept = matches.findings.count(signatures)
-    rows = [row_of(each) for each in matches.findings.headings if each.signature in signatures]
+    rows = list_rows([each for each in matches.findings.headings if each.signature in signatures])
     return replace(row, exact=False, occurrences=rows, kept_matching=matching, kept=kept)

@@ -8,7 +8,7 @@ from aggregator.issues.triage.orders import reason_of
 from aggregator.occurrences.terms import read_tags
 from aggregator.records.public import is_from_sdk, select_public
 from aggregator.records.record import ErrorRecord
-from aggregator.records.traceback_text import request_and_task, trace
+from aggregator.records.traceback_text import list_context, trace
 from aggregator.text import exact_block, exact_span, how_often, restore, truncate
 from node.api.schemas.errors import Detail, ErrorRow
 from node.api.schemas.patterns import PatternRow
@@ -99,7 +99,7 @@ def error_markdown(detail: Detail, *, sdk_variables: bool = True) -> str:
     ]
     if shown:
         record = shown[0]
-        context = record.context | request_and_task(record)
+        context = list_context(record)
         blocks = {
             "Stack trace": _shorten(trace(record) or f"{record.type_name}: {record.message}"),
             "Log": _shorten("\n".join(record.logs[-LOG_LINES:])),

@@ -50,6 +50,18 @@ def message_text(row: OccurrenceRow) -> str:
     return f"[{row.count:,} times] {text}" if row.count > 1 else text
 
 
+def row_text(row: OccurrenceRow) -> str:
+    """The message, after the fields that tell this row from the others. These fields must stay in the fleet."""
+    fields = " ".join(f"{_shorten_name(name)}={text}" for name, text in row.fields.items())
+    return f"{fields} · {message_text(row)}" if fields else message_text(row)
+
+
+def _shorten_name(name: str) -> str:
+    """`order` for `celery-job.kwargs.order`, and `args.0` for `celery-job.args.0`."""
+    parts = name.split(".")
+    return ".".join(parts[-2:] if parts[-1].isdecimal() else parts[-1:])
+
+
 def as_search(tag: str, value: str) -> str:
     return f'{tag}:"{value}"' if " " in value else f"{tag}:{value}"
 

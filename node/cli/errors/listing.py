@@ -209,7 +209,7 @@ def detail_text(detail: Detail) -> str:
 
     from aggregator.issues.text.advice import advise
     from aggregator.records.record import ErrorRecord
-    from aggregator.records.traceback_text import request_and_task, trace
+    from aggregator.records.traceback_text import list_context, trace
 
     if detail.errors and detail.errors[0].outage == detail.group:
         parts = [outage_text(detail.errors, detail.title), errors_table(detail.errors)]
@@ -240,7 +240,7 @@ def detail_text(detail: Detail) -> str:
             logs = map(safe, record.logs[-LOG_LINES:])
             parts.append("\n".join([paint("Log", BOLD), *logs]))
         # as literals, because a process id is not a count
-        context = record.context | request_and_task(record)
+        context = list_context(record)
         parts.append(fields((key, literal(value)) for key, value in context.items() if key != "env"))
     return "\n\n".join(parts)
 

@@ -13,8 +13,8 @@ from node.api.words.occurrences import (
     as_search,
     common_texts,
     count_text,
-    message_text,
     reach_text,
+    row_text,
 )
 from node.cli.command import Answer, Cli, Usage
 from node.cli.tables import fields, table, wrap, wrap_fields
@@ -60,7 +60,7 @@ def rows_table(rows: Sequence[OccurrenceRow]) -> str:
             row.at[:19].replace("T", " "),
             row.machine,
             _cut_commit(row.release) or "-",
-            message_text(row),
+            row_text(row),
         )
         for row in rows
     ]

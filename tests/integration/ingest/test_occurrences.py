@@ -15,6 +15,7 @@ from aggregator.records.record import decode
 from aggregator.state.erasures import milliseconds, scope_of_service
 from node.api.errors.occurrences import OccurrenceFinder
 from node.api.schemas.occurrences import OccurrenceFilter
+from node.api.words.occurrences import row_text
 from node.cluster.light.occurrences import HandedOccurrences
 from node.config import load
 from node.config.live import LiveSettings
@@ -80,8 +81,22 @@ def invent(number, signature="s1", at=NOW, size=100):
     return Occurrence(heading, {}, [number], Random(number).randbytes(size))
 
 
-async def test_error_keeps_its_first_hundred_and_the_list_has_pages(tmp_path):
+async def test_error_keeps_a_thousand_while_there_is_space(tmp_path, monkeypatch):
+    monkeypatch.setattr(
+        OccurrenceKeeper, "pause", lambda _: None
+    )  # A busy machine would make counting lag.
+    monkeypatch.setattr(occurrences, "LAST_SECONDS", 600)
     async with keeping(tmp_path) as shop:
+        await shop.report(*({"message": f"no order {n}"} for n in range(1100)))
+        assert (await shop.list()).kept == 1000
+
+
+async def test_error_keeps_only_a_hundred_in_a_full_file_and_the_list_has_pages(tmp_path):
+    async with keeping(tmp_path) as shop:
+        shop.set("[occurrences]\nsize = '1MiB'\n")
+        for number in range(8):
+            shop.store.add(invent(number, size=100_000))
+        await shop.store.save()
         await shop.report(*({"message": f"no order {n}", "time": NOW - 200 + n} for n in range(150)))
         newest = await shop.list(limit=60)
         older = await shop.list(limit=60, before=newest.rows[-1].name)
@@ -270,3 +285,35 @@ async def test_first_occurrence_of_a_release_stays_a_sample_while_the_old_one_go
         (signature,) = shop.node.counting.ledger.signatures()
         samples = await shop.node.store.read(lambda db: newest_samples(db, signature))
     assert sorted(decode(record).release for _, record in samples) == ["1.0", "1.1"]
+
+
+@pytest.mark.parametrize(
+    ("attach", "shown"),
+    [
+        (lambda order: {"log_fields": {"order": order, "plan": "gold"}}, "order"),
+        (lambda order: {"context": {"order": int(order), "pid": int(order) + 500}}, "order"),
+        (
+            lambda order: {"context": {"extra": {"celery-job": {"args": [order], "kwargs": {}}}}},
+            "args.0",
+        ),
+        (lambda order: {"context": {"basket": {"order": f"ORD-{order}"}}}, "order"),
+    ],
+    ids=["log field", "context", "task", "custom context"],
+)
+async def test_attached_id_is_found_and_tells_equal_messages_apart(tmp_path, attach, shown):
+    async with keeping(tmp_path) as shop:
+        await shop.report(*({"message": "no invoice"} | attach(order) for order in ("70401", "70402")))
+        texts = sorted(row_text(row).replace("ORD-", "") for row in (await shop.list()).rows)
+        assert texts == [f"{shown}={order} · no invoice" for order in ("70401", "70402")]
+        (found,) = (await shop.list(text="70402")).rows
+        assert "70402" in row_text(found)
+        assert not (await shop.list(text="70902")).rows
+
+
+async def test_log_fields_are_redacted_and_found_by_their_names(tmp_path):
+    async with keeping(tmp_path) as shop:
+        await shop.report(
+            {"message": "no invoice", "log_fields": {"order": "70401", "token": "s3cr3t-70555"}}
+        )
+        assert (await shop.open_newest()).record.log_fields == {"order": "70401", "token": "[redacted]"}
+        assert [(await shop.list(text=text)).matching for text in ("order:70401", "70555")] == [1, 0]

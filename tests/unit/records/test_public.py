@@ -110,4 +110,4 @@ def test_each_field_of_a_record_is_either_public_or_known_to_be_withheld():
     withheld = [
         name for name in record.__struct_fields__ if getattr(record, name) != getattr(public, name)
     ]
-    assert withheld == ["user", "stack_trace"]  # A stored record has neither of them.
+    assert withheld == ["user", "stack_trace", "log_fields"]

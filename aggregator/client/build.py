@@ -90,6 +90,8 @@ class Builder:
             "stack_trace": self.redact_trace(capture.stack_trace),
             "logs": self._redact_log(capture.logs[-limits.LOG_LINES :]),
             "context": self._context(capture),
+            # They are no part of the context, because nodes up to 0.4.0 publish all of that.
+            "log_fields": self._redact_fields(getattr(capture, "log_fields", {})),
         }
         record = {name: value for name, value in fields.items() if value}
         record["message"] = self.redact_message(capture.message)
@@ -112,7 +114,7 @@ class Builder:
             own = [
                 at
                 for at, frame in enumerate(frames)
-                if frame["source"] and ("in_app" not in frame or "variables" in frame)
+                if frame["source"] and (frame.get("in_app", True) or "variables" in frame)
             ]
             for at in own[-1:]:
                 code, line = places[at][:2]
@@ -148,6 +150,8 @@ class Builder:
         }
         if is_library(file):
             frame["in_app"] = False
+        elif "-packages" in file:  # By its path alone, the node would take it for a dependency.
+            frame["in_app"] = True
         if len(self._frames) >= FRAMES_KNOWN:
             self._frames.clear()
         # while we hold the code object, no other one has its id
@@ -185,6 +189,10 @@ class Builder:
         }
         own = {name: value for name, value in own.items() if value}
         return self._process | redact_context({**own, **given}, home(), self._secrets)
+
+    def _redact_fields(self, fields: Map) -> Map:
+        shown = redact_context(fields, home(), self._secrets) if fields else {}
+        return {name: hide_queries(str(text))[: limits.NAME_CHARS] for name, text in shown.items()}
 
     def _read_environment(self) -> None:
         """Programs often load their secrets after `install`, for example from a `.env` file."""

@@ -13,6 +13,7 @@ import threading
 from types import FunctionType, ModuleType
 
 from aggregator import limits
+from aggregator.client.own_code import FOLDERS, is_installed_own
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -35,14 +36,16 @@ NOTES = 10
 INNERMOST = 3  # frames
 NO_VARIABLES: dict[str, str] = {}
 
-PACKAGES = ("site-packages", "dist-packages")
+PACKAGES = FOLDERS
 STANDARD_LIBRARY = ("<frozen ", os.path.dirname(os.__file__) + os.sep)
-LOGGERS = ("aggregator", "contextlib", "logging", "loguru", "structlog", "traceback")
+LOGGERS = ("aggregator", "contextlib", "logging", "loguru", "structlog", "traceback", "rich")
 
 
 def is_library(file: str) -> bool:
-    """Whether a source file belongs to Python or an installed package, and not to the program."""
-    return file.startswith(STANDARD_LIBRARY) or any(folder in file for folder in PACKAGES)
+    """Whether a source file belongs to Python or to a dependency, and not to the program."""
+    if any(folder in file for folder in PACKAGES):
+        return not is_installed_own(file)
+    return file.startswith(STANDARD_LIBRARY)
 
 
 def find_caller() -> FrameType:
@@ -107,7 +110,7 @@ class ExceptionSnapshot:
 
 
 def _choose_frames(nodes: list[TracebackType]) -> list[TracebackType]:
-    """Those of the program. If it was installed with pip, only a script starts it, so then also the innermost."""
+    """Those of the program. If it was installed from a wheel, only a script starts it, so then also the innermost."""
     own = [each for each in nodes if not is_library(each.tb_frame.f_code.co_filename)]
     functions = [each for each in nodes if each.tb_frame.f_code.co_name != "<module>"]
     return own if any(each in own for each in functions) else [*own, *functions[-INNERMOST:]]
@@ -234,6 +237,7 @@ class Capture:
         "held_since",
         "id",
         "is_foreign",
+        "log_fields",
         "logs",
         "message",
         "release",
@@ -256,6 +260,7 @@ class Capture:
         self.chain: list[ExceptionSnapshot] = []
         self.stack_trace: Sequence[str] = ()  # the lines that another program printed
         self.logs: Sequence[LogLine | str] = ()
+        self.log_fields: Mapping[str, str] = NO_VARIABLES
         self.context: Mapping[str, object] = {}
         self.severity: str | None = None
         self.fingerprint: Sequence[str] = ()
@@ -278,4 +283,4 @@ class Capture:
             size += taken.chars + 120 * len(taken.frames)
         for value in self.context.values():
             size += 200 + len(value) if isinstance(value, str) else 200
-        return size
+        return size + sum(100 + len(text) for text in self.log_fields.values())

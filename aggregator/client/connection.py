@@ -115,6 +115,7 @@ def _keep_first_exception(record: Map) -> Map:
         "messages": [],
         "logs": [],
         "context": {},
+        "log_fields": {},
     }
 
 

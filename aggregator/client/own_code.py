@@ -1,0 +1,75 @@
+"""Finds the program's own code among the installed packages.
+
+A package is the program's own if it was installed from a local directory, as by `pip install .`, or if the program
+names it. conda also records a directory for the packages that it has built, so the installer must be a known one.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+import re
+
+FOLDERS = ("site-packages", "dist-packages")
+INSTALLERS = ("pip", "uv", "poetry")
+LIBRARY = "error_aggregator"  # It is installed from a directory, too.
+
+_named: tuple[str, ...] = ()
+
+
+def name_own_code(names: tuple[str, ...]) -> None:
+    """Count these packages or distributions as the program's own from now on."""
+    global _named
+    if names != _named:
+        _named = names
+        _list_own_files.cache_clear()
+        is_installed_own.cache_clear()
+
+
+@functools.lru_cache(maxsize=4_096)
+def is_installed_own(file: str) -> bool:
+    """Whether a source file is in a directory of installed packages, and yet belongs to the program."""
+    ends = [file.rfind(f"{folder}/") + len(folder) for folder in FOLDERS if f"{folder}/" in file]
+    if not ends:
+        return False
+    root, path = file[: max(ends)], file[max(ends) + 1 :]
+    module = f"{path.removesuffix('.py').replace('/', '.')}."
+    if module.startswith("aggregator."):
+        return False
+    return any(module.startswith(f"{name}.") for name in _named) or path in _list_own_files(root)
+
+
+@functools.lru_cache(maxsize=16)
+def _list_own_files(root: str) -> frozenset[str]:
+    """Files count, and not whole directories, because several distributions may share a namespace package."""
+    files: set[str] = set()
+    named = set(map(_normalize, _named))
+    with contextlib.suppress(OSError):
+        for entry in os.listdir(root):
+            name, metadata = _normalize(entry.partition("-")[0]), os.path.join(root, entry)
+            if (
+                entry.endswith(".dist-info")
+                and name != LIBRARY
+                and (name in named or _is_local(metadata))
+            ):
+                paths = (line.partition(",")[0] for line in _read(metadata, "RECORD").splitlines())
+                files.update(path for path in paths if path.endswith(".py"))
+    return frozenset(files)
+
+
+def _is_local(metadata: str) -> bool:
+    is_directory = '"dir_info"' in _read(metadata, "direct_url.json")
+    return is_directory and _read(metadata, "INSTALLER").lower().partition(" ")[0].strip() in INSTALLERS
+
+
+def _normalize(name: str) -> str:
+    return re.sub(r"[-_.]+", "_", name).lower()
+
+
+def _read(folder: str, name: str) -> str:
+    try:
+        with open(os.path.join(folder, name), encoding="utf-8", errors="replace") as file:
+            return file.read()
+    except OSError:
+        return ""

@@ -16,6 +16,7 @@ The record of an exception that is raised further is held for a moment, because 
 from __future__ import annotations
 
 import math
+from itertools import islice, takewhile
 
 from aggregator import limits
 from aggregator.client.counters import NO_ROOM
@@ -35,7 +36,7 @@ RECORDS = 512
 BYTES = 4 * 1024 * 1024  # as `Capture.size` estimates
 RESERVE = 8  # records beyond both bounds, for errors that end the program
 ALONE = 128
-SINGLES, SINGLES_SECONDS = 100, 900.0  # of a place
+SINGLES, SINGLES_SECONDS = 1_000, 900.0  # of a place
 PAUSE_SECONDS = 60.0
 HOLD_SECONDS = 2.0
 HELD = 32  # with so many waiting records, none is held
@@ -55,6 +56,8 @@ class RecordQueue:
         self._singles_since = -math.inf
         # the keys of waiting records that could have been added to another one
         self._repeats: set[Key] = set()
+        self._log_bytes = 0  # of the log lines that these records keep alive
+        self._last_line: object = None  # the newest line that it includes
 
     def __len__(self) -> int:
         return len(self._records)
@@ -70,8 +73,9 @@ class RecordQueue:
         return (
             count <= SINGLES
             and key in self._records
-            and len(self._records) < ALONE
-            and self._bytes < BYTES // 2
+            and self._count_distinct() < ALONE
+            and len(self._repeats) < SINGLES
+            and self._bytes + self._log_bytes < BYTES // 2
         )
 
     def repeat(self, key: Key, count: int, now: float) -> str:
@@ -109,9 +113,33 @@ class RecordQueue:
                 self._records[(full.id,)] = full
             self._records[key] = record
             if len(key) > 3:
+                self._count_log(record)
                 self._repeats.add(key)
             self._bytes += size
             return record.id
+
+    def _count_log(self, record: Capture) -> None:
+        """Successive records share most of their log lines, so only the new lines count."""
+        for line in takewhile(lambda line: line is not self._last_line, reversed(record.logs)):
+            self._log_bytes += len(line if isinstance(line, str) else line.text)
+        self._last_line = record.logs[-1] if record.logs else None
+
+    def fold_repeats(self) -> None:
+        """Add up the single repeats that still wait, if they are many. Their counts matter more than their details."""
+        with self._lock:
+            if len(self._repeats) < ALONE:
+                return
+            first: dict[Key, Capture] = {}
+            for key, record in list(self._records.items()):
+                is_single = key in self._repeats and record.count == 1 and not record.ended
+                if is_single and first.setdefault(key[:3], record) is not record:
+                    first[key[:3]].count += 1
+                    self._remove(key)
+
+    def _remove(self, key: Key) -> None:
+        self._bytes -= self._records.pop(key).size()
+        self._repeats.discard(key)
+        self._log_bytes = self._log_bytes if self._repeats else 0
 
     def release(self) -> None:
         """Hold no record any longer."""
@@ -136,16 +164,13 @@ class RecordQueue:
                     record.count -= 1
                     self._counters.captured -= 1
                     if not record.count:
-                        del self._records[key]
-                        self._repeats.discard(key)
-                        self._bytes -= record.size()
+                        self._remove(key)
 
     def seconds_held(self, now: float) -> float:
         """Until the first record may be sent."""
         with self._lock:
-            return min(
-                (self._hold_left(each, now) for each in list(self._records.values())), default=0.0
-            )
+            oldest = list(islice(self._records.values(), ALONE))
+            return min((self._hold_left(each, now) for each in oldest), default=0.0)
 
     def _hold_left(self, record: Capture, now: float) -> float:
         return max(0.0, record.held_since + HOLD_SECONDS - now) if self._count_distinct() < HELD else 0.0
@@ -167,9 +192,7 @@ class RecordQueue:
                 if not is_flush and self._hold_left(record, now):
                     continue
                 if not away or record.ended or self._may_write(key[:2], now):
-                    del self._records[key]
-                    self._repeats.discard(key)
-                    self._bytes -= record.size()
+                    self._remove(key)
                     return record
             return None
 

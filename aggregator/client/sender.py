@@ -96,6 +96,8 @@ class Sender:
     def _take_records(self, now: float) -> bool:
         """Returns whether there was room for all."""
         hurry = any(now >= flush.deadline for flush in self._flushes)
+        if hurry and hasattr(self._waiting, "fold_repeats"):  # A program that runs since 0.4.0 lacks it.
+            self._waiting.fold_repeats()
         is_away = not self._transport.is_connected() and self._outbox.held() > 0
         if self._handovers and self._outbox.held() < SPOOLED_AT_ONCE:
             is_away = False

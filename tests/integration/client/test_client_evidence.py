@@ -25,7 +25,7 @@ def test_first_repeats_go_singly_and_never_cause_different_errors_to_be_folded(t
     with FakeNode(tmp_path / "ingest.sock") as node:
         run(tmp_path, BURST)
     messages = [each["message"] for each in node.records]
-    assert messages == ["no flour"] * 100 + ["no salt"] * 28 + ["HTTP 404", "HTTP 503"]
+    assert messages == ["no flour"] * 150 + ["no salt"] * 150 + ["HTTP 404", "HTTP 503"]
     assert sum(each["count"] for each in node.records) == 302
 
 

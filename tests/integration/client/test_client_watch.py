@@ -186,7 +186,7 @@ def test_waiting_errors_hold_no_large_texts(node: FakeNode) -> None:
 
 def test_only_equal_errors_share_a_record(node: FakeNode, monkeypatch) -> None:
     """Options that change the group separate errors, and so does the reporting line. The context does not."""
-    monkeypatch.setattr(queue, "SINGLES", 0)  # as after the first hundred of a place
+    monkeypatch.setattr(queue, "SINGLES", 0)  # as after the first thousand of a place
     aggregator.install("shop", hooks=())
     client = api.installed()
     assert client is not None

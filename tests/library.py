@@ -20,7 +20,9 @@ aggregator.install(service="shop", release="1.4.2")
 The program then reports
 
 - every uncaught exception, including those in threads, asyncio tasks, and workers of `multiprocessing` or joblib
-- a crash that a framework such as Typer or Hydra prints itself, and `traceback.print_exc()` to standard error
+- a failure that a framework such as Typer, Hydra or Streamlit prints itself, and a `CommandError` that ends a command
+  of Django
+- `traceback.print_exc()` to standard error, and a traceback that the program draws with rich
 - every error that it logs with `logging`, loguru or structlog: `logger.error("…")`, `logger.exception("…")`
 - every request and background task that fails
 
@@ -32,7 +34,8 @@ end of Django's `settings.py`, beside RQ's jobs, or in a notebook's first cell. 
 library reports the expected number of errors in all of them, sentry-sdk 2.78.0 in 35, and 3.1.0 in 27. Version 3 treats
 logged errors as log lines.
 
-- **Not reported:** Ctrl-C, `sys.exit()`, cancelled tasks, and HTTP responses such as 404 and 403.
+- **Not reported:** Ctrl-C, `sys.exit()`, cancelled tasks, and [the mistakes of callers](#mistakes-of-callers), such
+  as a 404.
   Neither are tracebacks that a prompt, a notebook, pytest or `logging` itself prints.
 - **Signals need [`exec` or `units`](jobs.md).** The library cannot report a segfault, or a kill for lack of memory.
   `with Pool()` ends its workers with a signal, so call `flush()` there after `capture()`.
@@ -40,6 +43,7 @@ logged errors as log lines.
   The same holds if it is wrapped with `raise … from error`: the first report with a stack trace counts.
   Such a report waits up to two seconds for the outcome. After that, a mere log line counts, too.
   A signal that kills the program meanwhile loses the report.
+- **Each request that awaits one failed task counts**, although all of them get the same exception object.
 - **An exception among the arguments is the error**, as in `logger.error("task failed: %s", error)`.
 - **A failed task of Dask** is named after its exception. If the client then dies of it, that is a second error.
 - **A logged error without an exception** is named after its format string. So write
@@ -57,6 +61,61 @@ The functions below never raise an exception, and only `flush` waits. Python's `
 
 On Windows, `install()` prints one line, and the library does nothing.
 Programs in other languages use [`aggregator exec`](jobs.md#commands-and-scripts) or a [Sentry SDK](sentry.md).
+
+## Several log calls about one failure
+
+This block gives one error, which is named after the `KeyError` and its function:
+
+```python
+try:
+    weigh(parcel)
+except KeyError:
+    logger.error("parcel %s was left out", parcel.id)
+    logger.exception("the scale has failed")
+```
+
+At the first call, the library looks ahead in the calling function. If every path from there logs or prints the
+exception, the library reports the exception at once, with the sentence and the fields of that first call. Later
+sentences of the block or function are only log lines. A lone `logger.error("…")` stays an error of its own, and so
+does a sentence that another function logs, such as a failed clean-up.
+
+If the program has redirected `sys.stderr` to a logger, the lines of a traceback count as one error, too.
+
+## Mistakes of callers
+
+The library does not report these, because they are not bugs in your program:
+
+- A client hangs up on your server, or sends a malformed request. A failed *outgoing* connection is still an error.
+- Django refuses a request, as with `DisallowedHost`.
+- A framework answers its caller with an exception, such as `gradio.Error`, or an `HTTPException` with a status from
+  400 to 499.
+  Outside a request, as in a background task, an `HTTPException` is an error.
+
+`capture()` reports these exceptions anyway. To ignore further exceptions everywhere, list their classes or names:
+
+```python
+aggregator.install(service="shop", ignore=[TimeoutError, "shop.errors.OutOfStock"])
+```
+
+## Your own code
+
+An error is named after the functions of your own code in its stack trace. That is all code outside `site-packages`,
+and each distribution that pip, uv or Poetry has installed from a directory, as `pip install .` does. Name the
+packages that come from a wheel, a git URL or a private index:
+
+```python
+aggregator.install(service="shop", own_code=["shop", "acme_billing"])
+```
+
+`AGGREGATOR_OWN_CODE=shop,acme_billing` does the same. Use the same list on all machines, because it changes the names
+of errors.
+
+## Fields of a log call
+
+An error keeps up to 20 plain values from `extra=`, from the fields of structlog and loguru, and from the arguments of
+a Celery or RQ task. Plain values are numbers, UUIDs and short strings of one line, also within lists and
+dictionaries. [A search](occurrences.md) finds the ids among them. They appear on the web page and in `show`, and
+reach GitHub only with [`filing.variables`](sentry.md#what-leaves-the-fleet). `log_lines=0` sends none.
 
 ## Log lines
 

@@ -17,8 +17,8 @@ It never raises into the program, waits only within a small budget, uses bounded
 Running programs load these files after an upgrade, so they never move. Each topic begins with its first file:
 
 - the calls of a program: api, client, settings, watch, counters, access, aliases, pytest_plugin
-- hooks and context: hooks, log_call, printed, frameworks, logs, origin, marks, reraise
-- from exception to record: capture, queue, build
+- hooks and context: hooks, log_call, printed, frameworks, logs, origin, marks, reraise, look_ahead, ignored
+- from exception to record: capture, own_code, log_fields, queue, build
 - delivery: worker, sender, handover, outbox, spool, transport, connection
 - `aggregator exec`: exec, relay, job, ending, python_names, reported, shown; for schedules: check_in, time_zone
 - `exec` in a unit: main_process, notify_relay, witness, cgroup

@@ -52,17 +52,23 @@ def install(
     enabled: bool = True,
     environment_allow: Iterable[str] | None = None,
     tags: Mapping[str, object] | None = None,
+    ignore: Iterable[type[BaseException] | str] | None = None,
+    own_code: Iterable[str] | None = None,
 ) -> None:
     """Report all errors that nobody caught, that the program logs, or that its framework catches.
 
     If it is called again, it changes the settings.
 
     The variables `AGGREGATOR_SERVICE`, `_RELEASE`, `_ENVIRONMENT`, `_SOCKET`, `_SPOOL`, `_ON_ABSENT`, `_LOG_LINES`,
-    `_STACK_TRACE` and `_HOST` supply the arguments that you omit.
+    `_STACK_TRACE`, `_HOST`, `_IGNORE` and `_OWN_CODE` supply the arguments that you omit.
 
     service, release   the name of the program (default: its file name) and its version
     environment        where it runs, such as "production" or "staging"
     tags               for all errors, such as {"gpu": "A100"}, beside those of `AGGREGATOR_TAGS=gpu=A100,zone=north`
+    ignore             exception classes or their names, such as [TimeoutError, "shop.OutOfStock"], that are never
+                       reported; this includes their subclasses
+    own_code           installed packages or distributions that are your own code, such as ["shop"]; those that
+                       pip, uv or Poetry has installed from a directory need not be named
     socket, spool      the node's socket; the directory where records wait for an absent node
     on_absent          "spool" (default), or "drop": keep 1 MiB in memory and nothing on disk
     log_lines          number of recent log lines to send with an error; default 100, at most 1,000
@@ -129,12 +135,13 @@ def capture(
     last log lines; `logs=[]` sends none.
 
     An exception counts once, even if it is also logged or ends the program. It counts again only if the program reports
-    it again at the same place, as in a loop. Any other repeated call returns the same id.
+    it again at the same place, as in a loop, or as many requests do that await one failed task. Any other repeated
+    call returns the same id.
 
-    While the node is there, the first 100 errors of a place in 15 minutes each get a record, and so an id of their own.
+    While the node is there, the first 1,000 errors of a place in 15 minutes each get a record with its own id.
     Further ones with the same message from the same lines of code share one record until it is sent.
     The record keeps the context and log lines of the first error, and its id is returned.
-    While more than 128 records wait, errors from the same lines are combined even if their messages differ.
+    While more than 128 different errors wait, errors from the same lines are combined even if their messages differ.
     """
     client = _client
     if client is None:

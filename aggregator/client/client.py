@@ -25,9 +25,20 @@ from aggregator.client.capture import (
     read_message,
 )
 from aggregator.client.hooks import Hooks
+from aggregator.client.ignored import is_listed
+from aggregator.client.log_fields import read_log_fields
 from aggregator.client.logs import Logs
-from aggregator.client.marks import MARK, Mark, find_report, inherit_report, read_mark, take_line
-from aggregator.client.origin import find_origin
+from aggregator.client.marks import (
+    MARK,
+    Catches,
+    Mark,
+    find_report,
+    inherit_report,
+    read_mark,
+    take_line,
+)
+from aggregator.client.origin import find_origin, find_task_arguments
+from aggregator.client.own_code import name_own_code
 from aggregator.client.reported import FinalAnswer, mark_reported
 from aggregator.client.reraise import is_raised_next
 from aggregator.client.shown import ShownExceptions, as_counted
@@ -69,6 +80,7 @@ class Client:
         """Use `settings` from now on."""
         self.settings = settings
         self.log.length = settings.log_lines
+        name_own_code(settings.own_code)
         self._hooks.set(settings.hooks)
 
     def capture(self, exception: BaseException | None, explicit: bool = False, **options: Any) -> str:
@@ -80,45 +92,73 @@ class Client:
             if not isinstance(exception, BaseException):
                 self.worker.counters.drop("not an exception")
                 return ""
+            if is_listed(exception, self.settings.ignore):
+                return ""
             message = read_message(exception)
             if shown := options.pop("shown", None):
                 self.shown.add(type(exception).__name__, message, *shown)
             # it changes when the exception is raised further out
             place = id(exception.__traceback__) if explicit else 0
             record_id = find_report(exception)
-            # the program may report the same exception at the same place again, as in a loop
-            if record_id and not (explicit and read_mark(exception)[1] == place):
-                return record_id
-            if not record_id and (record_id := inherit_report(exception, place)):
-                return record_id
-            chain = follow_chain(exception)
-            extra = options.pop("extra", {})
-            messages = (message, *[read_message(linked[0]) for linked in chain[1:]])
-            key = self.worker.choose_key((hash_places(chain), _grouping(options), messages))
-            record_id = self.worker.repeat(key, 1)
             if not record_id:
-                capture = self._new_capture(message, type(exception).__qualname__, options, exception)
-                origin, user = find_origin(exception, options["handled"], extra)
-                capture.context = {**origin, **capture.context}
-                capture.user = user if capture.user is None else capture.user
-                settings = self.settings
-                capture.chain = [
-                    ExceptionSnapshot(*each, settings.stack_trace, settings.with_variables)
-                    for each in zip(chain, messages, strict=True)
-                ]
-                if explicit and is_raised_next(exception):
-                    capture.held_since = time.monotonic()
-                record_id = self.worker.put(key, capture)
-            if record_id:
-                if line_id := take_line(exception):
-                    self.worker.withdraw(line_id)
-                mark = Mark((record_id, place))
-                mark.release = self._release
-                object.__setattr__(exception, MARK, mark)
-            return record_id
+                return inherit_report(exception, place) or self._add(exception, message, place, options)
+            earlier = read_mark(exception)
+            if (
+                isinstance(earlier, Mark)
+                and earlier.catches
+                and earlier.catches.is_further_failure(exception)
+            ):
+                return self._add(exception, message, place, options, earlier)
+            # the program may report the same exception at the same place again, as in a loop
+            return (
+                self._add(exception, message, place, options)
+                if explicit and earlier[1] == place
+                else record_id
+            )
         except Exception:
             self.worker.counters.drop("capture failed")
             return ""
+
+    def _add(
+        self,
+        exception: BaseException,
+        message: str,
+        place: int,
+        options: dict[str, Any],
+        earlier: Mark | None = None,
+    ) -> str:
+        """Queue one occurrence, and mark the exception. `earlier`: the mark of a failure with the same object."""
+        chain = follow_chain(exception)
+        extra, fields = options.pop("extra", {}), options.pop("fields", ())
+        messages = (message, *[read_message(linked[0]) for linked in chain[1:]])
+        snapshots = earlier and earlier.chain
+        key = self.worker.choose_key(
+            (id(snapshots) if snapshots else hash_places(chain), _grouping(options), messages)
+        )
+        record_id = self.worker.repeat(key, 1)
+        if not record_id:
+            settings = self.settings
+            capture = self._new_capture(message, type(exception).__qualname__, options, exception)
+            origin, user = find_origin(exception, options["handled"], extra)
+            capture.context = {**origin, **capture.context}
+            capture.user = user if capture.user is None else capture.user
+            if settings.log_lines and options.get("logs") is None:
+                capture.log_fields = read_log_fields((*fields, find_task_arguments(), extra))
+            capture.chain = snapshots = snapshots or [
+                ExceptionSnapshot(*each, settings.stack_trace, settings.with_variables)
+                for each in zip(chain, messages, strict=True)
+            ]
+            if place and is_raised_next(exception):
+                capture.held_since = time.monotonic()
+            record_id = self.worker.put(key, capture)
+        if record_id:
+            if line_id := take_line(exception):
+                self.worker.withdraw(line_id)
+            mark = Mark((record_id, place))
+            mark.release, mark.chain = self._release, snapshots
+            mark.catches = earlier.catches if earlier else Catches(exception)
+            object.__setattr__(exception, MARK, mark)
+        return record_id
 
     def _release(self) -> None:
         self.worker.release()
@@ -160,6 +200,8 @@ class Client:
 
     def capture_end(self, exception: BaseException) -> Answer | None:
         """Report what ends the program. Returns the answer to wait for, unless it was reported before."""
+        if is_listed(exception, self.settings.ignore):
+            return None
         answer = FinalAnswer(1)  # Python always ends with 1 after an exception
         earlier = find_report(exception) or inherit_report(exception)
         is_new = not earlier

@@ -12,6 +12,7 @@ import logging
 import sys
 
 from aggregator.client.logs import separate_threads, share_with_loops, share_with_pools, share_with_tasks
+from aggregator.client.printed import is_drawn
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -40,6 +41,8 @@ class Frameworks:
             "starlette.middleware.errors": self._hook_failures_of_starlette,
             "celery.signals": self._hook_celery,
             "hydra._internal.utils": self._hook_hydra,
+            "django.core.management.base": self._hook_django_commands,
+            "rich.traceback": self._hook_rich,  # Streamlit draws its exceptions with it.
             "loguru._handler": self._hook_loguru,
             "structlog._output": self._hook_structlog,
             "multiprocessing.util": self._hook_end_of_children,
@@ -138,6 +141,34 @@ class Frameworks:
 
         module.is_under_debugger = report_and_answer
 
+    def _hook_django_commands(self, module: Any) -> None:
+        """For a `CommandError`, Django writes one line and exits."""
+        write = module.OutputWrapper.write
+
+        @functools.wraps(write)
+        def report_and_write(*args: Any, **kwargs: Any) -> Any:
+            exception: Any = sys.exception()
+            is_final = sys._getframe(1).f_code.co_name == "run_from_argv"  # pyright: ignore[reportPrivateUsage]
+            if is_final and isinstance(exception, module.CommandError) and exception.returncode:
+                self._hooks.capture_exit(exception)
+            return write(*args, **kwargs)
+
+        module.OutputWrapper.write = report_and_write
+
+    def _hook_rich(self, module: Any) -> None:
+        """Each way to draw a traceback begins with `extract`."""
+        extract = module.Traceback.extract.__func__
+
+        @functools.wraps(extract)
+        def report_and_extract(
+            cls: type, exc_type: Any, exc_value: Any, *args: Any, **kwargs: Any
+        ) -> Any:
+            is_reported = is_drawn(exc_value, sys._getframe(1))  # pyright: ignore[reportPrivateUsage]
+            with self._hooks.print_exception(exc_value if is_reported else None):
+                return extract(cls, exc_type, exc_value, *args, **kwargs)
+
+        module.Traceback.extract = classmethod(report_and_extract)
+
     def _hook_celery(self, signals: Any) -> None:
         signals.task_failure.connect(self._on_failed_task, weak=False)
 
@@ -166,7 +197,7 @@ class Frameworks:
                 record["message"],
                 template,
                 record["exception"],
-                {"msg": call.get("message")},
+                {**record.get("extra", {}), "msg": call.get("message"), "levelno": record["level"].no},
                 is_new,
                 arguments=arguments,
             ):

@@ -18,9 +18,19 @@ from types import TracebackType
 
 from aggregator.client.capture import LogLine, find_caller, is_library, members_of, read_message
 from aggregator.client.frameworks import Frameworks
+from aggregator.client.ignored import is_callers_mistake, is_complaint, is_listed
 from aggregator.client.log_call import LogCall, find_exception
-from aggregator.client.marks import find_report, has_line, inherit_report, mark_line, take_line
-from aggregator.client.printed import find_crash, find_printed
+from aggregator.client.look_ahead import shows_exception_next
+from aggregator.client.marks import (
+    find_report,
+    has_line,
+    inherit_report,
+    is_shown_by,
+    mark_line,
+    mark_shown,
+    take_line,
+)
+from aggregator.client.printed import find_crash, find_printed, find_writer, is_trial
 from aggregator.client.reraise import (
     is_raised_again,
     is_raised_next,
@@ -48,6 +58,9 @@ PLACES: dict[str, tuple[Any, str]] = {
 REPEATED = ("django.server", "celery.redirected")  # these loggers repeat what others have said
 # these loggers may get a substitute for the exception, which Celery can pickle
 SUBSTITUTING = ("celery.app.trace", "celery.worker.request")
+# uvicorn logs these right after the exception that has caused them.
+UVICORN_SUMMARIES = ("Application startup failed. Exiting.", "Application shutdown failed. Exiting.")
+SUMMARY_SECONDS = 10.0
 
 
 class Error(Exception):
@@ -61,6 +74,7 @@ class LoggedMessage(threading.local):
 
     text = ""
     is_busy = False  # the error is being taken
+    printed: BaseException | None = None  # Its traceback is being written to standard error.
 
 
 def is_stop(exception: BaseException) -> bool:
@@ -105,6 +119,7 @@ class Hooks:
         }
         self._frameworks = Frameworks(self)
         self._logged = LoggedMessage()
+        self._uvicorn_failed = float("-inf")  # when uvicorn last logged an error, in monotonic seconds
         self._crash: BaseException | None = None  # a hook has seen it
 
     def set(self, wanted: frozenset[str]) -> None:
@@ -140,6 +155,13 @@ class Hooks:
         except Exception:
             return None
 
+    def capture_exit(self, exception: BaseException) -> None:
+        """Report an exception for which a framework ends the program, with an exit status of its own choice."""
+        with contextlib.suppress(Exception):
+            if not is_trial() and (self.capture_end(exception) or find_report(exception)):
+                name, message = type(exception).__name__, read_message(exception)
+                self.client.shown.add(name, message, f"{name}: {message}", lambda: True)
+
     def capture_crash(self) -> Answer | None:
         """Report the exception that has ended the program, if another `sys.excepthook` has replaced ours."""
         with contextlib.suppress(Exception):
@@ -157,28 +179,46 @@ class Hooks:
             with contextlib.suppress(Exception):
                 if "printed" in self._wanted:
                     exception = find_printed(summary, options.get("file"), sys._getframe(1))  # pyright: ignore[reportPrivateUsage]
-            if exception is None or is_stop(exception) or has_line(exception):
-                self._previous["printed"](summary, **options)
-                return
-            text = f"{type(exception).__name__}: {read_message(exception)}"
-            with self.log_error(text, arguments=(exception,), hook="printed"):
+            with self.print_exception(exception):
                 self._previous["printed"](summary, **options)
 
         return report_and_print
 
+    @contextlib.contextmanager
+    def print_exception(self, exception: BaseException | None) -> Generator[None]:
+        """Report an exception that the program prints, and let it be printed. None: there is nothing to report."""
+        if exception is None or is_stop(exception) or has_line(exception):
+            yield
+            return
+        text = f"{type(exception).__name__}: {read_message(exception)}"
+        with self.log_error(text, arguments=(exception,), hook="printed"), self._printing(exception):
+            yield
+
+    @contextlib.contextmanager
+    def _printing(self, exception: BaseException | None) -> Generator[None]:
+        outer, self._logged.printed = self._logged.printed, exception
+        try:
+            yield
+        finally:
+            self._logged.printed = outer
+
     def _on_thread_end(self, args: threading.ExceptHookArgs) -> None:
         self.capture("threads", args.exc_value)
-        self._previous["threads"](args)
+        with self._printing(args.exc_value):
+            self._previous["threads"](args)
 
     def _on_unraisable(self, args: sys.UnraisableHookArgs) -> None:
         if not sys.is_finalizing():
             self.capture("unraisable", args.exc_value)
-        self._previous["unraisable"](args)
+        with self._printing(args.exc_value):
+            self._previous["unraisable"](args)
 
     def capture(self, hook: str, exception: BaseException | None, **options: Any) -> None:
         """Report what a hook has found, unless it is not an error. `options` as in `Client.capture`."""
         try:
-            if exception is not None and hook in self._wanted and not is_stop(exception):
+            if exception is None or hook not in self._wanted or is_stop(exception):
+                return
+            if hook in ("threads", "unraisable") or not is_callers_mistake(exception):
                 self.client.capture(exception, **{"handled": False, **options})
         except Exception:
             return
@@ -208,7 +248,7 @@ class Hooks:
         error: LogLine | None = None
         with contextlib.suppress(Exception):  # the program must be able to log
             line = LogLine(record)
-            if record.levelno >= logging.ERROR and not _is_repeated(record):
+            if record.levelno >= logging.ERROR and not self._is_noise(record, line.text):
                 error = line
             self.client.log.append(line, find_exception(record.exc_info, line.text))
         if error is None:
@@ -220,6 +260,14 @@ class Hooks:
             exc_info = sys.exc_info()[1] or exc_info
         with self.log_error(error.text, template, exc_info, vars(record), arguments=record.args):
             handle(logger, record)
+
+    def _is_noise(self, record: logging.LogRecord, text: str) -> bool:
+        """Whether a record of level error is about a caller's mistake, or repeats another report."""
+        if record.name == "uvicorn.error":
+            before, self._uvicorn_failed = self._uvicorn_failed, time.monotonic()
+            if text in UVICORN_SUMMARIES and self._uvicorn_failed - before < SUMMARY_SECONDS:
+                return True
+        return _is_repeated(record) or is_complaint(record.name, text, vars(record))
 
     @contextlib.contextmanager
     def log_error(
@@ -268,9 +316,20 @@ class Hooks:
             return
         exception, told = call.find_exceptions()
         caller = find_caller()
+        if exception is None and (current := self._logged.printed or sys.exception() or find_crash()):
+            writer = find_writer(caller)
+            if is_shown_by(current, caller) or (writer and self._is_accounted_for(current)):
+                self._add_sentence(current, call.text)
+                return
+            if shows_exception_next(writer or caller):
+                exception = current
+        if exception is not None:
+            with contextlib.suppress(Exception):  # The class may refuse attributes.
+                mark_shown(exception, caller)
         options: dict[str, Any] = {
             "handled": not is_library(caller.f_code.co_filename),
             "extra": call.extra,
+            "fields": call.fields,
         }
         failure = told if exception is None else exception
         if failure is not None and failure is sys.exc_info()[1] and is_raised_next(failure):
@@ -282,7 +341,7 @@ class Hooks:
         elif told is not None and is_raised_again(told):
             with with_callers(told):
                 self._report_exception(told, call.text, hook, options | {"handled": False})
-        elif told is not None and (find_report(told) or inherit_report(told)):
+        elif told is not None and (self._is_ignored(told) or find_report(told) or inherit_report(told)):
             return
         elif told is not None and (line_id := take_line(told)):  # an inner handler has logged it
             mark_line(told, line_id)
@@ -293,6 +352,23 @@ class Hooks:
             self.capture(hook, line, fingerprint=call.make_fingerprint(caller), **options)
             if told is not None:
                 mark_line(told, find_report(line))
+
+    def _is_ignored(self, exception: BaseException) -> bool:
+        return is_listed(exception, self.client.settings.ignore) or is_callers_mistake(exception)
+
+    def _is_accounted_for(self, exception: BaseException) -> bool:
+        """Whether the lines of its traceback need no report."""
+        is_known = (
+            exception is self._logged.printed or exception is find_crash() or find_report(exception)
+        )
+        return bool(is_known) or is_stop(exception) or self._is_ignored(exception)
+
+    def _add_sentence(self, exception: BaseException, text: str) -> None:
+        """A supervisor must not count the sentence either, if the program's output ends with it."""
+        if find_report(exception) and exception is not find_crash():
+            self.client.shown.add(
+                type(exception).__name__, read_message(exception), text, watch_exit(exception)
+            )
 
     def _report_traceback(self, lines: list[str]) -> None:
         result = find_caller().f_locals.get("result")  # of Dask's worker

@@ -37,6 +37,7 @@ class LogCall:
         self.exc_info = exc_info
         self.arguments = arguments
         self.extra = extra
+        self.fields: tuple[Mapping[str, Any], ...] = ()  # structlog keeps its fields apart from `extra`.
         self._given: BaseException | None = None
         self.is_held = False  # its exception is raised further, so its report waits for the outcome
 
@@ -52,6 +53,9 @@ class LogCall:
                 # the default logger has filled in its arguments already
                 filled = frame.f_back.f_locals.get("args", ()) if frame.f_back else ()
                 self.arguments = (*arguments, *filled, *fields.values())
+                self.fields = fields, getattr(frame.f_locals.get("self"), "_context", {})
+                if variables := sys.modules.get("structlog.contextvars"):
+                    self.fields += (variables.get_contextvars(),)
                 return
 
     def find_quoted_traceback(self) -> list[str]:

@@ -7,17 +7,54 @@ of many different bugs.
 from __future__ import annotations
 
 import contextlib
+import sys
 
 from aggregator.client.capture import members_of
+from aggregator.client.look_ahead import ends_handling
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
+    from types import CodeType, FrameType, TracebackType
     from typing import Any
+
+    from aggregator.client.capture import ExceptionSnapshot
 
 MARK = "__aggregator_id__"  # on an exception that was reported, so that no hook reports it again
 WRAPPED = "__aggregator_wrapped__"  # a wrapper has inherited its report
 LINE = "__aggregator_line_id__"
+SHOWN = "__aggregator_shown__"  # It names the handler and the function that have logged or printed the exception.
+
+
+class Catches:
+    """Counts how often one exception object has failed a piece of work.
+
+    A failed task raises the same object in every request that awaits it. Within one request, several handlers may see
+    the object, but each of them only once. So the handler that has caught it most often knows the number of failures.
+    A handler that raises again does not count, because a recursion or a decorator passes through it several times.
+    """
+
+    __slots__ = ("_most", "_seen")
+
+    def __init__(self, exception: BaseException) -> None:
+        self._most = 1
+        # By code and offset of a call in a handler: its count, and the traceback at the last time.
+        self._seen: dict[tuple[CodeType, int], tuple[int, TracebackType]] = {}
+        if (traceback := exception.__traceback__) and exception is sys.exception():
+            self._seen[traceback.tb_frame.f_code, traceback.tb_frame.f_lasti] = 1, traceback
+
+    def is_further_failure(self, exception: BaseException) -> bool:
+        """Call it whenever the exception is about to be reported again."""
+        traceback = exception.__traceback__
+        if traceback is None or exception is not sys.exception():
+            return False
+        place = traceback.tb_frame.f_code, traceback.tb_frame.f_lasti
+        count, last = self._seen.get(place, (0, None))
+        if last is traceback or (count and not ends_handling(*place)):
+            return False
+        self._seen[place] = count + 1, traceback
+        before, self._most = self._most, max(self._most, count + 1)
+        return self._most > before
 
 
 class Mark(tuple[str, int]):
@@ -27,6 +64,8 @@ class Mark(tuple[str, int]):
     """
 
     release: Callable[[], None]
+    chain: list[ExceptionSnapshot] | None = None  # as it was reported, because the traceback may grow
+    catches: Catches | None = None
 
     def __reduce__(self) -> tuple[type, tuple[list[object]]]:
         with contextlib.suppress(Exception):
@@ -68,6 +107,20 @@ def _find_own_report(exception: BaseException) -> str:
 def mark_line(exception: BaseException, record_id: str) -> None:
     """Note the record of a log line that has the text of `exception`."""
     object.__setattr__(exception, LINE, record_id)
+
+
+def mark_shown(exception: BaseException, caller: FrameType) -> None:
+    """Note that `caller` logs or prints the exception. The mark ends when the exception leaves its handler."""
+    object.__setattr__(exception, SHOWN, (id(exception.__traceback__), id(caller.f_code)))
+
+
+def is_shown_by(exception: BaseException, caller: FrameType) -> bool:
+    """Whether the exception was logged or printed by this function, or within its `except` block."""
+    traceback = exception.__traceback__
+    handler, function = _read(exception, SHOWN, (0, 0))
+    if traceback is None or handler != id(traceback):
+        return False
+    return function == id(caller.f_code) or traceback.tb_frame is caller
 
 
 def has_line(exception: BaseException) -> bool:

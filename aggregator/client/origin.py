@@ -128,3 +128,13 @@ def _find_task(extra: Map) -> Map:
             job = jobs.get_current_job()
             return {"name": job.func_name, "id": job.id} if job else {}
     return {}
+
+
+def find_task_arguments() -> Map:
+    """The arguments of the task of Celery or RQ that this thread works on."""
+    with contextlib.suppress(Exception):
+        if (state := sys.modules.get("celery._state")) and (task := state.get_current_task()):
+            return {"args": task.request.args, "kwargs": task.request.kwargs}
+        if (jobs := sys.modules.get("rq.job")) and (job := jobs.get_current_job()):
+            return {"args": job.args, "kwargs": job.kwargs}
+    return {}

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import os
 import sys
+from itertools import islice
+from traceback import walk_stack
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -16,6 +18,8 @@ if TYPE_CHECKING:
 
 # These print a failure of the log itself, or of what a person has typed.
 IGNORED = ("logging", "loguru", "code", "pdb", "IPython")
+RICH = ("rich.traceback", "rich.console")
+REDIRECTING_FRAMES = 5  # between the `write` of a stream and its log call
 
 
 def is_trial() -> bool:
@@ -48,6 +52,26 @@ def find_printed(summary: TracebackException, file: object, caller: FrameType) -
         caller = caller.f_back
     is_ignored = _name_package(caller) in IGNORED or caller.f_code.co_name == "handleError"
     return None if is_ignored else exception
+
+
+def is_drawn(exception: object, caller: FrameType) -> bool:
+    """Whether `caller` draws the exception with rich for its own sake. A crash is reported when the program ends."""
+    if caller.f_code.co_name == "extract":  # It draws the members of a group.
+        return False
+    while caller.f_back is not None and caller.f_globals.get("__name__") in RICH:
+        caller = caller.f_back
+    is_for_log = _name_package(caller) in (*IGNORED, "rich", "structlog")
+    return not is_for_log and not is_trial() and exception is not find_crash()
+
+
+def find_writer(caller: FrameType) -> FrameType | None:
+    """If the program has redirected standard error to a logger: the function whose output `caller` logs."""
+    if sys.stderr is sys.__stderr__:
+        return None
+    stream: object = sys.stderr
+    methods = [getattr(getattr(stream, name, None), "__code__", None) for name in ("write", "flush")]
+    frames = [frame for frame, _ in islice(walk_stack(caller), REDIRECTING_FRAMES)]
+    return next((frame.f_back or frame for frame in reversed(frames) if frame.f_code in methods), None)
 
 
 def _name_package(frame: FrameType) -> str:

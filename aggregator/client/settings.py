@@ -78,6 +78,8 @@ class Settings:
         self.tags = _read_tags(read_variable("AGGREGATOR_TAGS", environ)) | _read_tags(
             given.get("tags") or ""
         )
+        self.ignore = _name_classes(choose("ignore", ()))
+        self.own_code = _names(choose("own_code", ()))
         hooks = given.get("hooks")
         self.hooks = frozenset[str](HOOKS if hooks is None else _names(hooks))
 
@@ -94,6 +96,16 @@ def _read_tags(given: Mapping[str, object] | str) -> dict[str, str]:
 def _names(given: Iterable[str]) -> tuple[str, ...]:
     """A text is a list of names, not of letters."""
     return tuple(given.replace(",", " ").split() if isinstance(given, str) else given)
+
+
+def _name_classes(given: Iterable[type | str] | type) -> tuple[str, ...]:
+    """Names replace the classes, so that a child process can get the settings as text."""
+    listed = [given] if isinstance(given, type) else _names(given) if isinstance(given, str) else given
+    names = (
+        f"{each.__module__}.{each.__qualname__}" if isinstance(each, type) else str(each)
+        for each in listed
+    )
+    return tuple(name.replace("__mp_main__", "__main__") for name in names)
 
 
 def make_pseudonym() -> str:

@@ -7,11 +7,14 @@ from contextlib import ExitStack
 import httpx
 import pytest
 
+from node.api.schemas.occurrences import OccurrenceFilter
 from node.cli.command import Cli
 from node.cli.errors.mcp import Tools
 from node.ingest.sentry import load_key
 from tests import forked, marked
 from tests.fleet.founding import HOST, reserve
+from tests.fleet.harness import ROOT
+from tests.fleet.machines import Machine, let_file, unpack_release, wait_for
 from tests.fleet.shop import eventually
 
 STREET = "9 Wren Lane"
@@ -92,3 +95,46 @@ def test_issue_and_mcp_get_only_the_public_fields_of_an_sdk(start, shop, post, p
     assert {"order", "extra"} <= marked.find_markers(node.run_cli("show", name).stdout)
     node.cli("config", "set", "filing.variables", "true")
     assert {"order", "extra"} <= ask_mcp() & marked.find_markers(node.cli("preview", name)["body"])
+
+
+BILLING = """
+import logging, aggregator
+aggregator.install("billing")
+for _ in range(3):
+    logging.error("no invoice", extra={"street": "9 Wren " + "Lane"})
+"""
+
+
+@pytest.mark.long
+def test_log_fields_follow_the_setting(start, tmp_path):
+    node = start()
+    (tmp_path / "billing.py").write_text(
+        BILLING.replace("for _ in range(3):", "def label():") + "label()"
+    )
+    forked.run([sys.executable, "billing.py"], env=node.environment, cwd=tmp_path)
+    eventually(node.errors, "the error")
+    assert find_street(node) == ["show"]
+    node.cli("config", "set", "filing.variables", "true")
+    assert find_street(node) == ["show", "issue", "mcp"]
+
+
+@pytest.mark.long
+def test_filer_of_the_last_release_does_not_publish_log_fields(shop, tmp_path):
+    with ExitStack() as stack:
+        filer, worker = (Machine(tmp_path / name, stack) for name in ("old", "new"))
+        filer.environment["PYTHONPATH"] = f"{unpack_release('7725e727', tmp_path / 'source')}:{ROOT}"
+        let_file(filer, shop)
+        filer.found()
+        worker.join(filer.invite()).start()
+        worker.wait_linked(filer)
+        (tmp_path / "billing.py").write_text(BILLING)
+        variables = {"AGGREGATOR_SOCKET": str(worker.socket), "AGGREGATOR_SPOOL": str(worker.spool)}
+        forked.run([sys.executable, "billing.py"], env=worker.environment | variables, cwd=tmp_path)
+        (row,) = wait_for(lambda: [row for row in filer.control.errors() if row.count == 3])
+        wait_for(lambda: "billing.py" in filer.run("show", row.signature))
+        assert STREET in worker.run("show", row.signature)
+        assert wait_for(lambda: filer.control.occurrences(row.signature, OccurrenceFilter()).kept == 3)
+        (issue,) = wait_for(lambda: filer.run("bundle", "--now") and shop.issues())
+        assert "billing.py" in issue["body"]
+        assert STREET not in issue["body"]
+        assert "0.4.0" in filer.run("--version")

@@ -1,0 +1,118 @@
+"""Reads the bytecode that follows a log call, to learn what the rest of an `except` block will do.
+
+Many handlers log a sentence first and the exception afterwards. Both calls describe one failure. The library could hold
+the sentence back and wait for the exception, but a signal would then lose the report. So it looks ahead instead.
+
+An answer is true only if it holds on every path through the code. In doubt, each log call is an error of its own.
+"""
+
+from __future__ import annotations
+
+import functools
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Container, Iterator
+    from dis import Instruction
+    from types import CodeType, FrameType
+
+# A statement with one of these names logs or prints the exception that is being handled.
+_SHOWS = frozenset((".exception", ".print_exc", ".print_exception", "print_exc", "print_exception"))
+_KEYWORDS = frozenset(("exc_info=", "exception="))
+_FORMATS = frozenset(dot + name for dot in (".", "") for name in ("format_exc", "format_exception"))
+_LOGS_ERROR = frozenset((".error", ".critical", ".fatal"))
+_WRITES = _LOGS_ERROR | {".warning", ".warn", ".info", ".debug", ".log", ".write", "print"}
+_LEAVES = ("POP_EXCEPT", "RETURN_VALUE", "RETURN_CONST", "RAISE_VARARGS", "RERAISE")
+
+
+def shows_exception_next(frame: FrameType) -> bool:
+    """Whether the function will log or print the exception before it leaves the `except` block, or returns."""
+    return _shows_exception_after(frame.f_code, frame.f_lasti)
+
+
+@functools.lru_cache(maxsize=256)
+def _shows_exception_after(code: CodeType, offset: int) -> bool:
+    instructions = _disassemble(code)
+    return _always_reaches(instructions, offset, set(_find_showing(instructions)))
+
+
+@functools.lru_cache(maxsize=256)
+def ends_handling(code: CodeType, offset: int) -> bool:
+    """Whether the `except` block around this offset ends without a `raise`."""
+    instructions = _disassemble(code)
+    ends = {each.offset for each in instructions if each.opname == "POP_EXCEPT"}
+    return _always_reaches(instructions, offset, ends)
+
+
+def _disassemble(code: CodeType) -> list[Instruction]:
+    from dis import get_instructions  # Few programs get here.
+
+    return [  # In Python 3.11, `dis` does not look up the keywords of a call.
+        each._replace(argval=code.co_consts[each.arg or 0]) if each.opname == "KW_NAMES" else each
+        for each in get_instructions(code)
+    ]
+
+
+def _always_reaches(instructions: list[Instruction], start: int, goals: Container[int]) -> bool:
+    """Whether each path after the offset `start` reaches one of the offsets in `goals` before it leaves the block."""
+    indexes = {each.offset: index for index, each in enumerate(instructions)}
+    pending = [sum(each.offset <= start for each in instructions)]
+    seen: set[int] = set()
+    has_goal = False
+    while pending:
+        if (index := pending.pop()) in seen:
+            continue
+        seen.add(index)
+        if index < len(instructions) and instructions[index].offset in goals:
+            has_goal = True
+            continue
+        if index == len(instructions) or (name := instructions[index].opname) in _LEAVES:
+            return False
+        if "JUMP" in name or name in ("FOR_ITER", "SEND"):
+            pending.append(indexes[instructions[index].argval])
+        if not name.startswith("JUMP") or "_IF_" in name:
+            pending.append(index + 1)
+    return has_goal
+
+
+def _find_showing(instructions: list[Instruction]) -> Iterator[int]:
+    """The offsets of the calls that show the exception, and of the loops over the lines of its traceback."""
+    exceptions: set[str] = set()  # the variables of `except … as`
+    tracebacks = set(
+        _FORMATS
+    )  # These functions give its text, and so do variables that were assigned from them.
+    names: set[str] = set()  # The present statement has used these so far.
+    is_clause = False
+    for each in instructions:
+        if each.opname.startswith("STORE_"):
+            variable, *loaded = _list_names(each)  # From Python 3.13 on, it may also load a variable.
+            if is_clause:
+                exceptions.add(variable)
+            elif names & tracebacks:
+                tracebacks.add(variable)
+            names, is_clause = set(loaded), False
+        elif each.opname == "POP_TOP":
+            names, is_clause = set[str](), False
+        elif each.opname == "CHECK_EXC_MATCH" or each.opname.startswith("POP_JUMP"):
+            names, is_clause = set[str](), is_clause or each.opname == "CHECK_EXC_MATCH"
+        elif each.opname == "GET_ITER" and names & tracebacks:
+            yield each.offset
+        elif not each.opname.startswith("CALL"):
+            names.update(_list_names(each))
+        elif (
+            names & _SHOWS
+            or (names & _WRITES and names & (tracebacks | _KEYWORDS))
+            or (names & _LOGS_ERROR and names & exceptions)
+        ):
+            yield each.offset
+
+
+def _list_names(instruction: Instruction) -> list[str]:
+    """The variables that it names, an attribute as `.name`, or the keywords of a call as `name=`."""
+    kind, value = instruction.opname, instruction.argval
+    names: list[object] = list(value) if isinstance(value, tuple) else [value]  # pyright: ignore[reportUnknownArgumentType]
+    if kind in ("KW_NAMES", "LOAD_CONST"):
+        return [f"{name}=" for name in names] if isinstance(value, tuple) else []
+    if kind.endswith(("_ATTR", "_METHOD")):
+        return [f".{value}"]
+    return list(map(str, names)) if kind.startswith(("LOAD_", "STORE_")) else []

@@ -1,0 +1,189 @@
+"""One failure is one error, however many log calls, lines and requests tell of it."""
+
+import textwrap
+
+import msgspec
+import pytest
+
+from aggregator.records.record import ErrorRecord
+from aggregator.signature import sign
+from tests.integration.client.reports import count, report
+
+ONE, SENTENCE = {"KeyError": 2}, {"left out": 2}
+HELPERS = """
+def tell(error):
+    log.error("left out")
+    log.error("why", exc_info=error)
+def clean_up():
+    log.error("cannot clean up")
+def show():
+    log.exception("why")
+"""
+HANDLERS = {
+    "log.error('left out'); log.exception(error)": ONE,
+    "log.error('left out'); log.error(traceback.format_exc())": ONE,
+    "log.error(f'no {error}'); traceback.print_exc()": ONE,
+    "log.error('left out'); log.error('again'); log.error('why', exc_info=True)": ONE,
+    "log.error('left out'); log.error('because of %s', error)": ONE,
+    "log.error('left out'); print(traceback.format_exc())": ONE,
+    "text = traceback.format_exc(); log.error('left out'); log.error(text)": ONE,
+    "log.error('left out')\nfor line in traceback.format_exc().splitlines(): log.error(line)": ONE,
+    "log.error('left out')\nif attempt: log.exception('late')\nelse: log.exception('early')": ONE,
+    "log.exception('why'); log.error('left out')": ONE,
+    "traceback.print_exc(); log.error('left out')": ONE,
+    "show(); log.error('left out')": ONE,
+    "tell(error)": ONE,
+    "log.error('left out')": SENTENCE,
+    "log.error(f'no {error}')": {"no 'grams'": 2},
+    "log.error('left out'); kept = traceback.format_exc()": SENTENCE,
+    "log.error('left out')\nif attempt > 5: log.exception('late')": SENTENCE,
+    "if attempt < 5: log.error('left out'); continue\nlog.exception('late')": SENTENCE,
+    "log.error('left out')\ntry: pass\nexcept OSError: log.exception('other')": SENTENCE,
+    "clean_up(); log.exception('why')": ONE | {"cannot clean up": 2},
+    "log.exception('why'); clean_up()": ONE | {"cannot clean up": 2},
+}
+
+
+def in_handler(handler, number=0):
+    return (
+        f"def work_{number}():\n  for attempt in range(2):\n    try: weigh()\n    except KeyError as error:\n"
+        f"{textwrap.indent(handler, ' ' * 6)}\n"
+        f"    except OSError: log.exception('another clause')\n"
+        f"with aggregator.scope(case={number}): work_{number}()\naggregator.flush(60)\n"
+    )
+
+
+def test_log_calls_of_one_handler_are_one_error_only_if_the_exception_is_among_them(tmp_path):
+    program = HELPERS + "".join(in_handler(each, number) for number, each in enumerate(HANDLERS))
+    records = report(tmp_path, program)
+    found = {
+        handler: count(each for each in records if each["context"]["tags"]["case"] == str(number))
+        for number, handler in enumerate(HANDLERS)
+    }
+    assert found == HANDLERS
+
+
+def test_error_has_the_name_of_a_plain_logged_exception_and_keeps_the_first_sentence(tmp_path):
+    both, plain = (
+        report(tmp_path, in_handler(handler))[0]
+        for handler in ("log.error('left out'); log.exception(error)", "log.exception('why')")
+    )
+    assert sign(msgspec.convert(both, ErrorRecord)) == sign(msgspec.convert(plain, ErrorRecord))
+    assert both["context"]["logged"] == "left out"
+
+
+def test_first_sentence_is_not_held_back(tmp_path):
+    kill = "import os; os.kill(os.getpid(), 9)"
+    handler = f"log.error('left out'); aggregator.flush(60); {kill}; log.exception(error)"
+    assert count(report(tmp_path, in_handler(handler))) == {"KeyError": 1}
+
+
+def test_sentence_of_an_outer_handler_or_after_the_block_stays_an_error(tmp_path):
+    program = """
+        def pack():
+            try: weigh()
+            except KeyError:
+                log.exception("why")
+                raise
+        try: pack()
+        except KeyError: log.error("left out")
+        log.error("the belt has stopped")
+    """
+    assert count(report(tmp_path, program)) == {"KeyError": 1, "left out": 1, "the belt has stopped": 1}
+
+
+REDIRECT = """
+class ToLog:
+    def write(self, text):
+        for line in text.splitlines():
+            log.error(line)
+    def flush(self): pass
+logging.basicConfig(stream=sys.stdout)
+sys.stderr = ToLog()
+sys.stderr.write("no paper")
+"""
+
+
+@pytest.mark.parametrize(
+    "failure",
+    [
+        "weigh()",
+        "sys.excepthook = lambda *crash: sys.__excepthook__(*crash); weigh()",
+        "import threading; threading.Thread(target=weigh).start()",
+        "import multiprocessing; multiprocessing.get_context('fork').Process(target=weigh).start()",
+        "class Scale:\n  def __del__(self): weigh()\nScale()",
+        "try: weigh()\nexcept KeyError: traceback.print_exc()",
+        "try: weigh()\nexcept KeyError: print(traceback.format_exc(), file=sys.stderr)",
+    ],
+    ids=["crash", "other hook", "thread", "child", "unraisable", "print_exc", "format_exc"],
+)
+def test_traceback_on_a_redirected_standard_error_counts_once(tmp_path, failure):
+    assert count(report(tmp_path, REDIRECT + failure)) == {"no paper": 1, "KeyError": 1}
+
+
+@pytest.mark.parametrize(
+    ("message", "expected"),
+    [("traceback.format_exc()", {"KeyError": 1}), ("''", {"Application startup failed. Exiting.": 1})],
+)
+@pytest.mark.long
+def test_closing_sentence_of_uvicorn_counts_only_if_nothing_came_before(tmp_path, message, expected):
+    program = f"""
+        import uvicorn
+        async def app(scope, receive, send):
+            await receive()
+            try: weigh()
+            except KeyError: await send({{"type": "lifespan.startup.failed", "message": {message}}})
+        uvicorn.run(app, host="127.0.0.1", port=0)
+    """
+    assert count(report(tmp_path, program)) == expected
+
+
+SHARED = """
+import asyncio
+async def load():
+    weigh()
+async def answer(model):
+    try: await model
+    except KeyError:
+        {}
+async def serve(model):
+    try: await answer(model)
+    except KeyError:
+        await asyncio.sleep(0)
+        log.exception("request failed")
+async def main():
+    model = asyncio.ensure_future(load())
+    for _ in range(20):
+        await asyncio.create_task(serve(model))
+asyncio.run(main())
+"""
+
+
+@pytest.mark.parametrize(
+    "handler",
+    [
+        "log.exception('no')",
+        "raise",
+        "log.exception('no'); raise",
+        "log.error('no'); log.exception('why')",
+        "aggregator.capture()",
+    ],
+)
+def test_each_request_that_awaits_one_failed_task_counts_once_under_one_name(tmp_path, handler):
+    records = report(tmp_path, SHARED.format(handler))
+    assert count(records) == {"KeyError": 20}
+    assert len({sign(msgspec.convert(each, ErrorRecord)).name for each in records}) == 1
+
+
+def test_exception_that_passes_one_decorator_in_two_threads_counts_once(tmp_path):
+    program = """
+        from concurrent.futures import ThreadPoolExecutor
+        def logged(work):
+            try: return work()
+            except KeyError:
+                log.exception("failed")
+                raise
+        with ThreadPoolExecutor() as pool:
+            logged(pool.submit(logged, weigh).result)
+    """
+    assert count(report(tmp_path, program)) == {"KeyError": 1}

@@ -1,0 +1,81 @@
+"""A package that the team has installed is the program's own code."""
+
+import json
+
+import msgspec
+import pytest
+
+from aggregator.client import own_code
+from aggregator.records.record import ErrorRecord
+from aggregator.signature import sign
+from tests.integration.client.reports import report
+
+LOCAL = {"url": "file:///src/depot", "dir_info": {}}
+
+
+def install(root, distribution, file, installer="pip\n", origin=LOCAL):
+    metadata = root / f"{distribution}-1.0.dist-info"
+    metadata.mkdir(parents=True)
+    (metadata / "INSTALLER").write_text(installer)
+    (metadata / "RECORD").write_text(f"{file},sha256=x,1\n{metadata.name}/RECORD,,\n")
+    if origin:
+        (metadata / "direct_url.json").write_text(json.dumps(origin))
+    (root / file).parent.mkdir(parents=True, exist_ok=True)
+    (root / file).write_text("def print_label(parcel):\n    return parcel.code\n")
+    return str(root / file)
+
+
+@pytest.fixture
+def root(tmp_path):
+    yield tmp_path / "site-packages"
+    own_code.name_own_code(())
+
+
+@pytest.mark.parametrize(
+    ("installer", "origin", "is_own"),
+    [
+        ("pip\n", LOCAL, True),
+        ("uv", LOCAL, True),
+        ("Poetry 2.1.3", LOCAL, True),
+        ("conda", LOCAL, False),
+        ("pip\n", None, False),
+        ("pip\n", {"url": "file:///wheels/depot.whl", "archive_info": {}}, False),
+        ("pip\n", {"url": "https://git.example/depot", "vcs_info": {}}, False),
+    ],
+)
+def test_package_from_a_local_directory_is_own_code(root, installer, origin, is_own):
+    assert (
+        own_code.is_installed_own(install(root, "depot", "depot/labels.py", installer, origin)) == is_own
+    )
+
+
+def test_neighbour_in_a_namespace_and_this_library_are_not_own_code(root):
+    own_code.name_own_code(("aggregator",))
+    files = (
+        install(root, "acme_depot", "acme/depot.py"),
+        install(root, "acme_sdk", "acme/sdk.py", origin=None),
+        install(root, "error_aggregator", "aggregator/client/api.py"),
+    )
+    assert list(map(own_code.is_installed_own, files)) == [True, False, False]
+
+
+@pytest.mark.parametrize(("name", "is_own"), [("depot", True), ("Acme-Depot", True), ("dep", False)])
+def test_program_names_a_package_or_a_distribution(root, name, is_own):
+    file = install(root, "acme_depot", "depot/labels.py", origin=None)
+    own_code.name_own_code((name,))
+    assert own_code.is_installed_own(file) == is_own
+
+
+def test_installed_package_gives_the_error_of_the_checkout(tmp_path):
+    def find_name(folder, origin, options="", **variables):
+        install(tmp_path / folder, "depot", "depot/labels.py", origin=origin)
+        program = f"sys.path.append('{tmp_path / folder}')\nimport depot.labels\ndepot.labels.print_label(None)"
+        (record,) = report(tmp_path, program, options, **variables)
+        return sign(msgspec.convert(record, ErrorRecord))
+
+    checkout = find_name("src", None)
+    assert checkout.where == "labels.print_label"
+    assert find_name("a/site-packages", LOCAL) == checkout
+    assert find_name("b/site-packages", None, ", own_code=['depot']") == checkout
+    assert find_name("c/site-packages", None, AGGREGATOR_OWN_CODE="shop,depot") == checkout
+    assert find_name("d/site-packages", None).name != checkout.name

@@ -19,6 +19,10 @@ from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
+import msgspec
+
+from aggregator.records.record import ErrorRecord
+from aggregator.signature import sign
 from tests.compatibility.sentry_server import SentryServer
 from tests.compatibility.situations import SECTIONS, TASKS, WEB, Situation
 from tests.integration.fake_node import FakeNode
@@ -102,6 +106,8 @@ def count_with_library(situation: Situation, folder: Path) -> int:
         assert SECRET not in node.bytes, f"{situation.title}: the value of a query was sent"
         types = tuple(sorted(each["type"] for each in node.records))
         assert situation.types in ((), types), f"{situation.title}: the errors are {types}"
+        places = tuple(sorted(sign(msgspec.convert(each, ErrorRecord)).where for each in node.records))
+        assert situation.places in ((), places), f"{situation.title}: the errors are in {places}"
         if situation in WEB + TASKS:
             check_log_lines(situation, node)
         return found

@@ -15,6 +15,7 @@ class Situation:
     note: str = ""  # why the libraries differ
     debug: bool = False
     types: tuple[str, ...] = ()  # of the errors, sorted, if they are not obvious
+    places: tuple[str, ...] = ()  # the functions that name the errors, sorted, if they matter
 
 
 ORDER = ("/", "/orders/7?card=4711", "/forbidden", "/missing")
@@ -157,10 +158,43 @@ WORKERS = (
         types=("KeyError", "OSError"),
     ),
 )
+STREAMLIT = (
+    "-m streamlit run streamlit_app.py --server.port {port} --server.address 127.0.0.1 --server.headless true"
+    " --browser.serverAddress 127.0.0.1 --browser.gatherUsageStats false --server.scriptHealthCheckEnabled true"
+)
+OWN_BUGS = (
+    Situation(
+        "A Streamlit script fails",
+        STREAMLIT,
+        requests=("/_stcore/script-health-check",),
+        places=("streamlit_app.draw_revenue",),
+    ),
+    Situation(
+        "Gradio refuses two inputs, and has one bug", "gradio_app.py", places=("gradio_app.describe",)
+    ),
+    Situation(
+        "aiohttp has four broken clients, one bug and one lost backend",
+        "aiohttp_app.py",
+        errors=2,
+        places=("aiohttp_app.order", "aiohttp_app.proxy"),
+    ),
+    Situation(
+        "A Django project that pip has installed has two bugs, and gets a foreign host",
+        "django_installed.py",
+        errors=2,
+        places=("urls.book_return", "urls.print_label"),
+    ),
+    Situation(
+        "A command of that project raises `CommandError`",
+        "django_installed.py nightly",
+        places=("nightly.import_feed",),
+    ),
+)
 SECTIONS = {
     "Programs": PLAIN,
     "Logs": LOGS,
     "Web applications": WEB,
     "Background tasks": TASKS,
     "Workers": WORKERS,
+    "Only the program's own bugs": OWN_BUGS,
 }

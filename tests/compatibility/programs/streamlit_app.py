@@ -1,0 +1,9 @@
+import reporter
+import streamlit
+
+
+def draw_revenue():
+    return {}["quarter"]
+
+
+streamlit.write(draw_revenue())

@@ -12,6 +12,7 @@ Fields = dict[str, Any]
 
 DEPTH = 5  # levels of fields in which a stack trace is searched
 CUT_CHARS = 900  # a shorter line that is no valid JSON was not cut
+LOGURU_ERROR = 40  # the number of its level ERROR
 
 # The first key that a line has counts. A new key goes last, or it would rename errors.
 _LEVEL_KEYS = (
@@ -54,6 +55,7 @@ _JSON_PAIR = re.compile(r'"([\w.@\-]{1,64}+)": ?(?:("(?>(?:[^"\\]++|\\.)*))|(\d{
 # of Python; of JavaScript, Java and .NET; of Go
 _FRAME = re.compile(r'\n(?:[ |]{2,9}File "|[ \t]{1,9}at \S|goroutine \d)')
 _LOCAL = re.compile(r"(?:    |│ )└ |(?:    |\| )-> (?! )|│ │ ")
+_COLOUR = re.compile(r"\x1b\[[0-9;]{0,20}+m")
 _SPEAKER = re.compile(r"^(?:(?:\[[^\]]{1,99}\]:?|\S{1,99}:) ){1,3}(?=(?:time|ts|t|level|lvl|at)=)")
 
 
@@ -142,8 +144,7 @@ def _unquote(value: str) -> str:
 def _translate(fields: Fields) -> Fields:
     """Gives the usual names to the fields of programs that have their own."""
     if "record.level" in fields and isinstance(fields.get("record"), dict):  # loguru
-        record, text = _flatten(fields["record"]), _pick(fields, ("text",))
-        return record | {"stack": text} if record.get("exception") and "\n" in text else record
+        return _translate_loguru(_flatten(fields["record"]), _pick(fields, ("text",)))
     if "s" in fields and "ctx" in fields:  # MongoDB
         details = _flatten({"error": fields.get("attr.error")})
         return {"level": fields["s"], "error": _pick(details, ("error", "error.errmsg")), **fields}
@@ -155,6 +156,23 @@ def _translate(fields: Fields) -> Fields:
     if is_valkey and fields.get("level") == "warning" and is_redis_failure(_pick(fields, ("message",))):
         return fields | {"level": "error"}
     return fields
+
+
+def _translate_loguru(record: Fields, text: str) -> Fields:
+    """The record has no frames. Only `text` has the traceback, in the format and the colours of the sink."""
+    text = _COLOUR.sub("", text)
+    number = record.get("level.no")
+    if (
+        isinstance(number, int)
+        and number >= LOGURU_ERROR
+        and not read_level(_pick(record, ("level.name",)))
+    ):
+        record = record | {"level.name": "error"}  # The program has defined this level.
+    # A format or a patcher may print the traceback itself, and leave the exception out of the record.
+    is_printed = "Traceback " in text and "Traceback " not in _pick(record, ("message",))
+    return (
+        record | {"stack": text} if (record.get("exception") or is_printed) and "\n" in text else record
+    )
 
 
 def _read_fields(fields: Fields) -> LogLine | None:

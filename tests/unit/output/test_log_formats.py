@@ -262,6 +262,21 @@ def test_exception_in_json_has_the_name_of_its_printed_form(printed, fields):
     assert "private" not in remove_locals(line)
 
 
+@pytest.mark.parametrize(
+    ("text", "record"),
+    [
+        (LOGURU["text"], {"exception": None}),
+        (LOGURU["text"].replace("Traceback", "\x1b[33m\x1b[1mTraceback").replace("OSError", "\x1b[31mOSError\x1b[0m"), {}),
+        (LOGURU["text"], {"level": {"name": "OVEN", "no": 45}}),
+    ],
+)  # fmt: skip
+def test_loguru_keeps_a_traceback_that_only_its_text_has(text, record):
+    line = json.dumps({"text": text, "record": LOGURU["record"] | record})
+    assert follow(line) == follow(PYTHON)
+    assert read_failure([line]).trace.raised.type == "OSError"
+    assert "private" not in remove_locals(line) + str(read_failure([line]).trace.lines)
+
+
 def test_title_names_the_exception_that_celery_quotes():
     outer = PYTHON.replace("OSError: no gas", "billiard.einfo.ExceptionWithTraceback: ")
     assert titles(outer, '"""', PYTHON, '"""') == ["OSError: no gas in oven.heat"]

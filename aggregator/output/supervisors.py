@@ -14,11 +14,26 @@ from aggregator.output.wrappers import is_one_program
 
 NEAR_LINES = 40  # between two reports of one failure
 NEAR_ROUNDS = 15  # calls of `fold` between them; `follow` makes one in a second
+STOP_ROUNDS = 45  # torchrun waits 30 seconds for its other ranks before it reports the failure
 FAILURES = 64  # that may still get a report
 FRAMES = 6  # of a worker that hung, that are shown
 
+_NCCL_RANK = r"(?:\[(?:PG|Rank) [^\]]{1,99}+\] {0,2})?"
+_LOST_PEER = (
+    r"DistNetworkError in |\w{1,40} in .{1,300}gloo/.{1,200}(?:Connection (?:closed|reset)|Broken pipe)"
+    rf"|(?:\w{{1,40}} in .{{1,300}}|{_NCCL_RANK}[\w ]{{1,40}} terminated with exception: .{{0,200}})"
+    r"(?:NCCL communicator was aborted|remote process exited|\nncclRemoteError)"
+)
+# The watchdog of NCCL logs these lines in each rank that it ends.
+_NCCL_STOPS = (
+    rf"{_NCCL_RANK}(?:found async exception|.{{0,200}}WorkNCCL\(.{{1,200}} following async exception"
+    r"|(?:failure|Exception \(either an error or timeout\)) detected by watchdog"
+    r"|Some NCCL operations have failed|To avoid data inconsistency|Stack trace of the failed collective)"
+)
+
 # They match `_describe`. `pid` must agree where two reports have it, and only one with `each` may repeat.
 # An `early` one waits for a better one: Celery names the lost task ten seconds after the end of its process.
+# No report follows a `final` one.
 _REPORTS = {
     "gunicorn": (
         r"WORKER TIMEOUT \(pid:(?P<pid>\d{1,9})|Exception in worker process",
@@ -37,9 +52,14 @@ _REPORTS = {
     ),
     "torchrun": (
         r"uncaught$",
-        r"ChildFailedError in ",
-        r"(?P<early>failed \(exitcode: -?\d{1,3}\) local_rank)",
-        r"(?P<each>\w{1,40} in .{1,300}(?:gloo/.{1,200}Connection (?:closed|reset)|NCCL communicator was aborted))",
+        # An exception ends a rank with status 1. Any other end explains the lost connections.
+        r"(?P<final>ChildFailedError in \S{1,40}: \S{1,256} (?:was killed by |failed with status (?!1$)))",
+        r"(?P<early>failed \(exitcode: (?!1\))-?\d{1,3}\) local_rank)",
+        # A rank may close its connections before it prints its own exception.
+        rf"(?P<early>)(?P<each>{_LOST_PEER})",
+        r"(?P<final>ChildFailedError in )",
+        r"(?P<early>failed \(exitcode: 1\) local_rank)",
+        rf"(?P<early>)(?P<each>{_NCCL_STOPS})",
     ),
 }
 _ROLES = {
@@ -62,6 +82,7 @@ class _Report(NamedTuple):
     may_repeat: bool
     has_hung: bool  # its stack trace shows where
     is_early: bool
+    is_final: bool
     finding: Finding
     place: int  # the number of its line, if each finding had one line
     round: int
@@ -118,9 +139,11 @@ class SupervisedFailures:
         if not found or not (role := found.lastgroup):
             return None
         groups = found.groupdict()
-        each, hung, early = (f"{role}_{mark}" in groups for mark in ("each", "hung", "early"))
+        each, hung, early, final = (
+            f"{role}_{mark}" in groups for mark in ("each", "hung", "early", "final")
+        )
         process = groups.get(f"{role}_pid") or (finding.process if finding.trace and not each else "")
-        return _Report(*_ROLES[role], process, each, hung, early, finding, place, self._round)
+        return _Report(*_ROLES[role], process, each, hung, early, final, finding, place, self._round)
 
 
 def _describe(finding: Finding) -> list[str]:
@@ -137,16 +160,22 @@ def _describe(finding: Finding) -> list[str]:
 
 
 def _is_near(earlier: _Report, report: _Report) -> bool:
-    return report.place - earlier.place <= NEAR_LINES and report.round - earlier.round <= NEAR_ROUNDS
+    rounds = STOP_ROUNDS if earlier.supervisor == "torchrun" else NEAR_ROUNDS
+    return report.place - earlier.place <= NEAR_LINES and report.round - earlier.round <= rounds
 
 
 def _belongs(report: _Report, failure: list[_Report]) -> bool:
     return (
         failure[0].supervisor == report.supervisor
         and _is_near(failure[-1], report)
+        and not failure[-1].is_final
         and (
             all(each.rank != report.rank for each in failure)
             or (report.may_repeat and any(each.rank < report.rank for each in failure))
+            or (
+                report.may_repeat
+                and all(each.finding.source != report.finding.source for each in failure)
+            )
         )
         and len({each.process for each in (*failure, report)} - {""}) <= 1
         and any(is_one_program(each.finding.source, report.finding.source) for each in failure)

@@ -8,7 +8,7 @@ from aggregator.output.raised import AT, BEFORE, Frame
 # Node prints this between the frames of an error and those of the code that passed it on.
 EMITTED = "Emitted 'error' event "
 _IN_JAVASCRIPT = re.compile(
-    r"^\s{1,40}at (?:async )?(?:(?P<function>[^()]{1,256}) \()?(?:file://)?(?P<file>[^()]{1,1024})"
+    r"^\s{1,40}at (?P<waits>async )?(?:(?P<function>[^()]{1,256}) \()?(?:file://)?(?P<file>[^()]{1,1024})"
     r":(?P<line>\d{1,9}):(?P<column>\d{1,9})\)?(?: \{)?$"
 )
 _SHOWN = re.compile(r"^(?:file://)?(?P<file>/.{1,1024}):(?P<line>\d{1,9})$")
@@ -22,7 +22,9 @@ def read_frame(line: str) -> Frame | None:
         return None
     # "?" as SDKs of Sentry write it
     function = _ALIAS.sub("", found["function"] or "?").replace("<anonymous>", "?")
-    return Frame(function, "", found["file"], int(found["line"]), column=int(found["column"]))
+    # Column 1 marks a top level that starts a program without waiting for it; see `signature.top_level`.
+    column = 0 if found["waits"] and found["column"] == "1" and function == "?" else int(found["column"])
+    return Frame(function, "", found["file"], int(found["line"]), column=column)
 
 
 def find_shown_line(lines: list[str]) -> list[Frame]:

@@ -17,6 +17,7 @@ from aggregator.signature.s1 import (
     template_of,
     type_of,
 )
+from aggregator.signature.top_level import without_top_level
 from aggregator.signature.wrappers import with_worker_frames
 from aggregator.steps import finish
 
@@ -84,10 +85,12 @@ def _explain_frames(record: ErrorRecord) -> list[Step]:
         return [Step("frame", "none")]
     exception = record.exceptions[index]
     steps = [Step("location", f"from {type_of(exception)}")]
-    for frame in exception.frames:
+    start = len(exception.frames) - len(without_top_level(exception.frames))
+    for number, frame in enumerate(exception.frames):
         place = place_of(frame)
         name = f"{place.module}.{place.function or frame.function}"
-        steps.append(Step("frame", f"{name}: {_explain_place(place, path)}"))
+        why = "only starts the program" if number < start else _explain_place(place, path)
+        steps.append(Step("frame", f"{name}: {why}"))
     return steps
 
 

@@ -2,12 +2,17 @@
 
 `node --enable-source-maps` restores files and most functions. It does not restore classes, `async` functions, or the
 variables in a message: `at n.total (src/invoice.ts:4:39)`. There the signature leaves such names out. Without a source
-map they stay, because nothing else tells the places in a bundle apart.
+map they stay in a bundle for Node.js, because nothing else tells its places apart.
+
+Browsers apply no source maps, so the signature leaves out all short names in a bundle for them. The message, the
+remaining names and the number of frames tell its errors apart.
 """
 
 import re
+from collections.abc import Iterable
 
 from aggregator.records.record import Frame
+from aggregator.signature.generated import find_bundle_hash
 
 COMPILED = (".ts", ".tsx", ".mts", ".cts", ".jsx", ".vue", ".svelte")
 SCRIPTS = (".js", ".mjs", ".cjs")
@@ -21,6 +26,10 @@ _WORDS = frozenset(
 )
 _BUILT = re.compile(r"\Ahttps?:|(?:\A|/)(?:dist|build|out|assets|\.next|node_modules)/|\.min\.js\Z")
 _SOURCES = re.compile(r"(?:\A|(?<!/usr)/)src/")
+_SERVED = re.compile(r"\A(?:https?|app|capacitor|ionic):|(?:\A|/)(?:assets|static|public)/")
+_TIMER = re.compile(r"\A(?:Timeout|Immediate)\.(?!_on)([\w$]{1,200}+)(?: \[as _on\w{1,9}\])?\Z")
+_NAME = re.compile(r"(?<![\w$\[])[\w$]++")  # It skips the keyword in `fu [as render]`.
+_OWNERS = re.compile(r"(?<![^ ])(?:\?\.)++")
 _KEYWORD = re.compile(r"\A(?:async |new )?")
 _VARIABLE = re.compile(r"(?<![\w$.\"])[\w$]{1,3}+(?![\w$])")
 # The code that V8 quotes in its messages.
@@ -29,6 +38,7 @@ _CODE = re.compile(
     r"|\ACannot destructure (?:property '[^']{1,99}' of )?'([^']{1,200})'"
     r"|\ACannot access '([^']{1,3})' before|\AClass constructor (\S{1,3}) cannot|#<([\w$]{1,3})>"
 )
+_CODE_OF_FIREFOX = re.compile(r"\A(\S{1,200}+) is (?:undefined|null)\Z")
 
 
 def is_short(name: str) -> bool:
@@ -53,6 +63,39 @@ def is_minified(frame: Frame) -> bool:
     return frame.column > LONG_LINE or is_one_line or file.endswith(".min.js")
 
 
+def find_bundles(frames: Iterable[Frame]) -> set[str]:
+    """The files of these frames that are minified builds for a browser. One frame decides for its whole file."""
+    return {
+        frame.file
+        for frame in frames
+        if ".js" in frame.file or ".mjs" in frame.file
+        if _is_bundle(frame)
+    }
+
+
+def _is_bundle(frame: Frame) -> bool:
+    if is_source(frame.file) or "-extension:" in frame.file or "/node_modules/" in frame.file:
+        return False
+    is_served = bool(_SERVED.search(frame.file))
+    if find_bundle_hash(frame.file):
+        return is_served or is_minified(frame)
+    return is_served and is_minified(frame)
+
+
+def is_generated(name: str) -> bool:
+    """In a bundle, even `on` and `id` may be the names of a minifier."""
+    return (len(name) <= 2 and not name.isdecimal()) or is_short(name)
+
+
+def without_short_names(function: str) -> str:
+    """`total` for `n.total`, and `?` for `fu`, if the function is in a bundle."""
+    parts = (
+        _NAME.sub(lambda name: "?" if is_generated(name[0]) else name[0], each)
+        for each in function.split(" [as ")
+    )
+    return _OWNERS.sub("", " [as ".join(parts))
+
+
 def has_lost_name(frame: Frame) -> bool:
     return is_source(frame.file) and is_short(_split(frame.function)[-1])
 
@@ -64,6 +107,9 @@ def _split(function: str) -> list[str]:
 def stable_function(function: str, file: str) -> str:
     """`total` for `n.total`, and `?` for `async o`. A script that may have run as it is loses only the class."""
     has_map = is_source(file)
+    # A loop calls its function directly for the first job, and through a timer for the later jobs.
+    if (timer := _TIMER.match(function)) and (has_map or file.endswith(SCRIPTS)):
+        function = timer[1]
     if not has_map and (not file.endswith(SCRIPTS) or _BUILT.search(file)):
         return function
     *owners, name = parts = _split(function)
@@ -72,14 +118,18 @@ def stable_function(function: str, file: str) -> str:
     return function if kept == parts else ".".join(kept)
 
 
-def stable_message(message: str, frame: Frame) -> str:
-    """`_.pay is not a function` for `e.pay is not a function`, unless the source line of `frame` has that code."""
-    found = _CODE.search(message, 0, MESSAGE_CHARS) if is_source(frame.file) else None
+def stable_message(message: str, frame: Frame, is_bundle: bool = False) -> str:
+    """`_.pay is not a function` for `e.pay is not a function`, unless a person wrote that code in `frame`."""
+    found = _CODE.search(message, 0, MESSAGE_CHARS) if is_bundle or is_source(frame.file) else None
+    if is_bundle and not found:
+        found = _CODE_OF_FIREFOX.match(message)
     if not found:
         return message
     start, end = found.span(found.lastindex or 0)
     written = _VARIABLE.findall(frame.source) if message[start:end] in frame.source else []
-    code = _VARIABLE.sub(
-        lambda name: "_" if is_short(name[0]) and name[0] not in written else name[0], message[start:end]
-    )
+
+    def is_unstable(name: str) -> bool:
+        return is_generated(name) if is_bundle else is_short(name) and name not in written
+
+    code = _VARIABLE.sub(lambda name: "_" if is_unstable(name[0]) else name[0], message[start:end])
     return message[:start] + code + message[end:]

@@ -36,6 +36,7 @@ from aggregator.signature.frames import APP, NOWHERE, Place, choose_cycle, choos
 from aggregator.signature.message import READ, make_template
 from aggregator.signature.source import has_format, replace_words
 from aggregator.signature.title import make_title, name_file, name_place
+from aggregator.signature.top_level import without_top_level
 from aggregator.signature.wrappers import find_telling, unwrap_celery, with_worker_frames
 from aggregator.steps import Slowly, finish
 
@@ -50,6 +51,10 @@ _KEY = re.compile(r"'.{1,64}'", re.DOTALL)
 _SYNTAX_ERRORS = ("SyntaxError", "IndentationError", "TabError")
 _SYNTAX_PLACE = re.compile(r" \(([^<>()]{1,200}), line \d{1,9}\)\Z")
 _LONG_NUMBER = re.compile(r"(?=[a-f]{0,8}\d)[0-9a-f]{6,}+|\d{3,}+")
+# Java adds the value to the packages and classes of the enum. The value may have any characters.
+_ENUM_VALUE = re.compile(
+    r"(No enum constant (?:[a-z_][\w$]{0,99}+\.){0,30}+(?:[A-Z][\w$]{0,99}+\.){0,9}+)(?<=\.)(?:[^\n\"']|'(?=\w))*+"
+)
 _OVERFLOW_TYPES = ("StackOverflowError", "StackOverflowException")
 _OVERFLOW_TEXTS = (
     "Maximum call stack size",
@@ -227,9 +232,9 @@ def _describe_chain(record: ErrorRecord, chain: Chain) -> Slowly[Description]:
         lines += _describe_subject(record.exceptions[index], record.message_of(index))
         if index != root:
             raised = _last_place(_path_of(record, index))
-            lines.append(("raised in", f"{raised.module} {raised.function}"))
+            lines.append(("raised in", _write_places(record, index, [raised])[0]))
     lines += [("context", types[index]) for index in chain.contexts]
-    lines += [("frame", f"{place.module} {place.function}") for place in path]
+    lines += [("frame", text) for text in _write_places(record, root, path)] if path else []
     if path and path[-1].function.endswith("?"):
         lines += _describe_column(record.exceptions[root], path[-1])
     members: list[Description] = []
@@ -247,6 +252,20 @@ def _describe_chain(record: ErrorRecord, chain: Chain) -> Slowly[Description]:
         if missing := find_missing(exception.type, record.message_of(index), exception.frames):
             return Description(lines, place, missing)
     return Description(lines, place, None)
+
+
+def _write_places(record: ErrorRecord, index: int, path: list[Place]) -> list[str]:
+    """The places of `exceptions[index]` as they are hashed: without the names that change with each browser build."""
+    frames = record.exceptions[index].frames
+    bundles = minified.find_bundles(frames)
+    in_bundle = {place_of(frame) for frame in frames if frame.file in bundles}
+    functions = [
+        minified.without_short_names(place.function) if place in in_bundle else place.function
+        for place in path
+    ]
+    texts = [f"{place.module} {function}" for place, function in zip(path, functions, strict=True)]
+    # The frames of a stack overflow were sorted by the names that are now gone.
+    return sorted(texts) if bundles and _is_overflow(record, index) else texts
 
 
 def describe_status(record: ErrorRecord, index: int) -> Lines:
@@ -317,10 +336,15 @@ def raised_at(record: ErrorRecord, start: int = 0) -> tuple[int, Frame | None]:
 
 def _path_of(record: ErrorRecord, index: int) -> list[Place]:
     exception = record.exceptions[index]
-    places = [place_of(frame) for frame in exception.frames]
-    if exception.type.endswith(_OVERFLOW_TYPES) or record.message_of(index).startswith(_OVERFLOW_TEXTS):
+    places = [place_of(frame) for frame in without_top_level(exception.frames)]
+    if _is_overflow(record, index):
         return choose_cycle(places)
     return choose_path(places, is_recursion=exception.type in ("RecursionError", "SystemStackError"))
+
+
+def _is_overflow(record: ErrorRecord, index: int) -> bool:
+    kind, message = record.exceptions[index].type, record.message_of(index)
+    return kind.endswith(_OVERFLOW_TYPES) or message.startswith(_OVERFLOW_TEXTS)
 
 
 def _last_place(path: list[Place]) -> Place:
@@ -331,6 +355,8 @@ def type_of(exception: ExceptionInfo) -> str:
     """The name of the type and its package. The module is left out, because types move within a package."""
     name = exception.type.replace("<locals>.", "")
     if minified.is_short(name) and any(minified.is_source(each.file) for each in exception.frames):
+        return "Error"
+    if minified.is_generated(name) and minified.find_bundles(exception.frames):
         return "Error"
     package = exception.module.partition(".")[0]
     if not package and "." in name:
@@ -359,8 +385,11 @@ def _without_values(record: ErrorRecord, index: int, placeholder: str) -> str:
     message = normalize("NFC", record.message_of(index))
     if command := find_command(message):
         return command.message
+    if "No enum constant " in message:
+        message = _ENUM_VALUE.sub(rf"\g<1>{placeholder}", message)
     frame = _last_frame(record, index)
-    message = minified.stable_message(message, frame)
+    is_bundle = bool(frame.file) and frame.file in minified.find_bundles(record.exceptions[index].frames)
+    message = minified.stable_message(message, frame, is_bundle)
     if not frame.source or place_of(frame).rank != APP or not has_format(frame.source):
         return message
     # Programs redact before they send, and SDKs do not. Both must get one name.

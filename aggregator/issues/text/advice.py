@@ -9,7 +9,7 @@ SOURCE_MAPS = (
     "Build with source maps, and run `node --enable-source-maps`."
 )
 KEEP_NAMES = (
-    "This stack trace is minified, so each build may give the error a new name. "
+    "This stack trace is minified, so two bugs with the same message may count as one error. "
     "Let your bundler keep the names of functions."
 )
 DEDUPE = "The SDK drops equal errors in a row. For exact counts, turn off its `Dedupe` integration."

@@ -27,6 +27,7 @@ FEATURES = {
     "verdicts": "outages of CI, and the newer rules for flaky and broken tests",
     "rounds": "further rounds on a draft, approvals of a diff, and reverts",
     "occurrences": "searches for single occurrences",
+    "extensions": "which errors a browser extension raised",
 }
 
 

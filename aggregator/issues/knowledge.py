@@ -13,6 +13,7 @@ from aggregator.counts.summary import Brief
 from aggregator.counts.tally import OTHER, ServiceFilter, Total, combine
 from aggregator.issues.due.periods import total_after, total_during
 from aggregator.issues.life.releases import earliest_release, find_spans
+from aggregator.signature.cause import is_extension_cause
 from aggregator.state import FactKey, IssueState, SharedState, canonical, generation_of, joined, kinds
 from aggregator.state.closing import Closing
 from aggregator.state.cover import Cover
@@ -151,6 +152,17 @@ def possible_facets(
                     return None
                 facets.update(some)
     return facets
+
+
+def has_only_extension_errors(signatures: Sequence[str], known: Knowledge) -> bool:
+    """Whether browser extensions raised all these errors. It needs no disk.
+
+    One marked count is enough for a signature, because older nodes count the same error without the mark.
+    """
+    errors = map(known.ledger.summaries.get, signatures)
+    return bool(signatures) and all(
+        error and any(is_extension_cause(kind.cause) for kind in error.windows) for error in errors
+    )
 
 
 def known_outline(

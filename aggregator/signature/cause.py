@@ -6,7 +6,11 @@ A signature contains the callers and masks the host. A cause does the opposite. 
 2. a full disk
 3. the type, masked message and function of the innermost exception
 
-Only a hash of it is shared. Like a signature, it is made of redacted text, so a sample has the cause of its record.
+An error of a browser extension shares its cause with no other error. Its hash has a mark, by which every node knows
+from the counts alone that the error gets no issue. Older nodes store and forward that hash like any other.
+
+Only a hash of a cause is shared. Like a signature, it is made of redacted text, so a sample has the cause of its
+record.
 """
 
 import re
@@ -14,9 +18,11 @@ from typing import NamedTuple
 
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_text
+from aggregator.signature.extensions import is_from_extension
 from aggregator.signature.frames import place_of
 from aggregator.signature.s1 import (
     CI_FINGERPRINT,
+    describe,
     describe_status,
     digest,
     find_chain,
@@ -28,6 +34,7 @@ from aggregator.steps import Slowly
 
 JOB_FINGERPRINT = "scheduled-job"  # its first part. A missed run has no known cause
 HASH_BYTES = 8
+EXTENSION_MARK = "ee"  # It stands before the usual digits, so no other hash has this length.
 READ = 600  # characters of a message
 EXCEPTIONS = 6  # of a chain
 
@@ -70,7 +77,7 @@ _LOOPBACK = ("127.0.0.1", "::1")
 
 
 class Cause(NamedTuple):
-    hash: str = ""  # 16 hex digits; empty: no other error can share it
+    hash: str = ""  # 16 hex digits, or 18 with a mark; empty: no other error can share it
     text: str = ""  # for people; empty: the title of the error says it best
 
 
@@ -79,6 +86,9 @@ def find_cause(record: ErrorRecord) -> Slowly[Cause]:
     # A runner shares neither disk nor host with the fleet.
     if record.fingerprint[:1] in ([CI_FINGERPRINT], [JOB_FINGERPRINT]):
         return Cause()
+    if is_from_extension(record):
+        lines = (yield from describe(record)).lines
+        return Cause(EXTENSION_MARK + digest([text for _, text in lines], HASH_BYTES))
     root, indexes = 0, [0]
     if record.exceptions:
         chain = find_chain(record.exceptions)
@@ -92,6 +102,10 @@ def find_cause(record: ErrorRecord) -> Slowly[Cause]:
             return Cause(digest([text], HASH_BYTES), text)
     yield
     return Cause(_hash_exception(record, root))
+
+
+def is_extension_cause(cause: str) -> bool:
+    return len(cause) == len(EXTENSION_MARK) + 2 * HASH_BYTES and cause.startswith(EXTENSION_MARK)
 
 
 def _describe_failure(kind: str, message: str) -> str:

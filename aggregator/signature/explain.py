@@ -2,8 +2,10 @@
 
 from typing import NamedTuple
 
+from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_text
+from aggregator.signature.extensions import is_from_extension
 from aggregator.signature.frames import Place, place_of
 from aggregator.signature.message import READ, replaced_values
 from aggregator.signature.s1 import (
@@ -49,6 +51,8 @@ def explain(record: ErrorRecord) -> Explanation:
     steps += [Step("hashed", f"{label}: {text}") for label, text in described.lines]
     if described.missing:
         steps.append(Step("missing", f"{described.missing.kind} {described.missing.name}"))
+    if is_from_extension(record):
+        steps.append(Step("origin", Reason.BROWSER_EXTENSION.value))
     if record.fingerprint:
         steps.append(Step("fingerprint", ", ".join(redact_text(part) for part in record.fingerprint)))
     return Explanation(steps + _list_names(signed), signed)

@@ -7,7 +7,8 @@ A group is due when its occurrences within the lookback reach its threshold. Fro
 pending. It stays due until it is filed, muted or dropped, even after all its counts have left the lookback. A refiled
 group is due however rarely it occurs. If all counts have left the lookback, those of the history are used.
 
-Rules may exclude occurrences, or give them another threshold (see `thresholds`).
+Rules may exclude occurrences, or give them another threshold (see `thresholds`). An error that a browser extension
+raised is due only if it was refiled.
 
 An error that ended its program counts its history, too, because a job may run only once a week. An error that an outage
 covers is not due. The outage is, under a name of its own (see `outages`).

@@ -17,6 +17,7 @@ from aggregator.issues.knowledge import (
     brief_of,
     count_by_window,
     first_release,
+    has_only_extension_errors,
     signatures_of,
 )
 from aggregator.issues.life.endings import Ending, Evidence, Progress, judge_return, last_seen
@@ -52,6 +53,8 @@ class ErrorIssue(IssueKind):
         group, repository, known, counts = subject
         signatures = signatures_of(group, known)
         is_refiled = generation_of(known.shared, group, repository) > 0
+        if not is_refiled and has_only_extension_errors(signatures, known):
+            return Reason.BROWSER_EXTENSION
         dropped_at = _dropped_at(known.shared, group, is_refiled)
         # A rule also holds for an error that was due before, or that an older node has made due.
         is_pending = was_due and not is_ruled(signatures, known, counts)

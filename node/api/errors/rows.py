@@ -15,7 +15,7 @@ from aggregator.counts.summary import Brief
 from aggregator.counts.trend import UNNAMED, Bins, Part, Scope, most_frequent
 from aggregator.issues.due.thresholds import Threshold, find_thresholds, is_ruled
 from aggregator.issues.due.verdict import Verdict
-from aggregator.issues.knowledge import known_brief, signatures_of
+from aggregator.issues.knowledge import has_only_extension_errors, known_brief, signatures_of
 from aggregator.issues.life.filed import is_closed
 from aggregator.issues.triage.lookups import find_assignees, find_log
 from aggregator.reason import Reason
@@ -93,6 +93,7 @@ class RowBuilder:
             if group not in standings:
                 is_rare = entry.group not in notable and entry.signature in self._known.ledger
                 is_rare = is_rare and not is_ruled([entry.signature], self._known)
+                is_rare = is_rare and not has_only_extension_errors([entry.signature], self._known)
                 verdicts = (
                     [self._index.judge_rare(group)] if is_rare else (yield from self._index.judge(group))
                 )

@@ -20,6 +20,7 @@ UNITS = (("d", 86_400), ("h", 3_600), ("min", 60))
 SHORT_REASONS = {
     Reason.DUE.name: "due",
     Reason.EXCLUDED.name: "no issue",
+    Reason.BROWSER_EXTENSION.name: "extension",
     Reason.FILING_OFF.name: "issues off",
     Reason.NO_ROUTE.name: "no repository",
     Reason.NO_FILER.name: "no machine",
@@ -273,7 +274,7 @@ def _is_quiet(row: ErrorRow) -> bool:
 
 def threshold_text(row: ErrorRow) -> str:
     """Follows a count. A light node knows no threshold."""
-    if not row.threshold or row.reason == Reason.EXCLUDED.name:
+    if not row.threshold or row.reason in (Reason.EXCLUDED.name, Reason.BROWSER_EXTENSION.name):
         return ""
     without = f", but rules leave out {row.excluded:,}" if row.excluded else ""
     return f"; threshold {row.threshold:,}{without}"

@@ -30,6 +30,7 @@ from aggregator.records.severity import severity_of
 from aggregator.redact import redact_text, redact_value
 from aggregator.signature import Signed, sign
 from aggregator.signature import explain as explain_steps
+from aggregator.signature.extensions import is_from_extension
 from aggregator.state.rules import Rules
 from aggregator.steps import finish
 from aggregator.text import how_often
@@ -255,6 +256,8 @@ def preview_record(
     )
     if rules.excludes(facet):
         plan = replace(plan, action="", state="new", reason=Reason.EXCLUDED.name)
+    elif is_from_extension(record):
+        plan = replace(plan, action="", state="new", reason=Reason.BROWSER_EXTENSION.name)
     redacted = redact_value(msgspec.to_builtins(record))
     return Answer(
         Previewed(signature=signed.name, record=redacted, issue=plan), lambda _: planned_text(plan)

@@ -27,7 +27,6 @@ _WORDS = frozenset(
 _BUILT = re.compile(r"\Ahttps?:|(?:\A|/)(?:dist|build|out|assets|\.next|node_modules)/|\.min\.js\Z")
 _SOURCES = re.compile(r"(?:\A|(?<!/usr)/)src/")
 _SERVED = re.compile(r"\A(?:https?|app|capacitor|ionic):|(?:\A|/)(?:assets|static|public)/")
-_TIMER = re.compile(r"\A(?:Timeout|Immediate)\.(?!_on)([\w$]{1,200}+)(?: \[as _on\w{1,9}\])?\Z")
 _NAME = re.compile(r"(?<![\w$\[])[\w$]++")  # It skips the keyword in `fu [as render]`.
 _OWNERS = re.compile(r"(?<![^ ])(?:\?\.)++")
 _KEYWORD = re.compile(r"\A(?:async |new )?")
@@ -107,9 +106,6 @@ def _split(function: str) -> list[str]:
 def stable_function(function: str, file: str) -> str:
     """`total` for `n.total`, and `?` for `async o`. A script that may have run as it is loses only the class."""
     has_map = is_source(file)
-    # A loop calls its function directly for the first job, and through a timer for the later jobs.
-    if (timer := _TIMER.match(function)) and (has_map or file.endswith(SCRIPTS)):
-        function = timer[1]
     if not has_map and (not file.endswith(SCRIPTS) or _BUILT.search(file)):
         return function
     *owners, name = parts = _split(function)

@@ -13,6 +13,7 @@ import trio
 from aggregator.upgrade.names import serve_old_names
 from node.clock import Clock, SystemClock
 from node.cluster import fleet_file
+from node.cluster.libp2p_install import require_libp2p
 from node.cluster.unattended import Joiner, find_sources
 from node.config import ConfigError, Loaded, places
 from node.config.live import LiveSettings
@@ -109,6 +110,7 @@ def load_role(
     if fleet.light if fleet else joiner.expects_light:
         from node.roles.light import run_role
     else:
+        require_libp2p()
         from node.roles.full import run_role
     return run_role
 

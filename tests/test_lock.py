@@ -7,7 +7,7 @@ from pathlib import Path
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
-from tools.requirements import UNUSED
+from tools.requirements import name_of, select
 
 ROOT = Path(__file__).parent.parent
 LOCK = (ROOT / "requirements.lock").read_text()
@@ -40,4 +40,5 @@ def test_locked_packages_have_a_hash_and_no_address_or_path() -> None:
 
 
 def test_uv_leaves_out_only_what_make_leaves_out() -> None:
-    assert set((ROOT / "tools/uv-excludes.txt").read_text().splitlines()[1:]) <= UNUSED["libp2p"]
+    excluded = set((ROOT / "tools/uv-excludes.txt").read_text().splitlines()[1:])
+    assert excluded <= set(map(name_of, LOCK.splitlines())) - set(map(name_of, select([])))

@@ -12,23 +12,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 ROOT = Path(__file__).parents[1]
-# What these packages require, but a node never imports: see node/cluster/slim_libp2p.py.
-UNUSED = {
-    "libp2p": {
-        "aioquic",
-        "cbor2",
-        "coincurve",
-        "fastecdsa",
-        "grpcio",
-        "miniupnpc",
-        "mypy-protobuf",
-        "rpcudp",
-        "trio-websocket",
-        "types-requests",
-        "zeroconf",
-    },
-    "multiaddr": {"dnspython"},
-}
+# A node never imports these packages: see node/cluster/slim_libp2p.py.
+UNUSED = {"dnspython"}
 
 
 def name_of(requirement: str) -> str:
@@ -44,8 +29,8 @@ def select(extras: Sequence[str]) -> list[str]:
     users = [(name_of(entry), entry.partition("# via")[2].split()) for entry in entries]
     needed = list(map(name_of, direct))
     for user in needed:  # the list grows
-        required = {name for name, via in users if user in via}
-        needed += required.difference(needed, UNUSED.get(user, ()))
+        if user != "libp2p":  # pyproject.toml lists the dependencies of libp2p that a node needs
+            needed += {name for name, via in users if user in via}.difference(needed, UNUSED)
     return [entry for entry in entries if name_of(entry) in needed]
 
 

@@ -5,7 +5,7 @@ set -eu
 root=$(dirname "$0")/..
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-sh "$root/tools/locked.sh" "$1" 'node mcp' wheel --wheel-dir "$2"
+sh "$root/tools/locked.sh" "$1" 'node libp2p mcp' wheel --wheel-dir "$2"
 # Build from a copy, because setuptools leaves files beside the source.
 (cd "$root" && cp -RL aggregator node pyproject.toml README.md NOTICES.md "$work")
 grep == "$root/requirements.lock" | tr -d '\\' >"$work/constraints.txt"

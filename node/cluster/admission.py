@@ -30,6 +30,7 @@ from node.cluster.join import (
     draft_fleet,
     membership_for,
 )
+from node.cluster.libp2p_install import require_libp2p
 from node.config.values import is_seed, split_peer
 from node.identity import Identity, verify, verify_key
 
@@ -65,7 +66,7 @@ async def ask_fleet(
 ) -> tuple[FleetFile, list[Tested]]:
     """The new fleet file, whose membership has no sig if nobody admits the node now, and the tested addresses.
 
-    Raises `IdentityError` if the fleet refuses the node.
+    Raises `IdentityError` if the fleet refuses the node, and `SetupError` if a full node lacks libp2p.
     """
     others = [each for each in token.addresses if not each.endswith(node.peer)]
     file = draft_fleet(token, membership_for(node, token, before), others, before)
@@ -74,6 +75,7 @@ async def ask_fleet(
 
         file, tested = await call_full_nodes(file, node)
     else:
+        require_libp2p()
         tested = await test_addresses(token, node)
         if not file.member.signature:
             strangers: set[str] = set()

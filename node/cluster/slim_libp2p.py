@@ -2,7 +2,7 @@
 
 A node uses TCP, Noise, yamux, gossipsub and Ed25519 keys. But libp2p imports all its transports and ciphers at once.
 They take memory, and some need a compiler or do not build on every Python. So placeholders take the place of those
-modules, and our own installations leave out their dependencies (tools/requirements.py).
+modules, and our own installations leave out their dependencies (pyproject.toml lists the remaining ones).
 
 A placeholder can be imported, caught and named in a type. Calling it raises `NotImplementedError`.
 """

@@ -11,10 +11,12 @@ from aggregator.times import DAY, read_duration
 from node import identity
 from node.api.client import Unreachable, connect
 from node.cli.command import PROBLEM, Answer, Cli, Problem, Usage, become_owner
+from node.cli.fleet.role import why_file_is_not_full
 from node.cli.settings.config import target
 from node.cli.tables import fields
 from node.cluster import fleet_file
 from node.cluster.join import make_fleet
+from node.cluster.libp2p_install import require_libp2p
 from node.config.edit import replace, sample
 from node.config.load import SYSTEM_FILE, SYSTEM_RUNTIME, may_create, service_user
 from node.identity import MARKER_KEY
@@ -46,6 +48,8 @@ def init(cli: Cli, name: str = "", window: str = "") -> Answer:
     """Create what is missing. Existing files stay as they are."""
     cli = cli.for_writing()
     directory, config = cli.places.directory, target(cli)
+    if not why_file_is_not_full(cli):
+        require_libp2p()
     become_owner(directory)
     seconds = parse_window(window) if window else int(cli.loaded.config.bundle.window)
     missing = find_missing(directory, config)

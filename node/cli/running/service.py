@@ -9,6 +9,7 @@ from pathlib import Path
 from aggregator.client.unit_choice import DROP_IN, WATCHER, is_any_enabled
 from node.cli.command import Answer, Cli, Problem
 from node.cli.running.units import UNITS, fill_unit, find_folder, run_program, systemctl
+from node.cluster.libp2p_install import require_libp2p
 from node.config.edit import sample
 from node.config.load import SYSTEM_FILE
 
@@ -19,8 +20,11 @@ CONF = "error-aggregator.conf"
 
 
 def install(cli: Cli, user: bool = False) -> Answer:
-    if find_spec("libp2p") is None:  # the service could never start; `__main__` names the extra
-        raise ModuleNotFoundError("No module named 'libp2p'")
+    if (
+        find_spec("multiaddr") is None
+    ):  # The service could never start. `__main__` names the missing extra.
+        raise ModuleNotFoundError("No module named 'multiaddr'")
+    require_libp2p()
     if not user:
         _require_root()
         for path in (Path(sys.executable), Path(sys.executable).resolve(), UNITS.resolve()):

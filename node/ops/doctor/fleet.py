@@ -15,6 +15,7 @@ from aggregator.notify.routing import chat_of, destination_of
 from node.api.fleet.health import NOBODY_ANSWERS, OFFLINE
 from node.api.schemas.status import Finding
 from node.cluster.fleet_file import NODE_KEY, load_fleet
+from node.cluster.libp2p_install import find_libp2p_problem, make_install_command
 from node.identity import IdentityError, load
 from node.notify import find_targets
 from node.ops.doctor.case import OK, Case, ok, problem, unknown
@@ -135,6 +136,8 @@ async def check_connections(case: Case) -> list[Finding]:
         return [ok("machines", "all other machines have stopped or left")]
     addresses = node.addresses if node else [*case.config.network.seeds, *fleet.seeds]
     others = [each for each in addresses if not each.endswith(identity.peer)]
+    if others and find_libp2p_problem():
+        return [unknown("machines", "cannot be contacted without libp2p")]
     if others:
         from node.cluster.network import test_address  # takes a second
 
@@ -149,6 +152,11 @@ async def check_connections(case: Case) -> list[Finding]:
     if node and node.light_machines:
         return []  # `check_second_node` reports this case
     return [ok("machines", "no other machine has joined yet (aggregator invite)")]
+
+
+def check_libp2p(_case: Case) -> Finding | None:
+    found = find_libp2p_problem()
+    return problem("libp2p", found, make_install_command()) if found else None
 
 
 def check_size(connected: int, others: int) -> list[Finding]:

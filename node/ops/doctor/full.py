@@ -12,6 +12,7 @@ CHECKS: Checks = {
     "route": github.check_routes,
     "clock": fleet.check_clock,
     "key": fleet.check_key,
+    "libp2p": fleet.check_libp2p,
     "machines": fleet.check_machines,
     "notify": fleet.check_notify,
     "pulls": check_pulls,

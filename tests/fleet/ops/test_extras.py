@@ -16,8 +16,8 @@ from ruamel.yaml import YAML
 
 from aggregator.ci.template import make_template
 from tests.fleet.filing_node import BY_HAND, FilingNode
-from tests.fleet.founding import reserve
-from tests.fleet.harness import PATIENCE, ROOT, environment_in
+from tests.fleet.founding import CONFIG, HOST, cli, listening, reserve
+from tests.fleet.harness import PATIENCE, ROOT, DaemonProcess, environment_in
 from tests.fleet.shop import eventually
 from tests.fleet.wheels import build_project, link_dependencies
 from tests.fleet.workflows import Workflows, failing
@@ -89,7 +89,7 @@ def user(tmp_path, wheel):
 
 def test_every_extra_for_users_has_a_test_here():
     extras = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["optional-dependencies"]
-    assert extras.keys() - {"dev", "fuzz"} == {"ci", "mcp", "node"}
+    assert extras.keys() - {"dev", "fuzz"} == {"ci", "libp2p", "mcp", "node"}
 
 
 def test_without_an_extra_errors_are_reported_and_other_commands_name_their_extra(user, tmp_path):
@@ -143,7 +143,7 @@ def test_steps_of_the_template_turn_a_failed_run_into_an_issue(user, wheel, shop
 
 
 def test_extra_node_counts_an_error_files_it_and_serves_the_page(user, shop, tmp_path):
-    user.install("[node]")
+    user.install("[node]" if sys.version_info < (3, 14) else "[node,libp2p]")
     user.run(f'python -c "{IMPORT_ALL}"')
     node = FilingNode(tmp_path, shop, BY_HAND)
     command = str(user.programs / "aggregator")
@@ -171,6 +171,32 @@ def test_extra_node_counts_an_error_files_it_and_serves_the_page(user, shop, tmp
         assert (tmp_path / "state/web.key").exists()
     user.run("aggregator init", AGGREGATOR_NODE_DIRECTORY=str(tmp_path / "new"))
     assert "mcp]" in user.run("aggregator mcp", status=1)
+
+
+def test_commands_print_how_to_add_libp2p_and_that_works_without_pip(user, tmp_path):
+    user.install("[node]")
+    if sys.version_info < (3, 14):  # The extra includes libp2p only on these versions.
+        user.run("pip uninstall --yes libp2p")
+    config = tmp_path / ".config/error-aggregator/config.toml"
+    config.parent.mkdir(parents=True)
+    config.write_text(CONFIG.format(directory=tmp_path) + listening(0))
+    with ExitStack() as stack:
+        port = reserve(stack)
+        first = DaemonProcess(tmp_path / "first", listening(port), config=CONFIG)
+        cli(first.directory, "init")
+        stack.enter_context(first)
+        invitation = cli(first.directory, "invite", "--address", f"{HOST}:{port}", "--allow-loopback")
+        (tmp_path / "invitation").write_text(invitation)
+        verbs = ("init", "join < invitation", "node", "units install --user")
+        answers = [user.run(f"aggregator {verb}", status=1) for verb in verbs]
+        assert not [each for each in answers if "Traceback" in each]
+        (command,) = {each.splitlines()[-1].strip() for each in answers}
+        assert f"To fix it: {command}\n" in user.run("aggregator doctor --offline", status=1)
+
+        user.run(command)
+        assert "has joined" in user.run("aggregator join < invitation")
+        assert (tmp_path / "state/fleet.json").exists()
+        assert "libp2p" not in user.run("aggregator doctor --offline", status=None)
 
 
 async def test_extra_mcp_reads_the_errors_of_a_node_that_is_installed_elsewhere(user, start):

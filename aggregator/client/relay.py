@@ -14,6 +14,9 @@ from aggregator.output.lines import Tail
 
 READ_BYTES = 64 * 1024
 OUTPUT, ERRORS = 1, 2
+CHECK_MILLISECONDS = (
+    200  # This is the time between checks of the command if no descriptor tells of its end.
+)
 
 
 class Relay:
@@ -46,7 +49,8 @@ class Relay:
         with contextlib.ExitStack() as stack:
             for pipe, _ in pipes.values():
                 poll.register(stack.enter_context(pipe), select.POLLIN)
-            with contextlib.suppress(OSError, AttributeError):  # an old kernel: wait for the last writer
+            # Old kernels lack `pidfd_open`, and so do the builds of Python from conda and uv.
+            with contextlib.suppress(OSError, AttributeError):
                 ended = os.pidfd_open(process.pid)
                 stack.callback(os.close, ended)
                 poll.register(ended, select.POLLIN)
@@ -68,9 +72,9 @@ class Relay:
                     is_open = self._copy(source, target) if source in ready else target not in ready
                     if not is_open:
                         close(source)
-                return ended not in ready
+                return process.poll() is None if ended is None else ended not in ready
 
-            while pipes and copy_ready(None):
+            while pipes and copy_ready(CHECK_MILLISECONDS if ended is None else None):
                 pass
             # The command's last words fit into its pipes. More comes from a process that it left behind.
             size = max((fcntl.fcntl(source, fcntl.F_GETPIPE_SZ) for source in pipes), default=0)

@@ -194,10 +194,14 @@ def test_exec_does_not_wait_for_background_processes_of_the_command(
     assert done.returncode == 1
 
 
-def test_a_background_process_can_write_errors_after_exec_has_ended(tmp_path: Path) -> None:
+@pytest.mark.parametrize(
+    "before", ["", "import os; vars(os).pop('pidfd_open', None)"], ids=["as it is", "no pidfd"]
+)
+def test_a_background_process_can_write_errors_after_exec_has_ended(tmp_path: Path, before: str) -> None:
     wait_for_exec = 'while grep -qs "^State:.[^Z]" /proc/$PPID/status; do sleep 0.05; done'
-    status, out, err = execute(tmp_path, "sh", "-c", f"({wait_for_exec}; echo late >&2; echo alive) &")
-    assert (status, out, err) == (0, "alive\n", "late\n")
+    command = ["sh", "-c", f"({wait_for_exec}; echo late >&2; echo alive) &"]
+    done = run(tmp_path, f"{before}\n{EXEC.format(argv=command)}")
+    assert (done.returncode, done.stdout, done.stderr) == (0, "alive\n", "late\n")
 
 
 @pytest.mark.parametrize("name", ["TERM", "HUP", "USR1"])

@@ -1,6 +1,5 @@
 """A real `LightSender` on trio's clock, and full nodes whose behaviour a test sets. Keys and sigs are real."""
 
-import sqlite3
 from collections import Counter
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -26,6 +25,7 @@ from node.identity import from_seed, verify
 from node.store import Store
 from node.store.counts import open_counts
 from node.store.store import Sample
+from tests.memory_database import MemoryDatabase
 from tests.simulation.disk import SCHEMA
 from tests.simulation.world import START
 from tests.unit.factories import name, seen
@@ -108,7 +108,7 @@ class MemoryStore(Store):
     def __init__(self):
         self.path, self.trouble = Path("state.db"), None
         self._on_trouble = []
-        self.db = sqlite3.connect(":memory:", isolation_level=None)
+        self.db = MemoryDatabase(isolation_level=None)
         self.db.executescript(SCHEMA)
 
     def read_nowait(self, query):

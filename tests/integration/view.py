@@ -38,6 +38,7 @@ from node.store import Operation, StoreError
 from node.store.state import StateStore
 from node.store.store import Sample, put_samples
 from node.tasks.issues import BundleResult, IssueService, OtherNodes
+from tests.memory_database import MemoryDatabase
 from tests.unit.factories import ALICE, name, tally
 
 T = TypeVar("T")
@@ -69,7 +70,7 @@ class MemoryStore:
 
     def __init__(self, directory: Path) -> None:
         self.path = directory / "state.db"
-        self.database = sqlite3.connect(":memory:", isolation_level=None, check_same_thread=False)
+        self.database = MemoryDatabase(isolation_level=None)
         self.database.executescript((Path(node.store.__file__).parent / "schema.sql").read_text())
 
     async def commit(self, change: Sequence[Operation]) -> None:

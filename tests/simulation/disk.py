@@ -2,23 +2,23 @@
 
 from collections.abc import Sequence
 from pathlib import Path
-from sqlite3 import Connection, connect
 from typing import Any
 
 from aggregator.cluster.light.proof import mark_light
 from aggregator.counts.page import Origin, PageKey, read_body
 from node import store
 from node.store import Operation
+from tests.memory_database import MemoryDatabase
 from tests.simulation.truth import Commit, Truth
 
 SCHEMA = Path(store.__file__).with_name("schema.sql").read_text()
 
 
-class Database(Connection):
+class Database(MemoryDatabase):
     """Notes which records are counted, and in which pages."""
 
-    def __init__(self, *args: Any, **options: Any) -> None:
-        super().__init__(*args, **options)
+    def __init__(self, **options: Any) -> None:
+        super().__init__(**options)
         self.counted: dict[str, Commit] = {}  # the newest own page of each signature
         self.settled: list[tuple[bytes, int]] = []  # session and number of each record
         self.is_light = False
@@ -46,7 +46,7 @@ class Database(Connection):
 
 class Disk:
     def __init__(self, original: "Disk | None" = None) -> None:
-        self.database = connect(":memory:", isolation_level=None, factory=Database)
+        self.database = Database(isolation_level=None)
         if original:
             original.database.backup(self.database)
         else:

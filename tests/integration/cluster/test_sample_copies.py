@@ -1,7 +1,6 @@
 """Each node holds one sample of each error. Real services and tables, with virtual time and links."""
 
 import random
-import sqlite3
 from collections import Counter
 from pathlib import Path
 from types import SimpleNamespace
@@ -26,6 +25,7 @@ from node.store.copies import Copy, list_sources, measure_copies, put_copies
 from node.store.cutoffs import Obeyed, write_orders
 from node.store.store import Sample, put_samples, remove_old_samples, remove_samples, samples_to_remove
 from node.tasks.perform import Performer
+from tests.memory_database import MemoryDatabase
 from tests.unit.factories import name, tally
 
 SCHEMA = Path(node.store.__file__).with_name("schema.sql").read_text()
@@ -59,7 +59,7 @@ class Host:
     def __init__(self, peer):
         self.peer, self.links, self.work = peer, {}, Counter()
         self.ledger, self.history = Counted(), Counted()
-        self.db = sqlite3.connect(":memory:")
+        self.db = MemoryDatabase()
         self.db.executescript(SCHEMA)
         self.retention = SimpleNamespace(samples=30 * DAY, size=2**30)
         context = SimpleNamespace(store=self, clock=self, settings=SimpleNamespace(config=self))

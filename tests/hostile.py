@@ -11,7 +11,7 @@ from tests.sender import error, frame
 SESSION = b"h" * 16
 ANSWER_BYTES = 2 * REASON_CHARS  # limit for the answer to one bad message, with its fields
 HELLO = {"hello": 1, "session": SESSION.hex()}
-DEEP = 100_000  # nesting depth; any recursion would fail at a thousandth of it
+DEEP = 100_000  # nesting depth; recursion in Python fails at a hundredth of it
 
 
 class Bad(NamedTuple):
@@ -35,6 +35,26 @@ def text(size: int) -> str:
     return "A" * size
 
 
+def _skips_deep_values() -> bool:
+    """From Python 3.14 on, only the size of the stack limits recursion in C, and the usual 8 MiB are enough."""
+    try:
+        msgspec.json.decode(b"[" * DEEP + b"]" * DEEP, type=msgspec.Raw)
+    except RecursionError:
+        return False
+    return True
+
+
+SKIPS_DEEP_VALUES = _skips_deep_values()
+# A node refuses these records if its decoder cannot skip the deep value. Otherwise it counts them without that value.
+NESTED = (
+    Bad("deep_json", b'{"message":"odd","type":"Odd","context":{"a":' + b"[" * DEEP + b"]" * DEEP + b"}}\n",
+        "recursion"),
+    Bad("deep_json_in_an_unknown_field", b'{"message":"odd","type":"Odd","zzz":' + b"[" * DEEP + b"]" * DEEP + b"}\n",
+        "recursion"),
+    Bad("deep_messagepack",
+        raw(b"\x83\xa7message\xa3odd\xa4type\xa3Odd\xa7context\x81\xa1a" + b"\x91" * DEEP + b"\xc0"),
+        "recursion"),
+)  # fmt: skip
 SENT = "sent"
 BAD = (
     Bad("no_messagepack", raw(b"\xc1\xc1\xc1"), "not a record"),
@@ -70,9 +90,7 @@ BAD = (
         line({"message": "x", "exceptions": [{"type": "E", "frames": [{"line": 7, "variables": {"a": "b"}}]}]}).replace(
             b"7", b"9" * 30), "does not fit in 64 bits", "line"),
     Bad("a_huge_time", line(error(1))[:-2] + b',"time":' + b"9" * 400 + b"}\n", r"\$.time"),
-    Bad("deep_json", b'{"message":"x","context":{"a":' + b"[" * DEEP + b"]" * DEEP + b"}}\n", "recursion"),
-    Bad("deep_json_in_an_unknown_field", b'{"message":"x","zzz":' + b"[" * DEEP + b"]" * DEEP + b"}\n", "recursion"),
-    Bad("deep_messagepack", raw(b"\x82\xa7message\xa1x\xa7context\x81\xa1a" + b"\x91" * DEEP + b"\xc0"), "recursion"),
+    *(() if SKIPS_DEEP_VALUES else NESTED),
     Bad("a_frame_of_2_gib", b"\x7f\xff\xff\xff" + b"x" * 100, "expected 1 to 262144", SENT),
     Bad("a_line_without_an_end", b'{"message":"' + b"x" * (limits.FRAME_BYTES + 1000), "expected 1 to 262144", SENT),
     Bad("a_line_too_long", line({"message": "x", "context": {"a": text(limits.FRAME_BYTES)}}),
@@ -102,4 +120,5 @@ ODD = (  # unusual, but a valid record
     ),
     line({"message": "odd", "type": "Odd"})[:-2] + b',"context":{"a":' + b"[" * 33 + b"]" * 33 + b"}}\n",
     raw(b"\x83\xa7message\xa3odd\xa4type\xa3Odd\xa7context\x81\xa1a" + b"\x91" * 500 + b"\xc0"),
+    *(each.data for each in NESTED if SKIPS_DEEP_VALUES),
 )

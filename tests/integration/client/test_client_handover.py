@@ -75,7 +75,9 @@ def test_process_waits_half_a_second_in_a_minute():
 
 
 @pytest.mark.parametrize("report", ["logging.exception('no flour')", "traceback.print_exc()"])
-def test_failure_that_a_worker_shows_and_raises_counts_once(tmp_path, report):
+@pytest.mark.parametrize("method", ["fork", pytest.param("forkserver", marks=pytest.mark.long)])
+def test_failure_that_a_worker_shows_and_raises_counts_once(tmp_path, report, method):
+    """From Python 3.14 on, `forkserver` is the default."""
     code = f"""
         import logging, multiprocessing, traceback, aggregator, aggregator.client.handover as handover
         aggregator.install("mill")
@@ -83,8 +85,9 @@ def test_failure_that_a_worker_shows_and_raises_counts_once(tmp_path, report):
         def grind():
             try: 1 / 0
             except Exception: {report}; raise
-        with multiprocessing.Pool(1) as pool:
-            pool.apply(grind)
+        if __name__ == "__main__":
+            with multiprocessing.get_context({method!r}).Pool(1) as pool:
+                pool.apply(grind)
     """
     with FakeNode(tmp_path / "ingest.sock") as node:
         run(tmp_path, code)

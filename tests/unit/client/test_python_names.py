@@ -34,7 +34,10 @@ def test_functions_have_their_qualified_names():
             # in a long statement of a module seems to belong to the function before it.
             if len(inline) <= 1 and not function.co_qualname.startswith("<"):
                 count += 1
-                assert qualify(source, last, function.co_name) == function.co_qualname, f"{path}:{last}"
+                # Python 3.14 and 3.15 qualify the hidden function of annotations differently, and a traceback does
+                # not name its version. So that function keeps its plain name.
+                expected = "__annotate__" if function.co_name == "__annotate__" else function.co_qualname
+                assert qualify(source, last, function.co_name) == expected, f"{path}:{last}"
     assert count > 500
 
 

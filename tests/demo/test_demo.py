@@ -5,7 +5,6 @@ A second demo expects wrong results on purpose. It is slow, so only `make slow` 
 
 import json
 import os
-import shutil
 import signal
 import subprocess
 import sys
@@ -19,6 +18,7 @@ import pytest
 
 from tests.demo.cast import NODES
 from tests.demo.story import STORY
+from tests.needs import needs_sandbox
 
 pytestmark = pytest.mark.long
 
@@ -133,7 +133,7 @@ def test_next_node_files_after_the_filer_is_killed(demo: Demo) -> None:
     assert filed_by["greeting"] == ""
 
 
-@pytest.mark.skipif(not shutil.which("bwrap"), reason="needs bubblewrap")
+@needs_sandbox
 def test_missing_package_gets_a_pull_request_although_its_node_is_killed(demo: Demo) -> None:
     assert '"Add PyYAML to the dependencies" as ready for review' in demo.stderr
 

@@ -4,7 +4,6 @@ The unit tests have only the first lines of lock files. Here the real tools writ
 """
 
 import re
-import shutil
 
 import pytest
 
@@ -12,6 +11,7 @@ from aggregator.pulls.fix import Checkout, Fix, script, use_environment
 from aggregator.pulls.fixers import find_fix
 from aggregator.records.record import ErrorRecord
 from tests.integration.projects import EXEC, changed_files, check_fix, record_crash
+from tests.needs import needs_sandbox
 from tests.unit.pulls.fixers import test_code_style as style
 from tests.unit.pulls.fixers import test_node_package as node
 from tests.unit.pulls.fixers import test_python_package as python
@@ -19,7 +19,7 @@ from tests.unit.pulls.fixers import test_small_fixers as small
 from tests.unit.pulls.fixers.test_fixer_layouts import CODE, POETRY, missing
 from tests.unit.pulls.fixers.test_python_package import Files
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(not shutil.which("bwrap"), reason="needs bubblewrap")]
+pytestmark = [pytest.mark.slow, needs_sandbox]
 
 # Some commands choose old versions, so that the tests notice if a fix upgrades other packages.
 NPM = "npm install --package-lock-only --before 2025-01-01"

@@ -1,6 +1,5 @@
 """From an error to a pull request that is ready for review, with real nodes, a real sandbox and the stand-in."""
 
-import shutil
 from collections.abc import Generator
 from pathlib import Path
 from typing import Any
@@ -15,9 +14,10 @@ from tests.fleet.founding import Founded
 from tests.fleet.package_index import package_index
 from tests.fleet.shop import Shop, eventually
 from tests.integration.standin import Hub
+from tests.needs import needs_sandbox
 from tests.sender import Map, error
 
-pytestmark = pytest.mark.skipif(not shutil.which("bwrap"), reason="needs bubblewrap")
+pytestmark = needs_sandbox
 
 FILES = {
     "worker.py": "import requests\nimport yaml\n\nprint(yaml.__name__)\n",

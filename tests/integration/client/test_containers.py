@@ -2,7 +2,6 @@
 
 import errno
 import os
-import shutil
 import subprocess
 import sys
 from collections.abc import AsyncGenerator, Callable
@@ -18,6 +17,7 @@ from aggregator.records.record import decode
 from node.store.store import newest_samples
 from tests.integration.kit import Running, ingesting
 from tests.integration.programs import ROOT, SECONDS
+from tests.needs import needs_root, needs_sandbox
 
 EXAMPLES = ROOT / "configs" / "containers"
 PYTHON = os.path.realpath(sys.executable)
@@ -145,8 +145,6 @@ def prepare(directory: Path) -> None:
 @asynccontextmanager
 async def host(directory: Path) -> AsyncGenerator[Running]:
     """A node whose socket and spool have the modes and the group of the service."""
-    if os.geteuid() != 0 or not shutil.which("bwrap"):
-        pytest.skip("needs root and bubblewrap")
     prepare(directory)
     async with ingesting(directory, ingest__spool_interval=0.1) as node:
         os.chown(node.places.ingest, 0, GROUP)
@@ -165,6 +163,8 @@ async def sender_of(node: Running) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("read", [read_compose, read_kubernetes])
+@needs_root
+@needs_sandbox
 async def test_program_of_the_example_reports_to_the_node_of_its_host(
     tmp_path: Path, read: Callable[[], Container]
 ) -> None:
@@ -176,6 +176,8 @@ async def test_program_of_the_example_reports_to_the_node_of_its_host(
     assert context["sender"]["uid"] == container.user
 
 
+@needs_root
+@needs_sandbox
 async def test_errors_of_a_container_without_the_group_arrive_through_the_spool(tmp_path: Path) -> None:
     async with host(tmp_path) as node:
         container = read_compose()._replace(groups=[])
@@ -184,6 +186,8 @@ async def test_errors_of_a_container_without_the_group_arrive_through_the_spool(
 
 
 @pytest.mark.parametrize(("mode", "connected"), [(0o660, errno.EACCES), (0o666, 0)])
+@needs_root
+@needs_sandbox
 async def test_group_has_no_effect_in_a_user_namespace(
     tmp_path: Path, mode: int, connected: int
 ) -> None:
@@ -194,6 +198,8 @@ async def test_group_has_no_effect_in_a_user_namespace(
         assert (await sender_of(node))["sender"]["uid"] == FIRST + container.user
 
 
+@needs_root
+@needs_sandbox
 async def test_errors_of_a_container_wait_until_the_node_runs(tmp_path: Path) -> None:
     async with host(tmp_path):
         pass

@@ -52,6 +52,7 @@ from tests.fleet.founding import reserve
 from tests.integration.command_line import CommandLine
 from tests.integration.kit import PATIENCE, Running, ingesting
 from tests.integration.view import some_view
+from tests.needs import needs_root
 
 brotli: Any = untyped
 ENVELOPES = Path(__file__).parents[2] / "unit" / "data" / "sentry"
@@ -339,9 +340,7 @@ async def test_silent_connections_keep_no_program_out(tmp_path: Path) -> None:
 
 
 async def begin_request(shop: Shop, user: int) -> trio.SocketStream:
-    """A connection of another user, who has sent everything but the body, which is `event()`."""
-    if os.geteuid() != 0:
-        pytest.skip("only root can give a socket to another user")
+    """A connection of another user, who has sent everything but the body, which is `event()`. It needs root."""
     sock = trio.socket.socket()
     os.fchown(sock.fileno(), user, user)
     await sock.connect(("127.0.0.1", shop.http.base_url.port))
@@ -353,6 +352,7 @@ async def begin_request(shop: Shop, user: int) -> trio.SocketStream:
     return stream
 
 
+@needs_root
 async def test_user_cannot_hide_an_event_by_sending_its_id_first(tmp_path: Path) -> None:
     async with receiving(tmp_path) as shop, await begin_request(shop, 2001) as victim:
         await shop.send(event("all is well"))
@@ -362,6 +362,7 @@ async def test_user_cannot_hide_an_event_by_sending_its_id_first(tmp_path: Path)
 
 
 @pytest.mark.long
+@needs_root
 async def test_hundreds_of_workers_can_fail_at_once(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -376,6 +377,7 @@ async def test_hundreds_of_workers_can_fail_at_once(
         assert list(shop.node.counts().values()) == [400]
 
 
+@needs_root
 async def test_full_queue_of_one_user_keeps_no_other_user_out(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -388,6 +390,7 @@ async def test_full_queue_of_one_user_keeps_no_other_user_out(
             await stream.aclose()
 
 
+@needs_root
 async def test_many_connections_of_one_user_displace_none_of_another(tmp_path: Path) -> None:
     async with receiving(tmp_path, connections=3) as shop, await begin_request(shop, 2001) as oldest:
         many = [await begin_request(shop, 2002) for _ in range(5)]
@@ -429,6 +432,7 @@ async def test_a_connection_gets_one_answer(tmp_path: Path) -> None:
     ("flooder", "header", "answers"),
     [(2002, b"", 3), (2002, b"Connection: close\r\n", 1), (0, b"", 1)],
 )
+@needs_root
 async def test_a_connection_stays_open_while_another_user_floods_the_port(
     tmp_path: Path, flooder: int, header: bytes, answers: int
 ) -> None:

@@ -15,6 +15,7 @@ from node.cluster import gossip
 from node.cluster.network import host, network
 from node.github import client as github
 from node.ingest import service
+from tests.needs import needs_root
 
 ROOT = Path(__file__).parents[3]
 EXPOSURE = 2.0  # of 10 at most
@@ -132,18 +133,28 @@ def test_service_can_read_its_own_process_metrics(installed: Installed):
     assert option(installed.service, "Service", "ProcSubset") == "all"
 
 
-@needs_systemd
-def test_systemd_creates_users_and_directories(installed: Installed, tmp_path: Path):
-    root = tmp_path / "machine"
+def create_users(installed: Installed, root: Path) -> None:
     (root / "etc").mkdir(parents=True)
-    users, directories = (
-        installed.root / "etc" / f"{each}.d" / "error-aggregator.conf"
-        for each in ("sysusers", "tmpfiles")
-    )
+    users = installed.root / "etc/sysusers.d/error-aggregator.conf"
     subprocess.run(["systemd-sysusers", f"--root={root}", str(users)], check=True, capture_output=True)
+
+
+@needs_systemd
+def test_systemd_creates_the_user(installed: Installed, tmp_path: Path):
+    root = tmp_path / "machine"
+    create_users(installed, root)
     assert re.search(
         r"^error-aggregator:.*:/var/lib/error-aggregator:/usr/sbin/nologin$", passwd(root), re.MULTILINE
     )
+
+
+@needs_systemd
+@needs_root
+def test_systemd_creates_the_directories(installed: Installed, tmp_path: Path):
+    """Only root can give the directories to the user of the service."""
+    root = tmp_path / "machine"
+    create_users(installed, root)
+    directories = installed.root / "etc/tmpfiles.d/error-aggregator.conf"
     subprocess.run(
         ["systemd-tmpfiles", "--create", f"--root={root}", str(directories)],
         check=True,

@@ -24,13 +24,14 @@ from node.pulls.doctor import check_sandbox
 from node.sandbox import LIMITS, Limits, SandboxError, read_checkout, runner, start
 from node.sandbox.check import find_secrets, read_answer
 from tests.integration.programs import ROOT
+from tests.needs import needs_sandbox
 
 MIB = 1024**2
 PATIENCE = 120.0  # seconds
 NOTHING: dict[str, str] = {}
 TOP = "acme-shop-0a1b2c3"
 SECRET = "ghp_0123456789abcdefghijABCDEFGHIJ012345"
-pytestmark = pytest.mark.skipif(not shutil.which("bwrap"), reason="needs bubblewrap")
+pytestmark = needs_sandbox
 
 
 def pack(folder: Path, *members: tuple[tarfile.TarInfo, bytes]) -> Path:

@@ -16,6 +16,7 @@ from node.sandbox.start import PARTS
 from tests.integration.projects import INDEX, changed_files, check_fix
 from tests.integration.pulls.fixers.test_engine import EXPLAIN, PROJECT, PROVE, REPAIR
 from tests.integration.pulls.test_sandbox import TOP, repository
+from tests.needs import needs_sandbox
 from tests.unit.pull_desk import PullDesk, PullGitHub
 from tests.unit.pulls.fixers.test_engine_fix import RECORD
 
@@ -119,6 +120,7 @@ async def test_engine_has_the_environment_of_the_check_and_alone_has_the_key():
     assert set(changed_files(checked)) == {"mean.py", "test_empty.py"}
 
 
+@needs_sandbox
 async def test_copy_has_the_tag_of_the_archive(tmp_path):
     with tarfile.open(tmp_path / "archive", "w:gz", pax_headers={TAG_HEADER: "v4.2"}) as tar:
         tar.addfile(tarfile.TarInfo(f"{TOP}/file"))
@@ -196,6 +198,7 @@ def test_old_pythons_of_projects_can_read_the_watcher():
     assert "with (" not in source  # the formatter writes it, and it needs 3.9
 
 
+@needs_sandbox
 async def test_engine_has_the_variables_of_the_tests_except_those_of_a_model():
     check = f"(export STAGE=test OPENAI_BASE_URL=mock; LEVEL=2 {UNITTEST})"
     checked = await check_fix(plan(check, NOTE, "echo $STAGE $LEVEL $OPENAI_BASE_URL"), PROJECT)

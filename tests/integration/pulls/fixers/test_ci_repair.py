@@ -5,6 +5,7 @@ import pytest
 from aggregator.pulls.fix import Change, Fix
 from node import sandbox
 from tests.integration.pulls.test_sandbox import repository
+from tests.needs import needs_sandbox
 from tests.unit.ci_logs import WORKFLOW
 
 VALID = b"on: push\njobs:\n  test:\n    runs-on: ubuntu-latest\n    steps: [{run: make}]\n"
@@ -19,6 +20,7 @@ VALID = b"on: push\njobs:\n  test:\n    runs-on: ubuntu-latest\n    steps: [{run
         (VALID, (("false",),), False),
     ],
 )
+@needs_sandbox
 async def test_workflow_must_pass_the_schema_and_the_check_of_the_operator(
     tmp_path, content, extra, passes
 ):

@@ -1,7 +1,6 @@
 """An engine repairs an error in the real sandbox. A scripted model on loopback tells it what to do."""
 
 import json
-import shutil
 import threading
 import tomllib
 from collections.abc import Generator
@@ -16,10 +15,11 @@ from aggregator.pulls.fixers.engine import engine_fix
 from aggregator.pulls.proposing.propose import Proposal, body, why_wrong
 from tests.docs.commands import ROOT, blocks
 from tests.integration.projects import changed_files, check_fix
+from tests.needs import needs_sandbox
 from tests.unit.pull_desk import PullDesk, PullGitHub
 from tests.unit.pulls.fixers.test_engine_fix import RECORD
 
-pytestmark = pytest.mark.skipif(not shutil.which("bwrap"), reason="needs bubblewrap")
+pytestmark = needs_sandbox
 
 DOCUMENTED = next(
     tomllib.loads(text)["pulls"] for text in blocks("toml", ROOT / "docs/agent.md") if "engine" in text

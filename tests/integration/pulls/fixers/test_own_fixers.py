@@ -16,6 +16,7 @@ from node.config import ConfigError, load
 from node.config.fleet import require_shared
 from node.pulls.tasks.own_fixers import with_own_fixers
 from tests.integration.run_cli import Home
+from tests.needs import needs_sandbox
 
 TABLE = "[stale]\npattern = '(\\w+) is out of date'\n"
 COMMAND, CHECK = "command = ['make', '\\1', '$1']\n", "check = ['make', 'verify']\n"
@@ -51,6 +52,7 @@ def search(folder, text, line="api is out of date", **facts):
     return with_own_fixers(lambda: loaded)(record, Checkout({"run.sh": "#!/bin/sh\n"}))
 
 
+@needs_sandbox
 def test_command_takes_nothing_from_the_record(tmp_path):
     fix = search(tmp_path, FULL, command="make other")
     assert (fix.fixer, fix.edit, fix.check) == (
@@ -60,6 +62,7 @@ def test_command_takes_nothing_from_the_record(tmp_path):
     )
 
 
+@needs_sandbox
 def test_only_the_table_that_describes_the_failure_runs(tmp_path):
     assert not search(tmp_path, FULL, "something else", category="stale")
     assert not search(tmp_path, FULL + "fix = false")
@@ -69,6 +72,7 @@ def test_only_the_table_that_describes_the_failure_runs(tmp_path):
     assert search(tmp_path, FULL, "[redacted] is out of date", category="stale")
 
 
+@needs_sandbox
 def test_built_in_fixers_come_second_and_outlast_a_broken_file(tmp_path):
     line, table = "Error: spawn /app/run.sh EACCES", "[mode]\npattern = 'EACCES'\n" + COMMAND
     assert search(tmp_path, table + CHECK, line).fixer == "own-mode"

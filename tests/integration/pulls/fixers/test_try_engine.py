@@ -8,6 +8,7 @@ import sys
 import pytest
 
 from tests.integration.programs import ROOT
+from tests.needs import needs_sandbox
 
 ERROR = 'Traceback (most recent call last):\n  File "/srv/rates.py", line 1, in rate\n    pass\nKeyError: 7\n'
 TESTS = """\
@@ -76,6 +77,7 @@ def test_check_is_recommended_only_after_it_has_run(tmp_path):
     assert done.stderr == ""
 
 
+@needs_sandbox
 def test_check_that_cannot_run_keeps_the_engine_from_starting(tmp_path):
     tried = json.loads(try_engine(tmp_path, REPAIR, "--json", AGGREGATOR_PULLS_CHECK="absent-program"))
     assert "absent-program" in tried["cannot_run"]

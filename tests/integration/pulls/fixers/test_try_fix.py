@@ -16,6 +16,7 @@ from node.sandbox.runner import is_ignored
 from tests.fleet.package_index import package_index
 from tests.integration.programs import ROOT
 from tests.integration.projects import INDEX, changed_files, check_fix
+from tests.needs import needs_sandbox
 
 TRACE = 'Traceback (most recent call last):\n  File "/srv/jobs.py", line 1, in <module>\n    pass\n'
 MISSING = TRACE + "ModuleNotFoundError: No module named 'arrow'\n"
@@ -142,6 +143,7 @@ def test_application_of_express_4_gets_express_4_despite_its_prepare_script(tmp_
     assert '"express": "^4.' in diff
 
 
+@needs_sandbox
 async def test_file_is_loaded_without_network_and_without_pidfd(monkeypatch):
     monkeypatch.delattr(os, "pidfd_open", raising=False)
     load = Load(
@@ -152,6 +154,7 @@ async def test_file_is_loaded_without_network_and_without_pidfd(monkeypatch):
     assert "Network is unreachable" in checked.notes[0]
 
 
+@needs_sandbox
 async def test_package_that_lacks_a_needed_name_fails_the_check():
     load = Load("a.py", "json", ("python3", "-c", "from json import gone"))
     checked = await check_fix(Fix(**TOUCH, load=load), {})
@@ -159,6 +162,7 @@ async def test_package_that_lacks_a_needed_name_fails_the_check():
     assert "cannot import name 'gone'" in checked.output
 
 
+@needs_sandbox
 async def test_missing_python_is_named():
     assert "uses Python 3.98" in (await check_fix(Fix(**TOUCH, pythons=("3.98",)), {})).notes[0]
     with pytest.raises(sandbox.SandboxError, match=r"lacks Python 3\.98"):
@@ -175,6 +179,7 @@ async def test_refusal_by_apparmor_has_its_remedy(tmp_path, monkeypatch):
     assert "{ userns, }` to /etc/apparmor.d/bwrap" in await sandbox.why_not()
 
 
+@needs_sandbox
 async def test_ignored_files_stay_out_unless_they_are_committed():
     edit = ("sh", "-c", "mkdir out; echo 1 | tee out/a run.log kept.log")
     checked = await check_fix(

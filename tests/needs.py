@@ -1,0 +1,29 @@
+"""Marks that skip a test on a machine that lacks what the test needs. CI allows no skipped test."""
+
+import os
+import shutil
+import subprocess
+
+import pytest
+
+
+def _has_sandbox() -> bool:
+    """Bubblewrap can be installed and still not work: Ubuntu 24.04 denies user namespaces to it by default."""
+    command = [
+        "bwrap",
+        "--unshare-pid",
+        "--unshare-net",
+        "--ro-bind",
+        "/",
+        "/",
+        "--proc",
+        "/proc",
+        "true",
+    ]
+    return bool(shutil.which("bwrap")) and subprocess.run(command, capture_output=True).returncode == 0
+
+
+needs_sandbox = pytest.mark.skipif(
+    not _has_sandbox(), reason="needs bubblewrap and user namespaces: see 'Sandbox' in docs/pulls.md"
+)
+needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="needs root")

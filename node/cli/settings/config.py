@@ -312,11 +312,11 @@ def resume(cli: Cli) -> Answer:
 
 def target(cli: Cli) -> Path:
     """The file to write: the one that was named or is read, else the user's own, or the system's for root."""
-    default = (
-        SYSTEM_FILE
-        if cli.places.directory.is_relative_to("/var")
-        else standard_files(cli.environment)[0]
-    )
+    directory = cli.places.directory
+    # Home directories can be under /var too, as on Fedora Silverblue or for the user of Jenkins.
+    is_personal = directory.is_relative_to(Path(cli.environment.get("HOME", "/"), ".local"))
+    is_system = directory.is_relative_to("/var") and not is_personal
+    default = SYSTEM_FILE if is_system else standard_files(cli.environment)[0]
     return cli.config_path or cli.loaded.path or default
 
 

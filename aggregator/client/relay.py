@@ -14,9 +14,8 @@ from aggregator.output.lines import Tail
 
 READ_BYTES = 64 * 1024
 OUTPUT, ERRORS = 1, 2
-CHECK_MILLISECONDS = (
-    200  # This is the time between checks of the command if no descriptor tells of its end.
-)
+# Without a descriptor that signals the end of the command, the relay checks the command at this interval.
+CHECK_MILLISECONDS = 200
 
 
 class Relay:

@@ -20,9 +20,8 @@ CONF = "error-aggregator.conf"
 
 
 def install(cli: Cli, user: bool = False) -> Answer:
-    if (
-        find_spec("multiaddr") is None
-    ):  # The service could never start. `__main__` names the missing extra.
+    # The service could never start. `__main__` names the missing extra.
+    if find_spec("multiaddr") is None:
         raise ModuleNotFoundError("No module named 'multiaddr'")
     require_libp2p()
     if not user:

@@ -19,7 +19,10 @@ from aggregator.redact import REDACTED
 
 # The node makes these records itself: the first part of their fingerprint, and their field in the context.
 _NODE_RECORDS = {"github-actions": "ci", "scheduled-job": "job"}
+# One of these fields of `sender` shows that a record came through the socket or the spool.
+_OWN_ENTRANCES = frozenset(("pid", "spooled", "repeated"))
 
+_PLACEHOLDER = re.compile(r"/[^/]{0,100}?[:<{*\[]")  # in a route, such as `/users/:name`
 _METHOD = re.compile(r"[A-Z]{3,10}")
 _STATUS = re.compile(r"\d{3}")
 _TRACE_ID = re.compile(r"[0-9a-fA-F\-]{16,36}")
@@ -61,8 +64,8 @@ def is_from_sdk(record: ErrorRecord) -> bool:
         return not library.startswith(OWN_LIBRARY)
     if record.fingerprint and _NODE_RECORDS.get(record.fingerprint[0]) in record.context:
         return False
-    # The node writes `sender` itself. For the socket and the spool, it has more fields than the account.
-    return list(as_map(record.context.get("sender"))) == ["uid"]
+    sender = as_map(record.context.get("sender"))  # The node writes it when it stores a record.
+    return bool(sender) and _OWN_ENTRANCES.isdisjoint(sender)
 
 
 def _select_context(context: Map) -> dict[str, Any]:
@@ -100,7 +103,13 @@ def _select_versions(context: Map, name: str) -> Map:
 def _select_transaction(context: Map, name: str) -> str:
     """The name of a route, view or task. An SDK that knows none of these uses the URL, which may name a customer."""
     text = _select_text(context, name)
-    return "" if context.get("transaction_source") == "url" or "://" in text else text
+    if context.get("transaction_source") == "url" or "://" in text:
+        return ""
+    # Only Python's SDK always says that it has used the URL. From other SDKs, a route must have a placeholder.
+    library = _select_text(context, "library")
+    is_unmarked = library.startswith("sentry.") and not library.startswith("sentry.python")
+    is_path = text.startswith("/") or " /" in text
+    return "" if is_unmarked and is_path and not _PLACEHOLDER.search(text) else text
 
 
 def _select_request(context: Map, name: str) -> Map:

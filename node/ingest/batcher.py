@@ -318,7 +318,7 @@ class Batcher:
                     break
                 self._add_to_batch(error, at)
                 frame = bytes(data[start + prefix : stop])
-                sender = {"uid": user, "repeated": True}  # The account alone would mark an SDK's event.
+                sender = {"uid": user, "repeated": True}  # See `records.public.is_from_sdk`.
                 self._latest.put(Received(error.template, frame, False, sender, at))
             elif at > error.last:
                 error.last = at

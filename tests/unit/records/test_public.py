@@ -82,6 +82,11 @@ def test_custom_context_in_a_sample_of_an_earlier_release_stays_in_the_fleet(nam
         ({"transaction": "GET /guests/:name"}, "GET /guests/:name"),
         ({"transaction": "show_guest"}, "GET show_guest"),
         ({}, "GET"),
+        ({"transaction": "GET /guests/erika", "sdk": {"name": "sentry.javascript.node"}}, "GET"),
+        (
+            {"transaction": "GET /guests/:name", "sdk": {"name": "sentry.javascript.node"}},
+            "GET /guests/:name",
+        ),
         ({"transaction": "/guests/erika", "transaction_info": {"source": "url"}}, "GET"),
         ({"transaction": "http://inn/guests/erika"}, "GET"),
     ],

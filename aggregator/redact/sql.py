@@ -27,20 +27,29 @@ _STATEMENT = lazy_pattern(
     rf"(?i:\b(?:(?:insert|replace|merge)\s(?:\w{{2,12}}+ ){{0,2}}into\s++{_NAME}\s*+(?=\(|values|set\b|select|using)"
     rf"|update\s++{_NAME}(?: \w{{1,30}}+){{0,2}}\s++set\s"
     rf"|from\s++{_NAME}(?: as)?(?: {_NAME})?\s++(?:where|(?:\w{{4,5}}+ ){{0,2}}join)\s))"
-    r"|\b(?:SELECT |CALL |VALUES ?(?=\()|Failed query: |LINE \d{1,5}+: |the right syntax to use near ')"
+    r"|\b(?:(?:SELECT|CALL) (?=[\w.]{1,100}+\(|['\"`*]|[^\n]{0,200}FROM )"
+    r"|VALUES ?(?=\()|Failed query: |LINE \d{1,5}+: |the right syntax to use near ')"
+)
+_VERB = lazy_pattern(
+    r"(?i:select|insert|replace|merge|update|delete)\s|CALL |VALUES|Failed query|LINE |syntax to use"
 )
 _QUOTED = r"(?:[NEXb_]|_binary ?)?(?:'(?>(?:[^'\\]|\\.|'')*)'?|\\'(?>(?:(?!\\').)*)(?:\\')?)"
 _VALUE = lazy_pattern(
+    # A string after a bracket, a comma or an operator, as in `('Ada'` and `LIKE 'Ada'`
     rf"(?s)(?P<before>[(\[,=<>]\s{{0,40}}+|\b(?i:i?like|between|and|then|else|timestamp|date) |\*/ ){_QUOTED}"
     # A long number may be a PIN or a phone number. An id stays, because people search for it.
     r"|(?P<id>(?i:id)[\"`\]]? ?= ?\d++)|(?P<number>(?:[(,]|[ \"`\]]=) ?)-?(?:\d{4,}+(?:\.\d++)?|0x\w++)(?![\w:\-])"
 )
-# The label before the list of values. It counts only after a statement.
+# The label before a list of values, if the text has a statement. The first line matches `params: `, `"bindings":`,
+# `bind => ` and the like. The other lines match Ebean, Django, Jdbi, Sequelize, Rails and SQLAlchemy's log.
 _LABEL = lazy_pattern(
     r"(?i:\b(?:param(?:eter)?s|bindings|binds?)\\?[\"']?(?: ?=>|[:=]| (?=\[)) ?(?:array(?=[({]))?)"
     r"|--bind(?=\()|; args=|, arguments:|; (?=[\"\[{])| (?=\[\[(?:\\?\"|nil))"
     r"|\[(?:generated in|cached since|no key|raw sql|dialect|insertmanyvalues)[^\]\n]{0,100}+\] "
 )
+# When Node.js prints an error of Sequelize, these properties repeat the row.
+_PROPERTY = lazy_pattern(r"(?<=  )(?:dataValues|_previousDataValues|fields|value): ")
+_UNINDENTED = lazy_pattern(r"\x1e(?![ \t\])}])")
 _INDENTATION = lazy_pattern(r"[ \t\"']{0,40}+")
 _BRACKET = lazy_pattern(  # It also matches strings, so that the brackets within them do not count.
     r"""[\[({]|(?P<close>[\])}])|(?<!\w)b?(?:"(?>(?:[^"\\\x1e]|\\.)*)"?|'(?>(?:[^'\\\x1e]|\\.)*)'?)"""
@@ -55,7 +64,7 @@ _LARAVEL_VALUE = lazy_pattern(
     rf".*?(?=, {_COLUMN} = |\){{0,4}} (?:where|and|or|order by|group by|having) \(*+{_COLUMN} | limit \d+\)\Z|\)*\Z)"
 )
 
-_LINE_END = r"(?=[\n\x1e]|\Z)"
+_QUOTE_END = r'\\?"(?:[\s\x1e"\')]|\Z)'
 # Forms that need no statement: a text that each match contains, what precedes the value, and what follows it.
 # If the text was cut off, the value ends with its log line.
 _REPEATED = tuple(
@@ -68,15 +77,21 @@ _REPEATED = tuple(
             r"Key \((?![\w\"]{0,64}(?i:id)\"?\)=\(\d{1,20}+\))[^=\n]{1,200}+(?<=\))=\(",
             r"\) (?:already exists|is not present|is still referenced|is duplicated)",
         ),
-        ("invalid input ", r'invalid input (?:syntax|value) for [\w. ]{1,60}+: \\?"', rf'\\?"(?:{_LINE_END}|[\s"\')])'),
+        ("invalid input ", r'invalid input (?:syntax|value) for [\w. ]{1,60}+: \\?"', _QUOTE_END),
+        ("out of range: ", r'(?:field value|timestamp|date) out of range: \\?"', _QUOTE_END),
+        ("malformed ", r'malformed (?:array|range|record) literal: \\?"', _QUOTE_END),
         ("arameter", r"[pP]arameters?:? (?=\$\d{1,5}+ = ')", r"\n\S"),
-        ("LINE ", r"LINE \d{1,5}+: \.\.\.(?=[^'\n\x1e]{1,200}+'[,)])", r"'"),
+        ("LINE ", r"LINE \d{1,5}+: \.\.\.(?=[^'\n\x1e]{0,200}+')", r"\n"),  # It may begin within a string.
+        ("JSON data, line", r"JSON data, line \d{1,9}+: ", r"\n"),
+        (" is invalid", r'DETAIL: {1,2}Token "', r'" is invalid'),
+        ("out of range", r'\bvalue "(?=[^"\n]{1,200}+" is out of range)', '"'),
         ("query argument", r"input for query argument \$\d{1,5}+[^:\n]{0,60}+: b?['\"]", r"['\"] \(|\n"),
         # MySQL and MariaDB
         (" for key", r"Duplicate entry \\?'", r"\\?' for key"),
         (" value: ", r"[Ii]ncorrect \w{1,20}+ value: \\?'", r"\\?'(?! ?\w)|\\?' for column"),
         # SQL Server
         ("key value is", r"duplicate key value is \(", r"\)(?:\.|\Z)"),
+        ("Conversion failed", r"when converting the \w{1,20}+ value '", r"' to data type"),
         ("Truncated value", r"Truncated value: '", r"'\."),
         # SQLAlchemy, OpenJPA, MyBatis and Hibernate
         ("[parameters: ", r"\[parameters: (?!\[redacted\])", r"\](?:\n|\\n|\x1e|\Z| ?\(Background)"),
@@ -101,7 +116,7 @@ def mask_sql(text: str) -> str:
             text = pattern().sub(rf"\1{MASKED}", text)
     if "SQL: " in text:
         text = _LARAVEL().sub(lambda found: _LARAVEL_VALUE().sub(_mask_unquoted, found[0]), text)
-    if not _STATEMENT().search(text):
+    if not _VERB().search(text) or not _STATEMENT().search(text):
         return text
     return _SEPARATOR.join(map(_mask_literals, _mask_lists(text).split(_SEPARATOR)))
 
@@ -124,16 +139,15 @@ def _mask_literal(found: re.Match[str]) -> str:
 
 def _mask_lists(text: str) -> str:
     """Masks the list after each label that begins a line, or that has a statement in its line or the line before."""
-    statements = [found.start() for found in _STATEMENT().finditer(text)]
-    line_starts = [0, 0, *(found.end() for found in _NEXT_LINE().finditer(text))]
+    line_starts = [0, *(found.end() for found in _NEXT_LINE().finditer(text))]
+    with_statement = {bisect(line_starts, found.start()) - 1 for found in _STATEMENT().finditer(text)}
+    labels = [*_LABEL().finditer(text), *(_PROPERTY().finditer(text) if "Sequelize" in text else ())]
     parts: list[str] = []
     end = 0
-    for label in _LABEL().finditer(text, statements[0]):
-        if label.start() < end:
-            continue
+    for label in sorted(labels, key=lambda each: each.start()):
         line = bisect(line_starts, label.start()) - 1
         begins_line = _INDENTATION().fullmatch(text, line_starts[line], label.start())
-        if begins_line or statements[bisect(statements, label.start()) - 1] >= line_starts[line - 1]:
+        if label.start() >= end and (begins_line or not with_statement.isdisjoint((line - 1, line))):
             parts.append(text[end : label.end()])
             mask, end = _read_list(text, label)
             parts.append(mask)
@@ -152,8 +166,11 @@ def _read_list(text: str, label: re.Match[str]) -> tuple[str, int]:
         stack_trace = text.find("\n    at ", start, line_end)
         return MASKED, line_end if stack_trace < 0 else stack_trace
     depth = 0
-    for bracket in _BRACKET().finditer(text, start):
+    # A list goes on only in indented lines, so one that was cut off does not swallow the rest of the log.
+    unindented = _UNINDENTED().search(text, line_end)
+    end = unindented.start() if unindented else len(text)
+    for bracket in _BRACKET().finditer(text, start, end):
         depth += (bracket[0] in _CLOSING) - bool(bracket["close"])
         if not depth:
             return f"{opening}{_LITERAL}{_CLOSING[opening]}", bracket.end()
-    return MASKED, len(text)
+    return MASKED, end

@@ -75,6 +75,9 @@ _WORDINGS: tuple[tuple[str, re.Pattern[str], str | Callable[[re.Match[str]], str
     ("Failing row", re.compile(r"(Failing row contains) \(.*?(?:\)\.(?= |$)|$)"), rf"\1 {Q}."),
     ("[SQL: ", re.compile(rf"({_PARAMETER})(?>(?:\)?, ?\(?{_PARAMETER}){{1,1000}})"), r"\1"),
     ("[parameters: ", re.compile(r"(\[parameters:) .*?(?=\](?: \(Background|$)|$)"), rf"\1 {Q}"),
+    # PostgreSQL cuts these excerpts at any place, also within a value.
+    ("LINE ", re.compile(r"(LINE \d{1,5}+:) (?=[^^]{0,99}\.\.\.)(?=[^^]{0,99}(?:'|\[masked))[^^]{0,99}+\^"), rf"\1 {Q}"),
+    ("JSON data, line", re.compile(r"(JSON data, line \d{1,9}+:) .*?(?= \[SQL: |$)"), rf"\1 {Q}"),
     # Drizzle, DbUtils, EclipseLink, OpenJPA and Jdbi list these values without quotes.
     ("Failed query: ", re.compile(r"( params:) .*+"), rf"\1 {N}"),
     (" Query: ", re.compile(r"( Parameters:) \[(?!\]).*+"), rf"\1 {Q}"),

@@ -23,6 +23,12 @@ MESSAGES = {
     "psycopg, key": 'violates unique constraint "u"\nDETAIL:  Key (name, word)=(<a>, <b>) already exists.',
     "psycopg, line": "column \"plan\" does not exist\nLINE 1: ...word, plan) VALUES ('<a>', '<b>', NULL)\n   ^",
     "psycopg, type": "invalid input syntax for type integer: \"<b>\"\nCONTEXT:  unnamed portal parameter $1 = '<b>'",
+    "psycopg, cut": "column \"agee\" does not exist\nLINE 1: ...<a>', word = '<b>', agee = 3 w...\n   ^",
+    "psycopg, JSON": 'invalid input syntax for type json\nDETAIL:  Token "<a>" is invalid.\n'
+    'CONTEXT:  JSON data, line 1: {"w": <b>...',
+    "psycopg, date": 'date/time field value out of range: "<b>"',
+    "psycopg, array": 'malformed array literal: "<b>"',
+    "SQL Server, type": "Conversion failed when converting the varchar value '<a>' to data type int.",
     "asyncpg": "invalid input for query argument $2: '<b>' ('str' object cannot be interpreted as an integer)",
     "PyMySQL": "(1062, \"Duplicate entry '<a>-<b>' for key 'members.name'\")",
     "MySQL, type": "Incorrect integer value: '<b>' for column 'plan' at row 1",
@@ -62,6 +68,14 @@ LOGS = {
     "mysql2": [f"  sql: \"{MYSQL_INSERT} ('<a>', '<b>', NULL)\""],
     "TypeORM": [f'query failed: {INSERT} (?, ?) -- PARAMETERS: ["<a>","<b>",null]'],
     "Sequelize": [f'Executing (default): {INSERT} ($1,$2); "<a>", "<b>"'],
+    "Sequelize, properties": [
+        "  name: 'SequelizeUniqueConstraintError',",
+        "      value: '<a>',",
+        "        dataValues: { name: '<a>', word: '<b>' },",
+        "  fields: { name: '<a>' },",
+        f"  sql: '{INSERT} ($1,$2);'",
+    ],
+    "Knex": [f"{{\n  bindings: [ '<a>', '<b>' ],\n  sql: '{INSERT} (?, ?)'\n}}"],
     "Prisma": ['Query: SELECT "id" FROM "members" WHERE "name" = $1', 'Params: ["<a>","<b>"]'],
     "JSON": ['{"sql":"select * from m where n = ?","bindings":["<a>","<b>"],"level":"error"}'],
     "Doctrine": [
@@ -140,6 +154,9 @@ def test_statement_and_reason_stay(name, masked):
         f'{INSERT} ($1, $2, default), ($3, now(), NULL) returning "id"',
         "select one from ('red', 'green'), params: 3",
         "cannot update the cache: invalid params: ['size']",
+        "failed to read from kafka where topic='orders', offset = 123456",
+        "API CALL failed (5003): {'error': 'rate_limited', 'code': 'too_many'}",
+        "SELECT failed: KeyError('country')",
         "Duplicate entry 'web' in the configuration",
         "Failed query: select 1\nparams: ",
         f"{LARAVEL} select * from `a` inner join `b` on `a`.`id` = `b`.`a_id`)",
@@ -152,6 +169,11 @@ def test_text_without_values_stays(text):
 def test_long_numbers_are_masked_unless_they_are_ids():
     statement = "UPDATE cards SET pin = {}, tries = 3 WHERE owner_id = 70413"
     assert mask_sql(statement.format(4711)) == statement.format("[masked]")
+
+
+def test_list_that_was_cut_off_does_not_swallow_the_log():
+    lines = [f"{INSERT} (?, ?)", "Parameters: ['Ada', 'pl", "out of memory"]
+    assert mask_sql_lines(lines)[1:] == ["Parameters: [masked]", "out of memory"]
 
 
 def test_label_of_a_later_message_stays():

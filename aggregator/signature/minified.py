@@ -28,7 +28,7 @@ _BUILT = re.compile(r"\Ahttps?:|(?:\A|/)(?:dist|build|out|assets|\.next|node_mod
 _SOURCES = re.compile(r"(?:\A|(?<!/usr)/)src/")
 _SERVED = re.compile(r"\A(?:https?|app|capacitor|ionic):|(?:\A|/)(?:assets|static|public)/")
 _NAME = re.compile(r"(?<![\w$\[])[\w$]++")  # It skips the keyword in `fu [as render]`.
-_OWNERS = re.compile(r"(?<![^ ])(?:\?\.)++")
+_OWNERS = re.compile(r"(?<![^ ])(?>(?:\?\.)+)")
 _KEYWORD = re.compile(r"\A(?:async |new )?")
 _VARIABLE = re.compile(r"(?<![\w$.\"])[\w$]{1,3}+(?![\w$])")
 # The code that V8 quotes in its messages.

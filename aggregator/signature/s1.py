@@ -53,7 +53,8 @@ _SYNTAX_PLACE = re.compile(r" \(([^<>()]{1,200}), line \d{1,9}\)\Z")
 _LONG_NUMBER = re.compile(r"(?=[a-f]{0,8}\d)[0-9a-f]{6,}+|\d{3,}+")
 # Java adds the value to the packages and classes of the enum. The value may have any characters.
 _ENUM_VALUE = re.compile(
-    r"(No enum constant (?:[a-z_][\w$]{0,99}+\.){0,30}+(?:[A-Z][\w$]{0,99}+\.){0,9}+)(?<=\.)(?:[^\n\"']|'(?=\w))*+"
+    r"(No enum constant (?>(?:[a-z_][\w$]{0,99}+\.){0,30})(?>(?:[A-Z][\w$]{0,99}+\.){0,9}))"
+    r"(?<=\.)(?>(?:[^\n\"']|'(?=\w))*)"
 )
 _OVERFLOW_TYPES = ("StackOverflowError", "StackOverflowException")
 _OVERFLOW_TEXTS = (

@@ -27,7 +27,15 @@ def without_top_level(frames: Sequence[Frame]) -> Sequence[Frame]:
     if not tops and _is_module_top(frames, own[0]):
         tops = own[:1]
     rest = frames[tops[-1] + 1 :] if tops else frames
-    return rest if any(place_of(frame).rank == APP for frame in rest) else frames
+    if not any(place_of(frame).rank == APP for frame in rest):
+        return frames
+    # The top level may call an unnamed function at once, which later jobs then have as their outermost frame.
+    return rest[1:] if tops and len(rest) > 1 and _starts_program(rest) else rest
+
+
+def _starts_program(frames: Sequence[Frame]) -> bool:
+    is_own = all(place_of(frame).rank == APP for frame in frames[:2])
+    return is_own and _is_script(frames[0]) and _is_module_top(frames, 0)
 
 
 def _is_script(frame: Frame) -> bool:

@@ -45,6 +45,7 @@ def count(records):
         ((*GRIND, "file:///srv/mill/mill.js:9:7", MODULE), (*GRIND, "async file:///srv/mill/mill.js:9:1")),
         ((*GRIND, "file:///srv/mill/mill.js:9:5", MODULE), (*GRIND, "file:///srv/mill/mill.js:9:5", TICKS)),
         ((WEIGH, "/srv/mill/mill.js:5:11", "Object.<anonymous> (/srv/mill/mill.js:9:3)", COMMONJS), (WEIGH, "/srv/mill/mill.js:5:11")),
+        ((*MAIN, "/srv/mill/mill.js:8:9", "Object.<anonymous> (/srv/mill/mill.js:9:3)", COMMONJS), (*MAIN, "async /srv/mill/mill.js:8:3")),
     ],
 )  # fmt: skip
 def test_the_first_job_of_a_loop_has_the_name_of_the_later_jobs(first, later):

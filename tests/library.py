@@ -79,6 +79,9 @@ exception, the library reports the exception at once, with the sentence and the 
 sentences of the block or function are only log lines. A lone `logger.error("…")` stays an error of its own, and so
 does a sentence that another function logs, such as a failed clean-up.
 
+A call of `debug` or `info` does not count as logging the exception. Put ids into the first call, because a search
+does not find those of the later calls.
+
 If the program has redirected `sys.stderr` to a logger, the lines of a traceback count as one error, too.
 
 ## Mistakes of callers
@@ -89,7 +92,7 @@ The library does not report these, because they are not bugs in your program:
 - Django refuses a request, as with `DisallowedHost`.
 - A framework answers its caller with an exception, such as `gradio.Error`, or an `HTTPException` with a status from
   400 to 499.
-  Outside a request, as in a background task, an `HTTPException` is an error.
+  An `HTTPException` is still an error if you catch it and log it without raising it again, or in a background task.
 
 `capture()` reports these exceptions anyway. To ignore further exceptions everywhere, list their classes or names:
 

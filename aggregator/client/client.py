@@ -92,11 +92,11 @@ class Client:
             if not isinstance(exception, BaseException):
                 self.worker.counters.drop("not an exception")
                 return ""
-            if is_listed(exception, self.settings.ignore):
-                return ""
             message = read_message(exception)
             if shown := options.pop("shown", None):
                 self.shown.add(type(exception).__name__, message, *shown)
+            if is_listed(exception, self.settings.ignore):
+                return ""
             # it changes when the exception is raised further out
             place = id(exception.__traceback__) if explicit else 0
             record_id = find_report(exception)
@@ -200,7 +200,8 @@ class Client:
 
     def capture_end(self, exception: BaseException) -> Answer | None:
         """Report what ends the program. Returns the answer to wait for, unless it was reported before."""
-        if is_listed(exception, self.settings.ignore):
+        if is_listed(exception, self.settings.ignore):  # A supervisor must not report it either.
+            self.shown.add(type(exception).__name__, read_message(exception), "", lambda: True)
             return None
         answer = FinalAnswer(1)  # Python always ends with 1 after an exception
         earlier = find_report(exception) or inherit_report(exception)

@@ -158,7 +158,10 @@ class Hooks:
     def capture_exit(self, exception: BaseException) -> None:
         """Report an exception for which a framework ends the program, with an exit status of its own choice."""
         with contextlib.suppress(Exception):
-            if not is_trial() and (self.capture_end(exception) or find_report(exception)):
+            # A handler that has reported a failure often raises this exception only to end the program.
+            handled = exception.__cause__ is None and exception.__context__
+            is_sequel = handled and (find_report(handled) or has_line(handled))
+            if not is_trial() and (is_sequel or self.capture_end(exception) or find_report(exception)):
                 name, message = type(exception).__name__, read_message(exception)
                 self.client.shown.add(name, message, f"{name}: {message}", lambda: True)
 
@@ -318,10 +321,13 @@ class Hooks:
         caller = find_caller()
         if exception is None and (current := self._logged.printed or sys.exception() or find_crash()):
             writer = find_writer(caller)
-            if is_shown_by(current, caller) or (writer and self._is_accounted_for(current)):
+            may_join = not is_stop(current)  # Nothing reports a stop, so its sentences stay errors.
+            if (may_join and is_shown_by(current, caller)) or (
+                writer and self._is_accounted_for(current)
+            ):
                 self._add_sentence(current, call.text)
                 return
-            if shows_exception_next(writer or caller):
+            if may_join and shows_exception_next(writer or caller):
                 exception = current
         if exception is not None:
             with contextlib.suppress(Exception):  # The class may refuse attributes.

@@ -12,6 +12,7 @@ import sys
 from traceback import walk_stack, walk_tb
 
 from aggregator.client.capture import is_library, members_of
+from aggregator.client.reraise import is_raised_again
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -70,6 +71,7 @@ WEB_FRAMEWORKS = (
     "starlette.",
     "tornado.web",
 )
+OUTSIDE_REQUESTS = ("asyncio.events", "asyncio.runners", "starlette.background")
 TRANSPORTS = (
     *("socket", "ssl", "shutil", "asyncio", "gevent", "eventlet", "websockets"),
     *("aiohttp.base_protocol", "aiohttp.http_writer", "aiohttp.streams"),
@@ -117,16 +119,24 @@ def is_callers_mistake(exception: BaseException) -> bool:
             return True
         if name in HTTP_ERRORS:
             status = getattr(exception, HTTP_ERRORS[name], None) if HTTP_ERRORS[name] else 400
-            return status in range(400, 500) and _is_in_request()
+            return status in range(400, 500) and _is_answered(exception)
         if name in BROKEN_CONNECTIONS:
             return _is_incoming(exception)
     return False
 
 
-def _is_in_request() -> bool:
-    """In a background task, nobody receives the answer, so a 404 there is a failure."""
-    modules = (str(frame.f_globals.get("__name__")) for frame, _ in walk_stack(sys._getframe()))  # pyright: ignore[reportPrivateUsage]
-    return any(module.startswith(SERVERS + WEB_FRAMEWORKS) for module in modules)
+def _is_answered(exception: BaseException) -> bool:
+    """Whether a framework turns it into the answer to a request. In a background task, a 404 is a failure."""
+    node = exception.__traceback__
+    if node and not is_library(node.tb_frame.f_code.co_filename) and not is_raised_again(exception):
+        return False  # The program has caught it, and answers in its own way.
+    for frame, _ in walk_stack(sys._getframe()):  # pyright: ignore[reportPrivateUsage]
+        module = str(frame.f_globals.get("__name__"))
+        if module in OUTSIDE_REQUESTS:
+            break
+        if module.startswith(SERVERS + WEB_FRAMEWORKS):
+            return True
+    return False
 
 
 def _is_incoming(exception: BaseException) -> bool:

@@ -9,6 +9,7 @@ An answer is true only if it holds on every path through the code. In doubt, eac
 from __future__ import annotations
 
 import functools
+from itertools import pairwise
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -16,12 +17,12 @@ if TYPE_CHECKING:
     from dis import Instruction
     from types import CodeType, FrameType
 
-# A statement with one of these names logs or prints the exception that is being handled.
+# These are names as `_list_names` writes them.
 _SHOWS = frozenset((".exception", ".print_exc", ".print_exception", "print_exc", "print_exception"))
-_KEYWORDS = frozenset(("exc_info=", "exception="))
 _FORMATS = frozenset(dot + name for dot in (".", "") for name in ("format_exc", "format_exception"))
-_LOGS_ERROR = frozenset((".error", ".critical", ".fatal"))
-_WRITES = _LOGS_ERROR | {".warning", ".warn", ".info", ".debug", ".log", ".write", "print"}
+_ERROR_LEVELS = frozenset((".error", ".critical", ".fatal"))
+_QUIET_LEVELS = frozenset((".debug", ".info"))  # These are often turned off.
+_WRITES = _ERROR_LEVELS | {".warning", ".warn", ".log", ".write", "print"}
 _LEAVES = ("POP_EXCEPT", "RETURN_VALUE", "RETURN_CONST", "RAISE_VARARGS", "RERAISE")
 
 
@@ -76,14 +77,17 @@ def _always_reaches(instructions: list[Instruction], start: int, goals: Containe
 
 
 def _find_showing(instructions: list[Instruction]) -> Iterator[int]:
-    """The offsets of the calls that show the exception, and of the loops over the lines of its traceback."""
+    """The offsets of the calls that show the exception, and of the loops over the lines of its traceback.
+
+    Bytecode has no types, so this goes by the names that each statement uses.
+    """
     exceptions: set[str] = set()  # the variables of `except … as`
     tracebacks = set(
         _FORMATS
     )  # These functions give its text, and so do variables that were assigned from them.
     names: set[str] = set()  # The present statement has used these so far.
     is_clause = False
-    for each in instructions:
+    for before, each in pairwise(instructions):
         if each.opname.startswith("STORE_"):
             variable, *loaded = _list_names(each)  # From Python 3.13 on, it may also load a variable.
             if is_clause:
@@ -97,14 +101,30 @@ def _find_showing(instructions: list[Instruction]) -> Iterator[int]:
             names, is_clause = set[str](), is_clause or each.opname == "CHECK_EXC_MATCH"
         elif each.opname == "GET_ITER" and names & tracebacks:
             yield each.offset
-        elif not each.opname.startswith("CALL"):
-            names.update(_list_names(each))
-        elif (
-            names & _SHOWS
-            or (names & _WRITES and names & (tracebacks | _KEYWORDS))
-            or (names & _LOGS_ERROR and names & exceptions)
-        ):
-            yield each.offset
+        elif each.opname.startswith("CALL"):
+            if _shows_exception(names, exceptions, tracebacks):
+                yield each.offset
+        elif (used := _list_names(each))[-1:] == ["exc_info="] and _is_false(before):
+            names.update(used[:-1])
+        else:
+            names.update(used)
+
+
+def _shows_exception(names: set[str], exceptions: set[str], tracebacks: set[str]) -> bool:
+    """Whether a statement with these names logs or prints the exception."""
+    if names & _QUIET_LEVELS:
+        return False
+    if names & _SHOWS or "exc_info=" in names or {".opt", "exception="} <= names:
+        return True
+    if names & _WRITES and names & tracebacks:
+        return True
+    # Other objects also have a method `error`, such as the flash messages of Django.
+    has_logger = any("log" in name.lower() for name in names)
+    return has_logger and bool(names & _ERROR_LEVELS and names & exceptions)
+
+
+def _is_false(instruction: Instruction) -> bool:
+    return instruction.opname.startswith("LOAD_") and instruction.argrepr in ("False", "None")
 
 
 def _list_names(instruction: Instruction) -> list[str]:

@@ -44,7 +44,10 @@ class Catches:
             self._seen[traceback.tb_frame.f_code, traceback.tb_frame.f_lasti] = 1, traceback
 
     def is_further_failure(self, exception: BaseException) -> bool:
-        """Call it whenever the exception is about to be reported again."""
+        """Whether the handler that reports it now has caught it more often than any handler before.
+
+        Several calls in one run of a handler see the same traceback object, and count as one catch.
+        """
         traceback = exception.__traceback__
         if traceback is None or exception is not sys.exception():
             return False

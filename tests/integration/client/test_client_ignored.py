@@ -1,8 +1,13 @@
 """A caller's mistake is not a bug, and the program can name further exceptions that are none."""
 
+import subprocess
+import sys
+
 import pytest
 
-from tests.integration.client.reports import count, report
+from tests.integration.client.reports import HEAD, count, report
+from tests.integration.fake_node import FakeNode
+from tests.integration.programs import environment
 
 HANG_UP = """
 import socket, struct
@@ -94,8 +99,12 @@ def test_answer_of_a_framework_is_no_bug_within_a_request(tmp_path):
         def on_error(error):
             log.exception("request failed")
             return ""
-        for status in (403, 404, 503):
-            app.test_client().get(f"/{status}")
+        @app.route("/checkout")
+        def check_out():
+            try: return flask.request.args["typo"]
+            except Exception: return log.exception("checkout failed") or ""
+        for path in (403, 404, 503, "checkout"):
+            app.test_client().get(f"/{path}")
         try: flask.abort(410)
         except Exception: log.exception("the nightly job failed")
         server = werkzeug.serving.make_server("127.0.0.1", 0, app)
@@ -103,7 +112,11 @@ def test_answer_of_a_framework_is_no_bug_within_a_request(tmp_path):
             scanner.sendall(b"GET / NONSENSE/9\\r\\n\\r\\n")
             server.handle_request()
     """
-    assert count(report(tmp_path, program)) == {"ServiceUnavailable": 1, "Gone": 1}
+    assert count(report(tmp_path, program)) == {
+        "ServiceUnavailable": 1,
+        "Gone": 1,
+        "BadRequestKeyError": 1,
+    }
 
 
 FAILURES = """
@@ -135,3 +148,12 @@ def test_listed_exceptions_and_their_subclasses_are_never_reported(tmp_path, ign
 def test_variable_lists_exceptions_too(tmp_path):
     records = report(tmp_path, FAILURES, AGGREGATOR_IGNORE="json.decoder.JSONDecodeError")
     assert count(records) == {"KeyError": 1}
+
+
+@pytest.mark.long
+def test_exec_does_not_report_a_listed_exception_that_ends_the_program(tmp_path):
+    (tmp_path / "job.py").write_text(HEAD.format(", ignore=[KeyError]") + "weigh()")
+    command = [sys.executable, "-m", "aggregator", "exec", "--", sys.executable, tmp_path / "job.py"]
+    with FakeNode(tmp_path / "ingest.sock") as node:
+        done = subprocess.run(command, env=environment(tmp_path), capture_output=True, text=True)
+    assert (done.returncode, "KeyError" in done.stderr, node.records) == (1, True, [])

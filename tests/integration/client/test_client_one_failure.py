@@ -14,6 +14,8 @@ HELPERS = """
 def tell(error):
     log.error("left out")
     log.error("why", exc_info=error)
+class messages:
+    error = len
 def clean_up():
     log.error("cannot clean up")
 def show():
@@ -33,6 +35,10 @@ HANDLERS = {
     "traceback.print_exc(); log.error('left out')": ONE,
     "show(); log.error('left out')": ONE,
     "tell(error)": ONE,
+    "log.error('left out'); log.error('%s', 'late' if attempt else 'early', exc_info=True)": ONE,
+    "log.error('left out'); log.debug('why', exc_info=True)": SENTENCE,
+    "log.error('left out'); log.warning('done', exc_info=False)": SENTENCE,
+    "log.error('left out'); messages.error(f'sorry: {error}')": SENTENCE,
     "log.error('left out')": SENTENCE,
     "log.error(f'no {error}')": {"no 'grams'": 2},
     "log.error('left out'); kept = traceback.format_exc()": SENTENCE,
@@ -90,6 +96,71 @@ def test_sentence_of_an_outer_handler_or_after_the_block_stays_an_error(tmp_path
         log.error("the belt has stopped")
     """
     assert count(report(tmp_path, program)) == {"KeyError": 1, "left out": 1, "the belt has stopped": 1}
+
+
+def test_sentence_about_a_stop_stays_an_error(tmp_path):
+    program = """
+        try: sys.exit(3)
+        except SystemExit:
+            log.error("left out")
+            traceback.print_exc()
+            log.error("the belt has stopped")
+    """
+    assert count(report(tmp_path, program)) == {"left out": 1, "the belt has stopped": 1}
+
+
+# The development tools have neither Django nor rich. `make compatibility` runs the real ones.
+DJANGO = """
+import sys
+class CommandError(Exception):
+    returncode = 1
+class OutputWrapper:
+    def write(self, text): print(text, file=sys.stderr)
+def run_from_argv(handle):
+    try: handle()
+    except CommandError as error:
+        OutputWrapper().write(f"CommandError: {error}")
+        sys.exit(error.returncode)
+"""
+
+
+@pytest.mark.parametrize(
+    ("handler", "expected"),
+    [
+        ("raise CommandError('no feed')", {"CommandError": 1}),
+        ("log.exception('why'); raise CommandError('no feed')", {"KeyError": 1}),
+        ("log.exception('why'); raise CommandError('no feed') from error", {"KeyError": 1}),
+    ],
+)
+def test_command_error_that_ends_a_command_of_django_counts_once(tmp_path, handler, expected):
+    (folder := tmp_path / "django/core/management").mkdir(parents=True)
+    (folder / "base.py").write_text(DJANGO)
+    program = f"""
+        from django.core.management.base import CommandError, run_from_argv
+        def handle():
+            try: weigh()
+            except KeyError as error: {handler}
+        run_from_argv(handle)
+    """
+    assert count(report(tmp_path, program)) == expected
+
+
+def test_traceback_that_rich_draws_counts_unless_a_log_handler_draws_it(tmp_path):
+    (tmp_path / "rich").mkdir()
+    (tmp_path / "rich/traceback.py").write_text(
+        "class Traceback:\n    @classmethod\n    def extract(cls, exc_type, exc_value, traceback): pass\n"
+    )
+    (tmp_path / "rich/logging.py").write_text(
+        "from rich.traceback import Traceback\ndef emit(info): Traceback.extract(*info)\n"
+    )
+    program = """
+        from rich.logging import Traceback, emit
+        try: weigh()
+        except KeyError: Traceback.extract(*sys.exc_info())
+        try: 1 / 0
+        except ZeroDivisionError: emit(sys.exc_info())
+    """
+    assert count(report(tmp_path, program)) == {"KeyError": 1}
 
 
 REDIRECT = """

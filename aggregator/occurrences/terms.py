@@ -30,6 +30,7 @@ _NOT_ATTACHED = frozenset(
 _WORD = re.compile(r"[^\W_]++(?:[\-_.][^\W_]++){0,16}")
 _JOINT = re.compile(r"[\-_.]")
 _WIDE_JOINT = re.compile(r"[_.]")
+_FRACTION = re.compile(r"\A-?\d++\.\d++")
 _HEX_ID = re.compile(r"\A[0-9a-f\-]{12,}+\Z")
 
 
@@ -87,7 +88,8 @@ def _flatten(name: str, value: object, depth: int) -> Iterator[tuple[str, str]]:
 
 
 def has_id(text: str) -> bool:
-    return any(find_ids(text))
+    """A measurement such as `753.5` is not an id."""
+    return any(find_ids(text)) and not _FRACTION.fullmatch(text)
 
 
 def read_route(record: ErrorRecord) -> str:

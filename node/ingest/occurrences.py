@@ -8,7 +8,9 @@ import itertools
 import os
 import secrets
 import time
+import zlib
 from collections import Counter, deque
+from functools import partial
 
 import structlog
 import trio
@@ -25,7 +27,7 @@ from aggregator.steps import Slowly
 from node.clock import PAUSE, Slice
 from node.config.live import LiveSettings
 from node.ingest.known_errors import GENERATION, Generations
-from node.ingest.latest_records import Received
+from node.ingest.latest_records import Received, Unread
 from node.ingest.sampler import date_record, leave_out
 from node.store.cutoffs import Obeyed
 from node.store.occurrences import OccurrenceStore
@@ -36,13 +38,25 @@ AT_ONCE, PERIOD = (
     1_000,
     60.0,
 )  # Each error keeps so many occurrences at once, and then one in so many seconds.
-FIRST = 100  # An error keeps more than these only while the file, the memory and the node have capacity to spare.
+FIRST = 100  # An error keeps more than these only while the file and the memory have space to spare.
 WAITING_BYTES = 4 * 1024 * 1024
+SPARE_BYTES = (
+    WAITING_BYTES * 2 // 3
+)  # Above this, the memory is reserved for the first occurrences of errors.
+COMPRESSED_FROM = 2_048  # bytes
 LEFT_FREE = 1 / 3  # of what a user holds must stay free for others
 # Of a core, after a first stretch of seconds. That leaves some of a tenth for writing.
 SHARE, STRETCH = 0.08, 0.3
 QUIET = 1.0  # seconds between two slices while counting is behind
 LAST_SECONDS = 1.0  # of work when the node stops
+
+
+def _compress(record: Received) -> Received:
+    """Most of a large record is its log, which compresses well. So several times as many records can wait."""
+    if record.unread or len(record.frame) < COMPRESSED_FROM:
+        return record
+    packed = zlib.compress(record.frame, level=1)
+    return record._replace(frame=b"", unread=Unread(len(packed), partial(zlib.decompress, packed)))
 
 
 class OccurrenceKeeper:
@@ -79,8 +93,10 @@ class OccurrenceKeeper:
         left = round(allowance.left(now), 6)
         if left < 1:
             return allowance.when_left(1) - now
-        if left < 1 + AT_ONCE - FIRST and not self._has_spare_capacity(now):
-            return QUIET
+        if left < 1 + AT_ONCE - FIRST:
+            if not self.store.has_space or self._bytes.total() > SPARE_BYTES:
+                return QUIET
+            record = _compress(record)
         allowance.spend(1, now)
         free = WAITING_BYTES - self._bytes.total() - record.size
         if free >= (self._bytes[error.user] + record.size) * LEFT_FREE:
@@ -88,10 +104,6 @@ class OccurrenceKeeper:
             self._queues.setdefault(error.user, deque()).append(self._keep(record, erased))
             self._added.set()
         return 0.0
-
-    def _has_spare_capacity(self, now: float) -> bool:
-        is_behind = now < self._paused_until
-        return self.store.has_space and self._bytes.total() < WAITING_BYTES / 2 and not is_behind
 
     def pause(self) -> None:
         """Call this whenever counting is behind. The work then nearly stops."""

@@ -82,13 +82,23 @@ def invent(number, signature="s1", at=NOW, size=100):
 
 
 async def test_error_keeps_a_thousand_while_there_is_space(tmp_path, monkeypatch):
-    monkeypatch.setattr(
-        OccurrenceKeeper, "pause", lambda _: None
-    )  # A busy machine would make counting lag.
     monkeypatch.setattr(occurrences, "LAST_SECONDS", 600)
     async with keeping(tmp_path) as shop:
         await shop.report(*({"message": f"no order {n}"} for n in range(1100)))
         assert (await shop.list()).kept == 1000
+
+
+@pytest.mark.long
+async def test_records_with_long_logs_wait_compressed(tmp_path, monkeypatch):
+    monkeypatch.setattr(occurrences, "LAST_SECONDS", 600)
+    logs = [
+        f"invoicing order {n} of customer {7 * n} for the period from 1 to 31 December"
+        for n in range(100)
+    ]
+    async with keeping(tmp_path) as shop:
+        await shop.report(*({"message": f"no order {n}", "logs": logs} for n in range(600)))
+        assert (await shop.list()).kept == 600
+        assert (await shop.open_newest()).record.logs == logs
 
 
 async def test_error_keeps_only_a_hundred_in_a_full_file_and_the_list_has_pages(tmp_path):

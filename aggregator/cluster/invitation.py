@@ -168,7 +168,10 @@ def read_token(text: str, verify: Verify, is_address: Callable[[str], bool]) -> 
     if prefix not in PREFIXES:
         raise _unknown(NEWER if text.startswith("ea") else f"it must begin with {' or '.join(PREFIXES)}")
     try:
-        data = base64.b64decode(encoded + "=" * (-len(encoded) % 4), altchars=b"-_", validate=True)
+        standard = encoded.replace("-", "+").replace(
+            "_", "/"
+        )  # With `altchars`, Python 3.15 warns of "/".
+        data = base64.b64decode(standard + "=" * (-len(standard) % 4), validate=True)
     except ValueError:
         raise _damaged("it is not base64url") from None
     body = data[:-SIGNATURE_BYTES]

@@ -144,18 +144,21 @@ class Election:
         return {name: ranked(name, peers)[0] for name, peers in candidates.items()}
 
     def may_mark_due(self, repository: str) -> bool:
-        """A due error binds the filer. So a node with other thresholds or routes leaves that decision to it."""
-        order = self.rank_candidates(repository).order
-        recorded = None
-        if not order and repository not in self.candidates():
-            filers = {name.lower(): each for name, each in self._replica.state.items(kinds.FILER)}
-            recorded = filers.get(repository.lower())
-            order = [
-                recorded["peer"] if recorded else self.find_last_filers().get(repository.lower(), "")
-            ]
-        if not order or order[0] == self._replica.peer:
+        """A due error binds the filer. So a node with other thresholds or routes leaves that decision to it.
+
+        If the filer's settings are unknown, this node decides, so that no error is forgotten.
+        """
+        filers = {name.lower(): each for name, each in self._replica.state.items(kinds.FILER)}
+        recorded = filers.get(repository.lower())
+        if order := self.rank_candidates(repository).order:
+            peer = order[0]
+        elif repository in self.candidates():
+            peer = self._replica.peer
+        else:  # The filer is paused or down.
+            peer = recorded["peer"] if recorded else self.find_last_filers().get(repository.lower())
+        if peer is None or peer == self._replica.peer:
             return True
-        if filer := self._replica.peers.seen.get(order[0]):
+        if filer := self._replica.peers.seen.get(peer):
             if "settings" not in filer.presence.features:
                 return not self._settings.fleet
             return self._judges_alike(filer.presence.settings)

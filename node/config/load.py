@@ -360,6 +360,11 @@ def _choose_runtime(environment: Mapping[str, str], user: int, directory: Path) 
         )
         return fallback if is_elsewhere else usual
     has_own_node = os.path.exists(directory / "key")  # `init` and `join` create it.
+    of_login = Path(f"/run/user/{user}") / NAME
+    if has_own_node and os.path.exists(
+        of_login / "control.sock"
+    ):  # A login session has started the node.
+        return of_login
     uses_service = service_user() is not None or (os.path.exists(usual) and not has_own_node)
     return usual if not given and uses_service else fallback
 

@@ -2,6 +2,7 @@
 
 import contextlib
 import re
+import sys
 
 from aggregator.text import plural
 from node.api.schemas.errors import Listed
@@ -28,6 +29,8 @@ def node(cli: Cli) -> int:
 def bundle(cli: Cli, now: bool = False, dry_run: bool = False) -> Answer:
     if now == dry_run:
         raise Usage("give either --now or --dry-run")
+    if now and sys.stderr.isatty():
+        print("Asking GitHub. Each new issue takes a few seconds ...", file=sys.stderr)
     summary = cli.node.bundle(dry_run=dry_run, fleet=True)
     return Answer(summary, summary_text, PROBLEM if summary.problems else DONE)
 

@@ -87,6 +87,16 @@ def test_node_commands_and_library_find_each_other_without_a_runtime_directory(h
 
 
 @pytest.mark.long
+def test_commands_find_the_node_that_a_login_session_has_started(home):
+    (home / "login").mkdir()
+    login, other = (Shell(home, "--bind", str(home / "login"), "/run/user/4321") for _ in range(2))
+    login.environment["XDG_RUNTIME_DIR"] = "/run/user/4321"
+    login.run("init")
+    with login.running_node():
+        assert other.run("errors").returncode == 0
+
+
+@pytest.mark.long
 def test_user_without_a_node_still_uses_the_service(home):
     shell = Shell(home, "--dir", "/run/error-aggregator")
     assert "/run/error-aggregator/control.sock" in shell.run("errors").stderr

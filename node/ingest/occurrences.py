@@ -39,6 +39,9 @@ AT_ONCE, PERIOD = (
     60.0,
 )  # Each error keeps so many occurrences at once, and then one in so many seconds.
 FIRST = 100  # An error keeps more than these only while the file and the memory have space to spare.
+BUSY = (
+    8  # If more errors than these exceed `FIRST` within a period, that is a storm, and none keeps more.
+)
 WAITING_BYTES = 4 * 1024 * 1024
 SPARE_BYTES = (
     WAITING_BYTES * 2 // 3
@@ -68,6 +71,9 @@ class OccurrenceKeeper:
         self._allowances = Generations[Allowance](GENERATION)  # by signature
         self._queues: dict[int, deque[Slowly[None]]] = {}  # by user, the next one first; none is empty
         self._bytes = Counter[int]()  # by user
+        self._busy: dict[
+            str, float
+        ] = {}  # the latest errors beyond `FIRST`, with their times, the oldest first
         self._cpu = Allowance(STRETCH, 1 / SHARE)
         self._serials = itertools.count(secrets.randbelow(SERIALS))
         self._machine = os.uname().nodename[:MACHINE_CHARS]
@@ -94,7 +100,8 @@ class OccurrenceKeeper:
         if left < 1:
             return allowance.when_left(1) - now
         if left < 1 + AT_ONCE - FIRST:
-            if not self.store.has_space or self._bytes.total() > SPARE_BYTES:
+            is_storm = self._note_busy(error.signature, now)
+            if is_storm or not self.store.has_space or self._bytes.total() > SPARE_BYTES:
                 return QUIET
             record = _compress(record)
         allowance.spend(1, now)
@@ -104,6 +111,14 @@ class OccurrenceKeeper:
             self._queues.setdefault(error.user, deque()).append(self._keep(record, erased))
             self._added.set()
         return 0.0
+
+    def _note_busy(self, signature: str, now: float) -> bool:
+        """Note an error that has used up its first occurrences. Returns whether many errors have just done so."""
+        self._busy.pop(signature, None)
+        self._busy[signature] = now
+        if len(self._busy) > BUSY + 1:
+            del self._busy[next(iter(self._busy))]
+        return len(self._busy) > BUSY and now - next(iter(self._busy.values())) < PERIOD
 
     def pause(self) -> None:
         """Call this whenever counting is behind. The work then nearly stops."""

@@ -88,6 +88,14 @@ async def test_error_keeps_a_thousand_while_there_is_space(tmp_path, monkeypatch
         assert (await shop.list()).kept == 1000
 
 
+async def test_errors_of_a_storm_keep_only_their_first_occurrences(tmp_path, monkeypatch):
+    monkeypatch.setattr(occurrences, "FIRST", 2)
+    kinds = [f"Error{letter}" for letter in "ABCDEFGHIJKL"]
+    async with keeping(tmp_path) as shop:
+        await shop.report(*({"message": "no flour", "type": kind} for _ in range(10) for kind in kinds))
+        assert (await shop.list()).kept == 2 * len(kinds) + occurrences.BUSY
+
+
 @pytest.mark.long
 async def test_records_with_long_logs_wait_compressed(tmp_path, monkeypatch):
     monkeypatch.setattr(occurrences, "LAST_SECONDS", 600)

@@ -5,6 +5,8 @@ import json
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
+import brotli
+
 
 class SentryServer(ThreadingHTTPServer):
     """A context manager. `events` is how many errors have arrived."""
@@ -30,6 +32,10 @@ class Envelopes(BaseHTTPRequestHandler):
         body = self.rfile.read(int(self.headers["Content-Length"]))
         if self.headers.get("Content-Encoding") == "gzip":
             body = gzip.decompress(body)
+        elif (
+            self.headers.get("Content-Encoding") == "br"
+        ):  # Gradio installs Brotli, which the SDK then prefers.
+            body = brotli.decompress(body)
         self.server.events += sum(is_event(line) for line in body.split(b"\n"))
         self.send_response(200)
         self.end_headers()

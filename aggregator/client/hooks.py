@@ -42,6 +42,7 @@ from aggregator.client.reraise import (
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Mapping
+    from types import FrameType
     from typing import Any
 
     from aggregator.client.capture import Answer
@@ -319,16 +320,14 @@ class Hooks:
             return
         exception, told = call.find_exceptions()
         caller = find_caller()
+        is_ahead = False  # The call is a mere sentence, and a later call will show the exception.
         if exception is None and (current := self._logged.printed or sys.exception() or find_crash()):
             writer = find_writer(caller)
-            may_join = not is_stop(current)  # Nothing reports a stop, so its sentences stay errors.
-            if (may_join and is_shown_by(current, caller)) or (
-                writer and self._is_accounted_for(current)
-            ):
+            if self._is_sequel(current, caller, is_redirected=writer is not None):
                 self._add_sentence(current, call.text)
                 return
-            if may_join and shows_exception_next(writer or caller):
-                exception = current
+            is_ahead = not is_stop(current) and shows_exception_next(writer or caller)
+            exception = current if is_ahead else None
         if exception is not None:
             with contextlib.suppress(Exception):  # The class may refuse attributes.
                 mark_shown(exception, caller)
@@ -338,7 +337,12 @@ class Hooks:
             "fields": call.fields,
         }
         failure = told if exception is None else exception
-        if failure is not None and failure is sys.exc_info()[1] and is_raised_next(failure):
+        if (
+            not is_ahead
+            and failure is not None
+            and failure is sys.exc_info()[1]
+            and is_raised_next(failure)
+        ):
             options["held_since"], call.is_held = time.monotonic(), True
         if exception is not None:
             if call.needs_place(exception) and hook == "logging":
@@ -362,12 +366,16 @@ class Hooks:
     def _is_ignored(self, exception: BaseException) -> bool:
         return is_listed(exception, self.client.settings.ignore) or is_callers_mistake(exception)
 
-    def _is_accounted_for(self, exception: BaseException) -> bool:
-        """Whether the lines of its traceback need no report."""
+    def _is_sequel(self, exception: BaseException, caller: FrameType, is_redirected: bool) -> bool:
+        """Whether a sentence only adds to what was shown of the exception. `is_redirected`: from standard error."""
+        if is_stop(exception):  # Nothing reports a stop, so a sentence about it stays an error.
+            return is_redirected
+        if is_shown_by(exception, caller):
+            return True
         is_known = (
             exception is self._logged.printed or exception is find_crash() or find_report(exception)
         )
-        return bool(is_known) or is_stop(exception) or self._is_ignored(exception)
+        return is_redirected and (bool(is_known) or self._is_ignored(exception))
 
     def _add_sentence(self, exception: BaseException, text: str) -> None:
         """A supervisor must not count the sentence either, if the program's output ends with it."""

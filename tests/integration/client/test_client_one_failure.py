@@ -78,10 +78,17 @@ def test_error_has_the_name_of_a_plain_logged_exception_and_keeps_the_first_sent
     assert both["context"]["logged"] == "left out"
 
 
-def test_first_sentence_is_not_held_back(tmp_path):
-    kill = "import os; os.kill(os.getpid(), 9)"
-    handler = f"log.error('left out'); aggregator.flush(60); {kill}; log.exception(error)"
-    assert count(report(tmp_path, in_handler(handler))) == {"KeyError": 1}
+@pytest.mark.parametrize("ending", ["pass", "raise"])
+def test_first_sentence_is_not_held_back(tmp_path, ending):
+    patient = "import aggregator.client.queue as queue, time; queue.HOLD_SECONDS = 600\n"
+    sent = "while not aggregator.statistics()['acknowledged']: time.sleep(0.01)"
+    handler = f"log.error('left out')\n{sent}\nimport os; os.kill(os.getpid(), 9)\nlog.exception(error)\n{ending}"
+    assert count(report(tmp_path, patient + in_handler(handler))) == {"KeyError": 1}
+
+
+def test_sentence_and_exception_that_end_the_program_count_once(tmp_path):
+    records = report(tmp_path, in_handler("log.error('left out'); log.exception(error); raise"))
+    assert count(records) == {"KeyError": 1}
 
 
 def test_sentence_of_an_outer_handler_or_after_the_block_stays_an_error(tmp_path):

@@ -2,6 +2,7 @@
 
 import sqlite3
 from contextlib import ExitStack, closing
+from unittest.mock import ANY
 
 import pytest
 from msgspec.msgpack import decode
@@ -80,7 +81,7 @@ def test_restarted_machine_misses_a_killed_token_holder_but_not_a_disabled_one(p
     advice = b.run("bundle", "--now")
     assert ("`aggregator resume` on" in advice, "aggregator enable" in advice) == (True, False)
     a.run("resume")
-    wait_for(lambda: stored_filers(b) == [{"peer": a.peer, "paused": False}])
+    wait_for(lambda: stored_filers(b) == [{"peer": a.peer, "paused": False, "settings": ANY}])
     a.kill()
     b.kill()
     b.start()

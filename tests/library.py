@@ -30,8 +30,8 @@ Put these lines where the program starts: in the module of a Flask, FastAPI, Sta
 end of Django's `settings.py`, beside RQ's jobs, or in a notebook's first cell. Any server works. For tests, run
 `pytest -p aggregator.client.pytest_plugin`.
 
-`make compatibility` runs [53 situations that we chose](../tests/compatibility/results.md) with default settings. The
-library reports the expected number of errors in all of them, sentry-sdk 2.78.0 in 35, and 3.1.0 in 27. Version 3 treats
+`make compatibility` runs [58 situations that we chose](../tests/compatibility/results.md) with default settings. The
+library reports the expected number of errors in all of them, sentry-sdk 2.78.0 in 36, and 3.1.0 in 29. Version 3 treats
 logged errors as log lines.
 
 - **Not reported:** Ctrl-C, `sys.exit()`, cancelled tasks, and [the mistakes of callers](#mistakes-of-callers), such

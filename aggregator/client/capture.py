@@ -110,7 +110,7 @@ class ExceptionSnapshot:
 
 
 def _choose_frames(nodes: list[TracebackType]) -> list[TracebackType]:
-    """Those of the program. If it was installed from a wheel, only a script starts it, so then also the innermost."""
+    """Choose the program's own frames. If a script only starts an installed program, add the innermost frames."""
     own = [each for each in nodes if not is_library(each.tb_frame.f_code.co_filename)]
     functions = [each for each in nodes if each.tb_frame.f_code.co_name != "<module>"]
     return own if any(each in own for each in functions) else [*own, *functions[-INNERMOST:]]

@@ -77,7 +77,7 @@ class LogCall:
         given = self._given = self._find_argument()
         if given is None:
             return None, find_told(self.text)
-        # Whatever catches it further out has more frames, and perhaps a wrapper.
+        # An outer handler sees more frames, and may wrap the exception.
         is_raised_further = given is sys.exc_info()[1] and is_raised_next(given)
         return (None, given) if is_raised_further else (given, None)
 

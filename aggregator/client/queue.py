@@ -36,7 +36,8 @@ RECORDS = 512
 BYTES = 4 * 1024 * 1024  # as `Capture.size` estimates
 RESERVE = 8  # records beyond both bounds, for errors that end the program
 ALONE = 128
-SINGLES, SINGLES_SECONDS = 1_000, 900.0  # of a place
+# In each period, this many errors from one place in the code get a record of their own.
+SINGLES, SINGLES_SECONDS = 1_000, 900.0
 PAUSE_SECONDS = 60.0
 HOLD_SECONDS = 2.0
 HELD = 32  # with so many waiting records, none is held
@@ -56,7 +57,7 @@ class RecordQueue:
         self._singles_since = -math.inf
         # the keys of waiting records that could have been added to another one
         self._repeats: set[Key] = set()
-        self._log_bytes = 0  # of the log lines that these records keep alive
+        self._log_bytes = 0  # the size of the log lines that these records keep alive
         self._last_line: object = None  # the newest line that it includes
 
     def __len__(self) -> int:

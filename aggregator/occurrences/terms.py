@@ -17,7 +17,7 @@ DIGITS = 3
 ROUTE = "route"
 # So many attached values are examined, so many of them are indexed, and so many characters of each.
 VALUES, FIELDS, READ_VALUE = 200, 30, 200
-DEPTH = 5  # of lists and maps
+DEPTH = 5  # the maximum nesting depth of lists and maps
 
 # These describe the process or the request, or are indexed in another way.
 _NOT_ATTACHED = frozenset(

@@ -27,7 +27,7 @@ T = TypeVar("T")
 LIGHT_BYTES = 4 * 1024 * 1024
 UNSAVED_BYTES = 2 * 1024 * 1024  # further ones are dropped
 SPARE_BYTES = 64 * 1024 * 1024  # of the disk are left to the counts
-NEARLY_FULL = 0.75  # of the size limit
+NEARLY_FULL = 0.75  # a fraction of the size limit
 GATHER = 1.0  # seconds until new ones are saved, unless somebody asks for them
 EXPIRE_EVERY = 300.0  # seconds
 

@@ -94,7 +94,7 @@ class BundleResult(msgspec.Struct, frozen=True):
     meeting_threshold: int  # of these: due or filed
     outcomes: tuple[Outcome, ...]
     calls: int  # to GitHub, while it ran
-    addresses: tuple[str, ...] = ()  # of the issues that it created
+    addresses: tuple[str, ...] = ()  # the URLs of the created issues
 
     @property
     def created(self) -> int:

@@ -30,7 +30,7 @@ class OccurrenceRow(msgspec.Struct, frozen=True, kw_only=True):
     count: int  # above 1 if its sender has folded repeats into it
     message: str  # its beginning
     logged: str  # the sentence with which it was logged
-    fields: dict[str, str] = {}  # those that tell it apart from other rows with the same message
+    fields: dict[str, str] = {}  # the fields that differ between rows with the same message
 
 
 class Reach(msgspec.Struct, frozen=True):

@@ -28,6 +28,7 @@ FEATURES = {
     "rounds": "further rounds on a draft, approvals of a diff, and reverts",
     "occurrences": "searches for single occurrences",
     "extensions": "which errors a browser extension raised",
+    "months": "the monthly counts of other machines",
 }
 
 

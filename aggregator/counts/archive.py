@@ -3,7 +3,9 @@
 from collections.abc import Collection, Iterable
 
 from aggregator.counts.day import Day, DayKey
+from aggregator.counts.months import Month
 from aggregator.counts.page import Page, PageKey
+from aggregator.counts.sightings import Sighting
 from aggregator.counts.sums import Shares, Sum
 
 PageRank = tuple[int, bytes]  # see `Page.rank`
@@ -56,3 +58,22 @@ class CountArchive:
     def day(self, key: DayKey) -> Day | None:
         """One row, with its machines."""
         return None
+
+    def months(self, names: Collection[str]) -> list[Month]:
+        """The monthly counts of these signatures and groups."""
+        return []
+
+    def earliest(self, names: Collection[str]) -> list[tuple[str, float, str]]:
+        """Each service in the `months` of these names, with its first time and the release at that time."""
+        return []
+
+    def find_groups(self, beginning: str) -> set[str]:
+        """The groups with monthly counts whose name, or one of whose signatures, begins with this text."""
+        return set()
+
+    def has_months_before(self, moment: float) -> bool:
+        return False
+
+    def sightings(self, service: str | None) -> list[Sighting]:
+        """The releases of one service, or of all services."""
+        return []

@@ -22,6 +22,7 @@ from aggregator.counts.archive import CountArchive
 from aggregator.counts.facets import select_sums
 from aggregator.counts.page import Page, PageKey, newer
 from aggregator.counts.page_cache import PageCache
+from aggregator.counts.sightings import Sighting, Sightings
 from aggregator.counts.summaries import RELATED as RELATED
 from aggregator.counts.summaries import Summaries
 from aggregator.counts.sums import Shares, Sum, WindowSums, add_sums, as_sum, continues, machine_id
@@ -54,6 +55,7 @@ class Ledger(Summaries):
     def on_saved(self) -> None:
         """The archive has all changes."""
         self.unsaved, self.unsaved_sums, self.closed = set(), {}, set()
+        self.unsaved_releases = Sightings()
         self.cache.clear()
 
     def set_lookback(self, horizon: int, since: int) -> None:
@@ -221,6 +223,14 @@ class Ledger(Summaries):
         """The sum over these signatures, or over the services that `counts` accepts. None if nothing is left."""
         sums = (each for name in signatures for each in self.sums(name, self.windows_of(name, aged)))
         return add_sums(select_sums(sums, counts))
+
+    def list_sightings(self, service: str | None = None) -> list[Sighting]:
+        """The releases of one service, or of all services."""
+        found = Sightings(self.archive.sightings(service))
+        for each in self.unsaved_releases.to_list():
+            if service in (None, each.service):
+                found.note(each.service, each.release, each.first, each.last)
+        return found.to_list()
 
     # Pages
 

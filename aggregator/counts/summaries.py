@@ -9,6 +9,7 @@ from typing import TypeVar
 
 from aggregator import limits
 from aggregator.counts.day import Day
+from aggregator.counts.sightings import Sightings
 from aggregator.counts.summary import Brief, Counts, ErrorSummary, Kind, Owner, Rank, add_count
 from aggregator.counts.tally import ServiceFilter, Tally, group_of
 from aggregator.steps import Slowly, finish
@@ -24,6 +25,7 @@ class Summaries:
     def __init__(self, since: int) -> None:
         self.since = since
         self.unsaved: set[str] = set()  # signatures
+        self.unsaved_releases = Sightings()
         self._errors: dict[str, ErrorSummary] = {}
         self._memory = Counter[Owner]()
         self._ranked: dict[Rank, set[str]] = {}  # signatures by rank
@@ -40,6 +42,12 @@ class Summaries:
     def on_change(self, listener: Callable[[str], None]) -> None:
         """Call `listener` with each signature whose counts change, in the lookback or in the history."""
         self._listeners.append(listener)
+
+    def notify_listeners(self, signatures: Iterable[str]) -> None:
+        """Report a change that no summary shows, such as a change of the monthly counts."""
+        for signature in filter(self._errors.__contains__, signatures):
+            for listener in self._listeners:
+                listener(signature)
 
     def take_changed(self) -> set[str]:
         """The signatures that changed since the last call."""
@@ -219,6 +227,7 @@ class Summaries:
         _add(error.days, Kind(service, user, total.severity, total.ended), day.at, times * total.count)
         if times > 0:
             error.describe(total)
+            self.unsaved_releases.note_counts(service, total)
             error.add_machines(day.machines)
             if day.machine_count > len(day.machines):
                 error.machines = None
@@ -238,6 +247,8 @@ class Summaries:
         )
         error.describe(tally)
         error.add_machines(machines)
+        if tally.releases:
+            self.unsaved_releases.note_counts(tally.service, tally)
         if tally.at_least:
             error.mark_undercounted(tally.service, window)
             self._larger.add(error.group)

@@ -1,6 +1,7 @@
 """Fetches the history that a neighbour has and this node lacks. `aggregator/cluster/history.py` has the rules.
 
 It asks each new neighbour at once, and then one neighbour a minute. It asks one at a time, so a row is fetched once.
+After the days, it compares the monthly counts (see `months.py`).
 """
 
 from collections import Counter
@@ -31,6 +32,7 @@ from aggregator.cluster.messages import BadAnswer
 from aggregator.counts.day import Day
 from aggregator.text import UNREADABLE, brief
 from node.clock import wait_beat
+from node.cluster import months
 from node.cluster.network import Network
 from node.context import Context
 from node.store import StoreError
@@ -53,7 +55,10 @@ _questions = Decoder(HistoryQuestion)
 
 
 class HistoryExchange:
-    """`find_neighbours` returns the connected members that know this protocol."""
+    """`find_neighbours` returns the connected members that know this protocol.
+
+    `has_months` says whether a neighbour may know the protocol of the monthly counts, too.
+    """
 
     def __init__(
         self,
@@ -63,8 +68,12 @@ class HistoryExchange:
         state: StateStore,
         find_neighbours: Callable[[], list[str]],
         is_synced: Callable[[], bool],
+        has_months: Callable[[str], bool] = lambda _: False,
     ) -> None:
         self.counts = Counter[str]()
+        self.months = months.MonthExchange(context, counts, partial(self._ask, protocol=months.PROTOCOL))
+        self.has_fetched = False  # It becomes true when the first neighbours have been compared.
+        self._has_months = has_months
         self._store, self._clock = context.store, context.clock
         self._network, self._counts, self._state = network, counts, state
         self._find_neighbours, self._is_synced = find_neighbours, is_synced
@@ -82,15 +91,17 @@ class HistoryExchange:
             peers = [peer for peer in neighbours if peer not in asked]
             if not peers and asked and self._clock.elapsed() >= due:
                 peers = [asked.pop(0)]
+            results: list[bool] = []
             for peer in peers:
                 asked.append(peer)
-                pause = EVERY if await self.compare(peer) else RETRY
-                due = self._clock.elapsed() + pause
+                results.append(await self.compare(peer))
+                due = self._clock.elapsed() + (EVERY if results[-1] else RETRY)
+            self.has_fetched |= any(results)
 
     async def hand_over(self, deadline: float) -> None:
         """Wait until a neighbour has this node's history, or until `deadline` on trio's clock."""
         peers, taken = self._find_neighbours()[:2], list[str]()
-        if not peers or not self._counts.history.groups():
+        if not peers or not self._has_history():
             return
 
         async def ask(peer: str) -> None:
@@ -110,7 +121,13 @@ class HistoryExchange:
                 remedy="start this node again while another machine is online",
             )
 
-    async def compare(self, peer: str) -> bool:
+    def _has_history(self) -> bool:
+        with suppress(StoreError):
+            if self._counts.ledger.archive.has_months_before(self._clock.now()):
+                return True
+        return bool(self._counts.history.groups())
+
+    async def compare(self, peer: str, *, is_leaving: bool = False) -> bool:
         """Fetch all that a neighbour has. Returns False if that failed."""
         try:
             theirs = await self._ask(peer, CompareDays(), DaySums)
@@ -119,6 +136,8 @@ class HistoryExchange:
             async with self._fetching:
                 for day in self._fetched.choose(await self._sum_days(), theirs, oldest):
                     self._fetched.on_fetched(day, theirs.sums[day], await self._fetch_day(peer, day))
+                if self._has_months(peer) and (is_leaving or self.months.is_due(peer)):
+                    await self.months.compare(peer)
         except OSError as error:
             log.debug("could not fetch the history", peer=peer, reason=str(error))
         except UNREADABLE as error:
@@ -165,8 +184,8 @@ class HistoryExchange:
             await self._store.commit([put_machines((each, 0) for each in peers)])
         return await self._counts.merge_history(wanted)
 
-    async def _ask(self, peer: str, question: HistoryQuestion, answer: type[T]) -> T:
-        data = await self._network.request(peer, PROTOCOL, encode(question), DEADLINE)
+    async def _ask(self, peer: str, question: object, answer: type[T], protocol: str = PROTOCOL) -> T:
+        data = await self._network.request(peer, protocol, encode(question), DEADLINE)
         if not data:
             raise ConnectionError("it does not know this member yet")
         self.counts["bytes"] += len(data)
@@ -179,7 +198,7 @@ class HistoryExchange:
     async def _answer(self, peer: str, question: HistoryQuestion) -> object:
         match question:
             case TakeOver():
-                return await self.compare(peer)
+                return await self.compare(peer, is_leaving=True)
             case CompareDays():
                 return await self._sum_days()
             case ListRows(day, after):

@@ -28,6 +28,7 @@ from node.cluster import (
     direct,
     history,
     key_rotation,
+    months,
     occurrences,
     sample_fetcher,
     samples,
@@ -221,7 +222,13 @@ class Cluster:
         )
         self.election = Election(self.replica, self.first_sync, context, eligibility)
         self.history = history.HistoryExchange(
-            context, network, counts, state, self._neighbours_with_history, self.election.is_synced
+            context,
+            network,
+            counts,
+            state,
+            self._neighbours_with_history,
+            self.election.is_synced,
+            lambda peer: not self.lacks(peer, "months"),
         )
         self.rotation = KeyRotation(directory, file, self.replica, self.handshake, network, clock)
         self.keeper = keeper.ParcelKeeper(
@@ -264,6 +271,7 @@ class Cluster:
         self.network.handle(sync.PROTOCOL_2, self._for_members(self.sync.handle_2))
         self.network.handle(key_rotation.PROTOCOL, self._for_members(self.rotation.handle))
         self.network.handle(history.PROTOCOL, self._for_members(self.history.handle))
+        self.network.handle(months.PROTOCOL, self._for_members(self.history.months.handle))
         self.network.handle(direct.PROTOCOL, self._for_members(self.direct.handle))
         self.network.handle(samples.PROTOCOL, self._for_members(self.samples.handle))
         self.network.handle(sample_fetcher.PROTOCOL, self._for_members(self.fetcher.handle))

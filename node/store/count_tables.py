@@ -12,11 +12,14 @@ from aggregator.counts.archive import CountArchive, PageRank
 from aggregator.counts.day import Day, DayKey, Row, as_day, as_row
 from aggregator.counts.history import History
 from aggregator.counts.ledger import Ledger
+from aggregator.counts.months import Month
 from aggregator.counts.page import Origin, Page, PageKey
+from aggregator.counts.sightings import Sighting
 from aggregator.counts.summary import ErrorSummary
 from aggregator.counts.sums import Shares, Sum, machine_id
 from aggregator.counts.tally import Total
 from aggregator.text import UNREADABLE
+from node.store import month_tables
 from node.store.database import StoreError, Trouble
 from node.store.store import Operation, Store
 
@@ -45,10 +48,11 @@ class StoredCounts(CountArchive):
         self._store = store
 
     def _select(self, query: str, values: Sequence[object], convert: Callable[..., T]) -> list[T]:
+        return self._read(lambda db: [convert(*row) for row in db.execute(query, values).fetchall()])
+
+    def _read(self, query: Callable[[Connection], T]) -> T:
         try:
-            return self._store.read_nowait(
-                lambda db: [convert(*row) for row in db.execute(query, values).fetchall()]
-            )
+            return self._store.read_nowait(query)
         except UNREADABLE as error:
             raise StoreError(Trouble.CORRUPT, self._store.path, str(error)) from error
 
@@ -107,6 +111,21 @@ class StoredCounts(CountArchive):
     def day(self, key: DayKey) -> Day | None:
         found = self._select(f"{WHOLE_DAYS} WHERE {DAY_KEY}", key, _make_day)
         return found[0] if found else None
+
+    def months(self, names: Collection[str]) -> list[Month]:
+        return self._read(lambda db: month_tables.read_months(db, names))
+
+    def earliest(self, names: Collection[str]) -> list[tuple[str, float, str]]:
+        return self._read(lambda db: month_tables.read_earliest(db, names))
+
+    def find_groups(self, beginning: str) -> set[str]:
+        return self._read(lambda db: month_tables.find_groups(db, beginning))
+
+    def has_months_before(self, moment: float) -> bool:
+        return self._read(lambda db: month_tables.has_months_before(db, moment))
+
+    def sightings(self, service: str | None) -> list[Sighting]:
+        return self._read(lambda db: month_tables.read_sightings(db, service))
 
 
 def _make_page(peer: str, incarnation: str, window: int, number: int, *content: Any) -> Page:
@@ -199,6 +218,7 @@ def save_counts(ledger: Ledger, history: History, unsummed: Collection[int]) -> 
                 db.execute("DELETE FROM sums WHERE window = ? AND signature = ?", (window, signature))
         for days in history.unsaved.values():
             _write_days(db, days)
+        month_tables.merge_sightings(ledger.unsaved_releases.to_list())(db)
         for signature, summary in summaries.items():
             if summary:
                 db.execute("REPLACE INTO summaries VALUES (?, ?)", (signature, encode(summary)))
@@ -259,6 +279,12 @@ def read_history(db: Connection) -> Iterator[Row]:
     for row in db.execute(WHOLE_DAYS):
         day = _make_day(*row)
         yield as_row(day, read_peers(db, day.machines))
+
+
+def read_days(db: Connection, signatures: Sequence[str], days: Sequence[int]) -> list[Day]:
+    """The rows of these errors on these days. `+day` keeps SQLite from reading all errors of each day."""
+    query = f"{BARE_DAYS} WHERE signature {ANY_OF} AND +day {ANY_OF}"
+    return [_make_day(*row) for row in db.execute(query, (json.dumps(signatures), json.dumps(days)))]
 
 
 def read_history_end(db: Connection) -> int:

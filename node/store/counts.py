@@ -39,6 +39,7 @@ from node.store.count_tables import (
     save_counts,
 )
 from node.store.light import put_light_machines, remove_light_machines
+from node.store.months import MonthStore
 from node.store.store import (
     FastLock,
     Mark,
@@ -71,6 +72,7 @@ class CountStore:
     def __init__(self, store: Store, peer: str, length: int, lookback: float, clock: Clock) -> None:
         self.ledger = Ledger(archive=StoredCounts(store))
         self.history = History(self.ledger)
+        self.months = MonthStore(store, self.ledger)
         self._store, self._clock = store, clock
         self._peer = peer
         self._length = length
@@ -244,6 +246,8 @@ class CountStore:
                 await self._save()
 
     async def _prune(self, now: float, active: Container[str]) -> None:
+        await self.months.write_days()
+        await self.months.expire(now)
         gone = await run_in_slices(self.history.expired(now, active))
         for start in range(0, len(gone), ROWS_AT_ONCE):
             self.history.remove(gone[start : start + ROWS_AT_ONCE])

@@ -24,7 +24,7 @@ from node.upgrade.migrations import MIGRATIONS, remove_strict
 
 log = structlog.get_logger("store")
 
-VERSION = 8  # of `schema.sql`; `node/upgrade/migrations.py` has the steps that lead to it
+VERSION = 9  # of `schema.sql`; `node/upgrade/migrations.py` has the steps that lead to it
 KNOWS_STRICT = sqlite3.sqlite_version_info >= (3, 37)
 NAME = "state.db"
 LOCK = "lock"

@@ -4,7 +4,7 @@
 
 -- One row. The node upgrades an older database, and refuses a newer one.
 CREATE TABLE version (number INTEGER NOT NULL);
-INSERT INTO version VALUES (8);
+INSERT INTO version VALUES (9);
 
 -- Values by name, in MessagePack.
 CREATE TABLE meta (name TEXT PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID;
@@ -92,6 +92,31 @@ CREATE TABLE history (
     PRIMARY KEY (signature, service, user, day)
 );
 CREATE INDEX history_by_day ON history (day, mark);
+
+-- The history of 13 months, without any text of an error: one row for each error, service and month.
+CREATE TABLE months (
+    signature  TEXT NOT NULL,
+    service    TEXT NOT NULL,
+    month      INTEGER NOT NULL, -- the year times 12, plus 0 for January
+    group_name TEXT NOT NULL,    -- empty if it equals the signature
+    first      REAL NOT NULL,
+    first_release TEXT NOT NULL,
+    last       REAL NOT NULL,
+    days       BLOB NOT NULL,    -- MessagePack: occurrences by day of the month
+    count      INTEGER NOT NULL, -- the sum over the days
+    mark       INTEGER NOT NULL, -- a hash of the row, by which neighbours compare months
+    PRIMARY KEY (signature, service, month)
+) WITHOUT ROWID;
+CREATE INDEX months_by_group ON months (group_name) WHERE group_name != '';
+
+-- When each release of a service first and last had an error.
+CREATE TABLE releases (
+    service TEXT NOT NULL,
+    name    TEXT NOT NULL,
+    first   REAL NOT NULL,
+    last    REAL NOT NULL,
+    PRIMARY KEY (service, name)
+);
 
 -- The shared state: facts about issues, and decisions.
 CREATE TABLE shared_state (

@@ -7,13 +7,14 @@ The store copies the database, and then runs all steps in one transaction. So a 
 from collections.abc import Callable
 from sqlite3 import Connection
 
-from node.upgrade import database_3, database_6, database_7
+from node.upgrade import database_3, database_6, database_7, database_8
 
 # By the version that a step reads: the version that it writes, and the step. No release had version 4 or 5.
 MIGRATIONS: dict[int, tuple[int, Callable[[Connection], None]]] = {
     3: (6, database_3.migrate),
     6: (7, database_6.migrate),
     7: (8, database_7.migrate),
+    8: (9, database_8.migrate),
 }
 
 

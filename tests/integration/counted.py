@@ -5,6 +5,7 @@ from pathlib import Path
 from aggregator.counts.page import Origin, Page, PageKey, window_at, write_body
 from aggregator.issues.due.verdict import Knowledge
 from aggregator.steps import finish
+from node.cluster import months
 from node.cluster.history import HistoryExchange
 from node.config.schema import Retention
 from node.context import Context
@@ -36,12 +37,13 @@ class Counted:
         self.known = Knowledge(self.ledger, self.history, self.state.shared)
         context = Context(None, self.store, self.clock, "own")
         self.exchange = HistoryExchange(
-            context, self, self.counts, self.state, self.neighbours.copy, lambda: True
+            context, self, self.counts, self.state, self.neighbours.copy, lambda: True, lambda _: True
         )
         return self
 
     async def request(self, peer, protocol, payload, deadline):
-        return await peer.exchange.handle(self, payload)
+        exchange = peer.exchange.months if protocol == months.PROTOCOL else peer.exchange
+        return await exchange.handle(self, payload)
 
     async def fetch_from(self, other):
         """Returns the number of rows."""

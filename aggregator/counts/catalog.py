@@ -187,18 +187,22 @@ def _shared_sources(services: frozenset[str], *names: tuple[Any, ...] | None) ->
 
 def _matches(sources: Sources, scope: Scope) -> bool | None:
     """True if all occurrences match the names of `scope`, False if none does, None if only the sums can tell."""
-    names = (scope.service, scope.release, scope.environment)
-    spellings = (
-        frozenset(each for each in known or () if scope.is_same(name, each)) if name else None
-        for name, known in zip(names, sources[:3], strict=True)
-    )
-    wanted = [*spellings, scope.machines]
-    pairs: list[tuple[frozenset[Any] | None, frozenset[Any]]] = [
-        (has, wants) for has, wants in zip(sources, wanted, strict=True) if wants is not None
-    ]
-    if any(has is not None and has.isdisjoint(wants) for has, wants in pairs):
+    services, releases, environments, machines = sources
+    # Each filter gets one answer for each name of the error. An empty set stands for too many names.
+    answers: list[set[bool]] = []
+    if scope.service:
+        answers.append({scope.is_same(scope.service, each) for each in services})
+    if scope.release:
+        answers.append(
+            {scope.has_release(each, service) for each in releases or () for service in services}
+        )
+    if scope.environment:
+        answers.append({scope.is_same(scope.environment, each) for each in environments or ()})
+    if scope.machines is not None:
+        answers.append({each in scope.machines for each in machines or ()})
+    if {False} in answers or (scope.machines is not None and machines == frozenset()):
         return False
-    return all(has is not None and has <= wants for has, wants in pairs) or None
+    return all(each == {True} for each in answers) or None
 
 
 def chunks(items: Sequence[T]) -> Iterator[Sequence[T]]:

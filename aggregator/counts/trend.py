@@ -13,6 +13,7 @@ import msgspec
 
 from aggregator.counts.history import DAY, History
 from aggregator.counts.ledger import Ledger
+from aggregator.counts.release_names import selects_release
 from aggregator.counts.summary import ErrorSummary
 from aggregator.counts.sums import Shares
 from aggregator.counts.tally import Tally, Total
@@ -66,9 +67,21 @@ class Scope(NamedTuple):
     environment: str = ""
     machines: frozenset[int] | None = None  # their ids
     any_case: bool = False  # of the letters in the names
+    release_service: str = ""  # See `find_named_service`.
 
     def is_same(self, wanted: str, name: str) -> bool:
         return wanted == name or (self.any_case and wanted.casefold() == name.casefold())
+
+    def has_release(self, name: str, service: str) -> bool:
+        """Whether `release` selects this release of this service."""
+        wanted, name = (
+            (self.release.casefold(), name.casefold()) if self.any_case else (self.release, name)
+        )
+        return selects_release(wanted, self.release_service, name, service)
+
+    def _count_release(self, part: Part) -> int:
+        releases = part.counted.releases.items()
+        return sum(count for name, count in releases if self.has_release(name, part.service))
 
     def _count(self, wanted: str, counts: Mapping[str, int]) -> int:
         if not self.any_case:
@@ -95,7 +108,7 @@ class Scope(NamedTuple):
 
     def select(self, parts: Iterable[Part]) -> tuple[list[tuple[Part, int]], bool]:
         """The matching parts, each with its matching occurrences, and whether all these numbers are exact."""
-        start, service, release, environment, machines, _ = self
+        start, service, release, environment, machines, *_ = self
         selected: list[tuple[Part, int]] = []
         is_exact = True
         for part in parts:
@@ -104,7 +117,7 @@ class Scope(NamedTuple):
             if service and not self.is_same(service, part.service):
                 continue
             whole = part.counted.count
-            in_release = self._count(release, part.counted.releases) if release else whole
+            in_release = self._count_release(part) if release else whole
             in_environment = (
                 self._count(environment, part.counted.environments) if environment else whole
             )

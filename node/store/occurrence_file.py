@@ -12,6 +12,7 @@ from sqlite3 import Connection
 import msgspec
 from msgspec.msgpack import decode, encode
 
+from aggregator.counts.release_names import is_same_release
 from aggregator.occurrences.findings import COMPARED, Findings, Question, count_tags, shorten_name
 from aggregator.occurrences.occurrence import Heading, Occurrence
 from node.store.database import measure
@@ -51,6 +52,7 @@ def open_file(path: Path) -> Connection:
     try:
         db.execute("PRAGMA synchronous = NORMAL")
         db.execute("PRAGMA temp_store = MEMORY")
+        db.create_function("is_same_release", 2, is_same_release, deterministic=True)
         if not db.execute("PRAGMA user_version").fetchone()[0]:
             db.executescript(SCHEMA)
     except BaseException:
@@ -162,5 +164,8 @@ def _make_conditions(question: Question) -> tuple[str, list[object]]:
     conditions += [
         (f"id IN (SELECT id FROM terms WHERE term IN {_LIST})", str(each)) for each in question.terms
     ]
-    conditions += [(f"{field} = ?", value.casefold()) for field, value in question.fields.items()]
+    conditions += [
+        ("is_same_release(release, ?)" if field == "release" else f"{field} = ?", value.casefold())
+        for field, value in question.fields.items()
+    ]
     return " AND ".join(text for text, _ in conditions), [value for _, value in conditions]

@@ -17,6 +17,7 @@ covers is not due. The outage is, under a name of its own (see `outages`).
 from collections import ChainMap
 from typing import NamedTuple
 
+from aggregator.counts.release_names import ReleaseSet
 from aggregator.counts.writer import OVERFLOW
 from aggregator.issues.due.thresholds import threshold_for
 from aggregator.issues.kinds.choice import find_kind
@@ -179,7 +180,7 @@ def _judge_in(
         has_name = mute["until"] in ("release", "environment")
         counts = services if mute["until"] == "environment" else without_excluded(shared, services)
         totals = (yield from all_totals(signatures, known, counts)) if has_name else []
-        releases = ChainMap(*(dict(each.releases) for each in totals))
+        releases = ReleaseSet(name for each in totals for name in each.releases)
         environments = ChainMap(*(dict(each.environments) for each in totals))
         rates = count_by_window(signatures, ledger, counts).values() if mute["until"] == "rate" else ()
         busiest = max(rates, default=0)

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from aggregator import limits
 from aggregator.counts.catalog import Catalog, Entry, chunks, fold, in_order, keep
 from aggregator.counts.history import DAY, KEPT_DAYS
+from aggregator.counts.release_names import find_named_service
 from aggregator.counts.sums import machine_id
 from aggregator.counts.tally import counted_name
 from aggregator.counts.trend import HOUR, Bins, Scope
@@ -110,6 +111,9 @@ class Search:
         service, release, environment = map(counted_name, names)
         machines = self._find_machines(wanted.machine)
         scope = Scope(start, service, release, environment, machines, any_case=bool(filters))
+        if "@" in release and not service:
+            services = {each.service for each in self._known.ledger.list_sightings()}
+            scope = scope._replace(release_service=find_named_service(release, services))
         return await run_in_slices(self._select(entries, wanted, scope, folded)), matches
 
     async def _find_occurrences(

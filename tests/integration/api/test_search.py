@@ -314,3 +314,20 @@ async def test_stats_name_machines_unless_they_are_not_wanted(world):
     world.occur(1, 1)
     assert (await world.queries.stats(brief=True)).top[0].machines == ["gpu1"]
     assert (await world.queries.stats(machines=False)).top[0].machines == []
+
+
+async def test_a_release_is_found_with_and_without_its_package(tmp_path):
+    world, commit = World(tmp_path), "4f9c2ab07d1e55c3b6a8d90e12f3a4b5c6d7e8f9"
+    world.occur(1, 5, service="shop", releases={"2.4.0": 3, "2.5.0": 2})
+    world.occur(2, 1, service="worker", releases={"shop@2.5.0": 1})
+    world.occur(3, 4, service="billing", releases={"2.5.0": 4})
+    world.occur(4, 6, service="api", releases={commit: 6})
+    for release, found in {
+        "2.5.0": {1: 2, 2: 1, 3: 4},
+        "shop@2.5.0": {1: 2, 2: 1},
+        "billing@v2.5.0": {3: 4},
+        "monorepo@2.5.0": {1: 2, 3: 4},
+        commit[:7]: {4: 6},
+    }.items():
+        assert dict(await world.found(release=release)) == found, release
+        assert dict(await world.found(text=f"release:{release}")) == found, release

@@ -1,18 +1,29 @@
 """Finds the releases that cannot have a fix, because their version is below one that failed.
 
 Only versions of one user, service and prefix are compared: `app@2.3.7` is below `app@2.4.0`, but not below `web@3`.
+If the numbers are equal, the ending decides: `-rc.1` is below `-rc.3`, and the build `+38` is below `+41`.
 """
 
 import re
-from collections.abc import Collection, Iterator, Sequence
-from typing import NamedTuple
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from functools import lru_cache
+from typing import TYPE_CHECKING, NamedTuple
 
+from aggregator.counts.day import DAY
+from aggregator.counts.facets import count_facets
 from aggregator.counts.tally import Tally, UserRelease
 from aggregator.issues.life.releases import Span
+
+if TYPE_CHECKING:
+    from packaging.version import Version as Stage
 
 _DOTTED = re.compile(r"[0-9]+(?:\.[0-9]+)+")  # an ending such as `-rc1` or `+build` may follow
 # `v41` or `build-41`. With seven digits, it may be a commit.
 _SINGLE = re.compile(r"(?<![0-9A-Za-z])v?([0-9]{1,6})\Z")
+_DESCRIBED = re.compile(r"\A-([0-9]+)-g[0-9a-f]+\Z")  # `git describe` counts the commits after a tag.
+_BUILD = re.compile(
+    r"(?:build[.-]?)?([0-9]+(?:\.[0-9]+)*)"
+)  # Any other build, such as a commit, has no order.
 
 Series = tuple[int, str, str]  # user, service and prefix
 
@@ -22,6 +33,12 @@ class Version(NamedTuple):
     numbers: tuple[int, ...]  # without zeros at the end, so that 2.4 is 2.4.0
 
 
+class _Ending(NamedTuple):
+    stage: "Stage"  # This is the ending up to `+`, such as `-rc.1`, as an ending of the version 0.
+    build: tuple[int, ...]  # It is empty if there is no build number.
+
+
+@lru_cache(maxsize=8_192)
 def read_version(release: str) -> Version | None:
     """None if the release has no order, as a commit."""
     if found := _DOTTED.search(release, release.rfind("@") + 1):
@@ -35,23 +52,74 @@ def read_version(release: str) -> Version | None:
     return Version(release[:start], tuple(numbers))
 
 
+def is_below(release: str, other: str) -> bool:
+    """Whether the version of `release` is lower. It is False if the two have no order."""
+    version, others = read_version(release), read_version(other)
+    if not version or not others or version.prefix != others.prefix:
+        return False
+    if version.numbers != others.numbers:
+        return version.numbers < others.numbers
+    ending, other_ending = _read_ending(release), _read_ending(other)
+    if not ending or not other_ending:
+        return False
+    if ending.stage != other_ending.stage:
+        return ending.stage < other_ending.stage
+    return bool(ending.build and other_ending.build) and ending.build < other_ending.build
+
+
+@lru_cache(maxsize=1_024)
+def _read_ending(release: str) -> _Ending | None:
+    """The text after the numbers. It is None if that text has no known order, as in `2.4.0-hotfix`."""
+    from packaging import version  # Few fleets have two releases with the same numbers.
+
+    found = _DOTTED.search(release, release.rfind("@") + 1)
+    stage, _, build = (release[found.end() :] if found else "").partition("+")
+    try:
+        parsed = version.Version("0" + _DESCRIBED.sub(r".post\1", stage))
+    except version.InvalidVersion:
+        return None
+    numbers = _BUILD.fullmatch(build)
+    return _Ending(parsed, tuple(map(int, numbers[1].split("."))) if numbers else ())
+
+
 def find_lower_releases(spans: Sequence[Span], at: float, failed: Collection[str]) -> set[UserRelease]:
-    """The releases below one that failed before the moment `at`. `failed`: some that are known to have."""
-    highest: dict[Series, tuple[int, ...]] = {}
-    seen: set[tuple[Series, str, tuple[int, ...]]] = set()
+    """The releases that are too old to have a fix that was made at `at`. `failed`: some that had failed by then."""
+    by_series: dict[Series, dict[str, list[Span]]] = {}
     for span in spans:
-        names = list(span.releases)
-        earlier = names if span.counts.last <= at else names[:1] if span.counts.first <= at else []
-        for series, name, numbers in _read_versions(span):
-            seen.add((series, name, numbers))
-            if name in earlier or name in failed:
-                highest[series] = max(numbers, highest.get(series, ()))
-    return {(series[0], name) for series, name, numbers in seen if numbers < highest.get(series, ())}
+        for series, name in _list_versions(span):
+            by_series.setdefault(series, {}).setdefault(name, []).append(span)
+    return {
+        (user, name)
+        for (user, _, _), releases in by_series.items()
+        for name in _select_lower(releases, at, failed)
+    }
 
 
-def _read_versions(span: Span) -> Iterator[tuple[Series, str, tuple[int, ...]]]:
+def _select_lower(releases: Mapping[str, list[Span]], at: float, failed: Collection[str]) -> list[str]:
+    """`releases`: the spans of each release of one series."""
+    last_failures: dict[str, float] = {}
+    environments = set[str]()
+    for name, spans in releases.items():
+        for span in spans:
+            counts = span.counts
+            is_first = name == next(iter(span.releases))
+            if counts.last <= at or (counts.first <= at and (is_first or name in failed)):
+                last_failures[name] = max(min(counts.last, at), last_failures.get(name, 0.0))
+                environments.update(each.environment.casefold() for each in count_facets(counts, ""))
+        if name in failed:
+            last_failures.setdefault(name, 0.0)
+    if len(environments) < 2:
+        return [name for name in releases if any(is_below(name, each) for each in last_failures)]
+    # Counts do not say which release ran where. Staging may be ahead, so a hotfix for production can be below it.
+    latest = max(last_failures.values())
+    start = (at if latest >= at - DAY else latest) - DAY
+    running = [name for name, last in last_failures.items() if last >= start]
+    return [name for name in releases if all(is_below(name, each) for each in running)]
+
+
+def _list_versions(span: Span) -> Iterator[tuple[Series, str]]:
     counts = span.counts
     service = counts.service if isinstance(counts, Tally) else min(counts.services, default="")
     for name in span.releases:
         if version := read_version(name):
-            yield (span.user, service, version.prefix), name, version.numbers
+            yield (span.user, service, version.prefix), name

@@ -43,6 +43,18 @@ def is_reopened_by(desk, release, service="shop"):
         ("9234567", "1234567", True),
         ("abc9234", "abc1234", True),
         ("2.4.0", "", True),
+        ("2.4.0+41", "2.4.0+38", False),
+        ("2.4.0+99", "2.4.0+100", True),
+        ("2.4.0+build.41", "2.4.0+build.9", False),
+        ("2.4.0+f00dcafe", "2.4.0+0badf00d", True),
+        ("2.4.0+41", "2.4.0", True),
+        ("shop@2.4.0-rc.3", "shop@2.4.0-rc.1", False),
+        ("2.4.0-rc.9", "2.4.0-rc.10", True),
+        ("2.4.0", "2.4.0-beta.2", False),
+        ("2.4.0.dev7+gabc1234", "2.4.0.dev5+gdef5678", False),
+        ("v2.4.0-12-gabc1234", "v2.4.0-3-gdef5678", False),
+        ("v2.4.0", "v2.4.0-3-gdef5678", True),
+        ("2.4.0", "2.4.0-hotfix", True),
     ],
 )
 def test_versions_compare_number_by_number(failed, later, reopens):
@@ -65,3 +77,26 @@ def test_lower_version_reopens_after_a_week():
     assert not is_reopened_by(desk, "2.3.7")
     desk.world.now += 3 * HOUR
     assert is_reopened_by(desk, "2.3.7")
+
+
+@pytest.mark.parametrize(
+    ("environment", "days", "later", "reopens"),
+    [
+        ("staging", 0, "2.4.1", True),
+        ("staging", 0, "2.3.9", False),
+        ("staging", 0, "2.4.0", False),
+        ("staging", 3, "2.4.1", False),
+        ("production", 0, "2.4.1", False),
+    ],
+)
+def test_a_hotfix_may_be_below_the_release_of_another_environment(environment, days, later, reopens):
+    desk = Desk(github())
+    desk.see(release="2.4.0", service="shop", environment="production")
+    desk.tick()
+    desk.world.now += days * 24 * HOUR
+    desk.see(release="2.5.0", service="shop", environment=environment)
+    desk.world.now += HOUR
+    desk.github.close(1, "completed")
+    desk.tick()
+    desk.world.now += HOUR
+    assert is_reopened_by(desk, later) == reopens

@@ -20,6 +20,7 @@ from aggregator.steps import Slowly
 from aggregator.upgrade.names import OldMethod
 
 T = TypeVar("T")
+FindFirst = Callable[[str], tuple[float, str] | None]
 
 STEP = 2_000  # entries that one step looks at
 FEW = 200  # machines
@@ -59,14 +60,16 @@ class Entry(msgspec.Struct, frozen=True, gc=False):
 
 
 class Catalog:
+    """`find_first` returns the first time and release of a signature, which may be older than its summary."""
+
     parts = OldMethod()
 
-    def __init__(self, ledger: Ledger, history: History) -> None:
-        self._ledger, self._history = ledger, history
+    def __init__(self, ledger: Ledger, history: History, find_first: FindFirst = lambda _: None) -> None:
+        self._ledger, self._history, self._find_first = ledger, history, find_first
         self._entries: dict[str, Entry] = {}
         self._stale: set[str] | None = None  # None: all are
         self._period = 0.0
-        ledger.on_change(self._on_change)
+        ledger.on_change(self.mark_stale)
 
     def entries(self, now: float) -> Slowly[list[Entry]]:
         """All entries, up to date."""
@@ -85,7 +88,7 @@ class Catalog:
             if signature in stale:  # another search may run at the same time
                 stale.remove(signature)
                 if summary := self._history.summary(signature):
-                    entries[signature] = entry_of(signature, summary, now)
+                    entries[signature] = entry_of(signature, summary, now, self._find_first(signature))
                 else:
                     entries.pop(signature, None)
         return list(entries.values())
@@ -143,14 +146,18 @@ class Catalog:
         selected, is_exact = scope.select(scope.read(entry.signature, self._ledger, self._history))
         return sum(count for _, count in selected), is_exact
 
-    def _on_change(self, signature: str) -> None:
+    def mark_stale(self, signature: str) -> None:
+        """The next search makes the entry of this error again."""
         if self._stale is not None and signature not in self._stale:
             self._stale.add(signature)
             if len(self._stale) > STALE + len(self._ledger.summaries):
                 self._stale, self._entries = None, {}
 
 
-def entry_of(signature: str, summary: ErrorSummary, now: float) -> Entry:
+def entry_of(
+    signature: str, summary: ErrorSummary, now: float, first: tuple[float, str] | None = None
+) -> Entry:
+    first_time, first_release = first or (summary.first, summary.first_release)
     kinds, counts = (
         [*summary.windows, *summary.days],
         [*summary.windows.values(), *summary.days.values()],
@@ -167,12 +174,12 @@ def entry_of(signature: str, summary: ErrorSummary, now: float) -> Entry:
         count=sum(summary.recent.values()),
         severity=max(kind.severity for kind in summary.recent or kinds),
         total=total,
-        first=summary.first + 0.0,
+        first=first_time + 0.0,
         last=summary.last + 0.0,
         oldest=float(min(map(min, counts))),
         newest=float(max(map(max, counts))),
         rise=measure_rise(counts, now) if total >= RISING_COUNT else 0.0,
-        first_release=_shared_name(summary.first_release),
+        first_release=_shared_name(first_release),
         sources=_shared_sources(services, summary.releases, summary.environments, summary.machines),
     )
 

@@ -36,6 +36,7 @@ class Part(msgspec.Struct, gc=False):
     shares: Shares  # if they were asked for; 0: the machine's share is unknown
     counted: Tally | Total
     is_recent: bool  # within the lookback
+    signature: str = ""
 
 
 def parts_of(
@@ -47,14 +48,22 @@ def parts_of(
         ledger.shares(signature) if machines else [(each, Shares()) for each in ledger.sums(signature)]
     )
     parts = [
-        Part(each.window, each.group or signature, each.service, shares, each, each.window >= since)
+        Part(
+            each.window,
+            each.group or signature,
+            each.service,
+            shares,
+            each,
+            each.window >= since,
+            signature,
+        )
         for each, shares in sums
     ]
     for day in history.rows(signature, machines=machines) if history else ():
         shares = dict.fromkeys(day.machines, day.total.count if day.machine_count == 1 else 0)
         if machines and day.machine_count > len(shares):
             shares[UNNAMED] = 0
-        parts.append(Part(day.at, day.group, day.key.service, shares, day.total, False))
+        parts.append(Part(day.at, day.group, day.key.service, shares, day.total, False, signature))
     return parts
 
 

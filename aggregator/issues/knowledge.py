@@ -10,9 +10,9 @@ from aggregator.counts.facets import Excluding, Facet, guess_facets, select_sums
 from aggregator.counts.history import DAY, History
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.summary import Brief
-from aggregator.counts.tally import OTHER, ServiceFilter, Total, combine
+from aggregator.counts.tally import ServiceFilter, Total, combine
 from aggregator.issues.due.periods import total_after, total_during
-from aggregator.issues.life.releases import earliest_release, find_spans
+from aggregator.issues.first_seen import find_first_seen
 from aggregator.signature.cause import is_extension_cause
 from aggregator.state import FactKey, IssueState, SharedState, canonical, generation_of, joined, kinds
 from aggregator.state.closing import Closing
@@ -292,13 +292,9 @@ def find_issue(group: str, repository: str, shared: SharedState) -> int:
 
 
 def first_release(group: str, known: Knowledge, services: ServiceFilter | None = None) -> str:
-    """The release in which a canonical group was first seen, as far as the history goes; empty: none."""
-    signatures = signatures_of(group, known)
-    if services and not all(map(services, known.ledger.all_services(signatures))):
-        return earliest_release(find_spans(signatures, known.ledger, known.history, services))
-    summaries = filter(None, map(known.history.summary, signatures))
-    _, release = min(((each.first, each.first_release) for each in summaries), default=(0, ""))
-    return "" if release == OTHER else release
+    """The release in which a canonical group was first seen. It is empty if there was none, or if it is unknown."""
+    first = find_first_seen(group, known, services)
+    return first.release if first else ""
 
 
 def count_by_window(

@@ -5,6 +5,7 @@ from collections.abc import Collection, Iterable
 from aggregator.counts.facets import Facet
 from aggregator.counts.writer import OVERFLOW
 from aggregator.issues.due.periods import TOGETHER
+from aggregator.issues.first_seen import find_first_seen
 from aggregator.issues.knowledge import Knowledge, possible_facets, signatures_of
 from aggregator.issues.outages.finding import FEWEST
 from aggregator.issues.rules.counting import facets_of
@@ -156,4 +157,7 @@ class NewErrors:
             return False
         windows = [window for each in signatures for window in ledger.windows_of(each)]
         total = yield from ledger.total(signatures)
-        return total is not None and total.first >= since and now <= min(windows) + self._window + FRESH
+        if total is None or total.first < since or now > min(windows) + self._window + FRESH:
+            return False
+        first = find_first_seen(group, self._known)
+        return first is None or first.at >= total.first or group.startswith(OVERFLOW)

@@ -91,6 +91,10 @@ CLOSING = Declared("closing", OF_ISSUE, Closing)  # the last closing of its issu
 RESOLVE = Declared("resolve", OF_GROUP, Resolution)  # the last order to resolve it
 # earlier closings of its issue, written by the filer
 ISSUE_LOG = Declared("issue-log", OF_ISSUE, IssueLog)
+# Unix seconds: its first occurrence according to its issue, if that is older than all counts
+FIRST_SEEN = Declared(
+    "first-seen", OF_GROUP, int, has_type(Annotated[int, msgspec.Meta(ge=0, lt=2**37)])
+)
 # the assignees of its issue, written by the filer
 ASSIGNEES = Declared("assignees", OF_ISSUE, Assigned)
 # group, peer id: the last commands that this node carried out

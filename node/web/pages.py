@@ -12,6 +12,7 @@ from starlette.responses import RedirectResponse, Response
 
 from aggregator import limits
 from aggregator.counts.history import KEPT_DAYS
+from aggregator.counts.months import KEPT_MONTHS
 from aggregator.issues.text.advice import advise
 from aggregator.issues.text.render import short
 from aggregator.occurrences.occurrence import read_name
@@ -108,16 +109,18 @@ def error(node: Client, request: Request) -> View:
     except Refused as refusal:
         return problem(404, "This error cannot be shown", str(refusal))
     if detail.pattern and not detail.errors:
-        return View("pattern", {"pattern": detail.pattern})
+        return View("pattern", {"pattern": detail.pattern, "lifetime": detail.lifetime})
+    if not detail.errors and detail.lifetime:
+        return View("quiet", {"group": detail.group, "lifetime": detail.lifetime})
     if not detail.errors:
-        return problem(404, "This error cannot be shown", f"Counts are kept for {KEPT_DAYS} days.")
+        return problem(404, "This error cannot be shown", f"Counts are kept for {KEPT_MONTHS} months.")
     rows = sorted(detail.errors, key=lambda row: (-row.count, -row.total))
     members = [row for row in rows if detail.pattern and row.signature != detail.pattern.name]
     samples = paging(request, "sample", len(detail.records), 1)
     shown = detail.records[samples.rows]
     record = msgspec.convert(shown[0], ErrorRecord) if shown else None
     is_whole = "whole" in request.query_params
-    row = heading_row(rows, detail.pattern, detail.title)
+    row = heading_row(rows, detail.pattern, detail.title, detail.lifetime)
     values = {
         "heading": _choose_heading(row, detail, record),
         "detail": detail,

@@ -19,6 +19,7 @@ from aggregator.counts.history import DAY
 from aggregator.text import plural, restore
 from node.api.schemas.errors import Series
 from node.api.words import answers as words
+from node.api.words import lifetime as lifetime_words
 from node.api.words import occurrences as occurrence_words
 from node.api.words import patterns as pattern_words
 from node.web.colours import colour_line
@@ -131,6 +132,7 @@ cast("Any", _templates).filters.update(
     users=users,
     spark_path=spark_path,
     labels=labels_of,
+    month=lifetime_words.name_month,
     starts=starts_of,
     split_times=split_times,
     sample_time=sample_time,
@@ -142,6 +144,7 @@ cast("Any", _templates).filters.update(
 )
 cast("Any", _templates).globals.update(
     words=words,
+    lifetime_words=lifetime_words,
     occurrence_words=occurrence_words,
     pattern_words=pattern_words,
     link=link,

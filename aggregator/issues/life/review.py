@@ -12,6 +12,7 @@ from aggregator.github import EditIssue, Failure, Issue, ReadIssue, Steps, ask, 
 from aggregator.issues.knowledge import filed_number
 from aggregator.issues.life.closings import Case, is_duplicate, is_recorded, read_standing
 from aggregator.issues.life.filed import Filed, FiledIssue
+from aggregator.issues.life.first_time import share_first_time
 from aggregator.issues.listing import read_own_issue
 from aggregator.issues.task import FilingSettings, RetryState
 from aggregator.issues.text.mute_note import shows_mute, with_mute
@@ -70,6 +71,7 @@ def review(
     main = {each for each in issues if each.number == numbers[groups[each]]}
     for each in sorted(main):
         yield from share_assignees(filed, groups[each], each.number, issues[each])
+        yield from share_first_time(filed, each.group, issues[each])
     duplicates = {each for each in main if is_duplicate(issues[each])}
     changed = [each for each in main - duplicates if has_changed(filed, each, issues[each], settings)]
     for each in draw(changed, CHANGED, now) + draw(duplicates, POLLED, now):

@@ -111,6 +111,7 @@ class OwnErrors:
                 names = (group, *history.signatures_of(group))
                 if any(each.startswith(name) for each in names):
                     found.add(group)
+        found = found or ledger.archive.find_groups(name)
         if not found:
             raise UnknownNameError(f"there is no error {name}: {_advise(name)}")
         if len(found) > 1:

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from aggregator import limits
 from aggregator.counts.tally import counted_name
 from aggregator.counts.trend import Part, Scope, parts_of
+from aggregator.issues.first_seen import find_first_seen
 from aggregator.issues.knowledge import known_total, signatures_of
 from aggregator.issues.rules.matches import find_rules
 from aggregator.issues.text.content import related_to
@@ -28,6 +29,7 @@ from aggregator.text import rfc3339
 from aggregator.upgrade.names import serve_old_names
 from node.api.errors.census import count_listed
 from node.api.errors.index import OwnErrors
+from node.api.errors.lifetime import describe_lifetime
 from node.api.errors.rows import Listing, RowBuilder
 from node.api.errors.search import BadFilterError, Matches, Search, Selection, cut_page, sum_up
 from node.api.errors.timeline import (
@@ -176,6 +178,7 @@ class ErrorList:
         hours, days = series_of(parts, self._clock.now(), self._known.ledger.horizon)
         outage = await run_in_slices(known_total(group, self._known)) if is_outage(group) else None
         listing = Listing(Scope(), self._search.bins_from(None), "none" if brief else "all", {})
+        first_seen = None if is_outage(group) else find_first_seen(group, self._known)
         return Detail(
             group=group,
             repository=repository,
@@ -190,7 +193,7 @@ class ErrorList:
             hours=hours,
             days=days,
             shares=await run_in_slices(shares_of(parts, self._known, brief=brief)),
-            events=events_of(parts, groups | {self._index.whole_of(group)}, self._state),
+            events=events_of(parts, groups | {self._index.whole_of(group)}, self._state, first_seen),
             decisions=decisions_of(self._state, groups),
             rules=list(map(describe_rule, await run_in_slices(find_rules(group, self._known)))),
             titles={other.group: other.title for other in related},
@@ -200,6 +203,8 @@ class ErrorList:
             occurrences=await finder.list_of(signatures, listed),
             opened=opened.row if opened else None,
             personal=opened.personal if opened else {},
+            lifetime=first_seen
+            and describe_lifetime(group, first_seen, parts, self._index, self._clock.now()),
         )
 
     def _parts_of(self, signatures: Iterable[str]) -> Slowly[list[Part]]:

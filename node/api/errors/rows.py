@@ -15,6 +15,7 @@ from aggregator.counts.summary import Brief
 from aggregator.counts.trend import UNNAMED, Bins, Part, Scope, most_frequent
 from aggregator.issues.due.thresholds import Threshold, find_thresholds, is_ruled
 from aggregator.issues.due.verdict import Verdict
+from aggregator.issues.first_seen import date_signature
 from aggregator.issues.knowledge import has_only_extension_errors, known_brief, signatures_of
 from aggregator.issues.life.filed import is_closed
 from aggregator.issues.triage.lookups import find_assignees, find_log
@@ -127,6 +128,7 @@ class RowBuilder:
             trend=listing.bins.spread(times),
             new=entry.first > self._clock.now() - DAY,
             rise=entry.rise,
+            first_seen=rfc3339(entry.first),
             first_release=entry.first_release,
         )
 
@@ -162,14 +164,15 @@ class RowBuilder:
                 environments=most_frequent(environments),
                 affected=estimate(affected),
                 severity=limits.SEVERITIES[entry.severity],
-                first_seen=rfc3339(entry.first),
                 last_seen=rfc3339(entry.last),
             )
         return replace(row, exact=is_exact), [(part.at, count) for part, count in selected]
 
     def find_entry(self, signature: str) -> Entry | None:
         summary = self._known.history.summary(signature)
-        return summary and entry_of(signature, summary, self._clock.now())
+        return summary and entry_of(
+            signature, summary, self._clock.now(), date_signature(signature, self._known)
+        )
 
     def list_group(
         self, signatures: Iterable[str], group: str, verdicts: Sequence[Verdict], listing: Listing

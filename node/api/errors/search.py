@@ -1,7 +1,7 @@
 """Selects and sorts the errors that a filter asks for."""
 
 from collections import Counter
-from functools import cached_property
+from functools import cached_property, partial
 from itertools import islice
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -14,12 +14,15 @@ from aggregator.counts.release_names import find_named_service
 from aggregator.counts.sums import machine_id
 from aggregator.counts.tally import counted_name
 from aggregator.counts.trend import HOUR, Bins, Scope
+from aggregator.issues.first_seen import date_signature, find_first_seen
 from aggregator.occurrences.findings import Findings, Question
 from aggregator.occurrences.occurrence import make_id
 from aggregator.search.query import WORDS as WORDS
 from aggregator.search.query import Pair
-from aggregator.state import kinds
+from aggregator.state import Decision, kinds
 from aggregator.state.lookups import joined, peers_named
+from aggregator.state.outages import is_outage
+from aggregator.state.shared import Entry as SharedEntry
 from aggregator.steps import Slowly
 from aggregator.text import rfc3339
 from aggregator.times import BadTimeError, seconds_since
@@ -75,7 +78,22 @@ class Search:
 
     @cached_property
     def _catalog(self) -> Catalog:
-        return Catalog(self._known.ledger, self._known.history)
+        ledger, history, shared = known = self._known
+        catalog = Catalog(ledger, history, partial(date_signature, known=known))
+
+        def on_shared(entry: SharedEntry) -> None:
+            """The issue of an error may record an earlier first time than its counts."""
+            if not isinstance(entry, Decision) or entry.kind == kinds.FIRST_SEEN.name:
+                group = entry.subject if isinstance(entry, Decision) else entry[0].group
+                for signature in ledger.all_signatures_of(group):
+                    catalog.mark_stale(signature)
+
+        shared.on_change(on_shared)
+        return catalog
+
+    async def list_entries(self) -> list[Entry]:
+        """One entry for each error of the last 30 days."""
+        return await run_in_slices(self._catalog.entries(self._context.clock.now()))
 
     @cached_property
     def _text(self) -> "TextSearch":
@@ -97,7 +115,7 @@ class Search:
             raise BadFilterError(refusal)
         text, filters = wanted.text.strip(), list[Pair]()
         start = self._find_start(wanted.since or (f"{KEPT_DAYS}d" if text else ""))
-        entries = await run_in_slices(self._catalog.entries(self._context.clock.now()))
+        entries = await self.list_entries()
         matches = Matches()
         if text:
             found, filters, tags = await self._text.select_with_tags(entries, text)
@@ -162,8 +180,18 @@ class Search:
         if wanted.state:
             entries = yield from self._in_lists(entries, wanted.state.split(","))
         if folded:
-            entries = yield from fold(entries, (yield from self._errors.find_shared_rows()))
+            rows = yield from self._errors.find_shared_rows()
+            entries = yield from self._date_merged((yield from fold(entries, rows)), rows)
         return Selection(entries, scope, self.bins_from(scope.start))
+
+    def _date_merged(self, entries: list[Entry], rows: dict[str, str]) -> Slowly[list[Entry]]:
+        """Merged errors are as old as their oldest member, even if the filter does not select that member."""
+        for place, entry in enumerate(entries) if rows else ():
+            if entry.group in rows and not is_outage(rows[entry.group]):
+                yield
+                if first := find_first_seen(entry.group, self._known):
+                    entries[place] = replace(entry, first=first.at, first_release=first.release)
+        return entries
 
     def _find_start(self, since: str) -> float | None:
         """The start of the window, or in the history of the day, that was so long ago. None: the lookback."""

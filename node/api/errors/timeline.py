@@ -8,6 +8,7 @@ from aggregator.counts.catalog import chunks
 from aggregator.counts.history import DAY, KEPT_DAYS
 from aggregator.counts.tally import OTHER
 from aggregator.counts.trend import HOUR, UNNAMED, Bins, Part, most_frequent
+from aggregator.issues.first_seen import FirstSeen
 from aggregator.issues.knowledge import Knowledge
 from aggregator.state import Decision, SharedState, canonical, kinds, machine_name
 from aggregator.state.lookups import machine_names
@@ -105,8 +106,10 @@ def shares_of(parts: Sequence[Part], known: Knowledge, *, brief: bool = False) -
     )
 
 
-def events_of(parts: Sequence[Part], groups: Iterable[str], shared: SharedState) -> list[Event]:
-    """The history of an error, the oldest event first."""
+def events_of(
+    parts: Sequence[Part], groups: Iterable[str], shared: SharedState, first: FirstSeen | None = None
+) -> list[Event]:
+    """The history of an error, the oldest event first. `first` may be older than all `parts`."""
     if not parts:
         return []
     counts = sorted((part.counted for part in parts), key=lambda each: each.first)
@@ -116,10 +119,8 @@ def events_of(parts: Sequence[Part], groups: Iterable[str], shared: SharedState)
             # Only its first release has a known beginning. The others had failed by its end.
             at = counted.last if index else counted.first
             began[release] = min(at, began.get(release, at))
-    first_release = next(iter(counts[0].releases), "")
-    events = [
-        (counts[0].first, f"First seen in release {first_release}" if first_release else "First seen")
-    ]
+    first_time, first_release = first or (counts[0].first, next(iter(counts[0].releases), ""))
+    events = [(first_time, f"First seen in release {first_release}" if first_release else "First seen")]
     later = [name for name in began if name not in (first_release, OTHER)]
     events += [(began[name], f"Seen in release {name}") for name in later[-RELEASES:]]
     steps = dict[str, float]()  # merged errors have the same ones

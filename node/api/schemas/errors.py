@@ -129,6 +129,24 @@ class Series(msgspec.Struct, frozen=True):
     counts: list[int] = []
 
 
+class MonthCount(msgspec.Struct, frozen=True):
+    month: str  # such as 2026-12, in UTC
+    count: int
+
+
+class Lifetime(msgspec.Struct, frozen=True, kw_only=True):
+    """An error with all that are merged with it, over 13 months. It is known even if the error has been quiet."""
+
+    first_seen: str
+    first_release: str = ""
+    last_seen: str = ""  # It is empty if only the issue remembers the error.
+    total: int = 0  # This is the sum over `months`.
+    months: list[MonthCount] = []  # They end with the current month.
+    services: list[str] = []
+    issues: list[IssueRef] = []
+    closed: bool = False  # It is true if the first of these issues is closed.
+
+
 class Shares(msgspec.Struct, frozen=True):
     """All stored occurrences of an error by name, the most frequent first."""
 
@@ -189,6 +207,7 @@ class Detail(OldRow, msgspec.Struct, frozen=True):
     occurrences: OccurrenceList = OccurrenceList()
     opened: OccurrenceRow | None = None  # the name was that of an occurrence, which is the only record
     personal: dict[str, str] = {}  # of that one: the user's hash, and what `occurrences.requests` keeps
+    lifetime: Lifetime | None = None  # An outage has none.
 
 
 class Listed(msgspec.Struct, frozen=True):

@@ -53,6 +53,7 @@ NO_TURN = {
     Reason.FILING_OFF.name: "only counts errors",
     Reason.NO_ROUTE.name: "has other repositories",
 }
+ONLY_RECENT = f"Lists and searches cover the last {KEPT_DAYS} days."
 COUNTING = "Merged errors count as one, and so does an outage."
 NAMED = 3  # machines in one text; further ones are counted
 SHARES = 6  # names in one line
@@ -243,9 +244,7 @@ def count_text(count: int, at_least: bool) -> str:
 def period_note(since: str) -> str:
     """Empty unless a valid period goes further back than the counts."""
     is_longer = since.strip() and seconds_since(since, time.time()) >= (KEPT_DAYS + 1) * 86_400
-    return (
-        f"Counts are kept for {KEPT_DAYS} days, so this list goes no further back." if is_longer else ""
-    )
+    return ONLY_RECENT if is_longer else ""
 
 
 def bound_sign(row: ErrorRow) -> str:

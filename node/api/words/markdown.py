@@ -10,9 +10,10 @@ from aggregator.records.public import is_from_sdk, select_public
 from aggregator.records.record import ErrorRecord
 from aggregator.records.traceback_text import list_context, trace
 from aggregator.text import exact_block, exact_span, how_often, restore, truncate
-from node.api.schemas.errors import Detail, ErrorRow
+from node.api.schemas.errors import Detail, ErrorRow, Lifetime
 from node.api.schemas.patterns import PatternRow
 from node.api.words.answers import change_text, literal, reason_text, share_texts
+from node.api.words.lifetime import QUIET, list_months, list_quiet_facts
 from node.api.words.occurrences import common_texts
 from node.api.words.patterns import pattern_facts
 from node.api.words.rules import rule_facts
@@ -22,9 +23,18 @@ BLOCK_BYTES = 8_000
 ERRORS = 10  # titles of a merged group
 
 
-def heading_row(rows: list[ErrorRow], pattern: PatternRow | None = None, title: str = "") -> ErrorRow:
+def heading_row(
+    rows: list[ErrorRow],
+    pattern: PatternRow | None = None,
+    title: str = "",
+    lifetime: Lifetime | None = None,
+) -> ErrorRow:
     """The most frequent error of a group, with the age, trend and severity that the list gives the whole group."""
     earliest = min(rows, key=lambda each: each.first_seen)
+    if lifetime and lifetime.first_seen < earliest.first_seen:  # The oldest member has been quiet.
+        earliest = msgspec.structs.replace(
+            earliest, first_seen=lifetime.first_seen, first_release=lifetime.first_release, new=False
+        )
     row = msgspec.structs.replace(
         max(rows, key=lambda each: (each.count, each.total)),
         first_seen=earliest.first_seen,
@@ -62,11 +72,15 @@ def error_markdown(detail: Detail, *, sdk_variables: bool = True) -> str:
         if detail.pattern
         else []
     )
+    if not detail.errors and (lifetime := detail.lifetime):
+        facts = [(name, exact_span(text)) for name, text in list_quiet_facts(lifetime)]
+        facts += [*pattern, ("By month", list_months(lifetime))]
+        return f"## {exact_span(detail.group)}\n\n{QUIET}\n\n{_list_facts(facts)}"
     if not detail.errors:
         return (
             f"The node has no counts of {exact_span(detail.group)}.\n\n{_list_facts(pattern)}".rstrip()
         )
-    row = heading_row(detail.errors, detail.pattern, detail.title)
+    row = heading_row(detail.errors, detail.pattern, detail.title, detail.lifetime)
     others = [each for each in detail.errors if detail.title or each.signature != row.signature]
     others.sort(key=lambda each: -each.total)
     facts = [
@@ -81,6 +95,7 @@ def error_markdown(detail: Detail, *, sdk_variables: bool = True) -> str:
         ("First release", row.first_release and exact_span(row.first_release)),
         ("Trend", change_text(row)),
         ("By hour, until now", " ".join(map(str, detail.hours.counts))),
+        ("By month", list_months(detail.lifetime)),
         *((name, exact_span(text)) for name, text in share_texts(detail.shares)),
         *(("In common", exact_span(" = ".join(each))) for each in common),
         (

@@ -14,13 +14,23 @@ from msgspec.structs import replace
 from aggregator.counts.affected import users
 from aggregator.text import plural
 from aggregator.times import is_bare_number, read_duration
-from node.api.schemas.errors import Detail, ErrorFilter, ErrorPage, ErrorRow, Listed, Series, Stats
+from node.api.schemas.errors import (
+    Detail,
+    ErrorFilter,
+    ErrorPage,
+    ErrorRow,
+    Lifetime,
+    Listed,
+    Series,
+    Stats,
+)
 from node.api.schemas.patterns import PatternRow
 from node.api.words.answers import (
     AT_LEAST,
     COUNTING,
     INEXACT,
     NAME,
+    ONLY_RECENT,
     ONLY_SAMPLES,
     ago,
     bound_sign,
@@ -38,6 +48,7 @@ from node.api.words.answers import (
     state_text,
     threshold_text,
 )
+from node.api.words.lifetime import QUIET, list_quiet_facts, name_month
 from node.api.words.occurrences import kept_text
 from node.api.words.patterns import pattern_facts
 from node.api.words.rules import rule_facts
@@ -104,7 +115,7 @@ def page_text(page: ErrorPage, wanted: ErrorFilter) -> str:
     pages = math.ceil(page.total / wanted.limit) if wanted.limit else 1
     if page.total and not page.rows:
         return f"The list has only {plural(pages, 'page')}."
-    hint = f"\n{textwrap.fill(ONLY_SAMPLES, LINE)}" if wanted.text else ""
+    hint = f"\n{textwrap.fill(ONLY_SAMPLES, LINE)}\n{ONLY_RECENT}" if wanted.text else ""
     if not page.rows and (wanted.service or wanted.release or wanted.machine or wanted.environment):
         longer = "" if wanted.since or wanted.text else " For older errors: --since 30d"
         return f"No errors match. A filter needs the whole name.{longer}{hint}"
@@ -196,6 +207,19 @@ def series_lines(label: str, series: Series, form: str) -> list[tuple[str, str]]
     return [(label, f"{sparkline(series.counts, len(series.counts))}  until now, in UTC"), *lines]
 
 
+def _month_lines(lifetime: Lifetime | None) -> list[tuple[str, str]]:
+    """A chart by month, and below it the counts that are not zero."""
+    if not lifetime or not lifetime.total:
+        return []
+    counts = [each.count for each in lifetime.months]
+    cells = [f"{name_month(each)} {each.count:<11,}" for each in lifetime.months if each.count]
+    lines = [("", " ".join(cells[first : first + 3]).rstrip()) for first in range(0, len(cells), 3)]
+    return [
+        ("By month", f"{sparkline(counts, len(counts))}  since {name_month(lifetime.months[0])}"),
+        *lines,
+    ]
+
+
 def show(cli: Cli, name: str, markdown: bool = False) -> Answer:
     from node.api.words.markdown import (
         error_markdown,  # slow to import, and the other commands do without
@@ -213,14 +237,19 @@ def detail_text(detail: Detail) -> str:
 
     if detail.errors and detail.errors[0].outage == detail.group:
         parts = [outage_text(detail.errors, detail.title), errors_table(detail.errors)]
+    elif not detail.errors and detail.lifetime:
+        facts = wrap_fields(pattern_facts(detail.pattern)) if detail.pattern else []
+        facts = [("Error", detail.group), *facts, *list_quiet_facts(detail.lifetime)]
+        parts = [fields(facts), textwrap.fill(QUIET, LINE)]
     elif detail.pattern:
-        parts = pattern_texts(detail.pattern, detail.errors)
+        parts = pattern_texts(detail.pattern, detail.errors, detail.lifetime)
     else:
         parts = [error_text(row) for row in detail.errors]
     links = [
         *share_texts(detail.shares),
         *series_lines("By hour", detail.hours, "%H:%M"),
         *series_lines("By day", detail.days, "%d %b"),
+        *_month_lines(detail.lifetime),
         ("Merged with", [] if detail.pattern else detail.joined),
         ("Similar", detail.related),
         ("Muted", mute_text(detail.mute)),
@@ -245,14 +274,16 @@ def detail_text(detail: Detail) -> str:
     return "\n\n".join(parts)
 
 
-def pattern_texts(pattern: PatternRow, rows: list[ErrorRow]) -> list[str]:
+def pattern_texts(
+    pattern: PatternRow, rows: list[ErrorRow], lifetime: Lifetime | None = None
+) -> list[str]:
     """The pattern as one error, and its most frequent members."""
     from node.api.words.markdown import heading_row
 
     facts = wrap_fields(pattern_facts(pattern))
     if not rows:
         return [fields([("Error", pattern.name), *facts, ("Times", 0)])]
-    parts = [error_text(heading_row(rows, pattern), facts)]
+    parts = [error_text(heading_row(rows, pattern, lifetime=lifetime), facts)]
     members = [row for row in rows if row.signature != pattern.name]
     members.sort(key=lambda row: (-row.total, row.title))
     if cells := [

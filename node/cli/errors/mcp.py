@@ -18,7 +18,7 @@ from aggregator.records.record import ErrorRecord
 from aggregator.text import restore
 from node.api.client import Refused, Unreachable
 from node.api.schemas.errors import ErrorFilter, ErrorRow
-from node.api.words.answers import ONLY_SAMPLES, change_text, state_text
+from node.api.words.answers import ONLY_RECENT, ONLY_SAMPLES, change_text, state_text
 from node.api.words.markdown import error_markdown
 from node.api.words.occurrences import kept_text, message_text, reach_text
 from node.cli.command import DONE, Cli, Problem, format_json
@@ -163,7 +163,7 @@ class Tools:
             }
             for row in found.rows
         ]
-        note = {"note": ONLY_SAMPLES} if wanted.text and not found.total else {}
+        note = {"note": f"{ONLY_RECENT} {ONLY_SAMPLES}"} if wanted.text and not found.total else {}
         note |= {"missing": missing} if (missing := reach_text(found.reach)) else {}
         return format_json({"total": found.total, "page": wanted.page, "errors": rows, **note}, -1)
 

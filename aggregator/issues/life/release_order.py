@@ -1,0 +1,97 @@
+"""The releases of a service in order, and the release that introduced an error.
+
+Releases with comparable versions are ordered by version. All others, such as commits, are ordered by the time at which
+the fleet first saw them. The fleet sees a release only when it reports an error.
+"""
+
+from collections.abc import Collection, Iterable
+from functools import cmp_to_key
+from typing import NamedTuple
+
+from aggregator.counts.ledger import Ledger
+from aggregator.counts.release_names import read_release
+from aggregator.counts.sightings import Sighting
+from aggregator.counts.tally import OTHER
+from aggregator.issues.first_seen import find_first_seen
+from aggregator.issues.knowledge import Knowledge, signatures_of
+from aggregator.issues.life.releases import UNNAMED, find_spans
+from aggregator.issues.life.versions import is_below, read_version
+
+
+class Release(NamedTuple):
+    service: str
+    name: str  # This is the name under which the fleet first saw it.
+    key: str  # See `ReleaseName.key`.
+    first: float  # Unix seconds
+    last: float
+
+
+class ReleaseOrder:
+    """The releases of one service, the oldest first."""
+
+    def __init__(self, sightings: Iterable[Sighting]) -> None:
+        by_key: dict[str, Release] = {}
+        for each in sorted(sightings, key=lambda each: (each.first, each.release)):
+            key = read_release(each.release).key
+            known = by_key.get(key) or Release(each.service, each.release, key, each.first, each.last)
+            by_key[key] = known._replace(last=max(known.last, each.last))
+        self.releases = _sort_versions(list(by_key.values()))
+        self._places = {release.key: place for place, release in enumerate(self.releases)}
+
+    def find(self, name: str) -> Release | None:
+        place = self._places.get(read_release(name).key)
+        return None if place is None else self.releases[place]
+
+    def find_previous(self, release: Release) -> Release | None:
+        place = self._places[release.key]
+        return self.releases[place - 1] if place else None
+
+    def find_introducing(self, first_release: str, failed: Collection[str]) -> Release | None:
+        """The release in which an error is new. `failed` has all releases of the error, with `UNNAMED` for none."""
+        release = self.find(first_release)
+        if release is None or UNNAMED in failed:
+            return None
+        place = self._places[release.key]
+        is_oldest = all(self._places.get(read_release(name).key, place) >= place for name in failed)
+        return release if is_oldest else None
+
+
+def _sort_versions(by_time: list[Release]) -> list[Release]:
+    """The releases of each series trade their places among themselves, until they are in the order of versions."""
+    series: dict[str, list[int]] = {}
+    for place, release in enumerate(by_time):
+        if not read_release(release.name).is_commit and (version := read_version(release.key)):
+            series.setdefault(version.prefix, []).append(place)
+    ordered = list(by_time)
+    for places in series.values():
+        releases = sorted((by_time[place] for place in places), key=cmp_to_key(_compare_versions))
+        for place, release in zip(places, releases, strict=True):
+            ordered[place] = release
+    return ordered
+
+
+def _compare_versions(one: Release, other: Release) -> int:
+    return is_below(other.key, one.key) - is_below(one.key, other.key)
+
+
+def order_releases(ledger: Ledger, service: str | None = None) -> dict[str, ReleaseOrder]:
+    """The order of each service that has releases, or of this one service."""
+    by_service: dict[str, list[Sighting]] = {}
+    for each in ledger.list_sightings(service):
+        by_service.setdefault(each.service, []).append(each)
+    return {name: ReleaseOrder(sightings) for name, sightings in sorted(by_service.items())}
+
+
+def find_introduction(group: str, service: str, order: ReleaseOrder, known: Knowledge) -> Release | None:
+    """The release in which a canonical group is new to a service. Merged errors go by their oldest member."""
+    first = find_first_seen(group, known, service.__eq__)
+    if not first or not order.find(first.release):
+        return None
+    failed = set[str]()
+    for _, counts in find_spans(
+        signatures_of(group, known), known.ledger, known.history, service.__eq__
+    ):
+        failed.update(counts.releases.keys() - {OTHER})
+        if sum(counts.releases.values()) < counts.count:
+            failed.add(UNNAMED)
+    return order.find_introducing(first.release, failed)

@@ -65,7 +65,7 @@ LAYERS = (
     {"signature", "cluster", "github", "occurrences"},
     {"patterns", "schedules"},
     {"issues"},
-    {"notify", "probes", "search"},
+    {"notify", "probes", "releases", "search"},
     {"ci"},
     {"pulls"},
 )

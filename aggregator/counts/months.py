@@ -30,7 +30,7 @@ class Month(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     signature: Annotated[str, msgspec.Meta(min_length=1, max_length=64)]
     service: Name
-    month: int  # See `month_of`.
+    month: int  # See `_month_of`.
     group: Annotated[str, msgspec.Meta(max_length=64)]  # It is empty if it equals the signature.
     first: Moment
     first_release: Name
@@ -52,14 +52,14 @@ class Month(msgspec.Struct, frozen=True, array_like=True, gc=False):
         return int.from_bytes(blake2b(content, digest_size=4).digest())
 
 
-def month_of(seconds: float) -> int:
+def _month_of(seconds: float) -> int:
     """The number of the month that contains this Unix time: the year times 12, plus 0 for January."""
     date = datetime.fromtimestamp(seconds, UTC)
     return date.year * 12 + date.month - 1
 
 
 def list_kept_months(now: float) -> range:
-    return range(month_of(now) - KEPT_MONTHS, month_of(now) + 1)
+    return range(_month_of(now) - KEPT_MONTHS, _month_of(now) + 1)
 
 
 def make_month(signature: str, group: str, service: str, at: float, counted: Tally | Total) -> Month:
@@ -68,7 +68,7 @@ def make_month(signature: str, group: str, service: str, at: float, counted: Tal
     return Month(
         signature=signature,
         service=service,
-        month=month_of(at),
+        month=_month_of(at),
         group="" if group == signature else group,
         first=float(counted.first),
         first_release="" if release == OTHER else release,

@@ -38,6 +38,7 @@ from aggregator.state.jobs import ScheduledJob
 from aggregator.state.news import Announcement
 from aggregator.state.patterns import Pattern
 from aggregator.state.pull import PullRecord
+from aggregator.state.returns import ReleaseReturn
 from aggregator.state.rules import Rule
 from aggregator.state.standing import Standing
 from aggregator.state.triage import Assigned, Deed, IssueLog, Resolution
@@ -95,6 +96,8 @@ ISSUE_LOG = Declared("issue-log", OF_ISSUE, IssueLog)
 FIRST_SEEN = Declared(
     "first-seen", OF_GROUP, int, has_type(Annotated[int, msgspec.Meta(ge=0, lt=2**37)])
 )
+# the first release in which it came back, after each of its last fixes
+RETURNS = Declared("returns", OF_GROUP, list[ReleaseReturn])
 # the assignees of its issue, written by the filer
 ASSIGNEES = Declared("assignees", OF_ISSUE, Assigned)
 # group, peer id: the last commands that this node carried out

@@ -188,7 +188,7 @@ class HistoryExchange:
         data = await self._network.request(peer, protocol, encode(question), DEADLINE)
         if not data:
             raise ConnectionError("it does not know this member yet")
-        self.counts["bytes"] += len(data)
+        self.counts["bytes" if protocol == PROTOCOL else "month_bytes"] += len(data)
         return decode(decompress(data), type=answer)
 
     async def handle(self, peer: str, request: bytes) -> bytes:

@@ -37,8 +37,8 @@ class MonthStore:
         async with self._writing:
             sums = await self._store.read(read_day_sums)
             complete = {day: total for day, total in sums.items() if day < self._ledger.horizon // DAY}
-            written = await self._store.read(partial(read_value, name=WRITTEN))
-            days = [day for day, total in complete.items() if total != (written or {}).get(day)]
+            written: dict[int, int] = await self._store.read(partial(read_value, name=WRITTEN)) or {}
+            days = [day for day, total in complete.items() if total != written.get(day)]
             if not days:
                 return
             names = sorted(name for name, error in self._ledger.summaries.items() if error.days)

@@ -57,7 +57,7 @@ def make_order(group: str, known: Knowledge, deed: Deed, window: int) -> Slowly[
     at = max(deed.at, math.floor(last_seen(signatures, known) * 1000) + 1, *earlier)
     own = signatures if find_kind(shared, group).has_own_counts else ()
     start, recent = deed.at // 1000 // window * window, set[str]()
-    for signature in own if issues else ():
+    for signature in own:
         yield
         for span in find_spans([signature], ledger, history):
             recent.update(filter(None, span.releases) if span.counts.last >= start else ())

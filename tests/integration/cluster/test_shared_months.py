@@ -2,14 +2,14 @@
 
 import pytest
 
-from aggregator.counts.months import count_by_month, month_of
+from aggregator.counts.months import count_by_month
 from node.cluster.months import EVERY
 from tests.integration.counted import DAY, HOUR, Counted
 from tests.integration.kit import FakeClock
 from tests.unit.factories import name
 
 NOON = 20_000.0 * DAY + 12 * HOUR  # This is 4 October 2024.
-OCTOBER = month_of(NOON)
+OCTOBER = 2024 * 12 + 9
 
 
 @pytest.fixture
@@ -45,9 +45,9 @@ async def test_a_new_node_fetches_months_and_releases_once(pair, monkeypatch):
     assert [monthly(new, error) for error in range(30)] == [{OCTOBER: 2}] * 30
     assert [(each.release, each.first) for each in new.ledger.list_sightings()] == [("1.0", NOON)]
     clock.time += EVERY
-    before = new.exchange.counts["bytes"]
+    before = new.exchange.counts["month_bytes"]
     await new.fetch_from(old)
-    assert new.exchange.counts["bytes"] - before < before / 4
+    assert new.exchange.counts["month_bytes"] - before < before / 4
 
 
 async def test_a_day_that_is_fetched_and_written_again_counts_once(pair):

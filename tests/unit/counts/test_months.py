@@ -9,7 +9,6 @@ from aggregator.counts.months import (
     count_by_month,
     join_months,
     list_kept_months,
-    month_of,
     sum_days,
 )
 from aggregator.counts.sightings import Sighting, Sightings
@@ -26,7 +25,7 @@ def day_row(day, count, user=0, **more):
 
 
 def test_months_follow_the_calendar_of_utc():
-    assert month_of(JANUARY) == 2026 * 12 == month_of(JANUARY - 1) + 1
+    assert list_kept_months(JANUARY - 1)[-1] == 2025 * 12 + 11
     assert list_kept_months(JANUARY) == range(2024 * 12 + 11, 2026 * 12 + 1)
 
 

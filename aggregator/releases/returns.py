@@ -1,0 +1,127 @@
+"""Finds the first release in which a fixed or resolved error came back.
+
+`issues/life/returns.py` says whether the error is back. This module names the release that is to blame. That is never
+a release that had the error before the fix, or one with a lower version, so a rollback passes.
+"""
+
+from collections.abc import Collection, Iterator, Sequence
+from typing import NamedTuple
+
+from aggregator.counts.tally import OTHER, Tally
+from aggregator.issues.knowledge import Knowledge, find_closing, signatures_of
+from aggregator.issues.life.endings import Progress
+from aggregator.issues.life.release_order import Release, ReleaseOrder, order_releases
+from aggregator.issues.life.releases import Span, find_spans
+from aggregator.issues.life.versions import find_lower_releases
+from aggregator.issues.triage.lookups import find_log, find_resolution
+from aggregator.reason import Reason
+from aggregator.state import SharedState, joined, kinds
+from aggregator.state.returns import KEPT_RETURNS, ReleaseReturn
+
+RUN_SECONDS = (
+    60.0  # The log dates a reopening by the start of its run, so an occurrence may seem this much later.
+)
+
+
+class _Fix(NamedTuple):
+    """The closing or the order after which an error came back. Times are Unix seconds."""
+
+    at: float
+    grace: float  # Occurrences until this time do not bring the error back.
+    reopened: float | None  # A release that began to fail later found the issue open.
+    failed: frozenset[str]  # These releases are recorded as having failed before the fix.
+    knows_window: (
+        bool  # It is true if `failed` has all releases of the window in which the fix was recorded.
+    )
+
+
+def _list_returns(shared: SharedState, group: str) -> list[ReleaseReturn]:
+    """The recorded returns of a canonical group and of those that are merged with it."""
+    return [each for name in joined(shared, group) for each in shared.read(kinds.RETURNS, name) or ()]
+
+
+def add_returns(
+    group: str,
+    repository: str,
+    progress: Progress,
+    known: Knowledge,
+    services: Collection[str],
+    grace: float,
+) -> list[ReleaseReturn] | None:
+    """The new value of a canonical group's decision `RETURNS`. It is None if there is nothing to record.
+
+    `services` are those of this repository, and `grace` is `filing.closing_grace` in seconds.
+    """
+    shared, after = known.shared, round(progress.closed_at * 1000)
+    fix = _find_fix(group, repository, progress, shared, grace)
+    if fix is None:
+        return None
+    found: list[ReleaseReturn] = []
+    done = {each.service for each in _list_returns(shared, group) if each.after == after}
+    for service in sorted(set(services) - done):
+        order = order_releases(known.ledger, service).get(service)
+        spans = find_spans(
+            signatures_of(group, known), known.ledger, known.history, service.__eq__, [fix.at]
+        )
+        if order and (release := _find_first_release(list(spans), fix, order)):
+            found.append(ReleaseReturn(after, service, release.name))
+    return [*(shared.read(kinds.RETURNS, group) or ()), *found][-KEPT_RETURNS:] if found else None
+
+
+def _find_fix(
+    group: str, repository: str, progress: Progress, shared: SharedState, grace: float
+) -> _Fix | None:
+    """None if the error is not back, or if nobody had claimed to fix it, as when its issue was closed as stale."""
+    is_excluded = (
+        progress.reason is Reason.CLOSED_EXCLUDED
+    )  # The error is back only where rules exclude it.
+    if not progress.is_regression and not is_excluded:
+        return None
+    at, closing = progress.closed_at, find_closing(shared, group, repository)
+    deeds = find_log(shared, group, repository).deeds
+    reopened = (
+        deeds[-1].at / 1000 + RUN_SECONDS if progress.reason is Reason.REOPENED and deeds else None
+    )
+    failed = frozenset(name for _, name in closing.releases) if closing else frozenset[str]()
+    order = find_resolution(shared, group, repository)
+    if order and order.at == round(at * 1000):
+        # Before version 0.6, an order about an error without an issue recorded no releases.
+        return _Fix(at, at, reopened, failed.union(order.recent or ()), bool(order.recent))
+    if is_excluded and not (closing and closing.meaning == "fixed"):
+        return None
+    counted = closing.counted if closing else None
+    # GitHub's times have whole seconds.
+    return _Fix(at + 1, at + grace, reopened, failed.union(counted or ()), counted is not None)
+
+
+def _find_first_release(spans: Sequence[Span], fix: _Fix, order: ReleaseOrder) -> Release | None:
+    old = set(fix.failed).union(*(_list_earlier(span, fix, order) for span in spans))
+    if all(span.counts.first > fix.at for span in spans) and not old:
+        # The counts from before the fix have expired, so any release of that time may have had the error.
+        old.update(each.name for each in order.releases if each.first <= fix.at)
+    old.update(name for _, name in find_lower_releases(spans, fix.at, old))
+    old_releases = set(map(order.find, old))
+    candidates = [
+        (max(span.counts.first, release.first), place, release)
+        for span in spans
+        if span.counts.last > max(fix.at, fix.grace)
+        for place, release in enumerate(map(order.find, span.counts.releases))
+        if release and release not in old_releases
+    ]
+    if not candidates:
+        return None
+    began, _, release = min(candidates)
+    return release if fix.reopened is None or began <= fix.reopened else None
+
+
+def _list_earlier(span: Span, fix: _Fix, order: ReleaseOrder) -> Iterator[str]:
+    """The releases of a span that failed before the fix. A span does not date them, so some doubt remains."""
+    counts = span.counts
+    if counts.first > fix.at:
+        return
+    is_recorded = fix.knows_window and isinstance(counts, Tally)
+    for place, name in enumerate(each for each in counts.releases if each != OTHER):
+        release = order.find(name)
+        may_be_earlier = place == 0 or not is_recorded
+        if counts.last <= fix.at or (may_be_earlier and release and release.first <= fix.at):
+            yield name

@@ -25,6 +25,8 @@ PURPOSES = {
     "GET /v1/errors/{name}": "One error or occurrence, with its stack trace and history.",
     "GET /v1/errors/{name}/occurrences": "Its recent [occurrences](../occurrences.md) in the whole fleet.",
     "GET /v1/errors/{name}/preview": "The issue that it would get.",
+    "GET /v1/releases": "The recent [releases](../releases.md) of each service.",
+    "GET /v1/releases/{name}": "The verdict on one release, with its errors in groups.",
     "GET /v1/stats": "Sums over all errors.",
     "GET /v1/decisions": "The decisions that are in force.",
     "POST /v1/decisions": f"Makes a decision. `action` is one of: {', '.join(ACTIONS)}.",

@@ -39,6 +39,7 @@ from node.api.schemas.issues import Action, BundleRow, IssueRow, Panic, Planned,
 from node.api.schemas.jobs import JobList, JobRemoval, JobRow
 from node.api.schemas.occurrences import OccurrenceFilter, OccurrenceList
 from node.api.schemas.patterns import MatchRequest, PatternMerge, PatternRequest, PatternRow
+from node.api.schemas.releases import ReleaseFilter, ReleaseList, ReleaseVerdict
 from node.api.schemas.rules import RuleAdded, RuleRemoval, RuleRequest, RuleRow
 from node.api.schemas.status import ChatTest, Finding, Notified, Reloaded, Status
 from node.ci.schemas import CiHealth
@@ -139,6 +140,13 @@ class Client:
 
     def preview(self, name: str) -> Planned:
         return self._ask("GET", f"errors/{quote(name, safe='')}/preview", Planned)
+
+    def releases(self, wanted: ReleaseFilter) -> ReleaseList:
+        return self._ask("GET", f"releases?{_format_query(wanted)}", ReleaseList, seconds=LIST_SECONDS)
+
+    def release(self, name: str, wanted: ReleaseFilter) -> ReleaseVerdict:
+        path = f"releases/{quote(name, safe='')}?{_format_query(wanted)}"
+        return self._ask("GET", path, ReleaseVerdict, seconds=LIST_SECONDS)
 
     def bundles(self) -> list[BundleRow]:
         return self._ask("GET", "bundles", list[BundleRow])
@@ -340,5 +348,5 @@ def _error_in(content: bytes) -> str:
         return "the node returned an error without details: see its log"
 
 
-def _format_query(wanted: OccurrenceFilter) -> str:
+def _format_query(wanted: OccurrenceFilter | ReleaseFilter) -> str:
     return urlencode(msgspec.structs.asdict(wanted), errors="replace")

@@ -4,6 +4,7 @@ from node.api.errors.queries import ErrorQueries
 from node.api.fleet.status import NoFleetError, StatusQueries, find_losses, summary_of
 from node.api.issues.queries import IssueQueries
 from node.api.jobs import JobQueries
+from node.api.releases.queries import ReleaseQueries
 from node.ci.api import CiQueries
 from node.pulls.api import PullQueries
 
@@ -14,6 +15,7 @@ class Queries(
     PullQueries,
     CiQueries,
     StatusQueries,
+    ReleaseQueries,
     ErrorQueries,
     IssueQueries,
     JobQueries,

@@ -39,6 +39,7 @@ from node.api.schemas.issues import Panic
 from node.api.schemas.jobs import JobRemoval
 from node.api.schemas.occurrences import OccurrenceFilter
 from node.api.schemas.patterns import MatchRequest, PatternRequest
+from node.api.schemas.releases import ReleaseFilter
 from node.api.schemas.rules import RuleRemoval, RuleRequest
 from node.api.schemas.status import ChatTest
 from node.clock import run_in_slices
@@ -66,6 +67,7 @@ ABOUT_ERRORS = (
     "stats",
     "decisions",
     "ci",
+    "releases",
 )  # get the filer's answer
 
 Handler = Callable[[Request], Awaitable[object]]
@@ -135,6 +137,10 @@ def control_application(queries: "Queries", commands: "Commands", metrics: Commo
         ),
         ("GET", "errors/{name}/preview"): lambda request: queries.preview(request.path_params["name"]),
         **_error_handlers(queries),
+        ("GET", "releases"): lambda request: queries.releases(_read_release_filter(request)),
+        ("GET", "releases/{name}"): lambda request: queries.release(
+            request.path_params["name"], _read_release_filter(request)
+        ),
         ("GET", "bundles"): lambda _: queries.bundles(),
         ("GET", "issues"): lambda _: queries.issues(),
         ("GET", "ci"): lambda _: queries.ci(),
@@ -240,6 +246,10 @@ async def _with_note(answer: object, note: str) -> Response:
 
 def _filter_of(request: Request) -> ErrorFilter:
     return msgspec.convert(dict(request.query_params), ErrorFilter, strict=False)
+
+
+def _read_release_filter(request: Request) -> ReleaseFilter:
+    return msgspec.convert(dict(request.query_params), ReleaseFilter, strict=False)
 
 
 def _with_body(body: type[T], run: Callable[[T], Awaitable[object]]) -> Handler:

@@ -17,6 +17,7 @@ from node.api.fleet.settings import offer_repository
 from node.api.issues import filers, remote_runs
 from node.api.metrics import Metrics
 from node.api.queries import Queries
+from node.api.releases.returns import keep_recording
 from node.api.server import control_application
 from node.api.services import Services
 from node.ci.service import CiService
@@ -283,6 +284,7 @@ async def start_jobs(nursery: trio.Nursery, parts: Parts) -> None:
     nursery.start_soon(services.issues.run)
     nursery.start_soon(services.issues.resolutions.run)
     nursery.start_soon(parts.requested_runs.run)
+    nursery.start_soon(keep_recording, services)
     nursery.start_soon(ChangeService(services.context, services.known, services.issues).run)
     nursery.start_soon(CommentService(services.context, services.known.shared, services.issues).run)
     nursery.start_soon(parts.pulls.run)

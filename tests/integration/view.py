@@ -107,18 +107,20 @@ class CountingAccess(GitHubAccess):
 
 
 class FakeView:
-    """`settings`: the text of the configuration file."""
+    """`settings`: the text of the configuration file. `node`: a `Counted`, whose counts are in real tables."""
 
-    def __init__(self, directory: Path, settings: str = ON) -> None:
+    def __init__(self, directory: Path, settings: str = ON, node=None) -> None:
         (directory / "config.toml").write_text(settings)
-        self.clock, self.store = FixedClock(), MemoryStore(directory)
+        self.clock, self.store = (
+            (node.clock, node.store) if node else (FixedClock(), MemoryStore(directory))
+        )
         self.counters = Counter(records=5, acknowledged=5, refused_count=2)
         self.losses = Losses()
         live = LiveSettings(load(directory / "config.toml", {}), {})
         context = Context(live, cast("Any", self.store), self.clock, "alice")
-        state = StateStore(context.store, "alice", self.clock)
+        state = node.state if node else StateStore(context.store, "alice", self.clock)
         ledger = Ledger()
-        self.known = Knowledge(ledger, History(ledger), state.shared)
+        self.known = node.known if node else Knowledge(ledger, History(ledger), state.shared)
         self.github = github = CountingAccess(live, self.clock)
         github.token = GitHubToken("GITHUB_TOKEN", TokenKind.CLASSIC, Secret("x"))
         self.issues = IssueService(context, self.known, state, OtherNodes(), github, b"k" * 32)

@@ -1,0 +1,76 @@
+"""The JSON about releases: the list, and the verdict on one release."""
+
+from typing import Annotated
+
+import msgspec
+
+from node.api.schemas.errors import IssueRef
+
+
+class ReleaseFilter(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """An empty value selects all."""
+
+    service: str = ""
+    environment: str = ""
+    limit: Annotated[int, msgspec.Meta(ge=1)] = 10  # The list has this many releases of each service.
+    min_count: Annotated[int, msgspec.Meta(ge=1)] = 1  # A rarer error does not count against a release.
+    brief: bool = False  # The verdict has only the new and the returned errors.
+
+
+class ReleaseRow(msgspec.Struct, frozen=True, kw_only=True):
+    """One release of one service. The numbers are those of the errors that count against it."""
+
+    service: str
+    name: str
+    first_seen: str
+    last_seen: str
+    new: int
+    returned: int
+
+
+class ReleaseList(msgspec.Struct, frozen=True):
+    releases: list[ReleaseRow]  # They are sorted by service, and then the newest comes first.
+    warnings: list[str] = []
+
+
+class ReleaseError(msgspec.Struct, frozen=True, kw_only=True):
+    """One error of a release. Merged errors share a row. Rates are occurrences in an hour."""
+
+    name: str
+    title: str
+    count: int
+    rate: float
+    previous_count: int = 0
+    previous_rate: float = 0.0
+    exact: bool = True  # Otherwise the counts are upper bounds.
+    ignored: str = ""  # This is the reason why it does not count against the release, such as `muted`.
+    issue: IssueRef | None = None
+
+
+class ErrorGroup(msgspec.Struct, frozen=True):
+    errors: list[ReleaseError] = []  # Those that count come first, and then the most frequent.
+    total: int = 0  # It exceeds the length of `errors` if that list was cut.
+
+
+class ServiceRelease(msgspec.Struct, frozen=True, kw_only=True):
+    """The errors of one service in a release."""
+
+    summary: ReleaseRow
+    previous: str  # This is the name of the previous release, if the fleet knows one.
+    new: ErrorGroup
+    returned: ErrorGroup
+    known: ErrorGroup = ErrorGroup()
+    not_seen: ErrorGroup = ErrorGroup()
+
+    @property
+    def has_failed(self) -> bool:
+        return bool(self.summary.new or self.summary.returned)
+
+
+class ReleaseVerdict(msgspec.Struct, frozen=True, kw_only=True):
+    release: str  # This is the name that was asked for.
+    passed: bool | None  # It is None if this node cannot give a verdict, and `reason` then says why.
+    reason: str = ""
+    services: list[ServiceRelease] = []  # It is empty if no error has this release.
+    known_releases: list[str] = []  # If `services` is empty, this list has the latest releases.
+    warnings: list[str] = []

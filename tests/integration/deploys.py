@@ -1,0 +1,84 @@
+"""A node on real tables whose programs fail in named releases, with its queries and commands."""
+
+from aggregator.counts.tally import Seen
+from aggregator.state import Fact, FactKey, IssueState, kinds
+from aggregator.state.closing import Closing
+from node.api.commands import Commands
+from node.api.queries import Queries
+from node.api.schemas.decisions import DecisionRequest
+from node.api.schemas.releases import ReleaseFilter
+from tests.integration.counted import Counted
+from tests.integration.view import REPOSITORY, FakeView, examine
+from tests.unit.factories import name
+
+
+def number_of(error):
+    return int(error.name[3:], 16)
+
+
+class Deploys:
+    def __init__(self, directory, clock):
+        self.directory, self.clock, self.node = directory, clock, Counted(clock)
+
+    async def start(self):
+        self.view = FakeView(self.directory, node=await self.node.start())
+        self.queries, self.commands = Queries(self.view.services), Commands(self.view.services, examine)
+        return self
+
+    async def fail(self, release, *errors, count=1, service="shop", **more):
+        """The errors occur a second after the last ones, on this machine, so they may share its tallies."""
+        self.clock.time += 1
+        now = self.clock.time
+        seen = [
+            Seen(
+                name(each),
+                name(each),
+                f"Bug {each}",
+                "",
+                count,
+                now,
+                now,
+                1,
+                service,
+                release=release,
+                **more,
+            )
+            for each in errors
+        ]
+        await self.node.counts.count(seen, {}, [])
+
+    async def wait(self, seconds):
+        self.clock.time += seconds
+        await self.node.expire()
+
+    async def decide(self, action, *errors, **more):
+        self.clock.time += 1
+        first, *further = map(name, errors)
+        if action == "merge":
+            more["other"] = further.pop()
+        await self.commands.decide(
+            DecisionRequest(action=action, subject=first, further=further, **more), "ann"
+        )
+
+    async def file(self, error, age=0):
+        fact = Fact(IssueState.FILED, self.clock.time - age, error)
+        await self.node.state.put_fact(FactKey(REPOSITORY, name(error)), fact)
+
+    async def close(self, error, meaning="fixed", **more):
+        closing = Closing(
+            error, f"{REPOSITORY}#{error}", int(self.clock.time), "completed", meaning, **more
+        )
+        await self.node.state.decide(*kinds.CLOSING.change(name(error), REPOSITORY, value=closing))
+
+    async def judge(self, release, **wanted):
+        return await self.queries.release(release, ReleaseFilter(**wanted))
+
+    async def groups(self, release, **wanted):
+        """The numbers of the errors in each group that has any."""
+        [found] = (await self.judge(release, **wanted)).services
+        groups = {each: getattr(found, each).errors for each in ("new", "returned", "known", "not_seen")}
+        return {each: sorted(map(number_of, errors)) for each, errors in groups.items() if errors}
+
+    async def listed(self, **wanted):
+        rows = (await self.queries.releases(ReleaseFilter(**wanted))).releases
+        return [(row.name, row.new, row.returned) for row in rows]

@@ -48,6 +48,7 @@ def make_parser() -> Verb:
     add_operation(verbs)
     add_reports(verbs)
     add_queries(verbs)
+    _add_releases(verbs)
     add_decisions(verbs)
     add_rules(verbs)
     add_panic(verbs)
@@ -138,6 +139,33 @@ def add_queries(verbs: Verbs) -> None:
     verbs.add_bare(
         "mcp", "errors.mcp.mcp", "let a coding agent read the errors, as an MCP server"
     ).places()
+
+
+def _add_releases(verbs: Verbs) -> None:
+    verbs.title("Judge a deploy")
+    text = "list the recent releases, with their new and returned errors"
+    listing = verbs.add("releases", "errors.releases.releases", text)
+    verbs = Verbs(listing, required=False)
+    show = verbs.add(
+        "show", "errors.releases.show", "sort the errors of a release: new, returned, known, not seen"
+    )
+    check = verbs.add(
+        "check", "errors.releases.check", "exit with 1 if a release has a new or returned error"
+    )
+    check.epilog = (
+        "Exit codes: 0 the release passes, 1 it fails, 2 wrong usage, 3 there is no verdict. "
+        "A release without any error passes."
+    )
+    for verb in (show, check):
+        verb.text("name", "such as 2.5.0, shop@2.5.0, or seven digits of a commit", metavar="RELEASE")
+    for verb in (listing, show, check):
+        # Without a default, these options may also stand before `show` or `check`.
+        verb.text("--service", "only this service", default=argparse.SUPPRESS)
+        text = "only occurrences in this environment, even if a rule gives them no issue"
+        verb.text("--environment", text, metavar="NAME", default=argparse.SUPPRESS)
+    check.number("--min-count", "ignore an error with fewer than N occurrences (default: 1)", default=1)
+    text = "watch for this long, such as 10m, and fail at the first such error"
+    check.text("--wait", text, metavar="TIME", default="0s")
 
 
 def add_decisions(verbs: Verbs) -> None:

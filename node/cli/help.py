@@ -16,8 +16,8 @@ Report errors (in Python: aggregator.install()):
   exec          run a command, and report its failure: exec -- CMD
   report        report an error by hand
 See and fix them:
-  errors        list and search errors
-  show          show one error with its stack trace
+  errors, show  list and search errors, or show one with its stack trace
+  releases      see whether a deploy brought new errors
   web           show all errors on a web page
   resolve, mute close the issue of a fixed error, or create none for it
   pulls         see the pull requests that fix errors
@@ -44,6 +44,7 @@ SYNONYMS = {
     "ignore": "mute",
     "snooze": "mute",
     "settings": "config",
+    "deploys": "releases",
     "cron": "jobs",
     "monitors": "jobs",
     "sentry": "enable --sentry",

@@ -18,15 +18,17 @@ from aggregator.records.record import ErrorRecord
 from aggregator.text import restore
 from node.api.client import Refused, Unreachable
 from node.api.schemas.errors import ErrorFilter, ErrorRow
+from node.api.schemas.releases import ReleaseFilter
 from node.api.words.answers import ONLY_RECENT, ONLY_SAMPLES, change_text, state_text
 from node.api.words.markdown import error_markdown
 from node.api.words.occurrences import kept_text, message_text, reach_text
+from node.api.words.releases import list_groups
 from node.cli.command import DONE, Cli, Problem, format_json
 from node.cli.errors.preview import explain_detail, explained_text
 from node.cli.fleet.role import require_full_node
 from node.config import ConfigError
 
-TOOLS = ("search_errors", "show_error", "explain_error", "ci_health", "count_machines")
+TOOLS = ("search_errors", "show_error", "explain_error", "review_release", "ci_health", "count_machines")
 ROWS = 20  # on one page
 FOUND = 5  # occurrences of each error
 WARNING = (
@@ -108,6 +110,16 @@ class Tools:
         """Explain how an error is grouped, and why it has an issue or none. `name` is from search_errors."""
         return as_data(lambda: self._explain(name))
 
+    def review_release(self, release: str = "", service: str = "", environment: str = "") -> str:
+        """Say whether a deploy made things worse. Without `release`, list the recent releases of each service.
+
+        The errors of a release are new, returned (they had been fixed), known, or not seen (so far). Only new and
+        returned errors count against it. Rates are occurrences in an hour, and depend on traffic, which is unknown.
+        `release`: such as 2.5.0, shop@2.5.0 or a commit. The names of the errors work with show_error.
+        """
+        wanted = ReleaseFilter(service=service, environment=environment)
+        return as_data(lambda: self._review(release.strip(), wanted))
+
     def ci_health(self) -> str:
         """List each GitHub Actions workflow: red since when, success and flaky rates, and names for show_error."""
         return as_data(lambda: format_json(self._cli.node.ci(), -1))
@@ -125,6 +137,14 @@ class Tools:
     def _show(self, name: str) -> str:
         detail = self._cli.node.show(name, brief=True)
         return error_markdown(detail, sdk_variables=self._may_show_everything())
+
+    def _review(self, release: str, wanted: ReleaseFilter) -> str:
+        if not release:
+            return format_json(self._cli.node.releases(wanted), -1)
+        verdict = self._cli.node.release(release, wanted)
+        for *_, group in (found for each in verdict.services for found in list_groups(each)):
+            group.errors[:] = [replace(each, title=restore(each.title)) for each in group.errors[:ROWS]]
+        return format_json(verdict, -1)
 
     def _count_machines(self) -> str:
         status = self._cli.node.status()

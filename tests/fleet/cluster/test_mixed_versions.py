@@ -10,6 +10,7 @@ from msgspec.msgpack import decode, encode
 
 from aggregator.state import Decision
 from node.api.schemas.errors import ErrorFilter
+from node.api.schemas.releases import ReleaseFilter
 from tests.benchmarks.fleet_size.state import DAY, HOUR, Size, write_state
 from tests.fleet.fleet import name
 from tests.fleet.harness import ROOT
@@ -220,3 +221,38 @@ def test_old_node_blocks_light_invitations_and_gets_no_light_pages_when_it_retur
         assert all("too old for light nodes" in each.problems() for each in (one, two))
         old.stop()
         wait_for(lambda: "too old" not in one.problems())
+
+
+@pytest.mark.parametrize("release", ["7725e727", "0fd6d517"])
+def test_old_node_without_monthly_counts_shares_a_fleet_and_upgrades_whole(tmp_path, release):
+    with ExitStack() as stack:
+        machines = old, new = [Machine(tmp_path / each, stack) for each in ("old", "new")]
+        old.environment["PYTHONPATH"] = str(unpack_release(release, tmp_path / "source"))
+        old.found().stop()
+        _, every = give_a_past(old, time.time())
+        old.start()
+        new.join(old.invite()).start()
+        old.report_now([error(1, release="1.0"), error(2, release="1.0")])
+        wait_for(lambda: name(2) in totals(new))
+        new.run("resolve", name(2))
+        new.report_now([error(number, release="2.0") for number in (1, 2, 3)])
+        every.update({name(1): 2, name(2): 2, name(3): 1})
+        wait_for(lambda: totals(old) == totals(new) == every)
+
+        def judge(machine):
+            verdict = machine.control.release("2.0", ReleaseFilter())
+            return [
+                (each.summary.new, each.summary.returned, each.known.total) for each in verdict.services
+            ]
+
+        assert wait_for(lambda: judge(new)) == [(1, 1, 1)]
+        wait_for(lambda: f"returns {name(2)}" in decisions(old))
+        wait_until_sync_is_calm(machines)
+
+        old.stop()
+        del old.environment["PYTHONPATH"]
+        old.start()
+        assert totals(old) == every
+        assert wait_for(lambda: judge(old)) == [(1, 1, 1)]
+        months = "SELECT * FROM months"
+        wait_for(lambda: select(old, months) == select(new, months) != [])

@@ -38,6 +38,8 @@ Endpoint = Callable[[Request], Awaitable[Response]]
 PAGES: dict[str, Page] = {
     "/": pages.errors,
     "/errors/{name}": pages.error,
+    "/releases": pages.releases,
+    "/releases/{name:path}": pages.release,
     "/patterns": pages.patterns,
     "/machines": pages.machines,
     "/jobs": pages.jobs,

@@ -2,6 +2,7 @@
 
 import contextlib
 import math
+import time
 from collections import Counter
 from functools import partial
 from typing import NamedTuple
@@ -11,7 +12,7 @@ from starlette.requests import Request
 from starlette.responses import RedirectResponse, Response
 
 from aggregator import limits
-from aggregator.counts.history import KEPT_DAYS
+from aggregator.counts.history import DAY, KEPT_DAYS
 from aggregator.counts.months import KEPT_MONTHS
 from aggregator.issues.text.advice import advise
 from aggregator.issues.text.render import short
@@ -22,11 +23,13 @@ from aggregator.records.traceback_text import request_and_task
 from aggregator.signature import explain, sign
 from aggregator.signature.s1 import is_ci_job
 from aggregator.signature.wrappers import find_telling, unwrap_celery, with_worker_frames
+from aggregator.text import rfc3339
 from node.api.client import Client, Refused
 from node.api.schemas.errors import Detail, ErrorFilter, ErrorRow
 from node.api.schemas.fleet import PeerRow
 from node.api.schemas.occurrences import OccurrenceFilter
 from node.api.schemas.patterns import PatternRequest
+from node.api.schemas.releases import ReleaseFilter, ReleaseRow
 from node.api.schemas.rules import RuleRow
 from node.api.words.answers import period_note
 from node.api.words.markdown import error_markdown, heading_row
@@ -36,6 +39,7 @@ from node.web.stack import log_of, split_frame, stack_of
 
 ROWS = 50  # on one page of errors
 OCCURRENCES = 10
+LATEST_RELEASES = 3  # The page of errors names this many.
 HEADING_CHARS = 160  # of a message
 MEMBERS = 10  # of a pattern on one page
 ACTIVITY_ROWS = 15  # on one page of each list
@@ -89,6 +93,7 @@ def errors(node: Client, request: Request) -> View | Response:
             "found": found,
             "pages": pages,
             "is_empty": is_empty,
+            "releases": _list_latest_releases(node, wanted),
             "period_note": period_note(wanted.since),
         },
     )
@@ -174,6 +179,39 @@ def patterns(node: Client, request: Request) -> View:
         "pages": paging(request, "page", len(rows), ROWS),
     }
     return View("patterns", values, 400 if refusal else 200)
+
+
+def releases(node: Client, request: Request) -> View:
+    return View("releases", {"listed": node.releases(_read_release_filter(request))})
+
+
+def release(node: Client, request: Request) -> View | Response:
+    if not (name := request.path_params["name"].strip()):
+        return RedirectResponse(link("releases"), 303)
+    return View("release", {"verdict": node.release(name, _read_release_filter(request))})
+
+
+def _read_release_filter(request: Request) -> ReleaseFilter:
+    service, environment = (
+        request.query_params.get(key, "").strip() for key in ("service", "environment")
+    )
+    return ReleaseFilter(service=service, environment=environment)
+
+
+def _list_latest_releases(node: Client, wanted: ErrorFilter) -> list[ReleaseRow]:
+    """The newest release of a few services. Those that failed within the last day come first."""
+    try:
+        found = node.releases(
+            ReleaseFilter(service=wanted.service, environment=wanted.environment, limit=1)
+        )
+    except Refused:  # The running node is older.
+        return []
+    yesterday = rfc3339(time.time() - DAY)
+
+    def rank(row: ReleaseRow) -> tuple[int, str]:
+        return row.new + row.returned if row.first_seen > yesterday else 0, row.first_seen
+
+    return sorted(found.releases, key=rank, reverse=True)[:LATEST_RELEASES]
 
 
 def machines(node: Client, request: Request) -> View:

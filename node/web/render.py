@@ -22,6 +22,7 @@ from node.api.words import answers as words
 from node.api.words import lifetime as lifetime_words
 from node.api.words import occurrences as occurrence_words
 from node.api.words import patterns as pattern_words
+from node.api.words import releases as release_words
 from node.web.colours import colour_line
 from node.web.stack import source_lines
 from node.web.times import date_text, sample_time, split_times, starts_of
@@ -133,6 +134,7 @@ cast("Any", _templates).filters.update(
     spark_path=spark_path,
     labels=labels_of,
     month=lifetime_words.name_month,
+    day=lifetime_words.name_day,
     starts=starts_of,
     split_times=split_times,
     sample_time=sample_time,
@@ -147,6 +149,7 @@ cast("Any", _templates).globals.update(
     lifetime_words=lifetime_words,
     occurrence_words=occurrence_words,
     pattern_words=pattern_words,
+    release_words=release_words,
     link=link,
     severities=limits.SEVERITIES,
     static_version=hashlib.sha256(b"".join(STATIC.values())).hexdigest()[:8],

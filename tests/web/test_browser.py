@@ -84,6 +84,16 @@ def test_rising_error_is_found_and_muted_for_the_fleet_without_javascript(visit,
     expect(page.locator("li.row", has_not_text="inference")).to_have_count(0)
 
 
+def test_the_tab_of_releases_leads_to_the_error_that_a_release_brought(visit):
+    page = visit()
+    expect(page.locator(".releases")).to_contain_text("2.1.0")
+    page.get_by_role("link", name="Releases", exact=True).click()
+    page.locator("section", has_text="billing").get_by_role("link", name="2.1.0").click()
+    expect(page.locator("section", has_text="Rate in 2.0.3").first).to_contain_text("Known")
+    page.locator("section", has_text="first seen in this release").get_by_text("reportlab").click()
+    expect(page.locator("figure", has_text="By month")).to_be_visible()
+
+
 def test_keyboard_searches_selects_and_merges(visit):
     page = visit()
 
@@ -338,6 +348,8 @@ def test_pages_fit_the_screen_and_axe_finds_no_fault(visit, packages, scheme, wi
         "/?text=client:web",
         "/?text=91207",
         "/patterns?like=out+of+*",
+        "/releases",
+        "/releases/2.1.0?service=billing",
         "/machines",
         "/jobs",
         "/ci",

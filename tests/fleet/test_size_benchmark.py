@@ -31,6 +31,14 @@ def test_imitated_light_nodes_deliver_exact_counts_and_samples():
     assert any(value for name, value in figures.items() if name.endswith("with a sample"))
 
 
+def test_a_new_node_fetches_a_year_of_monthly_counts():
+    with ExitStack() as stack:
+        benchmark = Benchmark(parse(["--year-errors=60", "--hurry"]), stack)
+        figures = {each.name: each.value for each in benchmark.measure_months()}
+    assert figures["months: added rows"] == 12 * 60
+    assert figures["months: its download"] > 0
+
+
 @pytest.mark.slow
 def test_light_node_joins_a_fleet_of_any_age_with_little_traffic():
     options = parse(["--machines=5", "--hours=200", "--errors=50", "--idle-seconds=1", "--hurry"])

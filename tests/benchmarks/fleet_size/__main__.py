@@ -1,7 +1,7 @@
-"""Prints what a large fleet costs, beside the goals. It has three parts:
+"""Prints what a large fleet costs, beside the goals. It has four parts:
 
 full: a real node loads the state of a large fleet. light: a real light node joins a young fleet, and that large one.
-crowd: imitated light nodes call three real full nodes.
+crowd: imitated light nodes call three real full nodes. months: a node has a year of monthly counts.
 
 Machines are replaced every hour. CPU times are those of the node's process. The exit status is 1 if a goal is missed.
 """
@@ -24,11 +24,12 @@ from tests.benchmarks.cpu import cpu
 from tests.benchmarks.fleet_size.crowd import measure_crowd
 from tests.benchmarks.fleet_size.light import measure_light
 from tests.benchmarks.fleet_size.measured import Figure, MeasuredNode
+from tests.benchmarks.fleet_size.months import measure_months
 from tests.benchmarks.fleet_size.state import HOUR, PAGE_HOURS, Size, write_state
 from tests.fleet.founding import KEYS
 from tests.integration import standin
 
-PARTS = ("full", "light", "crowd")
+PARTS = ("full", "light", "crowd", "months")
 MB = 1e6
 ABOUT = "generated.json"  # beside a generated database
 STALLED = 90.0  # seconds without a new row after which a new node has all that it will get
@@ -127,6 +128,16 @@ class Benchmark:
         minute = 1 if options.hurry else 60
         past = self._upgraded if self._upgraded.exists() else None
         return measure_crowd(nodes, options.light_nodes, options.errors, options.minutes, minute, past)
+
+    def measure_months(self) -> Iterator[Figure]:
+        without, loaded, new = (self._make_node(f"months-{each}") for each in ("without", "with", "new"))
+        if self._upgraded.exists():
+            shutil.copytree(self._upgraded, without.state)
+        else:
+            without.run("init")
+        return measure_months(
+            without, loaded, new, self._options.year_errors, 1 if self._options.hurry else 5
+        )
 
     def _measure_upgrade(self) -> Iterator[Figure]:
         node = self._make_node("upgrading")
@@ -266,6 +277,7 @@ def parse(arguments: list[str]) -> argparse.Namespace:
         default=usual.invitation_days,
         help="until one expires (default: %(default)s)",
     )
+    add("--year-errors", type=int, default=20_000, help="with monthly counts (default: %(default)s)")
     add("--issues", type=int, default=20, help="that the node may create (default: %(default)s)")
     add(
         "--state",
@@ -300,6 +312,7 @@ def main(arguments: list[str]) -> int:
             "full": benchmark.measure,
             "light": benchmark.measure_light,
             "crowd": benchmark.measure_crowd,
+            "months": benchmark.measure_months,
         }
         for figure in (each for part in PARTS if part in options.parts for each in parts[part]()):
             print(figure._replace(goal=None), flush=True)

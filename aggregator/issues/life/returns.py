@@ -35,6 +35,7 @@ from aggregator.issues.rules.counting import counted_in, facets_of
 from aggregator.issues.triage.lookups import find_log, find_resolution
 from aggregator.reason import Reason
 from aggregator.state import SharedState, generation_of, kinds
+from aggregator.state.closing import Closing
 from aggregator.state.lookups import rules_of
 from aggregator.state.triage import Resolution
 from aggregator.steps import Slowly, finish
@@ -73,51 +74,82 @@ def judge_progress(
 def _judge_issue(
     subject: Subject, order: Resolution | None, grace: float, window: int
 ) -> Slowly[Progress]:
-    group, repository, known, counts = subject
+    group, repository, known, _ = subject
     shared = known.shared
-    number = filed_number(group, repository, shared)
-    never = shared.read(kinds.SUPPRESS, group, repository)
-    closing = find_closing(shared, group, repository) if number else None
-    if closing and (closing.number != number or never == Reason.GONE.name):
-        closing = None
-    if never == Reason.NOT_PLANNED.name or (closing and closing.meaning == "declined"):
+    number, log = filed_number(group, repository, shared), find_log(shared, group, repository)
+    closing = _find_present_closing(shared, group, repository)
+    # A person has declined the error, so no occurrence brings it back.
+    is_suppressed = shared.read(kinds.SUPPRESS, group, repository) == Reason.NOT_PLANNED.name
+    if is_suppressed or (closing and closing.meaning == "declined"):
         return Progress("resolved", Reason.NOT_PLANNED, closing.at if closing else 0.0, number=number)
-
-    def judge(ending: Ending, has_issue: bool) -> Slowly[Progress]:
-        kind = find_kind(shared, group)
-        if has_issue:
-            progress = yield from kind.judge_ending(subject, ending, grace, window)
-        else:
-            evidence = yield from kind.find_evidence(subject, ending.at)
-            progress = _judge_unfiled(ending, end_unchanged(ending, evidence) if number else evidence)
-        if isinstance(counts, Excluding) and (
-            yield from _is_kept_closed(progress, group, known, counts)
-        ):
-            progress = Progress("resolved", Reason.CLOSED_EXCLUDED, ending.at)
-        return progress._replace(number=number)
-
-    log = find_log(shared, group, repository)
+    # An order that the filer has not carried out yet is newer than the state on GitHub.
     if order and order.at > log.obeyed:
-        if order.undo:
-            return Progress(number=number)
-        progress = yield from judge(
-            Ending(None, order), repository.lower() in order.issues and not never
-        )
-        if progress.state == "resolved":
-            return progress._replace(reason=Reason.RESOLVING) if number and not never else progress
-        if closing is None:
-            return progress._replace(reason=Reason.RETURNED)
-        if closing.at < progress.closed_at:
-            return progress
+        progress = yield from _judge_order(subject, order, grace, window)
+        if progress is not None:
+            return progress._replace(number=number)
+    # The issue is closed, so the occurrences since then decide.
     if closing:
-        progress = yield from judge(ending_of(closing, order), has_issue=True)
-        is_unfixed = closing.is_by_merge and progress.state == "returned"
-        return Progress(reason=progress.reason, number=number) if is_unfixed else progress
+        progress = yield from _judge_ending(subject, ending_of(closing, order), grace, window)
+        if closing.is_by_merge and progress.state == "returned":
+            progress = Progress(reason=progress.reason)  # Nobody has fixed it, so it is simply open.
+        return progress._replace(number=number)
+    # The issue is open again, and only the log remembers that the error has returned.
     if log.returned and log.number == number:
         was_reopened = bool(log.deeds) and log.deeds[-1].at >= log.returned
         reason = Reason.REOPENED if was_reopened else Reason.RETURNED
         return Progress("returned", reason, log.returned / 1000, log.regression, number)
     return Progress(number=number)
+
+
+def _find_present_closing(shared: SharedState, group: str, repository: str) -> Closing | None:
+    """A closing no longer counts once its issue has been replaced or deleted."""
+    number = filed_number(group, repository, shared)
+    closing = find_closing(shared, group, repository) if number else None
+    if closing is None or closing.number != number:
+        return None
+    return None if shared.read(kinds.SUPPRESS, group, repository) == Reason.GONE.name else closing
+
+
+def _judge_order(
+    subject: Subject, order: Resolution, grace: float, window: int
+) -> Slowly[Progress | None]:
+    """The progress under an order that waits for the filer. None means that a later closing decides."""
+    group, repository, known, _ = subject
+    shared, ending = known.shared, Ending(None, order)
+    # The person has taken the resolution back.
+    if order.undo:
+        return Progress()
+    is_suppressed = bool(shared.read(kinds.SUPPRESS, group, repository))
+    has_issue = repository.lower() in order.issues and not is_suppressed
+    progress = yield from _judge_ending(subject, ending, grace, window, has_issue=has_issue)
+    # The error has stayed away. If it has an issue, the filer still has to close that issue.
+    if progress.state == "resolved":
+        must_close = filed_number(group, repository, shared) and not is_suppressed
+        return progress._replace(reason=Reason.RESOLVING) if must_close else progress
+    closing = _find_present_closing(shared, group, repository)
+    # The error came back before any issue was closed, so there is nothing to reopen.
+    if closing is None:
+        return progress._replace(reason=Reason.RETURNED)
+    return progress if closing.at < progress.closed_at else None
+
+
+def _judge_ending(
+    subject: Subject, ending: Ending, grace: float, window: int, *, has_issue: bool = True
+) -> Slowly[Progress]:
+    """Whether the error has returned since a closing or an order."""
+    group, repository, known, counts = subject
+    kind = find_kind(known.shared, group)
+    if has_issue:
+        progress = yield from kind.judge_ending(subject, ending, grace, window)
+    else:
+        evidence = yield from kind.find_evidence(subject, ending.at)
+        if filed_number(group, repository, known.shared):
+            evidence = end_unchanged(ending, evidence)
+        progress = _judge_unfiled(ending, evidence)
+    # Occurrences that rules exclude reopen nothing, but users should see why.
+    if isinstance(counts, Excluding) and (yield from _is_kept_closed(progress, group, known, counts)):
+        return Progress("resolved", Reason.CLOSED_EXCLUDED, ending.at)
+    return progress
 
 
 def select_returning(group: str, repository: str, shared: SharedState, policy: Policy) -> ServiceFilter:

@@ -92,6 +92,18 @@ def clock_time(seconds: float, now: float) -> str:
     return f"{then.day} {then.strftime(with_year)}"
 
 
+def dated_time(seconds: float) -> str:
+    """Unix `seconds` in UTC, as `12 Dec 2026 06:04`. A text that stays on GitHub needs the date."""
+    then = datetime.fromtimestamp(seconds, UTC)
+    return f"{then.day} {then:%b %Y %H:%M}"
+
+
+def long_date(seconds: float) -> str:
+    """Unix `seconds` in UTC, as `3 October 2026`."""
+    then = datetime.fromtimestamp(seconds, UTC)
+    return f"{then.day} {then:%B %Y}"
+
+
 # Harmless text
 
 BREAK = "\u200b"  # zero-width space: GitHub sees two words, a reader one

@@ -71,8 +71,13 @@ class FilingSettings(msgspec.Struct, frozen=True, kw_only=True):
     repositories: frozenset[str] = frozenset()  # that this fleet may write to, lower case
     variables: bool = False  # Issues show all that an SDK has sent, including local variables.
     site: str = ""  # `web.url`
+    github_site: str = ""  # such as `https://github.com`
     # a paragraph with the team's category and advice, or nothing; it may be slow, so it belongs in a `Compute`
     describe_cause: "Callable[[ErrorRecord], str]" = lambda _: ""
+
+    def url_of(self, repository: str) -> str:
+        """The web page of a repository. It is empty if the site or the repository is unknown."""
+        return self.github_site and repository and f"{self.github_site}/{repository}"
 
     def __repr__(self) -> str:
         return f"Settings(node={self.node!r}, login={self.login!r})"  # never the key

@@ -75,6 +75,7 @@ def settings_of(
         repositories=repositories_of(config),
         variables=filing.variables,
         site=config.web.url,
+        github_site=config.github.site,
     )
 
 

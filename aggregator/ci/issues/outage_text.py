@@ -1,11 +1,12 @@
 """The words in which the issue of a CI outage differs from that of a failed job (see `text`)."""
 
 from aggregator.state.ci import CiError, CiOutage
-from aggregator.text import clock_time, code_span, join_with_and, plural, word
+from aggregator.text import code_span, dated_time, join_with_and, plural, word
 
 
 def status(error: CiError, outage: CiOutage, now: float) -> str:
-    since, last = clock_time(error.since, now), clock_time(error.last, now)
+    del now  # Every time has its date.
+    since, last = dated_time(error.since), dated_time(error.last)
     if error.is_open:
         return (
             f"**Outage** since {since} UTC, last seen at {last} UTC. {_workflows(error, outage)} "

@@ -17,15 +17,15 @@ from aggregator.ci.logs.advice import split_advice
 from aggregator.ci.logs.record import TESTS, bare_test, failed_job_of, key_line_of
 from aggregator.ci.runs import JOB_CHARS, TAGS, short_hash
 from aggregator.ci.states.flaky import IN_A_ROW
-from aggregator.github import Issue, issue_marker
+from aggregator.github import Issue
 from aggregator.issues.bundles import Bundle
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.text import render
+from aggregator.issues.text.footer import finish_body
 from aggregator.issues.text.render import (
     BODY_CHARS,
     ERROR_BYTES,
     LOG_BYTES,
-    MUTE_CHARS,
     fence,
     short,
     with_line,
@@ -34,7 +34,7 @@ from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_strictly
 from aggregator.signature import sign
 from aggregator.state.ci import CiError
-from aggregator.text import clock_time, code_span, join_with_and, plural, prose, restore, word
+from aggregator.text import code_span, dated_time, join_with_and, plural, prose, restore, word
 
 NAMED_TESTS = 20
 KEY_LINE_CHARS = 400
@@ -78,22 +78,15 @@ def read_state(body: str) -> CiError | None:
 def body(
     bundle: Bundle, error: CiError, record: ErrorRecord | None, settings: FilingSettings, now: float
 ) -> str:
-    mute = (
-        ""
-        if settings.node == WITHOUT_FLEET
-        else f", or run `aggregator mute {bundle.group[:MUTE_CHARS]}`"
-    )
-    parts = [
+    opening = [
         reason(record, settings) if record else fence(bundle.total.title, ERROR_BYTES),
         # A new issue is open. If its error is over already, that turn is still to be made.
-        status_line(error, settings, now, error.turn if error.is_open else 0),
-        details(record, settings.stack_trace) if record else "",
-        "---\nerror-aggregator created this issue, and closes it when the failure is over.\n"
-        f"To mute this error, close the issue as not planned{mute}. "
-        + _mark_title(render.title(bundle, record, settings))
-        + issue_marker(settings.marker_key, bundle.repository, bundle.group, bundle.generation),
+        status_line(error, settings, now, error.turn if error.is_open else 0)
+        + _mark_title(render.title(bundle, record, settings)),
     ]
-    return "\n\n".join(filter(None, parts))
+    facts = [details(record, settings.stack_trace) if record else ""]
+    promise, has_node = "and closes it when the failure is over.", settings.node != WITHOUT_FLEET
+    return finish_body(bundle, settings, opening, facts, promise, has_node=has_node)
 
 
 def with_failure(body: str, record: ErrorRecord, settings: FilingSettings) -> str:
@@ -189,7 +182,7 @@ def status_line(error: CiError, settings: FilingSettings, now: float, turn: int)
                 f" It counts as flaky, because it failed three separate times within 30 days. {_RETURNS}"
             )
         return f"{state} {hidden}"
-    place, since = code_span(error.branch), clock_time(error.since, now)
+    place, since = code_span(error.branch), dated_time(error.since)
     state = f"**Broken** on {place} since {since} UTC."
     if _is_on_tag(error):
         state = f"**Broken** since {since} UTC, last for the tag {place}."

@@ -44,7 +44,9 @@ def plan_update(work: WorkView, issue: Issue) -> IssuePlan:
     new = status_of(task.bundle, task.now, old)
     if not work.owns(issue) or not is_outdated(work, issue):
         return plan_waiting(work, issue)
-    body = replace_status(issue.body, status_line(task.bundle, new))
+    body = replace_status(
+        issue.body, status_line(task.bundle, new, work.settings.url_of(task.repository))
+    )
     if body == issue.body:  # a person's words left no room for the line
         return IssuePlan(Reason.UP_TO_DATE)
     return IssuePlan(Reason.UPDATED, body=body)
@@ -134,7 +136,8 @@ def plan_reopening(work: WorkView, issue: Issue, closing: Closing) -> IssuePlan:
     reopened = old.reopened if old else 0
     since = count_since(spans_of(work, closing.at), closing, listed.filed.window)
     since = since._replace(is_exact=since.is_exact and not task.bundle.total.at_least)
-    counts = render.recurrence(since, task.bundle.total.last, task.now)
+    url = settings.url_of(task.repository)
+    counts = render.recurrence(since, task.bundle.total.last, task.now, url)
     if was_fixed and reopened >= settings.flap_limit:
         text = (
             f"This issue was already reopened {reopened} times, so it stays closed. "
@@ -158,6 +161,6 @@ def plan_reopening(work: WorkView, issue: Issue, closing: Closing) -> IssuePlan:
     body = None  # the text of an issue that is not about this group is left alone
     if work.owns(issue):
         status = replace(status_of(task.bundle, task.now, old), reopened=reopened + was_fixed)
-        body = replace_status(issue.body, status_line(task.bundle, status))
+        body = replace_status(issue.body, status_line(task.bundle, status, url))
     remark, news = Remark(f"recurred-{event}", text), Reason.UPDATED if closing.is_by_merge else None
     return IssuePlan(Reason.REOPENED, open=True, body=body, remark=remark, announce_as=news)

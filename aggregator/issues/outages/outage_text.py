@@ -9,7 +9,7 @@ from aggregator.redact import redact_public, redact_strictly
 from aggregator.signature.cause import find_cause
 from aggregator.state.outages import PREFIX
 from aggregator.steps import finish
-from aggregator.text import clock_time, count_machines, join_with_and, plural, word
+from aggregator.text import count_machines, dated_time, join_with_and, plural, word
 
 LISTED = 40  # errors
 LIST_BYTES = 5_000
@@ -36,9 +36,9 @@ def describe_outage(bundle: Bundle) -> str:
         return ""
     total = bundle.total
     services = sorted(total.services, key=lambda name: (-total.services[name], name))
-    span = clock_time(total.first, 0)  # with the date, for the readers of a later outage
+    span = dated_time(total.first)
     if total.last // 60 > total.first // 60:
-        span += f" to {clock_time(total.last, total.first)}"
+        span += f" to {dated_time(total.last)}"
     lines = [
         "Errors with this cause began together, so they share this issue. When it was created:\n",
         f"- **Errors:** {len(bundle.members):,}",

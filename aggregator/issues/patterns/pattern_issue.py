@@ -156,7 +156,8 @@ def _rewrite(filed: Filed, known: FiledIssue, settings: FilingSettings, now: flo
         totals = [replace(bundle.total, title=former.title)]
     earlier = [replace(bundle, total=each) for each in totals]
     title = yield from ask(Compute(partial(_choose_title, issue, bundle, earlier, sample, settings)))
-    body = yield from ask(Compute(partial(_write_body, issue, bundle, sample, now)))
+    url = settings.url_of(bundle.repository)
+    body = yield from ask(Compute(partial(_write_body, issue, bundle, sample, now, url)))
     body = with_mute(body, filed.shared.read(kinds.MUTE, bundle.group))
     if len(body) <= render.BODY_CHARS:
         yield from ask(EditIssue(issue.repository, issue.number, body=body, title=title))
@@ -175,11 +176,11 @@ def _choose_title(
     return new if old in ours and old != new else None
 
 
-def _write_body(issue: Issue, bundle: Bundle, sample: ErrorRecord | None, now: float) -> str:
+def _write_body(issue: Issue, bundle: Bundle, sample: ErrorRecord | None, now: float, url: str) -> str:
     body = issue.body
     # With the former title, the gap would look edited.
     if gap := find_unedited_gap(issue, bundle.total.title):
         body = body[: gap.start()] + render.describe_gap(bundle.total.title) + body[gap.end() :]
     status = render.status_of(bundle, now, render.read_status(body))
-    body = render.replace_status(body, render.status_line(bundle, status))
+    body = render.replace_status(body, render.status_line(bundle, status, url))
     return with_pattern_line(body, write_pattern_line(bundle.pattern, len(bundle.groups), sample))

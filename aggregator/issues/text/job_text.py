@@ -1,35 +1,30 @@
 """The text of an issue about a missed run. Only its status line is written again."""
 
 import re
-from datetime import UTC, datetime
 
-from aggregator.github import issue_marker
 from aggregator.issues.bundles import Bundle
 from aggregator.issues.task import FilingSettings
-from aggregator.issues.text.render import MUTE_CHARS, with_line
+from aggregator.issues.text.footer import MUTE_CHARS, finish_body
+from aggregator.issues.text.render import with_line
 from aggregator.redact import redact_public
 from aggregator.schedules.plans import describe_plan
 from aggregator.state.jobs import ScheduledJob
-from aggregator.text import code_span
+from aggregator.text import code_span, dated_time
 
 _SHOWN = re.compile(r"<!-- error-aggregator-job turn=(\d{1,15}) -->")
 
 
 def body(bundle: Bundle, job: ScheduledJob, settings: FilingSettings) -> str:
-    name = bundle.group[:MUTE_CHARS]
+    # A new issue is open. If the job is back already, that turn is still to be made.
+    status = _status_line(job, job.turn if job.is_late else 1)
     facts = {"Job": job.name, "Service": job.service, "Environment": job.environment}
-    parts = [
-        # A new issue is open. If the job is back already, that turn is still to be made.
-        _status_line(job, job.turn if job.is_late else 1),
+    details = [
         "\n".join(f"- {label}: {_code(text)}" for label, text in facts.items() if text),
         "Check that its machine and the node there are running, that cron or its timer still starts it, "
-        "and that no run hangs.",
-        "---\nerror-aggregator created this issue, and closes it when the next run ends.\n"
-        f"If the job no longer exists, run `aggregator jobs remove {name}`. "
-        f"To mute this error, close the issue as not planned, or run `aggregator mute {name}`. "
-        + issue_marker(settings.marker_key, bundle.repository, bundle.group, bundle.generation),
+        "and that no run hangs. "
+        f"If the job no longer exists, run `aggregator jobs remove {bundle.group[:MUTE_CHARS]}`.",
     ]
-    return "\n\n".join(parts)
+    return finish_body(bundle, settings, [status], details, "and closes it when the next run ends.")
 
 
 def read_turn(body: str) -> int | None:
@@ -69,8 +64,7 @@ def _describe_run(job: ScheduledJob) -> str:
 
 
 def _time(seconds: int) -> str:
-    moment = datetime.fromtimestamp(seconds, UTC)
-    return f"{moment.day} {moment:%b %Y %H:%M} UTC"
+    return f"{dated_time(seconds)} UTC"
 
 
 def _code(text: str) -> str:

@@ -4,14 +4,14 @@ A hidden comment holds their checksum, so the list of issues shows whether they 
 """
 
 import re
-from datetime import UTC, datetime
 from hashlib import blake2b
 from typing import Any
 
+from aggregator.issues.text.release_text import describe_release
 from aggregator.issues.text.render import BODY_CHARS
 from aggregator.issues.triage.orders import REASON_BYTES, end_of, reason_of
 from aggregator.redact import redact_public
-from aggregator.text import plural, truncate, word
+from aggregator.text import dated_time, plural, truncate, word
 
 _HIDDEN = re.compile(r"<!-- error-aggregator-mute ([0-9a-f]{8}) -->")
 _NOTE = re.compile(rf"(\*\*Muted[^\n]{{0,300}}?\*\* )?{_HIDDEN.pattern} ?")
@@ -25,13 +25,12 @@ def describe_mute(mute: Any) -> str:
 
 def _describe_end(mute: Any) -> str:
     if ends := end_of(mute):
-        then = datetime.fromtimestamp(ends, UTC)
-        return f"Muted until {then.day} {then:%b %Y %H:%M} UTC"
+        return f"Muted until {dated_time(ends)} UTC"
     match mute:
         case {"until": "rate", "count": int(count)}:
             return f"Muted until it occurs more than {plural(count, 'time')} in 15 minutes"
         case {"until": "release", "release": str(name)}:
-            return f"Muted until it occurs in release {word(redact_public(name))}"
+            return f"Muted until it occurs in release {describe_release(name)}"
         case {"until": "environment", "environment": str(name)}:
             return f"Muted until it occurs in {word(redact_public(name))}"
         case _:

@@ -24,10 +24,10 @@ everything that they see. The rest stays as it is, byte for byte, unless it lack
 """
 
 import heapq
-import json
 import re
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
+from functools import partial
 from hashlib import blake2b
 from typing import Annotated, Any
 
@@ -37,7 +37,6 @@ from msgspec.structs import replace
 from aggregator import limits
 from aggregator.counts.affected import estimate, users
 from aggregator.counts.tally import MAX_COUNT, MAX_TIME, OTHER, Total
-from aggregator.github import issue_marker
 from aggregator.issues.bundles import Bundle
 from aggregator.issues.creating.consent import is_fix_label, may_assign
 from aggregator.issues.life.releases import UNNAMED, Recurrence
@@ -45,7 +44,13 @@ from aggregator.issues.outages.outage_text import describe_outage, name_cause
 from aggregator.issues.patterns.pattern_text import write_pattern_line
 from aggregator.issues.task import OWN_LABEL, FilingSettings
 from aggregator.issues.text.advice import advise
+from aggregator.issues.text.context_table import plain as plain
+from aggregator.issues.text.context_table import write_table
+from aggregator.issues.text.footer import MUTE_CHARS as MUTE_CHARS
+from aggregator.issues.text.footer import finish_body
+from aggregator.issues.text.footer import link_page as link_page
 from aggregator.issues.text.gap import NO_TRACE
+from aggregator.issues.text.release_text import NAME_CHARS, describe_release
 from aggregator.records.languages import language_of
 from aggregator.records.public import select_public
 from aggregator.records.record import ErrorRecord
@@ -55,8 +60,8 @@ from aggregator.signature import raised_at, sign
 from aggregator.signature.wrappers import find_telling, with_worker_frames
 from aggregator.state.rules import Additions
 from aggregator.text import (
-    clock_time,
     count_machines,
+    dated_time,
     fenced,
     how_often,
     inline,
@@ -69,7 +74,6 @@ from aggregator.upgrade.formats import upgrade_status
 
 BODY_CHARS = 65_536  # of an issue or a comment: GitHub takes no more
 NAMES = 3  # of machines, services or releases in the line; further ones are counted
-NAME_CHARS = 60
 # seconds after which the line is written again while the error occurs: at most a day with the tick
 STALE = 20 * 3600.0
 RECORDED = 8  # environments in the hidden comment: the most frequent ones
@@ -150,16 +154,16 @@ def _mark_environments(total: Total) -> list[str]:
     return [blake2b(name.encode(errors="replace"), digest_size=MARK_BYTES).hexdigest() for name in names]
 
 
-def status_line(bundle: Bundle, status: IssueStatus) -> str:
-    """The whole line, without a line break."""
+def status_line(bundle: Bundle, status: IssueStatus, repository_url: str = "") -> str:
+    """The whole line, without a line break. With `repository_url`, a release that is a commit gets a link."""
     numbers = " ".join(
         f"{name}={value}" for name, value in msgspec.structs.asdict(status).items() if value != ""
     )
-    return f"{summary(bundle, status)} <!-- error-aggregator-status {numbers} -->"
+    return f"{summary(bundle, status, repository_url)} <!-- error-aggregator-status {numbers} -->"
 
 
-def summary(bundle: Bundle, status: IssueStatus) -> str:
-    """`**104 times in 24 h**, 12 users, on gpu1, checkout 1.2 in staging, since 06:04, last 06:10 UTC`.
+def summary(bundle: Bundle, status: IssueStatus, repository_url: str = "") -> str:
+    """`**104 times in 24 h**, 12 users, on gpu1, checkout 1.2 in staging, last 3 Oct 2026 06:10 UTC`.
 
     Names in it are inert.
     """
@@ -171,42 +175,53 @@ def summary(bundle: Bundle, status: IssueStatus) -> str:
     where = enumerated(count_machines(bundle.machines), bundle.further_machines)
     where = where or plural(bundle.further_machines or len(total.nodes), "machine")
     hit = f", {users(estimate(total.affected))}," if total.affected else ""
-    parts = [f"**{often}**{hit} on {where}", _programs(total)]
-    since, last = clock_time(status.first, now), clock_time(status.last, now)
-    parts.append(f"since {since}, last {last} UTC" if since != last else f"at {last} UTC")
+    parts = [f"**{often}**{hit} on {where}", _programs(total, repository_url)]
+    since, last = dated_time(status.first), dated_time(status.last)
+    parts.append(f"since {since}, last {last} UTC" if since != last else f"last {last} UTC")
     return ", ".join(part for part in parts if part)
 
 
-def recurrence(since: Recurrence, last: float, now: float) -> str:
-    """`**12 times** in release 1.3, last 06:10 UTC`."""
+def recurrence(since: Recurrence, last: float, now: float, repository_url: str = "") -> str:
+    """`**12 times** in release 1.3, last 3 Oct 2026 06:10 UTC`."""
+    del now  # Every time has its date.
     text = f"{'' if since.is_exact else 'at least '}**{plural(max(since.releases.total(), 1), 'time')}**"
     if named := {name: count for name, count in since.releases.items() if name != UNNAMED}:
-        text += f" in release{'s' if len(named) > 1 else ''} {_most_frequent(named)}"
+        text += f" in release{'s' if len(named) > 1 else ''} {_list_releases(named, repository_url)}"
         text += " and without a release" if UNNAMED in since.releases else ""
-    return f"{text}, last {clock_time(last, now)} UTC"
+    return f"{text}, last {dated_time(last)} UTC"
 
 
-def _programs(total: Total) -> str:
+def _programs(total: Total, repository_url: str) -> str:
     """`checkout 1.2 in production and staging`."""
     services, releases = total.services, total.releases
-    names, versions = _most_frequent(services), _most_frequent(releases)
+    names, versions = _most_frequent(services), _list_releases(releases, repository_url)
     between = " " if len(services) == 1 == len(releases) else ", release " if names and versions else ""
     places = _most_frequent(total.environments)
     return f"{names}{between}{versions}{' in ' if places else ''}{places}".strip()
 
 
-def enumerated(names: Collection[str], unnamed: int = 0) -> str:
+def _describe_name(name: str) -> str:
+    return word(redact_public(name)[:NAME_CHARS])
+
+
+def enumerated(
+    names: Collection[str], unnamed: int = 0, describe: Callable[[str], str] = _describe_name
+) -> str:
     """`a`, `a and b`, `a, b, c and 4 more`; each name inert and short."""
-    shown = [word(redact_public(name)[:NAME_CHARS]) for name in list(names)[:NAMES]]
+    shown = [describe(name) for name in list(names)[:NAMES]]
     if shown and (more := len(names) - len(shown) + unnamed):
         shown.append(f"{more:,} more")
     return join_with_and(shown)
 
 
-def _most_frequent(counts: Mapping[str, int]) -> str:
+def _most_frequent(counts: Mapping[str, int], describe: Callable[[str], str] = _describe_name) -> str:
     """`enumerated`, the most frequent names first. There may be too many to sort them all."""
     first = heapq.nsmallest(NAMES, counts, key=lambda name: (-counts[name], name))
-    return enumerated(dict.fromkeys(first) | dict(counts))
+    return enumerated(dict.fromkeys(first) | dict(counts), describe=describe)
+
+
+def _list_releases(counts: Mapping[str, int], repository_url: str) -> str:
+    return _most_frequent(counts, partial(describe_release, repository_url=repository_url))
 
 
 def read_status(body: str) -> IssueStatus | None:
@@ -253,7 +268,6 @@ LABEL_CHARS = 50  # GitHub takes no more
 LABELS, ASSIGNEES = 100, 10  # of an issue, likewise
 ENVIRONMENT = "{environment}"
 ENVIRONMENTS = 4  # that get a label
-MUTE_CHARS = 15  # of a name: commands take any beginning that only one error has
 URGENT = frozenset({"high", "critical"})
 LOG_LINES = 100  # the last ones
 # fences too
@@ -344,22 +358,20 @@ def short(text: str, size: int) -> str:
 def body(bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings, now: float) -> str:
     """The issue's body, at most 65,536 bytes."""
     record = record and select_public(record, everything=settings.variables)
-    marker = issue_marker(settings.marker_key, bundle.repository, bundle.group, bundle.generation)
-    parts = [
-        f"{status_line(bundle, status_of(bundle, now))} {marker}",
+    url = settings.url_of(bundle.repository)
+    details = [
         write_pattern_line(bundle.pattern, len(bundle.groups), record),
         _error(record, settings.stack_trace) if record else describe_gap(bundle.total.title),
         settings.describe_cause(record) if record else "",
-        _origin(bundle),
-        link_page(bundle.group, settings),
+        _origin(bundle, url),
         describe_outage(bundle),
         *(_sections(record, settings.stack_trace) if record else ()),
         _related(bundle),
-        "---\nerror-aggregator created this issue and keeps its first line up to date. You may edit everything else.\n"
-        "To mute this error, comment `/mute` or `/mute 2h`, close the issue as not planned, "
-        f"or run `aggregator mute {bundle.group[:MUTE_CHARS]}`.",
     ]
-    return "\n\n".join(part for part in parts if part)
+    promise = "and keeps its first line up to date. You may edit everything else."
+    return finish_body(
+        bundle, settings, [status_line(bundle, status_of(bundle, now), url)], details, promise
+    )
 
 
 def describe_sample(record: ErrorRecord, stack_trace: bool, source: str, cause: str = "") -> list[str]:
@@ -390,16 +402,11 @@ def _error(record: ErrorRecord, stack_trace: bool) -> str:
     return fence("\n".join(line for line in lines if line.strip()), ERROR_BYTES)
 
 
-def link_page(group: str, settings: FilingSettings) -> str:
-    """Empty without `web.url`."""
-    return settings.site and f"[Open this error's page]({settings.site.rstrip('/')}/errors/{group})"
-
-
-def _origin(bundle: Bundle) -> str:
+def _origin(bundle: Bundle, repository_url: str) -> str:
+    first = describe_release(bundle.first_release, repository_url)
     sentences = [
         bundle.source and f"Source: {bundle.source}.",
-        bundle.first_release and f"First seen in release {enumerated([bundle.first_release])}.",
-        bundle.predecessor and f"It occurred again after {bundle.predecessor} was closed.",
+        first and f"First seen in release {first}.",
     ]
     return " ".join(filter(None, sentences))
 
@@ -414,15 +421,15 @@ def _sections(record: ErrorRecord, stack_trace: bool) -> Iterator[str]:
         yield _folded("Stack trace", fence(trace(record), TRACE_BYTES, 0.5))
     if any(line.strip() for line in logs):
         yield _folded("Log", fence("\n".join(logs), LOG_BYTES, 0.0))
-    if context := _context(record):
-        yield _folded("Context", fence(context, CONTEXT_BYTES))
+    if context := write_table(_context(record), CONTEXT_BYTES):
+        yield _folded("Context", context)
 
 
 def _folded(heading: str, text: str) -> str:
     return f"<details><summary>{heading}</summary>\n\n{text}\n\n</details>"
 
 
-def _context(record: ErrorRecord) -> str:
+def _context(record: ErrorRecord) -> dict[str, Any]:
     context: dict[str, Any] = redact_value(record.context)
     shown = {name: value for name, value in context.items() if name not in ELSEWHERE}
     if record.log_fields:  # `select_public` passes them only with `filing.variables`.
@@ -430,14 +437,7 @@ def _context(record: ErrorRecord) -> str:
     variables = context.get("env")
     if isinstance(variables, dict):
         shown |= {name: value for name, value in variables.items() if name not in NOISE}  # pyright: ignore[reportUnknownVariableType]
-    return "\n".join(
-        f"{name}: {plain(value)}" for name, value in list(shown.items())[: limits.CONTEXT_ITEMS]
-    )
-
-
-def plain(value: Any) -> str:
-    """A value of the context as text: strings as they are, the rest as JSON."""
-    return value if isinstance(value, str) else json.dumps(value, ensure_ascii=False, default=repr)
+    return shown
 
 
 def _related(bundle: Bundle) -> str:

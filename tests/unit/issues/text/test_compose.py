@@ -79,7 +79,7 @@ def test_issue_of_an_outage_lists_services_callers_machines_and_time():
     assert titles(desk) == ["Outage: no connection to db:5432"]
     body = desk.github.issues[1].issue.body
     assert "- **Services:** web and worker\n- **Machines:** gpu1\n" in body
-    assert "- **Time:** 15 Jan 2027 08:00 to 08:04 UTC" in body
+    assert "- **Time:** 15 Jan 2027 08:00 to 15 Jan 2027 08:04 UTC" in body
     assert all(f"| `{name[:11]}` | shop.{caller} |" in body for caller, name in names.items())
 
 

@@ -139,22 +139,34 @@ def test_a_body_has_all_the_diagnostics():
         "shop/orders.py",
         "return owner[order]",
         "direct cause of the following exception",
-        "command: shop run",
-        "cwd: ~/shop",
-        "LANG: C.UTF-8",
+        "| `command` | `shop run` |",
+        "| `cwd` | `~/shop` |",
+        "| `LANG` | `C.UTF-8` |",
         "line 159",
         "line 60",
-        "python: 3.11.9",
-        "platform: Linux",
-        'tenant: ["a", 1]',
+        "| `python` | `3.11.9` |",
+        "| `platform` | `Linux` |",
+        "| `tenant` | `a`, `1` |",
         "(#12)",
         f"aggregator mute {name(1)[:15]}`",
     ):
         assert text in written(), text
 
 
+def test_context_is_a_table_whose_values_cannot_leave_their_cells():
+    context = {
+        "tags": {"region": "eu", "db": {"port": 5432}},
+        "a|b": "x | `y`\nz",
+        "ids": list(range(25)),
+    }
+    rows = written(record=msgspec.structs.replace(RECORD, context=context)).splitlines()
+    assert "| `tags` | `region: eu`, `db.port: 5432` |" in rows
+    assert "| `a\\|b` | `x \\| \u02cby\u02cb z` |" in rows
+    assert any(row.endswith("`19`, and 5 more |") for row in rows)
+
+
 def test_a_body_has_no_noise():
-    for text in ("PATH", "alice", "host:"):
+    for text in ("PATH", "alice", "`host`"):
         assert text not in written(), text
 
 
@@ -234,6 +246,7 @@ def test_largest_record_fits_and_lists_the_omitted_parts():
     assert len(text) <= BODY_CHARS
     assert len(text.encode()) <= BODY_CHARS
     assert "characters left out" in text
+    assert "The table leaves out" in text
     assert "Similar errors" in text
     assert fences_are_closed(text)
 

@@ -2,24 +2,26 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 from tests.github.git import commits, trees
 from tests.github.git.commits import Commit, Person
 from tests.github.git.store import Ref
 from tests.github.graphql.connections import connection
-from tests.github.graphql.loop import Arguments, known, lazy
+from tests.github.graphql.loop import Arguments, Refusal, known, lazy
 from tests.github.model.repositories import Repository
 from tests.github.model.users import node_id
 from tests.github.view.checks import BAD, combined_state, latest
 from tests.github.wire.call import Call
 
 STATES = {"failure": "FAILURE", "pending": "PENDING", "success": "SUCCESS"}
+BLAME_RANGE = re.compile(r"^([0-9a-f]{40}) \d+ (\d+) (\d+)$", re.MULTILINE)
 
 
 def common(call: Call, repository: Repository, sha: str, kind: str) -> dict[str, Any]:
     url = call.links.page(repository.full_name, "commit", sha)
-    prefix = {"Commit": "C", "Tree": "T", "Blob": "B"}[kind]
+    prefix = {"Commit": "C", "Tree": "T", "Blob": "B", "Tag": "TA"}[kind]
     identifier = node_id(prefix, repository.id, sha)
     return {
         "__typename": kind,
@@ -78,7 +80,37 @@ def commit(call: Call, repository: Repository, value: Commit) -> dict[str, Any]:
         "parents": lazy(parents),
         "tree": lazy(tree),
         "statusCheckRollup": rollup(repository, value.sha),
+        "blame": lazy(lambda given: blame(call, repository, value.sha, given["path"])),
+        "associatedPullRequests": lazy(lambda given: merged_by(call, repository, value.sha, given)),
     }
+
+
+async def blame(call: Call, repository: Repository, sha: str, path: str) -> dict[str, Any]:
+    """A path that the commit lacks has no ranges."""
+    _, output, _ = await repository.git.attempt("blame", "--porcelain", sha, "--", path)
+    ranges: list[dict[str, Any]] = []
+    for changed, first, size in BLAME_RANGE.findall(output.decode(errors="replace")):
+        lines = {"startingLine": int(first), "endingLine": int(first) + int(size) - 1}
+        ranges.append({**lines, "commit": await git_object(call, repository, changed)})
+    return {"ranges": ranges}
+
+
+async def merged_by(
+    call: Call, repository: Repository, sha: str, arguments: Arguments
+) -> dict[str, Any]:
+    """The merged pull request that introduced the commit. Of a rebased one, only the last commit is known."""
+    from tests.github.graphql.objects import pull_object  # each shows the other
+
+    if call.token and not call.token.allows("pull_requests", "read"):
+        raise Refusal("FORBIDDEN", "Resource not accessible by personal access token")
+    found = [
+        issue
+        for issue in repository.issues.values()
+        if (pull := issue.pull)
+        and pull.merge_sha
+        and sha in await commits.history(repository.git, f"{pull.merge_sha}^..{pull.merge_sha}")
+    ]
+    return connection(found[:1], arguments, lambda issue: pull_object(call, issue))
 
 
 async def git_object(call: Call, repository: Repository, sha: str) -> dict[str, Any] | None:
@@ -88,6 +120,12 @@ async def git_object(call: Call, repository: Repository, sha: str) -> dict[str, 
     kind, data = found
     if kind == "commit":
         return commit(call, repository, commits.parse_commit(sha, data))
+    if kind == "tag":
+        target = data.split()[1].decode()
+        return {
+            **common(call, repository, sha, "Tag"),
+            "target": await git_object(call, repository, target),
+        }
     if kind == "tree":
         return {
             **common(call, repository, sha, "Tree"),
@@ -99,6 +137,7 @@ async def git_object(call: Call, repository: Repository, sha: str) -> dict[str, 
         **common(call, repository, sha, "Blob"),
         "byteSize": len(data),
         "isBinary": binary,
+        "isTruncated": False,
         "text": text,
     }
 

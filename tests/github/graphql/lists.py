@@ -68,7 +68,8 @@ async def find_object(call: Call, repository: Repository, arguments: Arguments) 
     oid, expression = arguments.get("oid"), arguments.get("expression")
     if oid is None and expression:
         revision, colon, path = expression.partition(":")
-        oid = await commits.resolve(repository.git, revision)
+        tag = None if colon else await repository.git.ref(f"refs/{revision.removeprefix('refs/')}")
+        oid = tag.sha if tag else await commits.resolve(repository.git, revision)
         entry = await trees.find_path(repository.git, oid, path) if oid and colon else None
         oid = (entry.sha if entry else None) if colon else oid
     return None if oid is None else await git_objects.git_object(call, repository, oid)

@@ -62,7 +62,13 @@ type GitActor {{ name: String email: String date: DateTime }}
 type Commit implements Node & GitObject {{
   id: ID! oid: GitObjectID! abbreviatedOid: String! commitUrl: URI! url: URI! message: String! messageHeadline: String!
   messageBody: String! committedDate: DateTime! authoredDate: DateTime! author: GitActor committer: GitActor tree: Tree!
-  parents({PAGE}): CommitConnection! statusCheckRollup: StatusCheckRollup
+  parents({PAGE}): CommitConnection! statusCheckRollup: StatusCheckRollup blame(path: String!): Blame!
+  associatedPullRequests({PAGE}): PullRequestConnection
+}}
+type Blame {{ ranges: [BlameRange!]! }}
+type BlameRange {{ commit: Commit! startingLine: Int! endingLine: Int! }}
+type Tag implements Node & GitObject {{
+  id: ID! oid: GitObjectID! abbreviatedOid: String! commitUrl: URI! target: GitObject!
 }}
 type Tree implements Node & GitObject {{
   id: ID! oid: GitObjectID! abbreviatedOid: String! commitUrl: URI! entries: [TreeEntry!]
@@ -70,6 +76,7 @@ type Tree implements Node & GitObject {{
 type TreeEntry {{ name: String path: String mode: Int! type: String! oid: GitObjectID! object: GitObject }}
 type Blob implements Node & GitObject {{
   id: ID! oid: GitObjectID! abbreviatedOid: String! commitUrl: URI! text: String byteSize: Int! isBinary: Boolean
+  isTruncated: Boolean!
 }}
 type Ref implements Node {{ id: ID! name: String! prefix: String! target: GitObject repository: Repository! }}
 type StatusCheckRollup {{ state: StatusState! }}

@@ -12,6 +12,7 @@ from aggregator.state import FactKey
 from aggregator.state.ci import CiError
 from aggregator.state.jobs import ScheduledJob
 from aggregator.state.patterns import Pattern
+from aggregator.state.provenance import Provenance
 from aggregator.state.rules import Additions
 
 
@@ -48,14 +49,16 @@ class Bundle(msgspec.Struct, frozen=True):
         return self.total.first if self.members else 0.0
 
     first_release: str = ""
+    previous_release: str = ""
     predecessor: str = ""  # `acme/lib#3`: its last issue, which was moved there and closed
-    source: str = ""  # a link to the line that failed, as Markdown
+    source: str = ""  # Markdown that replaces the link to the line in `provenance`
     ci: CiError | None = None  # if it comes from failed runs
     further_machines: int = 0  # beyond `machines`
     pattern: Pattern | None = None
     job: ScheduledJob | None = None  # if it stands for missed runs
     additions: Additions = Additions()
     is_excluded: bool = False  # rules exclude all its occurrences, so `total` has those
+    provenance: Provenance = Provenance()
 
     @property
     def key(self) -> FactKey:

@@ -68,6 +68,7 @@ class FilingSettings(msgspec.Struct, frozen=True, kw_only=True):
     pull_labels: tuple[str, ...] = (OWN_LABEL,)
     title: str = "{type}: {message} in {function}"
     stack_trace: bool = True
+    code_owners: bool = True
     repositories: frozenset[str] = frozenset()  # that this fleet may write to, lower case
     variables: bool = False  # Issues show all that an SDK has sent, including local variables.
     site: str = ""  # `web.url`

@@ -37,6 +37,7 @@ from aggregator.state.invitations import InvitationUse
 from aggregator.state.jobs import ScheduledJob
 from aggregator.state.news import Announcement
 from aggregator.state.patterns import Pattern
+from aggregator.state.provenance import Provenance
 from aggregator.state.pull import PullRecord
 from aggregator.state.returns import ReleaseReturn
 from aggregator.state.rules import Rule
@@ -100,6 +101,8 @@ FIRST_SEEN = Declared(
 RETURNS = Declared("returns", OF_GROUP, list[ReleaseReturn])
 # the assignees of its issue, written by the filer
 ASSIGNEES = Declared("assignees", OF_ISSUE, Assigned)
+# the failing line, its last changes and its owners, written by the filer
+PROVENANCE = Declared("provenance", OF_ISSUE, Provenance)
 # group, peer id: the last commands that this node carried out
 COMMANDS = Declared("commands", OF_TWO_NAMES, list[Deed])
 PREDECESSOR = Declared("predecessor", OF_ISSUE, Predecessor)  # the issue that its next one links

@@ -12,16 +12,21 @@ from aggregator.counts.page import PageKey
 from aggregator.counts.summaries import discard as discard
 from aggregator.counts.tally import ServiceFilter, Tally, Total
 from aggregator.counts.trend import Part, measure_rise, parts_of
-from aggregator.github import RemoveLabel, Steps, ask
+from aggregator.github import Failure, RemoveLabel, Steps, ask
+from aggregator.issues.code.files import find_own_frames
+from aggregator.issues.code.lookup import find_provenance
 from aggregator.issues.knowledge import Knowledge
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.text import content
+from aggregator.issues.text.provenance_text import link_line
+from aggregator.issues.text.source import ReadTree
 from aggregator.pulls.calls import HIDDEN, MarkReady, Pull, ReadChecks
 from aggregator.pulls.following import follow
 from aggregator.pulls.following.follow import Followed, OpenPull
 from aggregator.pulls.following.readiness import judge_checks
 from aggregator.pulls.following.standing import UNKNOWN
 from aggregator.pulls.proposing.propose import MANUAL
+from aggregator.records.record import ErrorRecord, Frame
 from aggregator.steps import finish
 from aggregator.times import is_bare_number, read_duration
 
@@ -123,3 +128,20 @@ def follow_checks(
     if has_failed and record.attempt >= follow.ATTEMPTS:
         return Followed((yield from follow.give_up(this, settings)))
     return Followed(record, failed=has_failed)
+
+
+# Links to the source
+
+
+def find_own_frame(record: ErrorRecord) -> Frame | None:
+    return next(iter(find_own_frames(record)), None)
+
+
+def link_source(repository: str, record: ErrorRecord) -> Steps[str]:
+    settings = FilingSettings(node="", login="", marker_key=b"", code_owners=False)
+    found = yield from find_provenance(repository, record, settings)
+    try:
+        tree = (yield from ask(ReadTree(repository, record.release))) if found.path else None
+    except Failure:
+        return ""
+    return link_line(found, tree.url.rpartition("/blob/")[0]) if tree else ""

@@ -24,6 +24,7 @@ SHARED = (
     "bundle.services",
     "filing.title",
     "filing.labels",
+    "filing.code_owners",
     "filing.issues_per_hour",
     "filing.issues_per_day",
     "filing.closing_grace",

@@ -72,6 +72,7 @@ def settings_of(
         pull_labels=tuple(filter(None, map(str.strip, config.pulls.labels))),
         title=filing.title,
         stack_trace=filing.stack_trace,
+        code_owners=filing.code_owners,
         repositories=repositories_of(config),
         variables=filing.variables,
         site=config.web.url,

@@ -159,6 +159,10 @@ class Filing(Struct, frozen=True):
     )
     title: Annotated[Text, "Title of a new issue."] = FILING.title
     stack_trace: Annotated[bool, "Include stack traces in issues."] = FILING.stack_trace
+    code_owners: Annotated[
+        bool,
+        "Assign a new issue to the owner of the failing file in CODEOWNERS, unless a rule names an assignee.",
+    ] = FILING.code_owners
     closing_grace: Annotated[
         Pause, "How long a newly closed issue stays closed even if its error occurs again."
     ] = Pause(FILING.closing_grace)

@@ -28,7 +28,7 @@ from node.config import Config, ConfigError
 from node.config.live import LiveSettings
 from node.github.client import GitHubClient, GitHubStatistics, get, send
 from node.github.errors import Elsewhere, says
-from node.github.handlers import CLAIMED, HANDLERS, POLLS, SLOW_POLLS
+from node.github.handlers import CLAIMED, HANDLERS, OPTIONAL, POLLS, SLOW_POLLS
 from node.github.repository import FACTS_AGE, RepositoryFacts, Session
 from node.github.token import App, GitHubToken, TokenError, find_token
 
@@ -67,11 +67,17 @@ class GitHub(Session):
     ) -> None:
         super().__init__(client, clock, public)
         self._runs, self._polls = (self.open_lane(), self.open_lane()) if with_lanes else (self, self)
+        optional = self.open_lane() if with_lanes else self
+        self._lane_of: dict[type[Call[Any]], Session] = {
+            **dict.fromkeys(POLLS, self._polls),
+            **dict.fromkeys(SLOW_POLLS, self._runs),
+            **dict.fromkeys(OPTIONAL, optional),
+        }
 
     async def perform(self, call: Call[T]) -> T:
         """Carry out one request. Raises NotSent, Unsure and Rejected, as the request says, and nothing else."""
         kind = type(call)
-        lane = self._runs if kind in SLOW_POLLS else self._polls if kind in POLLS else self
+        lane = self._lane_of.get(kind, self)
         try:
             return await HANDLERS[kind](lane, call)
         except Elsewhere:

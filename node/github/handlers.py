@@ -26,12 +26,13 @@ from aggregator.github import (
     ReadTimeline,
     RemoveLabel,
 )
+from aggregator.issues.code.calls import CompareCommits, ReadBlame, ReadObjects
 from aggregator.issues.life.changes import ListChangedIssues
 from aggregator.issues.text.source import ReadTree
 from aggregator.issues.triage.comments import ListNewComments
 from aggregator.pulls.calls import CreatePull
 from node.ci import actions
-from node.github import claims, comments, issues, source, timeline
+from node.github import blame, claims, comments, issues, source, timeline
 from node.github.repository import Session, read_rights
 from node.pulls.github import handlers as pull_handlers
 
@@ -52,6 +53,9 @@ HANDLERS: dict[type[Call[Any]], Callable[[Session, Any], Awaitable[Any]]] = {
     DuplicateOf: issues.read_duplicate_of,
     ListNewComments: comments.list_new_comments,
     ReadTree: source.read_tree,
+    ReadObjects: blame.read_objects,
+    ReadBlame: blame.read_blame,
+    CompareCommits: blame.compare_commits,
     ReadRights: read_rights,
     ReadHead: source.read_head,
     ReadReopening: timeline.read_reopening,
@@ -75,6 +79,8 @@ POLLS = frozenset(
 SLOW_POLLS: list[type[Call[Any]]] = [
     ListRuns,
 ]
+# Filing gives up on these if they are slow. They have their own lane, so that it can go on at once.
+OPTIONAL = frozenset({ReadObjects, ReadBlame, CompareCommits})
 # Their claims leave no time for a second try.
 CLAIMED = [
     CreateIssue,

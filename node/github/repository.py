@@ -89,7 +89,7 @@ class Session:
         # by id of the repository and address: the last answers to conditional requests about runs
         self.answers: dict[int, dict[str, Any]] = {}
         self.pages: dict[str, Any] = {}  # by address: the same about pull requests
-        # by address of the repository and permission: elapsed time until which its checks are not asked for
+        # by address of the repository and permission or request: elapsed time until which GitHub is not asked again
         self.refused_until: dict[tuple[str, str], float] = {}
         self.downloads = trio.CapacityLimiter(DOWNLOADS)  # trio's default threads serve filing, too
         self._public = public

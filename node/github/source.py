@@ -40,7 +40,7 @@ async def read_tree(session: Session, call: ReadTree) -> Tree:
         answer = get(g, f"{repository.url}/git/trees/{sha}", {"recursive": "1"})
         entries = msgspec.convert(answer["tree"], list[WireEntry])
         paths = tuple(each.path for each in entries if each.type == "blob")
-        return Tree(f"{repository.html_url}/blob/{sha}", paths)
+        return Tree(f"{repository.html_url}/blob/{sha}", paths, sha, is_release=bool(call.release))
 
     sha = "" if call.release else (await read_head(session, ReadHead(call.repository))).sha
     for ref in list_refs(call.release):

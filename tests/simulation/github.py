@@ -41,6 +41,7 @@ from aggregator.github import (
     Rights,
     Unsure,
 )
+from aggregator.issues.code.calls import ReadObjects
 from aggregator.issues.text.source import ReadTree, Tree
 from aggregator.pulls.calls import CreatePull, MarkReady, PushCommit
 from aggregator.reason import Reason
@@ -283,6 +284,8 @@ class VirtualGitHub:
                 return self.label(number, *(each for each in labels if each != call.label))
             case ReadTree():
                 return Tree()
+            case ReadObjects():
+                return {}
             case ReadRights(login=login):
                 return Rights(login in self.writers, login in self.writers | self.triagers)
             case _:

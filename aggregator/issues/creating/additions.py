@@ -18,9 +18,11 @@ from aggregator.github import (
     ask,
     save_decision,
 )
+from aggregator.issues.creating.consent import may_assign
 from aggregator.issues.listing import Work, comment_once
 from aggregator.issues.task import Outcome
 from aggregator.issues.text import render
+from aggregator.issues.triage.lookups import find_recorded_provenance
 from aggregator.state import kinds
 from aggregator.state.triage import Assigned
 from aggregator.text import exact_span
@@ -39,6 +41,15 @@ def find_lacking(work: Work, issue: Issue) -> tuple[Names, Names]:
         _without(render.labels(bundle, settings), (*sent, *issue.labels)),
         _without(render.assignees(bundle), issue.assignees),
     )
+
+
+def list_owners(work: Work, issue: Issue) -> Names:
+    """The people from CODEOWNERS who may get the issue, in their order. A rule and a person's choice go first."""
+    task = work.task
+    if not work.settings.code_owners or task.bundle.additions.assignees or issue.assignees:
+        return ()
+    found = find_recorded_provenance(work.listed.filed.shared, task.group, task.repository)
+    return tuple(filter(may_assign, found.owners))
 
 
 def begin_additions(work: Work, issue: Issue) -> Steps[None]:
@@ -73,6 +84,10 @@ def _add_lacking(work: Work, issue: Issue) -> Steps[None]:
             f"GitHub did not assign {', '.join(map(exact_span, refused))}. "
             "Check the spelling, and that the account has access to this repository."
         )
+    # CODEOWNERS often names people who have left. That is not worth a comment, so the next owner is tried.
+    for owner in list_owners(work, issue):
+        if not (yield from _add_each(partial(_assign, work.task.group, issue), (owner,), is_last)):
+            break
     if refused := (yield from _add_each(partial(_label, issue), labels, is_last)):
         problems.append(f"GitHub did not label this issue with {', '.join(map(exact_span, refused))}.")
     if problems:

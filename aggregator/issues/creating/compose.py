@@ -7,9 +7,12 @@ claim, because other nodes may answer slowly, and signing and redacting a crafte
 from collections.abc import Container
 from functools import partial
 
+from msgspec.structs import replace
+
 from aggregator.counts.tally import Total
-from aggregator.github import Compute, CreateIssue, Steps, ask
+from aggregator.github import Compute, CreateIssue, Steps, ask, save_decision
 from aggregator.issues.bundles import Bundle
+from aggregator.issues.code.lookup import find_provenance
 from aggregator.issues.kinds.choice import kind_of, make_kind
 from aggregator.issues.kinds.outage import narrow_to_outage as narrow_to_outage
 from aggregator.issues.outages.outage_text import SHORT_NAME
@@ -19,6 +22,8 @@ from aggregator.issues.text.paths import PATIENCE as PATIENCE
 from aggregator.issues.text.paths import find_path, read_paths
 from aggregator.records.record import ErrorRecord
 from aggregator.redact import redact_public
+from aggregator.state import kinds
+from aggregator.state.provenance import Provenance
 
 
 def compose(
@@ -29,15 +34,30 @@ def compose(
     *,
     linked: bool = False,
 ) -> Steps[CreateIssue]:
-    """`taken`: the titles of other issues. `linked`: with a link to the source; only that asks GitHub."""
+    """`taken`: the titles of other issues. `linked`: with the facts about the code; only that asks GitHub."""
     kind = kind_of(bundle)
     sample = yield from kind.read_sample(bundle.group, bundle.total)
-    bundle = yield from kind.look_up(bundle, sample if linked and settings.stack_trace else None)
+    bundle = yield from kind.look_up(bundle, None)
+    if linked and kind.has_code:
+        bundle = yield from _add_provenance(bundle, sample, settings)
     title = yield from ask(Compute(partial(render.title, bundle, sample, settings)))
     if title in taken:
         title = yield from tell_apart(title, bundle, sample, taken)
     body = yield from ask(Compute(partial(kind.write_body, bundle, sample, settings, now)))
     return CreateIssue(bundle.repository, title, body, kind.choose_labels(bundle, settings))
+
+
+def _add_provenance(
+    bundle: Bundle, sample: ErrorRecord | None, settings: FilingSettings
+) -> Steps[Bundle]:
+    """The facts are recorded before the issue exists, so that another filer can still assign the owner."""
+    releases = bundle.previous_release, bundle.first_release
+    found = yield from find_provenance(bundle.repository, sample, settings, releases)
+    if (
+        found != Provenance() or bundle.generation
+    ):  # A refiled error must lose the facts of its former issue.
+        yield from save_decision(kinds.PROVENANCE, bundle.group, bundle.repository, value=found)
+    return replace(bundle, provenance=found)
 
 
 def read_sample_of(group: str, total: Total) -> Steps[ErrorRecord | None]:

@@ -39,7 +39,7 @@ from aggregator.github import (
     ask,
     save_decision,
 )
-from aggregator.issues.creating.additions import begin_additions, find_lacking
+from aggregator.issues.creating.additions import begin_additions, find_lacking, list_owners
 from aggregator.issues.creating.compose import compose
 from aggregator.issues.listing import OwnIssue, Work, close_duplicate, is_about, read_own_issue
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome, RetryState
@@ -281,7 +281,7 @@ def creation_time(work: Work, number: int) -> float:
 def record_found(work: Work, found: OwnIssue) -> Steps[Outcome]:
     """Record an issue of ours for the group in its marker. If joined groups are split, each keeps its own."""
     marked = work._replace(task=work.task.about(found.group, found.generation))
-    if found.issue.open and any(find_lacking(work, found.issue)):
+    if found.issue.open and (any(find_lacking(work, found.issue)) or list_owners(work, found.issue)):
         head = yield from ask(ReadClaim(work.task.repository, found.group))
         if head and head.state == "creating":  # else it is finished, and people may have changed it
             yield from begin_additions(work, found.issue)

@@ -22,18 +22,19 @@ from aggregator.issues.knowledge import (
 )
 from aggregator.issues.life.endings import Ending, Evidence, Progress, judge_return, last_seen
 from aggregator.issues.life.recurrence import (
+    is_fix,
     is_outdated,
     plan_reopening,
     plan_update,
     plan_waiting,
     why_closed,
 )
+from aggregator.issues.life.regression import explain_return
 from aggregator.issues.life.releases import Span, find_spans
 from aggregator.issues.rules.counting import without_excluded
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.text import render
 from aggregator.issues.text.related import related_to
-from aggregator.issues.text.source import link_source
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.state import SharedState, generation_of, joined, kinds
@@ -45,6 +46,7 @@ from aggregator.steps import Slowly
 class ErrorIssue(IssueKind):
     has_own_counts = True
     has_phases = False
+    has_code = True
     return_hint = ""
 
     # Is it due?
@@ -87,9 +89,9 @@ class ErrorIssue(IssueKind):
         return ask(ReadSample(total, group))
 
     def look_up(self, bundle: Bundle, linked: ErrorRecord | None) -> Steps[Bundle]:
-        if linked is None:
-            return bundle
-        return replace(bundle, source=(yield from link_source(bundle.repository, linked)))
+        del linked
+        yield from ()  # it needs no request
+        return bundle
 
     def write_body(
         self, bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings, now: float
@@ -140,12 +142,14 @@ class ErrorIssue(IssueKind):
         return IssuePlan(reason) if reason else None
 
     def plan(self, work: WorkView, issue: Issue, closing: Closing | None) -> Steps[IssuePlan]:
-        yield from ()  # it needs no request
         if closing is None:
             return plan_update(work, issue)
         if reason := why_closed(work, issue, closing):
             return IssuePlan(reason)
-        return plan_reopening(work, issue, closing)
+        plan = plan_reopening(work, issue, closing)
+        if self.has_code and plan.open and work.may_write(issue) and is_fix(work, issue, closing):
+            return (yield from explain_return(work, plan, closing))
+        return plan
 
 
 def _dropped_at(shared: SharedState, group: str, is_refiled: bool) -> int:

@@ -12,6 +12,7 @@ from aggregator.issues.task import FilingSettings
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord
 from aggregator.state.closing import Closing
+from aggregator.state.provenance import Provenance
 from aggregator.steps import Slowly
 
 
@@ -44,6 +45,7 @@ class IssuePlan(NamedTuple):
     again: float = 0.0  # these three as in `Outcome`
     announce_as: Reason | None = None
     announce_title: str = ""
+    provenance: Provenance | None = None  # that the remark describes
 
     @property
     def is_edit(self) -> bool:
@@ -55,6 +57,9 @@ class IssueKind(Protocol):
 
     has_own_counts: bool  # else it adds up those of other errors
     has_phases: bool  # it ends by itself, and its issue follows that
+    has_code: (
+        bool  # it fails in one line of a program, so its issue names that line's changes and owners
+    )
     return_hint: str  # for a person who resolves it
 
     # Is it due?
@@ -76,7 +81,7 @@ class IssueKind(Protocol):
     def read_sample(self, group: str, total: Total) -> Steps[ErrorRecord | None]: ...
 
     def look_up(self, bundle: Bundle, linked: ErrorRecord | None) -> Steps[Bundle]:
-        """Add the facts that need a request. `linked`: a sample whose source may get a link."""
+        """Add the facts that need a request. `linked` is ignored, because `compose` looks up the code."""
         ...
 
     def write_body(

@@ -29,6 +29,7 @@ from aggregator.steps import Slowly
 
 class OutageIssue(ErrorIssue):
     has_own_counts = False
+    has_code = False  # It has many callers instead of one line.
 
     # Is it due?
 
@@ -65,7 +66,7 @@ class OutageIssue(ErrorIssue):
         return None
 
     def look_up(self, bundle: Bundle, linked: ErrorRecord | None) -> Steps[Bundle]:
-        del linked  # it has many callers instead of one line
+        del linked
         members = bundle.members
         paths = yield from read_paths(each.total for each in members[:LISTED])
         listed = [each._replace(path=path) for each, path in zip(members, paths, strict=False)]

@@ -18,6 +18,7 @@ from aggregator.steps import Slowly
 
 class PhasedIssue(ErrorIssue):
     has_phases = True
+    has_code = False
 
     @property
     @abstractmethod

@@ -1,12 +1,22 @@
 """Closes, reopens and edits an issue as a plan says, for all kinds. Each step may be repeated."""
 
-from aggregator.github import AddLabels, EditIssue, Issue, RemoveLabel, Steps, ask, try_ask
+from aggregator.github import (
+    AddLabels,
+    EditIssue,
+    Issue,
+    RemoveLabel,
+    Steps,
+    ask,
+    save_decision,
+    try_ask,
+)
 from aggregator.issues.kinds.interface import IssuePlan, Remark
 from aggregator.issues.life.closings import Case, case_of, record_reopening
 from aggregator.issues.life.stale import stale_labels
 from aggregator.issues.listing import Work, comment_once
 from aggregator.issues.text.render import with_line as with_line
 from aggregator.reason import Reason
+from aggregator.state import kinds
 
 
 def change_issue(case: Case, issue: Issue, plan: IssuePlan) -> Steps[None]:
@@ -32,6 +42,10 @@ def follow_plan(work: Work, issue: Issue, plan: IssuePlan) -> Steps[None]:
     yield from change_issue(case_of(work), issue, plan)
     if plan.open:
         yield from record_reopening(case_of(work), work.task.now)
+    if plan.provenance:
+        yield from save_decision(
+            kinds.PROVENANCE, work.task.group, work.task.repository, value=plan.provenance
+        )
 
 
 # Released names

@@ -8,17 +8,34 @@ import re
 from collections.abc import Mapping
 from functools import partial
 
-from aggregator.github import Compute, EditIssue, Elapsed, Failure, Issue, ReadIssue, Steps, ask, try_ask
+from msgspec.structs import replace
+
+from aggregator.github import (
+    Compute,
+    EditIssue,
+    Elapsed,
+    Failure,
+    Issue,
+    ReadIssue,
+    Steps,
+    ask,
+    save_decision,
+    try_ask,
+)
+from aggregator.issues.code.lookup import find_provenance
 from aggregator.issues.creating.compose import PATIENCE, read_sample_of
+from aggregator.issues.kinds.choice import find_kind
 from aggregator.issues.life.filed import Filed, FiledIssue
 from aggregator.issues.life.review import draw, may_edit
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.text import render
 from aggregator.issues.text.gap import find_gap
-from aggregator.issues.text.source import link_source
+from aggregator.issues.text.provenance_text import describe_changes, link_line
+from aggregator.issues.triage.lookups import find_recorded_provenance
 from aggregator.records.public import select_public
 from aggregator.records.record import ErrorRecord
 from aggregator.state import canonical, kinds
+from aggregator.state.provenance import Provenance
 
 SOUGHT = 20  # issues for which a run seeks a sample; the others follow in later runs
 
@@ -59,25 +76,41 @@ def add_trace(filed: Filed, known: FiledIssue, listed: Issue, settings: FilingSe
     if sample is None:
         return
     sample = select_public(sample, everything=settings.variables)
-    source = (yield from link_source(filed.repository, sample)) if settings.stack_trace else ""
+    found = Provenance()
+    if find_kind(filed.shared, group).has_code:  # Only a new issue gets an owner.
+        found = yield from find_provenance(
+            filed.repository, sample, replace(settings, code_owners=False)
+        )
+    url = settings.url_of(filed.repository)
     cause = yield from ask(Compute(partial(settings.describe_cause, sample)))
     issue = yield from try_ask(ReadIssue(filed.repository, known.number))  # the list may lag
     if issue is None or not lacks_trace(filed, known, issue, settings):
         return
+    notes = link_line(found, url), cause, describe_changes(found, url)
     if body := (
         yield from ask(
-            Compute(partial(fill_gap, issue, total.title, sample, settings.stack_trace, source, cause))
+            Compute(partial(fill_gap, issue, total.title, sample, settings.stack_trace, *notes))
         )
     ):
         yield from try_ask(EditIssue(issue.repository, issue.number, body=body))
+        if found.commit:
+            earlier = find_recorded_provenance(filed.shared, group, filed.repository)
+            found = replace(found, comparison=earlier.comparison)
+            yield from save_decision(kinds.PROVENANCE, *filed.names(group), value=found)
 
 
 def fill_gap(
-    issue: Issue, title: str, sample: ErrorRecord, stack_trace: bool, source: str, cause: str = ""
+    issue: Issue,
+    title: str,
+    sample: ErrorRecord,
+    stack_trace: bool,
+    source: str,
+    cause: str = "",
+    changes: str = "",
 ) -> str:
     """The new body, with as many sections as GitHub's limit allows. Empty if the issue must stay as it is."""
     gap = find_unedited_gap(issue, title)
-    parts = render.describe_sample(sample, stack_trace, source, cause)
+    parts = render.describe_sample(sample, stack_trace, source, cause, changes)
     while gap and parts:
         body = issue.body[: gap.start()] + "\n\n".join(parts) + issue.body[gap.end() :]
         if len(body) <= render.BODY_CHARS:

@@ -23,3 +23,9 @@ def describe_release(release: str, repository_url: str = "") -> str:
 def link_commit(commit: str, repository_url: str) -> str:
     code = f"`{commit[:COMMIT_DIGITS]}`"
     return f"[{code}]({repository_url}/commit/{commit})" if repository_url else code
+
+
+def shorten_release(release: str) -> str:
+    """The release as plain text."""
+    version = release.rpartition("@")[2]
+    return version[:COMMIT_DIGITS] if _COMMIT.fullmatch(version) else release

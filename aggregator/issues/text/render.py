@@ -50,6 +50,7 @@ from aggregator.issues.text.footer import MUTE_CHARS as MUTE_CHARS
 from aggregator.issues.text.footer import finish_body
 from aggregator.issues.text.footer import link_page as link_page
 from aggregator.issues.text.gap import NO_TRACE
+from aggregator.issues.text.provenance_text import describe_changes, link_line
 from aggregator.issues.text.release_text import NAME_CHARS, describe_release
 from aggregator.records.languages import language_of
 from aggregator.records.public import select_public
@@ -364,6 +365,7 @@ def body(bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings, n
         _error(record, settings.stack_trace) if record else describe_gap(bundle.total.title),
         settings.describe_cause(record) if record else "",
         _origin(bundle, url),
+        describe_changes(bundle.provenance, url),
         describe_outage(bundle),
         *(_sections(record, settings.stack_trace) if record else ()),
         _related(bundle),
@@ -374,9 +376,11 @@ def body(bundle: Bundle, record: ErrorRecord | None, settings: FilingSettings, n
     )
 
 
-def describe_sample(record: ErrorRecord, stack_trace: bool, source: str, cause: str = "") -> list[str]:
+def describe_sample(
+    record: ErrorRecord, stack_trace: bool, source: str, cause: str = "", changes: str = ""
+) -> list[str]:
     """The paragraphs of a body that need a sample, the most important first. `source`: see `Bundle`."""
-    notes = filter(None, [cause, source and f"Source: {source}."])
+    notes = filter(None, [cause, source and f"Source: {source}.", changes])
     return [_error(record, stack_trace), *notes, *_sections(record, stack_trace)]
 
 
@@ -403,9 +407,10 @@ def _error(record: ErrorRecord, stack_trace: bool) -> str:
 
 
 def _origin(bundle: Bundle, repository_url: str) -> str:
+    source = bundle.source or link_line(bundle.provenance, repository_url)
     first = describe_release(bundle.first_release, repository_url)
     sentences = [
-        bundle.source and f"Source: {bundle.source}.",
+        source and f"Source: {source}.",
         first and f"First seen in release {first}.",
     ]
     return " ".join(filter(None, sentences))

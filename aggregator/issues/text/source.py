@@ -1,17 +1,11 @@
-"""Links the innermost line of the program's own code to its file in the repository."""
+"""The files of a repository at a release, and a guess at the file that a path on some machine means."""
 
 import re
 from collections.abc import Iterable
 from typing import NamedTuple
-from urllib.parse import quote
 
-from aggregator.github import Call, Compute, Failure, Steps, ask
-from aggregator.records.record import ErrorRecord, Frame
-from aggregator.signature import raised_at
-from aggregator.signature.frames import APP, place_of
-from aggregator.text import code_span
-
-LINK_CHARS = 1_000
+from aggregator.github import Call
+from aggregator.upgrade.names import serve_old_names
 
 _REF = re.compile(r"[0-9A-Za-z][0-9A-Za-z_.+/\-]{0,100}")
 _COMMIT = re.compile(r"[0-9a-f]{7,40}")
@@ -22,6 +16,8 @@ class Tree(NamedTuple):
 
     url: str = ""  # with a slash and a path, it is the web page of a file
     paths: tuple[str, ...] = ()
+    commit: str = ""
+    is_release: bool = False  # Otherwise it is the head of the default branch.
 
 
 class ReadTree(Call[Tree], frozen=True):
@@ -29,20 +25,6 @@ class ReadTree(Call[Tree], frozen=True):
 
     repository: str
     release: str = ""  # if it is a commit or a tag, the files of that
-
-
-def link_source(repository: str, record: ErrorRecord) -> Steps[str]:
-    """A link as Markdown; empty if the file is not in the repository. Raises nothing."""
-    frame = yield from ask(Compute(lambda: find_own_frame(record)))
-    if frame is None or not frame.file or frame.line <= 0:
-        return ""
-    try:
-        tree = yield from ask(ReadTree(repository, record.release))
-    except Failure:
-        return ""
-    path = yield from ask(Compute(lambda: find_path(frame.file, tree.paths)))
-    link = f"[{code_span(f'{path}:{frame.line}')}]({tree.url}/{quote(path)}#L{frame.line})"
-    return link if path and len(link) <= LINK_CHARS else ""
 
 
 def list_refs(release: str) -> list[str]:
@@ -53,13 +35,6 @@ def list_refs(release: str) -> list[str]:
     if _COMMIT.fullmatch(version):
         return [version]
     return [f"tags/{version}", *([f"tags/v{version}"] if version[0].isdigit() else [])]
-
-
-def find_own_frame(record: ErrorRecord) -> Frame | None:
-    """If the program is installed like a library, no frame is known to be its own. Then the one that raised."""
-    index, raised = raised_at(record)
-    frames = record.exceptions[index].frames if raised else []
-    return next((frame for frame in reversed(frames) if place_of(frame).rank == APP), raised)
 
 
 def find_path(file: str, paths: Iterable[str]) -> str:
@@ -78,3 +53,6 @@ def find_path(file: str, paths: Iterable[str]) -> str:
         if best := whole or fitting:
             return "/".join(best[0]) if len(best) == 1 else ""
     return ""
+
+
+__getattr__ = serve_old_names(__name__, "find_own_frame", "link_source")

@@ -7,9 +7,10 @@ from collections.abc import Iterator
 from typing import TypeVar
 
 from aggregator.issues.knowledge import filed_number
-from aggregator.state import SharedState, joined, kinds
+from aggregator.state import FactKey, SharedState, generation_of, joined, kinds
 from aggregator.state.closing import Closing
 from aggregator.state.declaration import Declared
+from aggregator.state.provenance import Provenance
 from aggregator.state.triage import DETAIL_BYTES, Assigned, Deed, IssueLog, Resolution
 from aggregator.text import truncate
 
@@ -39,6 +40,17 @@ def find_log(shared: SharedState, group: str, repository: str) -> IssueLog:
 def find_assignees(shared: SharedState, group: str, repository: str) -> list[str]:
     found = next(_about_issue(shared, kinds.ASSIGNEES, group, repository), None)
     return list(found.logins) if found else []
+
+
+def find_recorded_provenance(shared: SharedState, group: str, repository: str) -> Provenance:
+    """The record of the canonical group, or else of the merged group that has the present issue."""
+    number = filed_number(group, repository, shared)
+    for each in sorted(joined(shared, group)):
+        fact = shared.fact(FactKey(repository, each, generation_of(shared, each, repository)))
+        is_relevant = each == group or (fact and number and fact.number == number)
+        if is_relevant and (found := shared.read(kinds.PROVENANCE, each, repository)):
+            return found
+    return Provenance()
 
 
 def describe_closing(closing: Closing) -> Deed:

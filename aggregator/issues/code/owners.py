@@ -1,0 +1,29 @@
+"""Reads the owners of a file from CODEOWNERS."""
+
+import re
+
+from aggregator.issues.creating.consent import may_assign
+
+# GitHub uses the first of these files that exists.
+LOCATIONS = (".github/CODEOWNERS", "CODEOWNERS", "docs/CODEOWNERS")
+
+_OWNERS = 8  # Each login that GitHub refuses costs a request.
+_CATCH_ALL = frozenset({"*", "**", "/**", "**/*", "/**/*"})
+_COMMENT = re.compile(r"(?:\A|\s)#.*")
+_UNSUPPORTED = re.compile(r"\A!|(?<!\\)\[")  # GitHub knows neither negations nor ranges of characters.
+_TEAM = re.compile(r"[A-Za-z0-9][\w\-]{0,38}/[\w.\-]{1,60}", re.ASCII)
+
+
+def find_owners(codeowners: str, path: str) -> tuple[str, ...]:
+    """The logins and teams in the last line that matches `path`, without their `@`.
+
+    The catch-all line is ignored, because it would give one person every issue. E-mail addresses, apps and coding
+    agents are left out.
+    """
+    from codeowners import CodeOwners  # Many repositories have no such file.
+
+    lines = (_COMMENT.sub("", line).strip() for line in codeowners.lstrip("\ufeff").splitlines())
+    rules = [line for line in lines if line and line.split()[0] not in _CATCH_ALL]
+    owners = CodeOwners("\n".join(line for line in rules if not _UNSUPPORTED.search(line.split()[0])))
+    names = dict.fromkeys(name[1:] for kind, name in owners.of(path) if kind != "EMAIL")
+    return tuple(name for name in names if may_assign(name) or _TEAM.fullmatch(name))[:_OWNERS]

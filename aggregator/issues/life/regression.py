@@ -1,0 +1,73 @@
+"""Adds the failing line and its last changes to the comment on an error that has returned after a fix."""
+
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from aggregator.counts.tally import Total, counted_name
+from aggregator.github import ReadSample, Steps, ask
+from aggregator.issues.code.lookup import find_provenance
+from aggregator.issues.kinds.interface import IssuePlan
+from aggregator.issues.kinds.view import WorkView
+from aggregator.issues.life.recurrence import is_regression, spans_of
+from aggregator.issues.life.releases import Span, count_since, is_after
+from aggregator.issues.text.provenance_text import describe_changes, link_line
+from aggregator.records.record import ErrorRecord
+from aggregator.state.closing import Closing
+from aggregator.state.provenance import Provenance
+
+_SAMPLES = 3  # Of the samples that the counts name, this many are tried.
+
+
+def explain_return(work: WorkView, plan: IssuePlan, closing: Closing) -> Steps[IssuePlan]:
+    """The plan of a reopening, with these facts in its comment. Only a release that should have the fix counts."""
+    if plan.remark is None or not is_regression(work, closing):
+        return plan
+    task, spans = work.task, spans_of(work, closing.at)
+    since = set(count_since(spans, closing, work.listed.filed.window).releases)
+    new = since - {name for _, name in closing.releases} or since
+    sample = yield from _read_sample(task.bundle.total, spans, new, closing)
+    if sample is None:
+        return plan
+    releases = _find_last_before(spans, closing, new), counted_name(sample.release)
+    settings = replace(work.settings, code_owners=False)  # The issue keeps its assignees.
+    found = yield from find_provenance(task.repository, sample, settings, releases)
+    if found == Provenance():
+        return plan
+    url = settings.url_of(task.repository)
+    source = link_line(found, url)
+    parts = plan.remark.text, source and f"Source: {source}.", describe_changes(found, url)
+    return plan._replace(
+        remark=plan.remark._replace(text="\n\n".join(filter(None, parts))), provenance=found
+    )
+
+
+def _read_sample(
+    total: Total, spans: Sequence[Span], releases: set[str], closing: Closing
+) -> Steps[ErrorRecord | None]:
+    """A sample of one of these releases. A sample from before the fix would show lines that have changed since."""
+    later = [
+        span
+        for span in spans
+        if is_after(span.counts.last, closing.at) and not releases.isdisjoint(span.releases)
+    ]
+    later.sort(key=lambda span: -span.counts.last)
+    names = [name for span in later for name in reversed(span.counts.samples)]
+    newest = replace(
+        total, samples=(), preferred=()
+    )  # Without any id, the node looks for its newest sample.
+    named = [replace(newest, samples=(name,), sources=frozenset()) for name in dict.fromkeys(names)]
+    for each in [newest, *named[:_SAMPLES]]:
+        sample = yield from ask(ReadSample(each))
+        if sample and counted_name(sample.release) in releases:
+            return sample
+    return None
+
+
+def _find_last_before(spans: Sequence[Span], closing: Closing, new: set[str]) -> str:
+    """The last release that failed before the closing. It is empty if the counts no longer tell."""
+    earlier = sorted(
+        (span for span in spans if span.counts.first <= closing.at), key=lambda span: span.counts.first
+    )
+    names = [name for span in earlier for name in span.releases if name and name not in new]
+    return list(dict.fromkeys(names))[-1] if names else ""

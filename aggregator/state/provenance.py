@@ -1,0 +1,44 @@
+"""Where the code of an error is, which commits last changed it, and who owns it."""
+
+from typing import Annotated
+
+import msgspec
+
+CommitId = Annotated[str, msgspec.Meta(pattern=r"^[0-9a-f]{0,64}\Z")]
+
+
+class LastChange(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The commit that last changed a line. Its subject and author are redacted, but they are untrusted text."""
+
+    path: str
+    line: int
+    commit: CommitId
+    subject: str
+    author: str
+    at: Annotated[int, msgspec.Meta(ge=0, lt=2**37)]  # Unix seconds
+    pull: int = 0  # the pull request that merged the commit
+    is_in_release: bool = False  # The previous release did not have the commit.
+
+
+class Comparison(msgspec.Struct, frozen=True):
+    """The release that brought an error and the release before it, each with its commit."""
+
+    previous: str
+    release: str
+    base: CommitId
+    head: CommitId
+
+
+class Provenance(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The filer records these facts when it writes them into an issue, so that every node can show them."""
+
+    commit: CommitId = ""  # at which the paths and lines apply
+    path: str = ""  # of the failing line; empty if its file was not found
+    line: int = 0
+    changes: tuple[LastChange, ...] = ()
+    comparison: Comparison | None = None
+    owners: tuple[str, ...] = ()  # logins, and teams as `organization/team`
+
+    @property
+    def teams(self) -> tuple[str, ...]:
+        return tuple(owner for owner in self.owners if "/" in owner)

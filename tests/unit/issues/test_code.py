@@ -1,0 +1,156 @@
+"""The file of a stack frame, its owners, and the words about its last change."""
+
+import re
+
+import pytest
+from hypothesis import given
+from msgspec.msgpack import encode
+
+from aggregator.cluster.replica import DECISION_BYTES
+from aggregator.issues.code.files import choose_line, find_candidates, find_own_frames, has_directory
+from aggregator.issues.code.owners import find_owners
+from aggregator.issues.text.provenance_text import describe_changes
+from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
+from aggregator.state.provenance import Comparison, LastChange, Provenance
+from tests.unit.strategies import hostile
+
+LINE, OTHER = "pass\nreturn 1 / 0\n", "pass\npass\n"
+MOVED = f"import os\n{LINE}"
+URL = "https://github.com/acme/shop"
+
+
+def find(file, files, service="billing", source="return 1 / 0"):
+    frame = Frame("run", "", file, 2, True, source)
+    candidates = find_candidates(frame, service, files)
+    found = choose_line(frame, candidates, files, may_guess=not has_directory(service, files))
+    return found and tuple(found)
+
+
+@pytest.mark.parametrize(
+    ("file", "files", "expected"),
+    [
+        # The directory of the service goes first, also before an identical copy.
+        (
+            "/code/app/main.py",
+            {"search/app/main.py": LINE, "billing/app/main.py": LINE},
+            ("billing/app/main.py", 2, True),
+        ),
+        (
+            "/app/tasks.py",
+            {"tasks.py": OTHER, "services/Billing/src/tasks.py": LINE},
+            ("services/Billing/src/tasks.py", 2, True),
+        ),
+        (
+            "/app/tasks.py",
+            {"search/tasks.py": LINE, "billing/tasks.py": MOVED},
+            ("billing/tasks.py", 3, False),
+        ),
+        (
+            "/app/tasks.py",
+            {"tasks.py": OTHER, "billing/tasks.py": OTHER},
+            ("billing/tasks.py", 2, False),
+        ),
+        # The source line finds a file whose path tells nothing.
+        (
+            "/app/tasks.py",
+            {"tasks.py": OTHER, "invoices/tasks.py": LINE},
+            ("invoices/tasks.py", 2, True),
+        ),
+        (
+            "/app/common/db.py",
+            {"billing/db.py": OTHER, "libs/common/db.py": LINE},
+            ("libs/common/db.py", 2, True),
+        ),
+        # No link is better than a wrong one.
+        ("/app/tasks.py", {"tasks.py": OTHER}, None),
+        ("/code/app/main.py", {"services/search/app/main.py": OTHER}, None),
+        ("/app/tasks.py", {"mail/tasks.py": LINE, "search/tasks.py": LINE}, None),
+        ("/venv/site-packages/uvicorn/main.py", {"billing/main.py": OTHER}, None),
+        # The whole path fits, so only the line has changed.
+        ("/srv/shop/cart.py", {"src/shop/cart.py": OTHER}, ("src/shop/cart.py", 2, False)),
+    ],
+)
+def test_file_is_found_by_its_service_and_its_source_line(file, files, expected):
+    assert find(file, files) == expected
+
+
+def test_frame_without_source_is_never_linked_to_another_service():
+    files = {"services/search/app/main.go": "", "services/billing/pay.go": ""}
+    assert find("/app/main.go", files, source="") is None
+    assert find("/build/pay.go", files, source="") == ("services/billing/pay.go", 2, None)
+    assert find("/app/main.go", files, "shop", source="") == ("services/search/app/main.go", 2, None)
+
+
+@pytest.mark.parametrize(
+    ("source", "line"),
+    [
+        ("raise ValueError(order)", "    raise ValueError(\r"),
+        ('connect(password="[redacted]")', 'connect(password="hunter2")'),
+        ("x" * 199 + "…", "x" * 300),
+    ],
+)
+def test_line_is_recognised_although_the_record_has_changed_it(source, line):
+    assert find("/app/a.py", {"a.py": f"pass\n{line}\n"}, source=source) == ("a.py", 2, True)
+
+
+def test_two_innermost_own_lines_count_and_a_recursion_counts_once():
+    main, outer, inner = (Frame("f", "shop", "/srv/shop.py", line, True) for line in (1, 2, 3))
+    library = Frame("get", "requests", "/venv/site-packages/requests/api.py", 7, False)
+    raised = ExceptionInfo("KeyError", frames=[main, outer, inner, inner, library])
+    assert find_own_frames(ErrorRecord(message="id", exceptions=[raised])) == [inner, outer]
+
+
+CODEOWNERS = """\ufeff# The last match wins.
+*.py             @python  # or ask @nobody
+/shop/           @mara @acme/payments dev@example.com @Copilot @dependabot[bot] @mara
+/shop/generated/
+docs/*           @writer
+**/logs          @operator
+/my\\ files/      @spaces
+/web/[unclosed   @invalid
+!/shop/cart.py   @invalid
+*                @everybody
+"""
+
+
+@pytest.mark.parametrize(
+    ("path", "owners"),
+    [
+        ("tools/run.py", ("python",)),
+        ("shop/cart.py", ("mara", "acme/payments")),
+        ("shop/generated/api.py", ()),
+        ("docs/conf.js", ("writer",)),
+        ("docs/deep/conf.js", ()),
+        ("web/logs/rotate.js", ("operator",)),
+        ("my files/a.js", ("spaces",)),
+    ],
+)
+def test_last_matching_line_names_the_owners_except_the_catch_all(path, owners):
+    assert find_owners(CODEOWNERS, path) == owners
+
+
+def change(text="Add the cart", line=2, pull=7):
+    return LastChange("cart.py", line, "ab" * 20, text, text, 1_790_985_600, pull)
+
+
+def test_lines_of_one_commit_share_an_item_and_an_old_pull_request_gets_no_event():
+    text = describe_changes(Provenance("cd" * 20, changes=(change(), change(line=9))), URL)
+    assert re.sub(r"\(https://github.com[^)]*\)", "", text) == (
+        "- [`cart.py:2`] and [`cart.py:9`] were last changed in [`abababa`] “Add the cart” by Add the cart "
+        "on 3 October 2026 ([pull request 7](https://redirect.github.com/acme/shop/pull/7))."
+    )
+
+
+@given(hostile)
+def test_subject_and_author_have_no_effect_on_github(text):
+    written = describe_changes(Provenance("cd" * 20, changes=(change(text, pull=0),)), URL)
+    assert not re.search(r"@\w|#\d|<[!\w]|\n", written)
+    assert written.count("](") == 2
+
+
+def test_largest_record_fits_into_a_decision():
+    path, commit = "p" * 300, "a" * 64
+    largest = LastChange(path, 2**40, commit, "s" * 160, "a" * 64, 2**36, 2**40, True)
+    comparison = Comparison("r" * 200, "r" * 200, commit, commit)
+    found = Provenance(commit, path, 2**40, (largest, largest), comparison, ("o" * 100,) * 8)
+    assert len(encode(found)) < DECISION_BYTES - 400

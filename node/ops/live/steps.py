@@ -18,11 +18,14 @@ from aggregator.github import (
     ReadIssue,
     Rejected,
 )
+from aggregator.issues.code.calls import CompareCommits, ReadBlame, ReadObjects
+from aggregator.issues.text.source import ReadTree
 from aggregator.issues.triage.comments import ListNewComments
 from aggregator.reason import Reason
 from aggregator.upgrade.names import serve_old_names
-from node.ops.live.scratch import ISSUE, LABEL, Mismatch, Scratch, Step, expect
+from node.ops.live.scratch import ISSUE, LABEL, Mismatch, Scratch, Skip, Step, expect
 
+FILES = 5  # The check looks for a text file among this many.
 TEXT = "`aggregator doctor --live` wrote this to test GitHub. You can ignore it."
 
 
@@ -49,6 +52,26 @@ async def read_repository(scratch: Scratch) -> str:
             raise Mismatch("it has no commits yet", "Push a first commit, such as a README.") from None
         raise
     return "private" if facts.private else "public"
+
+
+async def read_blame(scratch: Scratch) -> str:
+    """A new issue names the commit that last changed its line."""
+    perform, commit = scratch.github.perform, scratch.head.sha
+    paths = (await perform(ReadTree(scratch.name))).paths[:FILES]
+    files = (
+        await perform(ReadObjects(scratch.name, tuple(f"HEAD:{path}" for path in paths)))
+        if paths
+        else {}
+    )
+    expect(len(files) == len(paths), "GitHub does not return the files that it has listed")
+    path = next((path for path in paths if files[f"HEAD:{path}"].text), None)
+    if path is None:
+        raise Skip("the repository has no text file")
+    changes = await perform(ReadBlame(scratch.name, commit, ((path, 1),)))
+    expect(len(changes) == 1, f"GitHub names no commit for the first line of {path}")
+    later = await perform(CompareCommits(scratch.name, commit, changes[0].commit))
+    expect(not later, "GitHub says that the default branch lacks the commit from its blame")
+    return f"{path} was last changed in {changes[0].commit[:7]}"
 
 
 async def win_claim(scratch: Scratch) -> str:
@@ -172,6 +195,7 @@ METADATA, CONTENTS, ISSUES = "Metadata: read", "Contents: write", "Issues: write
 ISSUE_STEPS = (
     Step("log in", log_in, METADATA),
     Step("read the repository", read_repository, CONTENTS, log_in),
+    Step("read the blame of a file", read_blame, CONTENTS, read_repository),
     Step("win a claim", win_claim, CONTENTS, read_repository),
     Step("lose a claim", lose_claim, CONTENTS, win_claim),
     Step("take over a claim", advance_claim, CONTENTS, win_claim),

@@ -28,6 +28,7 @@ from aggregator.steps import Slowly
 from aggregator.text import rfc3339
 from aggregator.upgrade.names import serve_old_names
 from node.api.errors.census import count_listed
+from node.api.errors.code import describe_code
 from node.api.errors.index import OwnErrors
 from node.api.errors.lifetime import describe_lifetime
 from node.api.errors.rows import Listing, RowBuilder
@@ -199,6 +200,7 @@ class ErrorList:
             titles={other.group: other.title for other in related},
             pattern=await run_in_slices(self.patterns.describe_group(group, records)),
             erased=self._find_erasure(signatures),
+            code=describe_code(self._state, group, repository, self._settings.config.github.site),
             may_fix=repository.lower() in map(str.lower, self._settings.config.pulls.repositories),
             occurrences=await finder.list_of(signatures, listed),
             opened=opened.row if opened else None,

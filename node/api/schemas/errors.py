@@ -5,6 +5,7 @@ from typing import Annotated, Any, Literal
 import msgspec
 
 from aggregator import limits
+from node.api.schemas.code import CodeFacts
 from node.api.schemas.occurrences import OccurrenceList, OccurrenceRow, Reach
 from node.api.schemas.patterns import PatternRow
 from node.api.schemas.rules import RuleRow
@@ -203,6 +204,7 @@ class Detail(OldRow, msgspec.Struct, frozen=True):
     rules: list[RuleRow] = []  # that match some of its occurrences
     erased: str = ""  # RFC 3339: an operator erased its samples up to then; empty: never
     title: str = ""  # of an outage; its errors keep their own
+    code: CodeFacts = CodeFacts()  # as in its issue
     may_fix: bool = False  # pull requests are on for its repository
     occurrences: OccurrenceList = OccurrenceList()
     opened: OccurrenceRow | None = None  # the name was that of an occurrence, which is the only record

@@ -13,6 +13,7 @@ from aggregator.text import exact_block, exact_span, how_often, restore, truncat
 from node.api.schemas.errors import Detail, ErrorRow, Lifetime
 from node.api.schemas.patterns import PatternRow
 from node.api.words.answers import change_text, literal, reason_text, share_texts
+from node.api.words.code import code_facts
 from node.api.words.lifetime import QUIET, list_months, list_quiet_facts
 from node.api.words.occurrences import common_texts
 from node.api.words.patterns import pattern_facts
@@ -107,6 +108,7 @@ def error_markdown(detail: Detail, *, sdk_variables: bool = True) -> str:
         ("Muted because", (reason := reason_of(detail.mute)) and exact_span(reason)),
         ("Assignee", ", ".join(map(exact_span, row.assignees))),
         ("Issue", ", ".join(issue.url for issue in row.issues)),
+        *((name, exact_span(text)) for name, text in code_facts(detail.code)),
     ]
     parts = [
         f"## {exact_span(restore(row.title))}",

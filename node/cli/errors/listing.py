@@ -48,6 +48,7 @@ from node.api.words.answers import (
     state_text,
     threshold_text,
 )
+from node.api.words.code import code_facts
 from node.api.words.lifetime import QUIET, list_quiet_facts, name_month
 from node.api.words.occurrences import kept_text
 from node.api.words.patterns import pattern_facts
@@ -246,6 +247,7 @@ def detail_text(detail: Detail) -> str:
     else:
         parts = [error_text(row) for row in detail.errors]
     links = [
+        *code_facts(detail.code),
         *share_texts(detail.shares),
         *series_lines("By hour", detail.hours, "%H:%M"),
         *series_lines("By day", detail.days, "%d %b"),

@@ -1,0 +1,234 @@
+"""An issue names the last changes of its lines and goes to their owner, with the real jobs and the stand-in's git."""
+
+import re
+
+import pytest
+from msgspec.structs import replace
+
+from aggregator.counts.page import Page, PageKey, write_body
+from aggregator.issues.code.calls import ReadBlame
+from aggregator.issues.kinds.error import ErrorIssue
+from aggregator.reason import Reason
+from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
+from aggregator.state import kinds
+from aggregator.state.rules import Rule
+from node.api.errors.code import describe_code
+from node.api.words.code import code_facts
+from node.clock import SystemClock
+from node.github import blame
+from node.github.access import GitHub
+from node.github.handlers import HANDLERS
+from node.store import open_store
+from node.store.state import open_state
+from tests.integration.github_world import SHOP, github_world
+from tests.integration.issues.filer import Filer
+from tests.unit.factories import ALICE, name, tally
+
+CART = "def total(order):\n    return RATES[order.country]\n"
+WORKER = "import cart\n\ncart.total(order.billing)\n"
+FRAMES = [
+    Frame("main", "shop.main", "/srv/shop/main.py", 1, True, "import worker"),
+    Frame("work", "shop.worker", "/srv/shop/worker.py", 3, True, "cart.total(order.billing)"),
+    Frame("total", "shop.cart", "/srv/shop/cart.py", 2, True, "return RATES[order.country]"),
+]
+
+
+class Shop(Filer):
+    """Pull request 1 wrote the cart for release 1.0. Pull request 2 changed its caller for release 1.1."""
+
+    async def set_up(self):
+        files = {"shop/cart.py": CART, "shop/worker.py": "import cart\n\ncart.total(order)\n"}
+        self.old = await self.merge("Add the cart (#1)", files | {"shop/main.py": "import worker\n"})
+        self.new = await self.merge("Bill @mara, fixes #1", {"shop/worker.py": WORKER})
+        await self.api("git/refs", ref="refs/tags/v1.0", sha=self.old)
+        git = self.world.standin.world.first_repository.git
+        await git.run("tag", "--annotate", "--message=1.1", "1.1", self.new)
+
+    async def api(self, path, method="POST", **body):
+        url, token = f"{self.world.standin.url}/repos/{SHOP}/{path}", self.world.standin.token
+        answer = await self.world.http.request(
+            method, url, json=body, headers={"Authorization": f"Bearer {token}"}
+        )
+        return answer.raise_for_status().json()
+
+    async def commit(self, files, **more):
+        return (await self.world.control("POST", "/commits", login="alice", files=files, **more))["sha"]
+
+    async def merge(self, subject, files):
+        branch = f"change-{len(await self.world.issues())}"
+        sha = await self.commit(files, branch=branch, message=subject)
+        pull = await self.api("pulls", title="Change", head=branch, base="main")
+        await self.api(f"pulls/{pull['number']}/merge", "PUT")
+        return sha
+
+    def see(self, release, frames=FRAMES):
+        raised = [ExceptionInfo("KeyError", frames=frames)]
+        self.sample = ErrorRecord(message="id", exceptions=raised, release=release, service="shop")
+
+    async def crash(self, release, frames=FRAMES, number=1):
+        """Returns the new issue."""
+        self.see(release, frames)
+        assert Reason.CREATED in await self.file(number)
+        return (await self.world.issues())[-1]
+
+    async def count_requests(self):
+        """Those for files, blame and comparisons."""
+        asked = await self.world.control("GET", "/requests")
+        return sum(each["path"] == "/graphql" or "/compare/" in each["path"] for each in asked)
+
+
+@pytest.fixture
+async def shop(tmp_path):
+    async with github_world() as world, open_store(tmp_path) as store:
+        made = Shop(world, store, await open_state(store, "alice", SystemClock()))
+        await made.set_up()
+        await made.issues.github.check_token()
+        yield made
+
+
+def set_releases(monkeypatch, previous, first):
+    def collect(self, bundle, known, counts):
+        yield
+        return replace(bundle, previous_release=previous, first_release=first)
+
+    monkeypatch.setattr(ErrorIssue, "collect", collect)
+
+
+def logins(issue):
+    return [user["login"] for user in issue["assignees"]]
+
+
+def list_changes(text):
+    return [line for line in text.splitlines() if "last changed in" in line]
+
+
+async def test_commit_of_the_new_release_comes_first_and_only_its_pull_request_is_linked(
+    shop, monkeypatch
+):
+    set_releases(monkeypatch, "shop@1.0", "shop@1.1")
+    before = await shop.count_requests()
+    body = (await shop.crash("shop@1.1"))["body"]
+    assert await shop.count_requests() - before == 3
+    new, old = list_changes(body)
+    assert re.search(
+        rf"`shop/worker.py:3`.*/commit/{shop.new}\) “Bill .* by alice on \d+ \w+ \d{{4}}", new
+    )
+    assert "/pull/2)" in new
+    assert "part of release" in new
+    assert re.search(rf"`shop/cart.py:2`.*/commit/{shop.old}\) .*\(pull request 1\)\.$", old)
+    assert f"/compare/{shop.old}...{shop.new})" in body
+    assert re.findall(r"@\w+|#\d+|/pull/\d+|main\.py:|caused by", body) == ["#2", "/pull/2"]
+
+    code = describe_code(shop.state.shared, name(1), SHOP, "https://github.com")
+    source, first, second, comparison = (text for _, text in code_facts(code))
+    assert source == f"https://github.com/{SHOP}/blob/{shop.new}/shop/cart.py#L2"
+    assert first.startswith(f'shop/worker.py:3 in {shop.new[:7]} "Bill @mara, fixes #1" (alice, ')
+    assert first.endswith("#2, part of release shop@1.1)")
+    assert second.endswith(", #1)")
+    assert comparison.endswith(f"/compare/{shop.old}...{shop.new}")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("releases", [("", "1.1"), ("0.9", "1.1"), ("1.1", "1.0")])
+async def test_no_comparison_without_an_earlier_release_that_git_knows(shop, monkeypatch, releases):
+    set_releases(monkeypatch, *releases)
+    body = (await shop.crash("1.1"))["body"]
+    assert ["cart.py" in each for each in list_changes(body)] == [True, False]
+    assert not re.search("/compare/|/pull/|part of release", body)
+
+
+@pytest.mark.long
+async def test_blame_is_that_of_the_release_and_of_the_default_branch_only_for_an_equal_line(shop):
+    await shop.commit({"shop/cart.py": "def total(order):\n    return RATES.get(order.country)\n"})
+    assert f"/commit/{shop.old})" in list_changes((await shop.crash(shop.new))["body"])[0]
+    (only,) = list_changes((await shop.crash("nightly", number=2))["body"])
+    assert "worker.py" in only
+    unverifiable = [replace(frame, source="") for frame in FRAMES]
+    assert list_changes((await shop.crash("nightly", unverifiable, 3))["body"]) == []
+    assert len(list_changes((await shop.crash("1.1", unverifiable, 4))["body"])) == 2
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("skip", [0, 1])
+async def test_failed_request_leaves_out_only_its_facts(shop, skip):
+    await shop.world.fault("FLT-03", "POST", "/graphql", skip=skip)
+    body = (await shop.crash("1.1"))["body"]
+    assert "shop/cart.py#L2" in body
+    assert len(list_changes(body)) == (0 if skip else 2)
+
+
+@pytest.mark.long
+async def test_slow_blame_is_left_out_and_delays_only_one_issue(shop, monkeypatch):
+    access = shop.issues.github
+    access.github = GitHub(shop.world.client(), shop.world.clock, with_lanes=True)
+    await access.github.readable(SHOP)
+    read = blame.read_blame
+
+    async def hurry(session, call):
+        with monkeypatch.context() as patch:
+            patch.setattr(blame, "PATIENCE", 0.0)
+            return await read(session, call)
+
+    monkeypatch.setitem(HANDLERS, ReadBlame, hurry)
+    body = (await shop.crash("1.1"))["body"]
+    assert ("shop/cart.py#L2" in body, list_changes(body)) == (True, [])
+    monkeypatch.setitem(HANDLERS, ReadBlame, read)
+    assert list_changes((await shop.crash("1.1", number=2))["body"]) == []
+    shop.world.clock.ahead += blame.PAUSE
+    assert len(list_changes((await shop.crash("1.1", number=3))["body"])) == 2
+
+
+@pytest.mark.long
+async def test_token_without_access_to_pull_requests_still_gets_the_commits(shop):
+    token = await shop.world.token(kind="fine-grained", permissions={"contents": "write"})
+    (change,) = await shop.world.github(token).perform(ReadBlame(SHOP, shop.new, (("shop/cart.py", 2),)))
+    assert (change.commit, change.pull) == (shop.old, 0)
+
+
+@pytest.mark.long
+async def test_comment_on_a_regression_has_the_facts_of_the_release_that_brought_it_back(shop):
+    async def occur(release, ahead):
+        shop.clock.ahead = ahead
+        now = shop.clock.now()
+        tallies = [tally(1, 5, first=now, last=now, releases={release: 5})]
+        shop.known.ledger.put(
+            Page(PageKey(ALICE, int(now // 900) * 900, 1), 1, write_body(tallies)), tallies
+        )
+        shop.see(release)
+        return [each.reason for each in (await shop.issues.bundle()).outcomes]
+
+    assert await occur("1.0", -3600) == [Reason.CREATED]
+    await shop.world.person("close", number=3, login="trent")
+    assert await occur("1.1", 3600) == [Reason.REOPENED]
+    (comment,) = await shop.answers(3)
+    assert f"/blob/{shop.new}/shop/cart.py#L2" in comment
+    assert "part of release 1.1" in list_changes(comment)[0]
+    assert f"/compare/{shop.old}...{shop.new})" in comment
+    assert shop.state.shared.read(kinds.PROVENANCE, name(1), SHOP).commit == shop.new
+
+
+async def test_issue_goes_to_the_first_owner_who_can_be_assigned_and_names_the_team(shop):
+    for login in ("mara", "olaf"):
+        await shop.world.token(login=login, permission="push")
+    owners = "/shop/cart.py @acme/payments @copilot @departed @mara @olaf\n"
+    await shop.commit({".github/CODEOWNERS": owners, "CODEOWNERS": "/shop/ @olaf\n"})
+    issue = await shop.crash("1.1")
+    assert (logins(issue), issue["comment_list"]) == (["mara"], [])
+    assert "The failing file belongs to `acme/payments`." in issue["body"]
+    assert "@acme" not in issue["body"]
+
+
+@pytest.mark.long
+async def test_rule_and_setting_go_before_the_owner_and_hidden_stack_traces_do_not(shop, monkeypatch):
+    for login in ("mara", "olaf"):
+        await shop.world.token(login=login, permission="push")
+    await shop.commit({"docs/CODEOWNERS": "*.py @mara\n"})
+    settings = shop.issues.filing_settings
+    monkeypatch.setattr(type(shop.issues), "filing_settings", replace(settings, code_owners=False))
+    assert logins(await shop.crash("1.1")) == []
+    monkeypatch.setattr(type(shop.issues), "filing_settings", replace(settings, stack_trace=False))
+    issue = await shop.crash("1.1", number=2)
+    assert (logins(issue), "cart.py" in issue["body"]) == (["mara"], False)
+    rule = Rule(assignees=("olaf",))
+    await shop.state.decide(*kinds.RULE.change(rule.name, value=rule))
+    assert logins(await shop.crash("1.1", number=3)) == ["olaf"]

@@ -112,6 +112,7 @@ _ISSUE = re.compile(  # f80939c wrote `root`
     r"<!-- error-aggregator:1 repository=([!-~]+) (?:group|root)=([!-~]+) generation=([0-9]{1,9})"
     r" mac=([0-9a-f]{32}) -->"
 )
+_EVENT = re.compile(r"<!-- error-aggregator-event:1 ([!-~]++) ")
 _HIDDEN = re.compile(r"<!-- error-aggregator[ -;=?-~]*+>")
 FIRST = 4  # hidden lines of a body that are kept; ours has two, and one each for mute and pattern
 HIDDEN_CHARS = 2_000  # of these lines together. If a status block is longer, the issue itself is read
@@ -149,6 +150,12 @@ def event_marker(key: bytes, event: str) -> str:
 def has_event(key: bytes, body: str, event: str) -> bool:
     """Whether `body` carries the genuine marker of `event`."""
     return any(event_marker(key, each) in body for each in {event, former_event(event)})
+
+
+def is_own_comment(key: bytes, body: str) -> bool:
+    """Whether a comment begins with the genuine marker of any event."""
+    found = _EVENT.match(body)
+    return found is not None and body.startswith(event_marker(key, found[1]))
 
 
 def _mac(key: bytes, *parts: str) -> str:
@@ -487,12 +494,13 @@ class Head(NamedTuple):
 
 
 class IssueEvent(NamedTuple):
-    kind: str  # labeled, cross-referenced, connected, reopened
+    kind: str  # labeled, cross-referenced, connected, reopened, assigned
     id: int
     actor: str
     at: float  # Unix seconds
     label: str = ""
     source: int = 0  # the issue or pull request of this repository that refers to this one
+    assignee: str = ""
 
 
 class ReadHead(Call[Head], frozen=True):
@@ -500,7 +508,7 @@ class ReadHead(Call[Head], frozen=True):
 
 
 class ReadTimeline(Call[tuple[IssueEvent, ...]], frozen=True):
-    """The labels, links and reopenings that an issue got, the oldest first."""
+    """The labels, links, assignees and reopenings that an issue got, the oldest first."""
 
     repository: str
     number: int

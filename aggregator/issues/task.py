@@ -63,6 +63,7 @@ class FilingSettings(msgspec.Struct, frozen=True, kw_only=True):
     # seconds after closing in which an occurrence does not reopen the issue
     closing_grace: float = 900.0
     flap_limit: int = 3  # an issue is reopened this often, then a person decides
+    close_after: float = 30 * 86_400.0  # quiet seconds until a closing is announced; 0 turns it off
     caps: Caps = Caps()
     labels: tuple[str, ...] = ("bug", "severity:{severity}")  # besides our own
     pull_labels: tuple[str, ...] = (OWN_LABEL,)

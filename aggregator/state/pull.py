@@ -46,6 +46,12 @@ class PullRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     reopened: bool = False  # by a person, so we do not close it for its age
     releases: tuple[tuple[int, str], ...] = ()  # that failed before the merge, each with its user id
 
+    @property
+    def is_open(self) -> bool:
+        return self.state in ("draft", "ready", "failed") or (
+            self.state == "assigned" and self.number > 0
+        )
+
 
 def read_pull(value: Any) -> PullRecord | None:
     """The value of a `pull` decision; None if there is none."""

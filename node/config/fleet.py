@@ -29,6 +29,7 @@ SHARED = (
     "filing.issues_per_day",
     "filing.closing_grace",
     "filing.flap_limit",
+    "filing.close_after",
     "notify.events",
     "ci.enabled",
     "ci.repositories",

@@ -67,6 +67,7 @@ def settings_of(
         update_interval=filing.update_interval,
         closing_grace=filing.closing_grace,
         flap_limit=filing.flap_limit,
+        close_after=filing.close_after,
         caps=caps or Caps(filing.issues_per_hour, filing.issues_per_day),
         labels=filing.labels,
         pull_labels=tuple(filter(None, map(str.strip, config.pulls.labels))),

@@ -24,6 +24,7 @@ from node.config.values import (
     NodeAddress,
     Pause,
     Price,
+    QuietDays,
     Room,
     Secret,
     Size,
@@ -169,6 +170,10 @@ class Filing(Struct, frozen=True):
     flap_limit: Annotated[Threshold, "How often an issue is reopened before a person has to decide."] = (
         FILING.flap_limit
     )
+    close_after: Annotated[
+        QuietDays,
+        "How long an error must be quiet before its issue announces that it will close in seven days. 0: never.",
+    ] = QuietDays(FILING.close_after)
     issues_per_hour: Annotated[
         Number, "Maximum new issues per hour in each repository, for the whole fleet."
     ] = FILING.caps.hour

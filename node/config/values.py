@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, NoReturn, Self, cast
 from urllib.parse import urlsplit
 
-from aggregator.times import LONGEST, SECONDS, SHORTEST, read_amount, read_duration
+from aggregator.times import LONGEST, SECONDS, SHORTEST, is_bare_number, read_amount, read_duration
 from aggregator.upgrade.names import serve_old_names
 
 
@@ -169,6 +169,21 @@ class Days(Duration):
 
     shortest = SECONDS["d"]
     expected = 'a duration such as "30d", at least "1d" and at most a year'
+
+
+class QuietDays(Duration):
+    """At least a day, or 0 for never. A bare number up to 365 means days, because so few seconds would be refused."""
+
+    shortest = 0.0
+    expected = 'a duration such as "30d", at least "1d" and at most a year, or 0'
+
+    def __new__(cls, given: object) -> Self:
+        seconds = super().__new__(cls, given)
+        if is_bare_number(given) and seconds <= LONGEST / SECONDS["d"]:
+            seconds = super().__new__(cls, seconds * SECONDS["d"])
+        if 0 < seconds < SECONDS["d"]:
+            raise ValueError(f"expected {cls.expected}")
+        return seconds
 
 
 class Size(int):

@@ -1,4 +1,4 @@
-"""Who labelled or reopened an issue, and the pull requests that refer to it."""
+"""Who labelled, assigned or reopened an issue, and the pull requests that refer to it."""
 
 from datetime import datetime
 from functools import partial
@@ -24,6 +24,7 @@ class WireIssueEvent(msgspec.Struct, frozen=True):
     actor: WireUser | None = None
     label: WireLabel | None = None
     source: WireSource | None = None
+    assignee: WireUser | None = None
 
 
 async def read_timeline(session: Session, call: ReadTimeline) -> tuple[IssueEvent, ...]:
@@ -46,6 +47,8 @@ def read_events(repository: str, text: str) -> list[IssueEvent]:
         source = wire.source and wire.source.issue
         if wire.event == "labeled" and wire.label:
             events.append(event._replace(label=wire.label.name))
+        elif wire.event == "assigned":
+            events.append(event._replace(assignee=wire.assignee.login if wire.assignee else ""))
         elif source and source.repository.lower() == repository.lower():
             events.append(event._replace(source=source.number))
         elif wire.event in ("connected", "reopened"):

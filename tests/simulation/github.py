@@ -6,7 +6,7 @@ unreachable. People close, reopen, edit and delete issues.
 """
 
 import hashlib
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Any, cast
 
@@ -27,6 +27,7 @@ from aggregator.github import (
     Failure,
     HighestNumber,
     Issue,
+    IssueEvent,
     ListComments,
     Listed,
     ListIssues,
@@ -36,6 +37,7 @@ from aggregator.github import (
     ReadIssue,
     ReadReopening,
     ReadRights,
+    ReadTimeline,
     Rejected,
     RemoveLabel,
     Rights,
@@ -75,6 +77,7 @@ class Stored:
         self.deleted = False  # 410
         self.hidden = False  # 404, as if the token has no access
         self.comments: list[Comment] = []
+        self.events: list[IssueEvent] = []
         self.duplicate_of = 0
         self.unlisted = False  # no list ever shows it
         self.creator: object = None  # the process that created it
@@ -190,9 +193,18 @@ class VirtualGitHub:
             stored.issue, open=False, state_reason=state_reason, closed_at=self.world.now, closed_by=by
         )
 
-    def reopen(self, number: int) -> None:
+    def assign(self, number: int, logins: Iterable[str], by: str = "maintainer") -> tuple[str, ...]:
+        """A person assigns an issue. Returns all its assignees."""
+        stored = self._there(self.repository, number)
+        new = [each for each in dict.fromkeys(logins) if each not in stored.issue.assignees]
+        stored.events += [IssueEvent("assigned", 0, by, self.world.now, assignee=each) for each in new]
+        stored.issue = msgspec.structs.replace(stored.issue, assignees=(*stored.issue.assignees, *new))
+        return stored.issue.assignees
+
+    def reopen(self, number: int, by: str = "maintainer") -> None:
         """A person reopens an issue."""
         stored = self._there(self.repository, number)
+        stored.events.append(IssueEvent("reopened", 0, by, self.world.now))
         stored.issue = msgspec.structs.replace(
             stored.issue, open=True, state_reason="reopened", closed_at=0.0
         )
@@ -249,6 +261,8 @@ class VirtualGitHub:
                 return tuple(self._there(call.repository, call.number).comments)
             case ReadReopening():
                 return self.world.now, "maintainer"
+            case ReadTimeline():
+                return tuple(self._there(call.repository, call.number).events)
             case DuplicateOf():
                 return self._there(call.repository, call.number).duplicate_of
             case ReadClaim(group=group):
@@ -274,11 +288,8 @@ class VirtualGitHub:
                 labels = self._there(call.repository, number).issue.labels
                 return self.label(number, *dict.fromkeys((*labels, *call.labels)))
             case AddAssignees(number=number):
-                stored = self._there(call.repository, number)
                 known = (each for each in call.logins if each in self.writers | self.triagers)
-                logins = tuple(dict.fromkeys((*stored.issue.assignees, *known)))
-                stored.issue = msgspec.structs.replace(stored.issue, assignees=logins)
-                return logins
+                return self.assign(number, known, BOT)
             case RemoveLabel(number=number):
                 labels = self._there(call.repository, number).issue.labels
                 return self.label(number, *(each for each in labels if each != call.label))
@@ -369,7 +380,7 @@ class VirtualGitHub:
         if call.open is False and stored.issue.open:
             self.close(call.number, call.state_reason or "completed", BOT, call.duplicate_of or 0)
         if call.open is True and not stored.issue.open:
-            self.reopen(call.number)
+            self.reopen(call.number, BOT)
 
 
 def _commit(claim: Claim) -> Claim:

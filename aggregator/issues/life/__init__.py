@@ -4,4 +4,5 @@
 - The filer learns what people did: `review` in each run, `changes` between runs. `closings` and `stale` say what a
   closing means, and `filed` knows the issues by number.
 - The filer edits, closes and reopens: `update` asks for a plan, `recurrence` makes it, and `turns` carries it out.
+  `regression` adds the last changes to its comment, and `quiet` closes the issue of an error that has stopped.
 """

@@ -24,7 +24,7 @@ from aggregator.issues.life.endings import (
     promises_end,
 )
 from aggregator.issues.life.releases import Span, count_since
-from aggregator.issues.life.stale import stale_labels
+from aggregator.issues.life.stale import STALE_LABEL, stale_labels
 from aggregator.issues.text import render
 from aggregator.issues.text.render import (
     needs_update,
@@ -49,7 +49,10 @@ def plan_update(work: WorkView, issue: Issue) -> IssuePlan:
     )
     if body == issue.body:  # a person's words left no room for the line
         return IssuePlan(Reason.UP_TO_DATE)
-    return IssuePlan(Reason.UPDATED, body=body)
+    # A closing that was interrupted may have left its label, which would make a later fix look automatic.
+    return IssuePlan(
+        Reason.UPDATED, body=body, remove_labels=(STALE_LABEL,) if old and old.closes else ()
+    )
 
 
 def plan_waiting(work: WorkView, issue: Issue) -> IssuePlan:

@@ -4,6 +4,8 @@ import re
 
 from aggregator.github import Issue
 
+STALE_LABEL = "stale"  # The fleet adds it when it closes a quiet issue.
+
 # The whole name must fit: `never-stale` and `stale-cache` mean something else.
 _STALE = re.compile(
     r"\A((s|status|state|lifecycle|issue|is|marked|as|auto|bot|closed|for|due|to) )*"

@@ -81,6 +81,7 @@ RECORDED = 8  # environments in the hidden comment: the most frequent ones
 MARK_BYTES = 3  # of the hash of each
 
 _STATUS = re.compile(r"<!-- error-aggregator-status ([a-z0-9= ]{1,300}) -->")
+_OPTIONAL = frozenset({"environments", "quiet", "closes", "kept"})
 _FIELD = re.compile(r"(?<!\w)(\w++)=(\S*+)")
 
 
@@ -97,6 +98,10 @@ class IssueStatus(msgspec.Struct, frozen=True, kw_only=True):
     reopened: Number = 0  # times
     updated: Seconds = 0  # when the line was written
     environments: str = ""  # their hashes; empty: it had none, or an earlier release wrote the line
+    # The stage of a quiet issue (see `life.quiet`). An earlier release drops these fields when it writes the line.
+    quiet: Number = 0  # 1 if the line says when the error was last seen
+    closes: Seconds = 0  # the announced time of the closing
+    kept: Number = 0  # 1 if a person has attended to the issue, so that it stays open
 
 
 def status_of(bundle: Bundle, now: float, old: IssueStatus | None = None) -> IssueStatus:
@@ -120,6 +125,8 @@ def needs_update(old: IssueStatus | None, new: IssueStatus, interval: float) -> 
     """
     if old is None:
         return True
+    if old.quiet:  # Counts that move into the history are no news, but any occurrence is.
+        return new.last > old.last
     age = abs(new.updated - old.updated)  # the clock that wrote it need not be ours
     if age < interval:
         return False
@@ -133,7 +140,7 @@ def lacks_news(old: IssueStatus, bundle: Bundle, returned: float) -> bool:
     `returned`: the closing after which the error came back, in Unix seconds; 0: none.
     """
     total, marks = bundle.total, _mark_environments(bundle.total)
-    if (total.count, int(total.last)) == (old.count, old.last):
+    if old.quiet or (total.count, int(total.last)) == (old.count, old.last):
         return False
     if old.last < int(returned) <= total.last or (
         int(total.first) > old.last and (bundle.members or marks)
@@ -157,10 +164,14 @@ def _mark_environments(total: Total) -> list[str]:
 
 def status_line(bundle: Bundle, status: IssueStatus, repository_url: str = "") -> str:
     """The whole line, without a line break. With `repository_url`, a release that is a commit gets a link."""
-    numbers = " ".join(
-        f"{name}={value}" for name, value in msgspec.structs.asdict(status).items() if value != ""
-    )
-    return f"{summary(bundle, status, repository_url)} <!-- error-aggregator-status {numbers} -->"
+    return f"{summary(bundle, status, repository_url)} {hide_status(status)}"
+
+
+def hide_status(status: IssueStatus) -> str:
+    """The hidden comment. It leaves out the optional fields that are empty."""
+    fields = msgspec.structs.asdict(status).items()
+    numbers = " ".join(f"{name}={value}" for name, value in fields if value or name not in _OPTIONAL)
+    return f"<!-- error-aggregator-status {numbers} -->"
 
 
 def summary(bundle: Bundle, status: IssueStatus, repository_url: str = "") -> str:

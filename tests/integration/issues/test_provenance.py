@@ -115,9 +115,14 @@ async def test_commit_of_the_new_release_comes_first_and_only_its_pull_request_i
     )
     assert "/pull/2)" in new
     assert "part of release" in new
-    assert re.search(rf"`shop/cart.py:2`.*/commit/{shop.old}\) .*\(pull request 1\)\.$", old)
+    assert re.search(
+        rf"`shop/cart.py:2`.*/commit/{shop.old}\) .*\[pull request 1\]\(https://redirect", old
+    )
     assert f"/compare/{shop.old}...{shop.new})" in body
-    assert re.findall(r"@\w+|#\d+|/pull/\d+|main\.py:|caused by", body) == ["#2", "/pull/2"]
+    assert re.findall(r"@\w+|#\d+|(?<=//github\.com/acme/shop)/pull/\d+|main\.py:|caused by", body) == [
+        "#2",
+        "/pull/2",
+    ]
 
     code = describe_code(shop.state.shared, name(1), SHOP, "https://github.com")
     source, first, second, comparison = (text for _, text in code_facts(code))
@@ -134,7 +139,7 @@ async def test_no_comparison_without_an_earlier_release_that_git_knows(shop, mon
     set_releases(monkeypatch, *releases)
     body = (await shop.crash("1.1"))["body"]
     assert ["cart.py" in each for each in list_changes(body)] == [True, False]
-    assert not re.search("/compare/|/pull/|part of release", body)
+    assert not re.search(r"/compare/|//github\.com/\S*/pull/|part of release", body)
 
 
 @pytest.mark.long

@@ -141,6 +141,13 @@ def test_lines_of_one_commit_share_an_item_and_an_old_pull_request_gets_no_event
     )
 
 
+def test_old_pull_request_has_no_link_on_other_sites():
+    text = describe_changes(
+        Provenance("cd" * 20, changes=(change(),)), "https://git.example.com/acme/shop"
+    )
+    assert text.endswith("on 3 October 2026 (pull request 7).")
+
+
 @given(hostile)
 def test_subject_and_author_have_no_effect_on_github(text):
     written = describe_changes(Provenance("cd" * 20, changes=(change(text, pull=0),)), URL)

@@ -1,0 +1,274 @@
+"""The issue of an error that has stopped says so, announces its closing, and closes."""
+
+import re
+from collections import Counter
+from contextlib import nullcontext
+
+import pytest
+from msgspec.structs import replace
+
+from aggregator.github import AddLabels, Comment, EditIssue, event_marker
+from aggregator.issues.life.quiet import PER_HOUR
+from aggregator.issues.life.returns import find_progress
+from aggregator.issues.task import Caps
+from aggregator.issues.triage.orders import FOREVER
+from aggregator.reason import Reason
+from aggregator.state import kinds
+from aggregator.state.provenance import Provenance
+from aggregator.state.pull import PullRecord
+from aggregator.state.rules import Rule
+from node.config.values import QuietDays
+from tests.simulation import checks
+from tests.simulation.github import WRITES, Faults, VirtualGitHub
+from tests.simulation.world import World
+from tests.unit.desk import WINDOW, Desk, Killed, github
+from tests.unit.factories import name
+
+HOUR, DAY = 3600, 86_400
+APP = "acme/app"
+QUIET = "**Last seen on 15 January 2027.** It occurred at least 3 times on gpu1, shop 1.0, since 15 January 2027."
+
+
+@pytest.fixture
+def desk():
+    """Error 1 occurred three times on 15 January 2027, and has issue 1."""
+    made = Desk(github())
+    made.world.now = 1_800_000_000.0
+    made.rule("machine", "alice", "gpu1")
+    made.see(release="1.0", service="shop")
+    made.tick()
+    return made
+
+
+def issue(desk):
+    return desk.github.issues[1].issue
+
+
+def line_after(desk, days):
+    """Let time pass, run once, and return the visible part of the first line."""
+    desk.world.now += days * DAY
+    desk.github.calls.clear()
+    desk.tick()
+    return re.sub(r" <!--.*?-->", "", issue(desk).body.partition("\n")[0])
+
+
+def close(desk):
+    line_after(desk, 30)
+    line_after(desk, 7.01)
+
+
+def comment(desk, text, author="maintainer"):
+    desk.github.issues[1].comments.append(Comment(text, author))
+
+
+def test_quiet_issue_says_so_once_then_announces_its_closing_and_closes(desk):
+    rest = issue(desk).body.partition("\n")[2]
+    assert "3 times in 24 h" in line_after(desk, 0.9)
+    assert line_after(desk, 0.2) == QUIET
+    assert (line_after(desk, 28), desk.github.calls) == (QUIET, ["ListIssues"])
+    assert line_after(desk, 1).startswith(
+        f"{QUIET} **This issue will close on 21 February 2027**, seven days"
+    )
+    line_after(desk, 6.9)
+    assert (issue(desk).open, desk.github.calls) == (True, ["ListIssues"])
+    assert line_after(desk, 0.2) == QUIET
+    closed = issue(desk)
+    assert (closed.open, closed.state_reason, closed.labels[-1]) == (False, "completed", "stale")
+    assert closed.body.partition("\n")[2] == rest
+    (only,) = desk.github.issues[1].comments
+    assert "has not occurred since 15 January 2027" in only.body
+    assert (line_after(desk, 1), desk.github.calls) == (QUIET, ["ListIssues"])
+
+
+def test_any_release_reopens_it_without_a_regression_and_it_never_closes_again(desk):
+    close(desk)
+    assert desk.known.shared.read(kinds.CLOSING, name(1), APP).meaning == "automatic"
+    desk.world.now += 5
+    desk.see(count=1, release="1.0")
+    assert desk.file().reason is Reason.REOPENED
+    progress = find_progress(name(1), APP, desk.known, desk.policy, 900, WINDOW)
+    assert (progress.state, progress.is_regression) == ("returned", False)
+    assert "stale" not in issue(desk).labels
+    assert line_after(desk, 40).startswith("**Last seen on 21 February 2027.**")
+    assert "will close" not in line_after(desk, 40)
+    assert (issue(desk).open, desk.github.calls) == (True, ["ListIssues"])
+
+
+def test_occurrence_ends_the_announcement_at_once(desk):
+    line_after(desk, 30)
+    desk.see(count=1)
+    assert "in 24 h" in line_after(desk, 0)
+    assert "will close" not in line_after(desk, 8)
+    assert issue(desk).open
+
+
+def test_last_time_comes_from_the_counts_and_they_do_not_rewrite_the_line(desk):
+    desk.world.now += 17 * HOUR
+    desk.see(count=2)
+    assert "in 24 h" in line_after(desk, 0)
+    assert "in 24 h" in line_after(desk, 0.9)
+    quiet = line_after(desk, 0.2)
+    assert quiet.startswith("**Last seen on 16 January 2027.**")
+    desk.github.edit(1, issue(desk).body.replace("count=3", "count=0"))
+    desk.rule("mute", name(1), None)  # A decision makes the filer look at the error.
+    assert line_after(desk, 1) == quiet
+
+
+def test_announcement_that_an_older_node_has_dropped_starts_again(desk):
+    older = issue(desk).body.replace("since 15 Jan 2027 08:00, last 15 Jan 2027", "at")
+    line_after(desk, 30)
+    desk.github.edit(1, older)
+    assert line_after(desk, 8).startswith(f"{QUIET} **This issue will close on 1 March 2027**")
+    assert issue(desk).open
+
+
+def decide(desk, kind, *names, value):
+    desk.rule(*kind.change(*names, value=value))
+
+
+def reopen(desk):
+    desk.github.close(1, "completed")
+    desk.github.reopen(1)
+
+
+REASONS = {
+    "comment": lambda desk: comment(desk, "I am on it."),
+    "comment from our account": lambda desk: comment(desk, "I am on it.", "operator"),
+    "forged marker": lambda desk: comment(desk, event_marker(b"other", "x"), "operator"),
+    "assignment": lambda desk: desk.github.assign(1, ["olaf"]),
+    "assignment from our account": lambda desk: desk.github.assign(1, ["operator"], "operator"),
+    "reopening": reopen,
+    "mute": lambda desk: desk.rule("mute", name(1), FOREVER),
+    "pull request": lambda desk: decide(
+        desk, kinds.PULL, name(1), APP, value=PullRecord("draft", number=9)
+    ),
+    "setting": lambda desk: setattr(desk, "settings", replace(desk.settings, close_after=0.0)),
+}
+
+
+@pytest.mark.parametrize("is_announced", [False, True])
+@pytest.mark.parametrize("reason", REASONS)
+def test_issue_stays_open_and_costs_no_further_request(desk, reason, is_announced):
+    desk.settings = replace(desk.settings, login="operator")
+    if is_announced:
+        assert "will close" in line_after(desk, 30)
+    REASONS[reason](desk)
+    assert "will close" not in line_after(desk, 31)
+    line_after(desk, 31)
+    assert (issue(desk).open, desk.github.calls) == (True, ["ListIssues"])
+    assert "stale" not in issue(desk).labels
+
+
+def test_comments_and_assignments_of_the_fleet_and_of_apps_do_not_keep_it_open(desk):
+    desk.settings = replace(desk.settings, login="operator")
+    rule = Rule(assignees=("olaf",))
+    decide(desk, kinds.RULE, rule.name, value=rule)
+    decide(desk, kinds.PROVENANCE, name(1), APP, value=Provenance(owners=("Mara",)))
+    desk.github.assign(1, ["olaf", "mara"], "operator")
+    desk.github.assign(1, ["trent"], "triage[bot]")
+    comment(desk, f"{event_marker(checks.KEY, 'additions:1')}\nGitHub did not assign…", "operator")
+    comment(desk, "Linked to a ticket.", "tracker[bot]")
+    close(desk)
+    assert not issue(desk).open
+
+
+def test_person_who_reopens_it_has_the_last_word(desk):
+    close(desk)
+    desk.github.reopen(1)
+    assert line_after(desk, 0.1) == QUIET
+    assert "stale" not in issue(desk).labels
+    line_after(desk, 100)
+    assert issue(desk).open
+
+
+def test_excluded_occurrences_do_not_keep_it_open(desk):
+    rule = Rule(environment="staging", no_issue=True)
+    decide(desk, kinds.RULE, rule.name, value=rule)
+    for _ in range(39):
+        desk.see(environment="staging")
+        line_after(desk, 0.99)
+    assert not issue(desk).open
+
+
+def test_setting_changes_the_days(desk):
+    desk.settings = replace(desk.settings, close_after=QuietDays(60))
+    assert line_after(desk, 59) == QUIET
+    assert "will close" in line_after(desk, 2)
+    assert [QuietDays(each) / DAY for each in ("30", "30d", "2w", 0, "0", 30.0 * DAY)] == [
+        30,
+        30,
+        14,
+        0,
+        0,
+        30,
+    ]
+    with pytest.raises(ValueError, match='at least "1d"'):
+        QuietDays("30s")
+
+
+@pytest.mark.parametrize("fault", ["request", "answer", "kill"])
+@pytest.mark.parametrize("write", range(3))
+def test_interrupted_closing_is_finished_with_one_comment(desk, fault, write):
+    line_after(desk, 30)
+    desk.world.now += 8 * DAY
+    writes = []
+
+    def interrupt(event):
+        if isinstance(event.call, WRITES) and not event.after:
+            writes.append(event.call)
+            if len(writes) == write + 1:
+                if fault == "kill":
+                    raise Killed
+                event.lost = fault
+
+    with pytest.raises(Killed) if fault == "kill" else nullcontext():
+        desk.tick(interrupt)
+    line_after(desk.restarted(), 0.01)
+    assert (issue(desk).open, len(desk.github.issues[1].comments)) == (False, 1)
+    assert desk.known.shared.read(kinds.CLOSING, name(1), APP).meaning == "automatic"
+
+
+def test_label_of_an_interrupted_closing_goes_when_the_error_returns(desk):
+    line_after(desk, 30)
+    desk.github.perform(AddLabels(APP, 1, ("stale",)))
+    desk.see()
+    line_after(desk, 0)
+    assert "stale" not in issue(desk).labels
+
+
+@pytest.mark.long
+def test_500_quiet_issues_close_at_ten_an_hour_and_new_issues_do_not_wait():
+    desk = Desk(VirtualGitHub(World(1), Faults()), caps=Caps(1000, 1000))
+    for number in range(1, 501):
+        desk.see(number, related_key=f"{number:016x}")
+    desk.tick()
+    desk.world.now += 90 * DAY
+    start, edits, closings = desk.world.now, [], []
+
+    def record(event):
+        if event.after and isinstance(event.call, EditIssue):
+            (closings if event.call.open is False else edits).append(desk.world.now)
+
+    def run_for(hours):
+        nonlocal desk
+        for _ in range(hours * 2):
+            desk.tick(record)
+            desk.world.now += HOUR / 2 + 1
+            desk = desk.restarted()  # The pace must not depend on the memory of a process.
+
+    run_for(50)
+    assert (len(edits), closings) == (500, [])
+    desk.world.now = start + 7 * DAY + 60
+    desk.see(501)
+    desk.github.calls.clear()
+    assert desk.file(501, record).reason is Reason.CREATED
+    assert desk.github.calls.index("CreateIssue") < desk.github.calls.index("AddLabels")
+    assert 0 < len(closings) <= PER_HOUR
+    run_for(51)
+    assert len(closings) == 500
+    changes = sorted(edits + closings)
+    assert (
+        min(later - first for first, later in zip(changes, changes[PER_HOUR:], strict=False)) > HOUR - 60
+    )
+    assert [each.number for each in desk.github.open_issues()] == [501]
+    assert Counter(len(each.comments) for each in desk.github.issues.values()) == {1: 500, 0: 1}

@@ -21,7 +21,7 @@ from aggregator.text import brief
 from aggregator.times import is_bare_number
 from node.config.schema import SECTIONS, SETTINGS, Config, Setting, value_of
 from node.config.typed import FileTooLargeError, clean_value, explain_line, read_saved_text
-from node.config.values import Duration, Secret, decode, to_toml
+from node.config.values import Duration, QuietDays, Secret, decode, to_toml
 from node.upgrade import settings as old
 
 SYSTEM_FILE = Path("/etc/error-aggregator/config.toml")
@@ -270,7 +270,7 @@ def warn_of_unit(setting: Setting, value: object) -> Iterator[str]:
     """A warning if a valid duration has no unit, because 15 may be meant as minutes."""
     if setting.for_tests or not isinstance(setting.default, Duration) or not is_bare_number(value):
         return
-    if seconds := convert(setting, value):
+    if not isinstance(setting.default, QuietDays) and (seconds := convert(setting, value)):
         yield (
             f"{setting.key} has no unit, so it means {seconds:.10g} seconds. "
             f'Write "{seconds}", or use another unit: m, h or d'

@@ -11,10 +11,11 @@ from starlette.requests import Request
 
 from aggregator.records.record import ErrorRecord
 from aggregator.text import clock_time
-from node.api.schemas.errors import ErrorPage, ErrorRow, IssueRef
-from node.cli.errors.listing import errors_table
+from node.api.schemas.code import CodeFacts, CommitRow
+from node.api.schemas.errors import Detail, ErrorPage, ErrorRow, IssueRef
+from node.cli.errors.listing import detail_text, errors_table
 from node.web import pages
-from node.web.render import render
+from node.web.render import _templates, render
 from node.web.times import sample_time, split_times
 
 AT = "2026-01-02T03:04:05Z"
@@ -42,6 +43,22 @@ def list_page(rows_by_state, repositories=()):
 def test_row_names_its_repository_only_if_the_fleet_has_several():
     assert "acme/shop" not in list_page({"active": [ROW]}, ["acme/shop"])
     assert "acme/shop" in list_page({"active": [ROW]}, ["acme/shop", "acme/billing"])
+
+
+def test_page_and_show_have_the_link_and_the_commits_of_the_issue():
+    url = "https://github.com/acme/shop"
+    commit = CommitRow(
+        place="cart.py:5", commit="ab" * 20, url=f"{url}/commit/abab", subject="Add <b>VAT", author="octocat", at=AT,
+        pull=7, pull_url=f"{url}/pull/7", release="1.4",
+    )  # fmt: skip
+    code = CodeFacts(place="cart.py:5", url=f"{url}/blob/abab/cart.py#L5", commits=[commit])
+    detail = Detail(ROW.group, "acme/shop", [ROW], [], [], None, [], code=code)
+    page = _templates.get_template("code.html").render(detail=detail, parts=SimpleNamespace(ago=str))
+    assert all(f'href="{each}"' in page for each in (code.url, commit.url, commit.pull_url))
+    assert "Add &lt;b&gt;VAT" in page
+    shown = detail_text(detail)
+    assert code.url in shown
+    assert 'cart.py:5 in abababa "Add <b>VAT" (octocat, 2026-01-02, #7, part of release 1.4)' in shown
 
 
 def test_active_tab_lists_the_errors_of_a_node_that_does_not_know_this_state():

@@ -25,10 +25,12 @@ from aggregator.github import (
     Issue,
     IssueEvent,
     ListComments,
+    ReadIssue,
     ReadTimeline,
     Steps,
     ask,
     is_own_comment,
+    try_ask,
 )
 from aggregator.issues.due.allowance import DAY, HOUR
 from aggregator.issues.kinds.choice import find_kind
@@ -40,7 +42,7 @@ from aggregator.issues.life.filed import Filed, FiledIssue
 from aggregator.issues.life.review import draw, may_edit, review_issue
 from aggregator.issues.life.stale import STALE_LABEL
 from aggregator.issues.life.turns import change_issue
-from aggregator.issues.listing import comment_once, read_open
+from aggregator.issues.listing import comment_once
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.text.mute_note import with_mute
 from aggregator.issues.text.quiet_text import describe_quiet_closing, with_quiet_line
@@ -151,8 +153,8 @@ def _must_stay_open(case: Case) -> bool:
 
 
 def _take_step(case: Case, now: float) -> Steps[None]:
-    issue = yield from read_open(case.filed.repository, case.number)  # The list may lag.
-    step = issue and _plan_step(case, issue, now)
+    issue = yield from try_ask(ReadIssue(case.filed.repository, case.number))  # The list may lag.
+    step = _plan_step(case, issue, now) if issue and issue.open else None
     if issue is None or step is None:
         return
     if step.status.closes and (yield from _has_attention(case, issue)):

@@ -6,14 +6,13 @@ from aggregator.issues.text.render import IssueStatus, hide_status, replace_stat
 from aggregator.text import long_date, plural
 
 # The machines, services and releases in a first line, whether it is busy or quiet.
-_PLACES = re.compile(r"\d times?\b[^\n]{0,60}? (on [^\n]{1,2000}), (?:since|at|last) \d")
+_PLACES = re.compile(r"\d times?\b[^\n]{0,60}? (on [^\n]{1,2000}?), (?:since|at|last on) \d")
 
 
 def with_quiet_line(body: str, status: IssueStatus, *, is_closed: bool = False) -> str:
     """`body` with the first line for this status. The places come from the old line, because counts expire."""
     old = body.partition("<!-- error-aggregator-status ")[0].rpartition("\n")[2].rpartition("-->")[2]
-    # The old line of a busy error has two times. Only the text before the first one names places.
-    places = f" {found[1].partition(', since ')[0]}," if (found := _PLACES.search(old)) else ""
+    places = f" {found[1]}," if (found := _PLACES.search(old)) else ""
     line = (
         f"**Last seen on {long_date(status.last)}.** It occurred at least {plural(status.count, 'time')}"
         f"{places} since {long_date(status.first)}."

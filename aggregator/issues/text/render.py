@@ -175,7 +175,7 @@ def hide_status(status: IssueStatus) -> str:
 
 
 def summary(bundle: Bundle, status: IssueStatus, repository_url: str = "") -> str:
-    """`**104 times in 24 h**, 12 users, on gpu1, checkout 1.2 in staging, last 3 Oct 2026 06:10 UTC`.
+    """`**104 times in 24 h**, 12 users, on gpu1, checkout 1.2 in staging, last on 3 Oct 2026 06:10 UTC`.
 
     Names in it are inert.
     """
@@ -189,18 +189,18 @@ def summary(bundle: Bundle, status: IssueStatus, repository_url: str = "") -> st
     hit = f", {users(estimate(total.affected))}," if total.affected else ""
     parts = [f"**{often}**{hit} on {where}", _programs(total, repository_url)]
     since, last = dated_time(status.first), dated_time(status.last)
-    parts.append(f"since {since}, last {last} UTC" if since != last else f"last {last} UTC")
+    parts.append(f"since {since}, last on {last} UTC" if since != last else f"last on {last} UTC")
     return ", ".join(part for part in parts if part)
 
 
 def recurrence(since: Recurrence, last: float, now: float, repository_url: str = "") -> str:
-    """`**12 times** in release 1.3, last 3 Oct 2026 06:10 UTC`."""
+    """`**12 times** in release 1.3, last on 3 Oct 2026 06:10 UTC`."""
     del now  # Every time has its date.
     text = f"{'' if since.is_exact else 'at least '}**{plural(max(since.releases.total(), 1), 'time')}**"
     if named := {name: count for name, count in since.releases.items() if name != UNNAMED}:
         text += f" in release{'s' if len(named) > 1 else ''} {_list_releases(named, repository_url)}"
         text += " and without a release" if UNNAMED in since.releases else ""
-    return f"{text}, last {dated_time(last)} UTC"
+    return f"{text}, last on {dated_time(last)} UTC"
 
 
 def _programs(total: Total, repository_url: str) -> str:

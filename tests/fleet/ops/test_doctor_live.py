@@ -98,7 +98,7 @@ def test_check_asks_passes_and_leaves_no_ref(live, shop, tmp_path):
     with live.start(tmp_path) as process:
         out, err = process.communicate("y\n", PATIENCE)
     assert process.returncode == 0, out + err
-    assert "21 passed, 0 failed, 0 skipped" in out
+    assert "22 passed, 0 failed, 0 skipped" in out
     assert f"run {newest['id']} " in out
     assert live.token not in out + err
     assert max(map(len, out.splitlines())) <= 80
@@ -197,7 +197,7 @@ def test_signal_leaves_no_ref(live, shop, tmp_path, stop, closes_output):
         process.wait(PATIENCE)
         if not closes_output:
             assert process.returncode == 128 + stop
-            assert "Interrupted: 20 passed, 0 failed, 1 skipped" in process.stdout.read()
+            assert "Interrupted: 21 passed, 0 failed, 1 skipped" in process.stdout.read()
     assert_clean(shop)
 
 

@@ -44,7 +44,8 @@ class Filer:
         return self.sample
 
     async def file(self, number):
-        tallies, window = [tally(number, 5)], int(self.clock.now() // 900) * 900
+        now = self.clock.now()
+        tallies, window = [tally(number, 5, first=now, last=now)], int(now // 900) * 900
         self.known.ledger.put(Page(PageKey(ALICE, window, number), 1, write_body(tallies)), tallies)
         return [each.reason for each in (await self.issues.bundle()).outcomes]
 

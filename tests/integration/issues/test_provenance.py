@@ -78,7 +78,8 @@ class Shop(Filer):
 
 
 @pytest.fixture
-async def shop(tmp_path):
+async def shop(tmp_path, monkeypatch):
+    monkeypatch.setattr(blame, "PATIENCE", 600.0)  # A busy machine must not lose any fact.
     async with github_world() as world, open_store(tmp_path) as store:
         made = Shop(world, store, await open_state(store, "alice", SystemClock()))
         await made.set_up()

@@ -115,7 +115,8 @@ def test_last_time_comes_from_the_counts_and_they_do_not_rewrite_the_line(desk):
 
 
 def test_announcement_that_an_older_node_has_dropped_starts_again(desk):
-    older = issue(desk).body.replace("since 15 Jan 2027 08:00, last 15 Jan 2027", "at")
+    older = issue(desk).body.replace("last on 15 Jan 2027", "at")
+    assert "shop 1.0, at 08:00 UTC" in older
     line_after(desk, 30)
     desk.github.edit(1, older)
     assert line_after(desk, 8).startswith(f"{QUIET} **This issue will close on 1 March 2027**")
@@ -188,6 +189,15 @@ def test_excluded_occurrences_do_not_keep_it_open(desk):
         desk.see(environment="staging")
         line_after(desk, 0.99)
     assert not issue(desk).open
+
+
+def test_issue_that_was_moved_within_the_fleet_also_says_so(desk):
+    stored = desk.github.issues[1]
+    desk.settings = replace(desk.settings, repositories=frozenset({"acme/lib"}))
+    desk.github.transfer(1, "acme/lib", 9)
+    desk.world.now += 2 * DAY
+    desk.tick()
+    assert stored.issue.body.startswith(QUIET)
 
 
 def test_setting_changes_the_days(desk):

@@ -52,7 +52,9 @@ def test_issue_of_a_quiet_error_becomes_what_it_would_have_been(days):
     other.sample = SAMPLE
     other.see()
     other.tick()
-    assert body(desk) == body(other)
+    first_line, _, rest = body(desk).partition("\n")
+    assert rest == body(other).partition("\n")[2]
+    assert first_line.startswith("**Last seen on") if days else body(desk) == body(other)
     assert run_and_list_requests(desk) == {ListIssues}
 
 

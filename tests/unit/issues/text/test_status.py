@@ -49,14 +49,14 @@ def test_line_shows_the_count_and_the_machines():
     text = line(status).partition(" <!--")[0]
     assert (
         text == "**104 times in 24 h** on gpu1 and gpu2, shop and api, release 1.2, "
-        "since 15 Jan 2027 07:00, last 15 Jan 2027 07:59 UTC"
+        "since 15 Jan 2027 07:00, last on 15 Jan 2027 07:59 UTC"
     )
     once = msgspec.structs.replace(TOTAL, count=1, services={"shop": 1})
     bundle = msgspec.structs.replace(BUNDLE, total=once, machines=("gpu1",))
     text = status_line(bundle, msgspec.structs.replace(status, count=1, first=status.last)).partition(
         " <!--"
     )[0]
-    assert text == "**1 time in 24 h** on gpu1, shop 1.2, last 15 Jan 2027 07:59 UTC"
+    assert text == "**1 time in 24 h** on gpu1, shop 1.2, last on 15 Jan 2027 07:59 UTC"
 
 
 def test_line_shows_environments_and_affected_users():
@@ -78,7 +78,7 @@ def test_an_error_that_stopped_days_ago_is_not_shown_as_one_of_today():
         bundle, IssueStatus(count=5, first=TODAY - 300_000, last=TODAY - 200_000, updated=TODAY)
     )
     assert text.startswith("**5 times** on")
-    assert "last 13 Jan 2027 00:26 UTC" in text
+    assert "last on 13 Jan 2027 00:26 UTC" in text
 
 
 def test_release_that_is_a_commit_has_seven_digits_and_a_link():

@@ -64,7 +64,7 @@ def find_provenance(
     if all(refs := [list_refs(release) for release in releases]):
         expressions += [*refs[0], *refs[1]]
     call = ReadObjects(repository, tuple(dict.fromkeys(expressions)))
-    objects = (expressions and (yield from _ask_or_none(call))) or {}
+    objects: Mapping[str, GitObject] = ((yield from _ask_or_none(call)) if expressions else None) or {}
 
     lines = yield from ask(Compute(partial(_choose_lines, tree, service, candidates, objects)))
     found = Provenance()

@@ -58,11 +58,9 @@ async def read_blame(scratch: Scratch) -> str:
     """A new issue names the commit that last changed its line."""
     perform, commit = scratch.github.perform, scratch.head.sha
     paths = (await perform(ReadTree(scratch.name))).paths[:FILES]
-    files = (
-        await perform(ReadObjects(scratch.name, tuple(f"HEAD:{path}" for path in paths)))
-        if paths
-        else {}
-    )
+    if not paths:
+        raise Skip("the repository has no file")
+    files = await perform(ReadObjects(scratch.name, tuple(f"HEAD:{path}" for path in paths)))
     expect(len(files) == len(paths), "GitHub does not return the files that it has listed")
     path = next((path for path in paths if files[f"HEAD:{path}"].text), None)
     if path is None:

@@ -119,6 +119,9 @@ def _plan_step(case: Case, issue: Issue, now: float) -> _Step | None:
     # The error is active, so the ordinary updates keep its first line true.
     if now - last < DAY and not is_muted:
         return None
+    # The issue was created today for an error that was already quiet, so its first line is still true.
+    if now - issue.created_at < DAY <= issue.created_at - last:
+        return None
     new = replace(old, last=last, updated=int(now), quiet=1, closes=0)
     may_close = 0 < settings.close_after <= now - last and not (
         old.kept or is_muted or _must_stay_open(case)

@@ -7,7 +7,7 @@ from contextlib import nullcontext
 import pytest
 from msgspec.structs import replace
 
-from aggregator.github import AddLabels, Comment, EditIssue, event_marker
+from aggregator.github import AddLabels, Comment, EditIssue, NotSent, event_marker
 from aggregator.issues.life.quiet import PER_HOUR
 from aggregator.issues.life.returns import find_progress
 from aggregator.issues.task import Caps
@@ -198,6 +198,18 @@ def test_issue_that_was_moved_within_the_fleet_also_says_so(desk):
     desk.world.now += 2 * DAY
     desk.tick()
     assert stored.issue.body.startswith(QUIET)
+
+
+def test_new_issue_of_an_error_that_was_already_quiet_is_left_alone_for_a_day():
+    desk = Desk(github())
+    desk.see()
+    desk.github.trouble = NotSent(Reason.GITHUB_AWAY)
+    desk.tick()
+    desk.github.trouble = None
+    first = line_after(desk, 3)
+    assert first.startswith("**3 times** on")
+    assert line_after(desk, 0.9) == first
+    assert line_after(desk, 0.2).startswith("**Last seen on")
 
 
 def test_setting_changes_the_days(desk):

@@ -38,6 +38,12 @@ def read_release(name: str) -> ReleaseName:
     return ReleaseName(package, version[1:] if _TAG.match(version) else version)
 
 
+def shorten_release(name: str) -> str:
+    """A commit is shown with seven digits, which every command accepts."""
+    release = read_release(name)
+    return release.key if release.is_commit else name
+
+
 def is_same_release(one: str, other: str) -> bool:
     first, second = read_release(one), read_release(other)
     if first.package and second.package and first.package != second.package:

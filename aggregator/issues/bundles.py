@@ -49,7 +49,7 @@ class Bundle(msgspec.Struct, frozen=True):
         return self.total.first if self.members else 0.0
 
     first_release: str = ""
-    previous_release: str = ""
+    previous_release: str = ""  # It is set only for a new issue whose error is new in `first_release`.
     predecessor: str = ""  # `acme/lib#3`: its last issue, which was moved there and closed
     source: str = ""  # Markdown that replaces the link to the line in `provenance`
     ci: CiError | None = None  # if it comes from failed runs

@@ -48,7 +48,7 @@ class Changes(NamedTuple):
     returned: list[ErrorInRelease]
 
 
-class Comparison(NamedTuple):
+class OtherErrors(NamedTuple):
     known: list[ErrorInRelease]
     not_seen: list[ErrorInRelease]
 
@@ -86,12 +86,12 @@ class ReleaseReview:
                 changes[release].returned.append(found)
         return changes
 
-    def compare(self, release: Release, changes: Changes) -> Slowly[Comparison]:
+    def compare(self, release: Release, changes: Changes) -> Slowly[OtherErrors]:
         """The other errors of a release, beside those of the previous release."""
         previous = self.orders[release.service].find_previous(release)
         entries = yield from self._select_entries([release, previous] if previous else [release])
         groups = {canonical(self._known.shared, entry.group) for entry in entries}
-        comparison = Comparison([], [])
+        others = OtherErrors([], [])
         for group in groups.difference(each.group for each in (*changes.new, *changes.returned)):
             parts = yield from self._read_parts(group, release.service)
             found = self._count(group, parts, release)
@@ -100,10 +100,10 @@ class ReleaseReview:
             is_exact = found.is_exact and earlier.is_exact
             found = found._replace(is_exact=is_exact, ignored=ignored, previous=earlier.occurrences)
             if found.occurrences:
-                comparison.known.append(found)
+                others.known.append(found)
             elif found.previous >= FREQUENT:
-                comparison.not_seen.append(found)
-        return comparison
+                others.not_seen.append(found)
+        return others
 
     def _select_entries(self, releases: Collection[Release]) -> Slowly[list[Entry]]:
         """The entries that may have occurred in one of these releases."""

@@ -18,9 +18,8 @@ from aggregator.reason import Reason
 from aggregator.state import SharedState, joined, kinds
 from aggregator.state.returns import KEPT_RETURNS, ReleaseReturn
 
-RUN_SECONDS = (
-    60.0  # The log dates a reopening by the start of its run, so an occurrence may seem this much later.
-)
+# The log dates a reopening by the start of its run, so an occurrence may seem this much later.
+RUN_SECONDS = 60.0
 
 
 class _Fix(NamedTuple):
@@ -30,9 +29,7 @@ class _Fix(NamedTuple):
     grace: float  # Occurrences until this time do not bring the error back.
     reopened: float | None  # A release that began to fail later found the issue open.
     failed: frozenset[str]  # These releases are recorded as having failed before the fix.
-    knows_window: (
-        bool  # It is true if `failed` has all releases of the window in which the fix was recorded.
-    )
+    knows_window: bool  # `failed` has all releases of the window in which the fix was recorded.
 
 
 def _list_returns(shared: SharedState, group: str) -> list[ReleaseReturn]:
@@ -72,9 +69,8 @@ def _find_fix(
     group: str, repository: str, progress: Progress, shared: SharedState, grace: float
 ) -> _Fix | None:
     """None if the error is not back, or if nobody had claimed to fix it, as when its issue was closed as stale."""
-    is_excluded = (
-        progress.reason is Reason.CLOSED_EXCLUDED
-    )  # The error is back only where rules exclude it.
+    # With this reason, the error is back only where rules exclude it.
+    is_excluded = progress.reason is Reason.CLOSED_EXCLUDED
     if not progress.is_regression and not is_excluded:
         return None
     at, closing = progress.closed_at, find_closing(shared, group, repository)

@@ -20,7 +20,7 @@ class LastChange(msgspec.Struct, frozen=True, omit_defaults=True):
     is_in_release: bool = False  # The previous release did not have the commit.
 
 
-class Comparison(msgspec.Struct, frozen=True):
+class ReleaseRange(msgspec.Struct, frozen=True):
     """The release that brought an error and the release before it, each with its commit."""
 
     previous: str
@@ -36,7 +36,7 @@ class Provenance(msgspec.Struct, frozen=True, omit_defaults=True):
     path: str = ""  # of the failing line; empty if its file was not found
     line: int = 0
     changes: tuple[LastChange, ...] = ()
-    comparison: Comparison | None = None
+    comparison: ReleaseRange | None = None
     owners: tuple[str, ...] = ()  # logins, and teams as `organization/team`
 
     @property

@@ -16,6 +16,7 @@ from starlette.responses import HTMLResponse
 from aggregator import limits
 from aggregator.counts.affected import users
 from aggregator.counts.history import DAY
+from aggregator.counts.release_names import shorten_release
 from aggregator.text import plural, restore
 from node.api.schemas.errors import Series
 from node.api.words import answers as words
@@ -141,6 +142,7 @@ cast("Any", _templates).filters.update(
     source_lines=source_lines,
     colour_line=colour_line,
     restore=restore,
+    shorten_release=shorten_release,
     split_title=split_title,
     from_json=json.loads,
 )

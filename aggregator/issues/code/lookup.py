@@ -30,7 +30,7 @@ from aggregator.issues.task import FilingSettings
 from aggregator.issues.text.source import ReadTree, Tree, list_refs
 from aggregator.records.record import ErrorRecord, Frame
 from aggregator.redact import redact_public, redact_strictly
-from aggregator.state.provenance import Comparison, LastChange, Provenance
+from aggregator.state.provenance import LastChange, Provenance, ReleaseRange
 from aggregator.text import truncate
 
 T = TypeVar("T")
@@ -38,9 +38,8 @@ T = TypeVar("T")
 _COMPARED = 4  # files whose text is read for one frame
 _SUBJECT_BYTES = 160
 _AUTHOR_BYTES = 64
-_CODEOWNERS = tuple(
-    f"HEAD:{path}" for path in LOCATIONS
-)  # Today's owners count, not those of the release.
+# The present owners count, rather than the owners at the time of the release.
+_CODEOWNERS = tuple(f"HEAD:{path}" for path in LOCATIONS)
 
 
 def find_provenance(
@@ -149,4 +148,4 @@ def _add_comparison(
         return found
     changes = [replace(each, is_in_release=each.commit in (commits or ())) for each in found.changes]
     changes.sort(key=lambda each: not each.is_in_release)
-    return replace(found, changes=tuple(changes), comparison=Comparison(*releases, base, head))
+    return replace(found, changes=tuple(changes), comparison=ReleaseRange(*releases, base, head))

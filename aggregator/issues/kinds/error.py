@@ -16,6 +16,7 @@ from aggregator.issues.knowledge import (
     Policy,
     brief_of,
     count_by_window,
+    filed_number,
     first_release,
     has_only_extension_errors,
     signatures_of,
@@ -30,6 +31,7 @@ from aggregator.issues.life.recurrence import (
     why_closed,
 )
 from aggregator.issues.life.regression import explain_return
+from aggregator.issues.life.release_order import find_release_before
 from aggregator.issues.life.releases import Span, find_spans
 from aggregator.issues.rules.counting import without_excluded
 from aggregator.issues.task import FilingSettings
@@ -83,7 +85,10 @@ class ErrorIssue(IssueKind):
 
     def collect(self, bundle: Bundle, known: Knowledge, counts: ServiceFilter) -> Slowly[Bundle]:
         related = yield from related_to(bundle.group, bundle.repository, known, counts)
-        return replace(bundle, related=related, first_release=first_release(bundle.group, known, counts))
+        release, previous = first_release(bundle.group, known, counts), ""
+        if release and self.has_code and not filed_number(bundle.group, bundle.repository, known.shared):
+            previous = find_release_before(bundle.group, release, known, counts)
+        return replace(bundle, related=related, first_release=release, previous_release=previous)
 
     def read_sample(self, group: str, total: Total) -> Steps[ErrorRecord | None]:
         return ask(ReadSample(total, group))

@@ -57,9 +57,7 @@ class IssueKind(Protocol):
 
     has_own_counts: bool  # else it adds up those of other errors
     has_phases: bool  # it ends by itself, and its issue follows that
-    has_code: (
-        bool  # it fails in one line of a program, so its issue names that line's changes and owners
-    )
+    has_code: bool  # It fails in one line, so its issue names that line's changes and owners.
     return_hint: str  # for a person who resolves it
 
     # Is it due?

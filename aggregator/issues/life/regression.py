@@ -53,9 +53,8 @@ def _read_sample(
     ]
     later.sort(key=lambda span: -span.counts.last)
     names = [name for span in later for name in reversed(span.counts.samples)]
-    newest = replace(
-        total, samples=(), preferred=()
-    )  # Without any id, the node looks for its newest sample.
+    # Without any id, the node looks for its newest sample.
+    newest = replace(total, samples=(), preferred=())
     named = [replace(newest, samples=(name,), sources=frozenset()) for name in dict.fromkeys(names)]
     for each in [newest, *named[:_SAMPLES]]:
         sample = yield from ask(ReadSample(each))

@@ -11,9 +11,9 @@ from typing import NamedTuple
 from aggregator.counts.ledger import Ledger
 from aggregator.counts.release_names import read_release
 from aggregator.counts.sightings import Sighting
-from aggregator.counts.tally import OTHER
+from aggregator.counts.tally import OTHER, ServiceFilter
 from aggregator.issues.first_seen import find_first_seen
-from aggregator.issues.knowledge import Knowledge, signatures_of
+from aggregator.issues.knowledge import Knowledge, services_of, signatures_of
 from aggregator.issues.life.releases import UNNAMED, find_spans
 from aggregator.issues.life.versions import is_below, read_version
 
@@ -95,3 +95,14 @@ def find_introduction(group: str, service: str, order: ReleaseOrder, known: Know
         if sum(counts.releases.values()) < counts.count:
             failed.add(UNNAMED)
     return order.find_introducing(first.release, failed)
+
+
+def find_release_before(group: str, release: str, known: Knowledge, services: ServiceFilter) -> str:
+    """The release before `release`, if a canonical group is new in `release`. Otherwise it is empty."""
+    for service in sorted(services_of(group, known, services)):
+        order = order_releases(known.ledger, service).get(service)
+        introducing = find_introduction(group, service, order, known) if order else None
+        if order and introducing and introducing == order.find(release):
+            previous = order.find_previous(introducing)
+            return previous.name if previous else ""
+    return ""

@@ -6,7 +6,7 @@ The last change of a line is often not the cause of its error, so the text never
 from urllib.parse import quote
 
 from aggregator.issues.text.release_text import describe_release, link_commit
-from aggregator.state.provenance import Comparison, LastChange, Provenance
+from aggregator.state.provenance import LastChange, Provenance, ReleaseRange
 from aggregator.text import code_span, join_with_and, long_date, word
 
 _GITHUB = "https://github.com/"
@@ -18,7 +18,7 @@ def line_url(repository_url: str, commit: str, path: str, line: int, view: str =
     return f"{repository_url}/{view}/{commit}/{quote(path)}#L{line}"
 
 
-def comparison_url(repository_url: str, comparison: Comparison) -> str:
+def comparison_url(repository_url: str, comparison: ReleaseRange) -> str:
     return f"{repository_url}/compare/{comparison.base}...{comparison.head}"
 
 

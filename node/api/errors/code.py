@@ -1,7 +1,7 @@
 """Turns the facts that the filer has recorded about an error's code into their JSON."""
 
+from aggregator.counts.release_names import shorten_release
 from aggregator.issues.text.provenance_text import comparison_url, line_url
-from aggregator.issues.text.release_text import shorten_release
 from aggregator.issues.triage.lookups import find_recorded_provenance
 from aggregator.state import SharedState
 from aggregator.text import rfc3339

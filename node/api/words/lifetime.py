@@ -4,6 +4,7 @@ from datetime import date, datetime
 
 from aggregator.counts.history import KEPT_DAYS
 from aggregator.counts.months import KEPT_MONTHS
+from aggregator.text import long_date
 from node.api.schemas.errors import Lifetime, MonthCount
 
 QUIET = (
@@ -18,7 +19,7 @@ def name_month(month: MonthCount) -> str:
 
 def name_day(moment: str) -> str:
     """The day in UTC of a time in RFC 3339, such as `3 October 2026`."""
-    return format(datetime.fromisoformat(moment), "%-d %B %Y")
+    return long_date(datetime.fromisoformat(moment).timestamp())
 
 
 def list_months(lifetime: Lifetime | None) -> str:

@@ -1,6 +1,6 @@
 """The verdict on a release in words for people. The command line and the web page share them."""
 
-from aggregator.counts.release_names import COMMIT_DIGITS, read_release
+from aggregator.counts.release_names import shorten_release
 from aggregator.text import plural
 from node.api.schemas.releases import ErrorGroup, ReleaseError, ReleaseRow, ServiceRelease
 
@@ -9,16 +9,15 @@ RATES = "Rates are occurrences over time. They also change with a service's traf
 UPPER_BOUND = "≤ means at most: the stored counts cannot be split by both release and environment."
 
 
-def shorten_release(name: str) -> str:
-    """A commit is shown with seven digits, which every command accepts."""
-    release = read_release(name)
-    return release.version[:COMMIT_DIGITS] if release.is_commit else name
+def name_version(release: str, service: str) -> str:
+    """The name of a release beside its service, such as `2.5.0` for `shop@2.5.0`."""
+    name = shorten_release(release)
+    return name.removeprefix(f"{service}@") if service else name
 
 
 def name_release(row: ReleaseRow) -> str:
     """The service and the release, such as `shop 2.5.0`."""
-    name = shorten_release(row.name)
-    return f"{row.service} {name.removeprefix(f'{row.service}@')}".strip()
+    return f"{row.service} {name_version(row.name, row.service)}".strip()
 
 
 def describe_changes(row: ReleaseRow) -> str:
@@ -32,7 +31,7 @@ def describe_changes(row: ReleaseRow) -> str:
 
 def list_groups(found: ServiceRelease) -> list[tuple[str, str, ErrorGroup]]:
     """The name, the meaning and the errors of each group that has errors."""
-    previous = shorten_release(found.previous)
+    previous = name_version(found.previous, found.summary.service)
     groups = [
         ("New", "first seen in this release", found.new),
         ("Returned", "fixed or resolved, and back in this release", found.returned),

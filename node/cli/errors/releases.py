@@ -5,6 +5,7 @@ import textwrap
 import time
 from collections.abc import Iterable
 
+from aggregator.counts.release_names import shorten_release
 from aggregator.times import read_duration
 from node.api.client import Refused, Unreachable
 from node.api.schemas.releases import (
@@ -97,7 +98,7 @@ def _format_progress(found: ReleaseVerdict, left: float) -> str:
     state = (
         "waiting for the node" if found.passed is None else "passing" if found.services else "no errors"
     )
-    name = safe(words.shorten_release(found.release))[:32]
+    name = safe(shorten_release(found.release))[:32]
     return f"Watching {name}: {state} so far, {int(left) // 60}:{int(left) % 60:02} left"
 
 
@@ -116,7 +117,13 @@ def _format_list(found: ReleaseList, service: str) -> str:
     if not found.releases:
         return f'{words.NO_RELEASES}\nTo name one: aggregator.install(release="1.0"), or AGGREGATOR_RELEASE=1.0'
     rows = [
-        (row.service or "-", words.shorten_release(row.name), ago(row.first_seen), row.new, row.returned)
+        (
+            row.service or "-",
+            words.name_version(row.name, row.service),
+            ago(row.first_seen),
+            row.new,
+            row.returned,
+        )
         for row in found.releases
     ]
     listed = table(("SERVICE", "RELEASE", "FIRST SEEN", "NEW", "RETURNED"), rows, "")
@@ -141,7 +148,7 @@ def _format_groups(found: ReleaseVerdict) -> str:
     parts: list[str] = []
     for each in found.services:
         row = each.summary
-        previous = f", after {words.shorten_release(each.previous)}" if each.previous else ""
+        previous = f", after {words.name_version(each.previous, row.service)}" if each.previous else ""
         text = f"{words.name_release(row)} was first seen {ago(row.first_seen)}{previous}."
         parts.append(_fill(f"{text} It has {words.describe_changes(row)}."))
         parts += _format_service(each)

@@ -7,7 +7,6 @@ from msgspec.structs import replace
 
 from aggregator.counts.page import Page, PageKey, write_body
 from aggregator.issues.code.calls import ReadBlame
-from aggregator.issues.kinds.error import ErrorIssue
 from aggregator.reason import Reason
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 from aggregator.state import kinds
@@ -71,6 +70,16 @@ class Shop(Filer):
         assert Reason.CREATED in await self.file(number)
         return (await self.world.issues())[-1]
 
+    async def deploy(self, release, number, ahead):
+        """An error occurs in this release, `ahead` seconds from now. Returns the outcomes of the next run."""
+        self.clock.ahead = ahead
+        now = self.clock.now()
+        tallies = [tally(number, 5, first=now, last=now, releases={release: 5}, related_key=str(number))]
+        key = PageKey(ALICE, int(now // 900) * 900, number)
+        self.known.ledger.put(Page(key, 1, write_body(tallies)), tallies)
+        self.see(release)
+        return [each.reason for each in (await self.issues.bundle()).outcomes]
+
     async def count_requests(self):
         """Those for files, blame and comparisons."""
         asked = await self.world.control("GET", "/requests")
@@ -87,14 +96,6 @@ async def shop(tmp_path, monkeypatch):
         yield made
 
 
-def set_releases(monkeypatch, previous, first):
-    def collect(self, bundle, known, counts):
-        yield
-        return replace(bundle, previous_release=previous, first_release=first)
-
-    monkeypatch.setattr(ErrorIssue, "collect", collect)
-
-
 def logins(issue):
     return [user["login"] for user in issue["assignees"]]
 
@@ -103,12 +104,11 @@ def list_changes(text):
     return [line for line in text.splitlines() if "last changed in" in line]
 
 
-async def test_commit_of_the_new_release_comes_first_and_only_its_pull_request_is_linked(
-    shop, monkeypatch
-):
-    set_releases(monkeypatch, "shop@1.0", "shop@1.1")
+async def test_commit_of_the_new_release_comes_first_and_only_its_pull_request_is_linked(shop):
+    await shop.deploy("shop@1.0", 2, -3600)
     before = await shop.count_requests()
-    body = (await shop.crash("shop@1.1"))["body"]
+    await shop.deploy("shop@1.1", 1, 0)
+    body = (await shop.world.issues())[-1]["body"]
     assert await shop.count_requests() - before == 3
     new, old = list_changes(body)
     assert re.search(
@@ -135,10 +135,11 @@ async def test_commit_of_the_new_release_comes_first_and_only_its_pull_request_i
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("releases", [("", "1.1"), ("0.9", "1.1"), ("1.1", "1.0")])
-async def test_no_comparison_without_an_earlier_release_that_git_knows(shop, monkeypatch, releases):
-    set_releases(monkeypatch, *releases)
-    body = (await shop.crash("1.1"))["body"]
+@pytest.mark.parametrize("other", ["1.1", "0.9", "1.2"])
+async def test_no_comparison_without_an_earlier_release_that_git_knows(shop, other):
+    await shop.deploy(other, 2, -3600)
+    await shop.deploy("1.1", 1, 0)
+    body = (await shop.world.issues())[-1]["body"]
     assert ["cart.py" in each for each in list_changes(body)] == [True, False]
     assert not re.search(r"/compare/|//github\.com/\S*/pull/|part of release", body)
 
@@ -193,19 +194,9 @@ async def test_token_without_access_to_pull_requests_still_gets_the_commits(shop
 
 @pytest.mark.long
 async def test_comment_on_a_regression_has_the_facts_of_the_release_that_brought_it_back(shop):
-    async def occur(release, ahead):
-        shop.clock.ahead = ahead
-        now = shop.clock.now()
-        tallies = [tally(1, 5, first=now, last=now, releases={release: 5})]
-        shop.known.ledger.put(
-            Page(PageKey(ALICE, int(now // 900) * 900, 1), 1, write_body(tallies)), tallies
-        )
-        shop.see(release)
-        return [each.reason for each in (await shop.issues.bundle()).outcomes]
-
-    assert await occur("1.0", -3600) == [Reason.CREATED]
+    assert await shop.deploy("1.0", 1, -3600) == [Reason.CREATED]
     await shop.world.person("close", number=3, login="trent")
-    assert await occur("1.1", 3600) == [Reason.REOPENED]
+    assert await shop.deploy("1.1", 1, 3600) == [Reason.REOPENED]
     (comment,) = await shop.answers(3)
     assert f"/blob/{shop.new}/shop/cart.py#L2" in comment
     assert "part of release 1.1" in list_changes(comment)[0]

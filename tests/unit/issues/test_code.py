@@ -11,7 +11,7 @@ from aggregator.issues.code.files import choose_line, find_candidates, find_own_
 from aggregator.issues.code.owners import find_owners
 from aggregator.issues.text.provenance_text import describe_changes
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
-from aggregator.state.provenance import Comparison, LastChange, Provenance
+from aggregator.state.provenance import LastChange, Provenance, ReleaseRange
 from tests.unit.strategies import hostile
 
 LINE, OTHER = "pass\nreturn 1 / 0\n", "pass\npass\n"
@@ -158,6 +158,6 @@ def test_subject_and_author_have_no_effect_on_github(text):
 def test_largest_record_fits_into_a_decision():
     path, commit = "p" * 300, "a" * 64
     largest = LastChange(path, 2**40, commit, "s" * 160, "a" * 64, 2**36, 2**40, True)
-    comparison = Comparison("r" * 200, "r" * 200, commit, commit)
+    comparison = ReleaseRange("r" * 200, "r" * 200, commit, commit)
     found = Provenance(commit, path, 2**40, (largest, largest), comparison, ("o" * 100,) * 8)
     assert len(encode(found)) < DECISION_BYTES - 400

@@ -29,6 +29,7 @@ FEATURES = {
     "occurrences": "searches for single occurrences",
     "extensions": "which errors a browser extension raised",
     "months": "the monthly counts of other machines",
+    "quiet": "quiet issues, code owners, and the last changes of a failing line",
 }
 
 

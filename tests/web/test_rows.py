@@ -13,6 +13,7 @@ from aggregator.records.record import ErrorRecord
 from aggregator.text import clock_time
 from node.api.schemas.code import CodeFacts, CommitRow
 from node.api.schemas.errors import Detail, ErrorPage, ErrorRow, IssueRef
+from node.api.schemas.releases import ReleaseList
 from node.cli.errors.listing import detail_text, errors_table
 from node.web import pages
 from node.web.render import _templates, render
@@ -37,7 +38,8 @@ def list_page(rows_by_state, repositories=()):
         )  # fmt: skip
 
     request = Request({"type": "http", "method": "GET", "path": "/", "query_string": b"", "headers": []})
-    return render(pages.errors(SimpleNamespace(search=search), request), request, "read").body.decode()
+    node = SimpleNamespace(search=search, releases=lambda _: ReleaseList([]))
+    return render(pages.errors(node, request), request, "read").body.decode()
 
 
 def test_row_names_its_repository_only_if_the_fleet_has_several():

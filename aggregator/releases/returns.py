@@ -26,7 +26,7 @@ class _Fix(NamedTuple):
     """The closing or the order after which an error came back. Times are Unix seconds."""
 
     at: float
-    grace: float  # Occurrences until this time do not bring the error back.
+    grace: float  # Until this time, only a release that began after the fix brings the error back.
     reopened: float | None  # A release that began to fail later found the issue open.
     failed: frozenset[str]  # These releases are recorded as having failed before the fix.
     knows_window: bool  # `failed` has all releases of the window in which the fix was recorded.
@@ -69,9 +69,9 @@ def _find_fix(
     group: str, repository: str, progress: Progress, shared: SharedState, grace: float
 ) -> _Fix | None:
     """None if the error is not back, or if nobody had claimed to fix it, as when its issue was closed as stale."""
-    # With this reason, the error is back only where rules exclude it.
-    is_excluded = progress.reason is Reason.CLOSED_EXCLUDED
-    if not progress.is_regression and not is_excluded:
+    # The issue stays closed for these reasons, but a canary or staging may already show that the fix has failed.
+    stays_closed = progress.reason in (Reason.CLOSED_EXCLUDED, Reason.CLOSED_GRACE)
+    if not progress.is_regression and not stays_closed:
         return None
     at, closing = progress.closed_at, find_closing(shared, group, repository)
     deeds = find_log(shared, group, repository).deeds
@@ -83,7 +83,7 @@ def _find_fix(
     if order and order.at == round(at * 1000):
         # Before version 0.6, an order about an error without an issue recorded no releases.
         return _Fix(at, at, reopened, failed.union(order.recent or ()), bool(order.recent))
-    if is_excluded and not (closing and closing.meaning == "fixed"):
+    if stays_closed and not (closing and closing.meaning == "fixed"):
         return None
     counted = closing.counted if closing else None
     # GitHub's times have whole seconds.
@@ -100,9 +100,10 @@ def _find_first_release(spans: Sequence[Span], fix: _Fix, order: ReleaseOrder) -
     candidates = [
         (max(span.counts.first, release.first), place, release)
         for span in spans
-        if span.counts.last > max(fix.at, fix.grace)
+        if span.counts.last > fix.at
         for place, release in enumerate(map(order.find, span.counts.releases))
         if release and release not in old_releases
+        if span.counts.last > fix.grace or release.first > fix.at
     ]
     if not candidates:
         return None

@@ -166,6 +166,24 @@ async def test_a_closed_issue_returns_against_a_release_only_if_it_was_fixed(sho
     assert await shop.groups("2.5.0") == {"returned": [1, 3], "known": [2]}
 
 
+@pytest.mark.parametrize("wait", [5, 300])
+async def test_a_canary_fails_within_the_grace_of_a_closing_and_the_next_release_passes(shop, wait):
+    await shop.fail("2.4.0", 1)
+    await shop.fail("2.4.1", 2)
+    await shop.wait(HOUR)
+    await shop.file(1)
+    await shop.close(1)
+    await shop.wait(wait)
+    await shop.fail("2.4.0", 1)
+    await shop.fail("2.4.1", 1)
+    assert await shop.groups("2.4.1") == {"new": [2], "known": [1]}
+    await shop.fail("2.5.0", 1)
+    assert await shop.groups("2.5.0") == {"returned": [1]}
+    await shop.wait(HOUR)
+    await shop.fail("2.5.1", 1)
+    assert (await shop.judge("2.5.1")).passed
+
+
 async def test_muted_errors_and_outages_are_listed_but_do_not_count(shop):
     await shop.fail("2.5.0", 1, 2)
     await shop.fail("2.5.0", *range(10, 16), count=3, cause="db")

@@ -60,7 +60,7 @@ class ReleaseReview:
         self, known: Knowledge, policy: Policy, entries: Sequence[Entry], environment: str
     ) -> None:
         self._known, self._policy, self._environment = known, policy, environment
-        self._entries = entries
+        self.entries = entries
         self.orders = order_releases(known.ledger)
 
     def find_changes(self, releases: Collection[Release]) -> Slowly[dict[Release, Changes]]:
@@ -117,7 +117,7 @@ class ReleaseReview:
                 return bool(orders)
             return any(order.find(name) in wanted for order in orders for name in sources.releases)
 
-        return keep(self._entries, lambda entry: is_wanted(entry.sources))
+        return keep(self.entries, lambda entry: is_wanted(entry.sources))
 
     def _is_whole(self, entry: Entry, group: str) -> bool:
         """Whether the entry describes all of its canonical group, and that group has only one service."""

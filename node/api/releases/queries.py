@@ -1,11 +1,11 @@
 """Queries about releases: the list, and the verdict on one release."""
 
 import heapq
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
 
 from aggregator.counts.history import DAY, KEPT_DAYS
-from aggregator.counts.release_names import find_named_service, selects_release
+from aggregator.counts.release_names import find_named_service, selects_release, shorten_release
 from aggregator.counts.tally import counted_name
 from aggregator.issues.knowledge import known_outline
 from aggregator.issues.life.release_order import Release
@@ -14,8 +14,15 @@ from aggregator.steps import Slowly
 from aggregator.text import rfc3339
 from node.api.errors.queries import ErrorQueries
 from node.api.refusals import BadRequestError
-from node.api.releases.readiness import list_warnings, why_not_ready
+from node.api.releases.readiness import why_not_ready
 from node.api.releases.returns import record_returns
+from node.api.releases.warnings import (
+    YOUNG,
+    warn_about_filter,
+    warn_about_fleet,
+    warn_about_release,
+    warn_about_service,
+)
 from node.api.schemas.releases import (
     ErrorGroup,
     ReleaseError,
@@ -34,7 +41,8 @@ TOO_RARE = "below the minimum count"
 
 class ReleaseQueries(ErrorQueries):
     async def releases(self, wanted: ReleaseFilter) -> ReleaseList:
-        review, warnings = await self._begin_review(wanted)
+        review = await self._begin_review(wanted)
+        warnings = self._list_warnings(review, wanted, {})
         if reason := why_not_ready(self._services):
             warnings.insert(0, f"The list may be wrong, because {reason}.")
         recent = self._list_recent(review, wanted.service, wanted.limit)
@@ -50,7 +58,7 @@ class ReleaseQueries(ErrorQueries):
             )
         if reason := why_not_ready(self._services):
             return ReleaseVerdict(release=name, passed=None, reason=reason)
-        review, warnings = await self._begin_review(wanted)
+        review = await self._begin_review(wanted)
         releases = _select_releases(review, counted_name(name), counted_name(wanted.service))
         changes = await run_in_slices(review.find_changes(releases))
         found = [
@@ -65,18 +73,32 @@ class ReleaseQueries(ErrorQueries):
             passed=not any(each.has_failed for each in found),
             services=found,
             known_releases=[_name_with_service(each) for each in latest],
-            warnings=warnings,
+            warnings=self._list_warnings(review, wanted, changes),
         )
 
-    async def _begin_review(self, wanted: ReleaseFilter) -> tuple[ReleaseReview, list[str]]:
-        """Bring everything up to the present counts. Returns the review, and the warnings about it."""
+    async def _begin_review(self, wanted: ReleaseFilter) -> ReleaseReview:
+        """Bring everything up to the present counts."""
         await self._catch_up()
         if not why_not_ready(self._services):
             await self._issues.outages.cover_new_errors()
             await record_returns(self._services)
         entries, environment = await self._search.list_entries(), counted_name(wanted.environment)
-        review = ReleaseReview(self._known, self._errors.policy, entries, environment)
-        return review, list_warnings(self._services, entries, environment)
+        return ReleaseReview(self._known, self._errors.policy, entries, environment)
+
+    def _list_warnings(
+        self, review: ReleaseReview, wanted: ReleaseFilter, changes: Mapping[Release, Changes]
+    ) -> list[str]:
+        warnings, now = list(warn_about_fleet(self._services)), self._clock.now()
+        services = (
+            {counted_name(wanted.service)} if wanted.service else {each.service for each in changes}
+        )
+        warnings += warn_about_filter(review.entries, services, counted_name(wanted.environment))
+        for release, found in changes.items():
+            order = review.orders[release.service]
+            warnings += warn_about_release(release, found, order, now)
+            if found.new and YOUNG not in warnings:
+                warnings += warn_about_service(order, review.entries, now)
+        return list(dict.fromkeys(warnings))
 
     def _list_recent(self, review: ReleaseReview, service: str, most: int = NAMED) -> list[Release]:
         """The latest releases of each service that failed within 30 days."""
@@ -141,11 +163,8 @@ def _select_releases(review: ReleaseReview, name: str, service: str) -> list[Rel
 
 def _name_with_service(release: Release) -> str:
     """A name that selects this release alone."""
-    return (
-        f"{release.service}@{release.name}"
-        if release.service and "@" not in release.name
-        else release.name
-    )
+    name = shorten_release(release.name)
+    return f"{release.service}@{name}" if release.service and "@" not in name else name
 
 
 def _ignore_rare(errors: Iterable[ErrorInRelease], least: int) -> list[ErrorInRelease]:

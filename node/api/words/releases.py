@@ -20,6 +20,12 @@ def name_release(row: ReleaseRow) -> str:
     return f"{row.service} {name_version(row.name, row.service)}".strip()
 
 
+def describe_verdict(found: ServiceRelease) -> str:
+    """Like `describe_changes`, for a text that also lists the errors that do not count."""
+    is_excused = not found.has_failed and (found.new.total or found.returned.total)
+    return describe_changes(found.summary) + (" that count" if is_excused else "")
+
+
 def describe_changes(row: ReleaseRow) -> str:
     """Such as `2 new errors, 1 returned`."""
     if row.new and row.returned:
@@ -56,5 +62,6 @@ def _format_rate(rate: float, unit: str) -> str:
     return f"{rate:,.0f}/{unit}" if rate >= 10 else f"{rate:.2g}/{unit}"
 
 
-def explain_unknown(release: str) -> str:
-    return f"No error has the release {release}. Either it has had no errors, or its name is mistyped."
+def explain_unknown(release: str, service: str = "") -> str:
+    name = f"release {release} of the service {service}" if service else f"release {release}"
+    return f"The fleet has seen no error from {name}. Either the release has had no errors, or a name is mistyped."

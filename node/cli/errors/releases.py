@@ -42,7 +42,7 @@ def show(cli: Cli, name: str, service: str = "", environment: str = "") -> Answe
     if found.passed is None:
         return complain(found.reason, NO_VERDICT)
     _warn(cli, found.warnings)
-    return Answer(found, _format_groups)
+    return Answer(found, lambda found: _format_groups(found, service))
 
 
 def check(
@@ -61,7 +61,9 @@ def check(
         complain(f"no verdict: {found.reason}", NO_VERDICT)
         return Answer(found, "", NO_VERDICT) if cli.as_json else NO_VERDICT
     _warn(cli, found.warnings)
-    return Answer(found, _format_verdict, DONE if found.passed else PROBLEM)
+    return Answer(
+        found, lambda found: _format_verdict(found, service), DONE if found.passed else PROBLEM
+    )
 
 
 def _require_name(name: str) -> str:
@@ -130,35 +132,35 @@ def _format_list(found: ReleaseList, service: str) -> str:
     return f"{listed}\n\nTo see one: aggregator releases show RELEASE" if sys.stdout.isatty() else listed
 
 
-def _format_verdict(found: ReleaseVerdict) -> str:
+def _format_verdict(found: ReleaseVerdict, service: str) -> str:
     if not found.services:
-        return _format_unknown(found, "Passed. ")
+        return _format_unknown(found, service, "Passed. ")
     parts: list[str] = []
     for each in found.services:
         verdict = "Failed" if each.has_failed else "Passed"
         row = each.summary
-        parts.append(_fill(f"{verdict}: {words.name_release(row)} has {words.describe_changes(row)}."))
+        parts.append(_fill(f"{verdict}: {words.name_release(row)} has {words.describe_verdict(each)}."))
         parts += _format_service(each)
     return "\n\n".join(parts + _list_notes(found))
 
 
-def _format_groups(found: ReleaseVerdict) -> str:
+def _format_groups(found: ReleaseVerdict, service: str) -> str:
     if not found.services:
-        return _format_unknown(found)
+        return _format_unknown(found, service)
     parts: list[str] = []
     for each in found.services:
         row = each.summary
         previous = f", after {words.name_version(each.previous, row.service)}" if each.previous else ""
         text = f"{words.name_release(row)} was first seen {ago(row.first_seen)}{previous}."
-        parts.append(_fill(f"{text} It has {words.describe_changes(row)}."))
+        parts.append(_fill(f"{text} It has {words.describe_verdict(each)}."))
         parts += _format_service(each)
     return "\n\n".join(parts + _list_notes(found))
 
 
-def _format_unknown(found: ReleaseVerdict, verdict: str = "") -> str:
+def _format_unknown(found: ReleaseVerdict, service: str, verdict: str = "") -> str:
     names = ", ".join(found.known_releases)
     known = f"The latest releases are {names}." if names else words.NO_RELEASES
-    return f"{_fill(verdict + words.explain_unknown(found.release))}\n{_fill(known)}"
+    return f"{_fill(verdict + words.explain_unknown(found.release, service))}\n{_fill(known)}"
 
 
 def _format_service(found: ServiceRelease) -> list[str]:

@@ -5,7 +5,7 @@ import pytest
 from aggregator.state import kinds
 from aggregator.state.triage import Deed, IssueLog
 from aggregator.text import rfc3339
-from node.api.releases.readiness import YOUNG
+from node.api.releases.warnings import IN_OUTAGE, YOUNG
 from node.api.schemas.errors import ErrorFilter
 from node.api.schemas.rules import RuleRequest
 from node.api.words.markdown import error_markdown
@@ -191,6 +191,7 @@ async def test_muted_errors_and_outages_are_listed_but_do_not_count(shop):
     await shop.decide("mute", 2, until="release", release="shop@2.6.0")
     verdict = await shop.judge("2.5.0")
     assert verdict.passed
+    assert IN_OUTAGE in verdict.warnings
     assert (
         sorted(each.ignored for each in verdict.services[0].new.errors) == ["muted"] * 2 + ["outage"] * 6
     )
@@ -212,7 +213,7 @@ async def test_excluded_occurrences_count_only_if_their_environment_is_named(sho
     ]
     assert [each.passed for each in verdicts] == [True, True, False, True]
     assert (
-        "No error has the environment prod. Errors have these: production, staging."
+        "None of the errors of the service shop has the environment prod. Their environments are: production, staging."
         in verdicts[3].warnings
     )
 
@@ -234,6 +235,26 @@ async def test_an_unknown_release_passes_and_a_young_fleet_warns(shop):
     for days in (8, 50):
         await shop.wait(days * DAY)
         assert not (await shop.judge("2.50")).warnings
+
+
+async def test_a_verdict_warns_about_a_wrong_filter_a_young_service_and_expired_counts(shop):
+    await shop.fail("1.0", 1, service="billing", environment="production")
+    await shop.wait(10 * DAY)
+    await shop.fail("2.5.0", 2)
+    young = "The errors of shop go back less than seven days, so an old bug may look new."
+    assert (await shop.judge("2.5.0")).warnings == [young]
+    assert (await shop.judge("1.0")).warnings == []
+    assert (await shop.judge("2.5.0", service="shpo")).warnings == [
+        "The fleet has seen no error of the service shpo in 30 days. These services have had errors: billing, shop."
+    ]
+    assert (await shop.judge("2.5.0", environment="production")).warnings == [
+        "None of the errors of the service shop has the environment production. They name no environment."
+    ]
+    await shop.wait(40 * DAY)
+    await shop.fail("2.6.0", 2)
+    for release in ("2.5.0", "2.6.0"):
+        [warning] = (await shop.judge(release)).warnings
+        assert warning.startswith("The counts of release 2.5.0 have expired")
 
 
 async def test_rates_compare_the_time_for_which_each_release_ran(shop):

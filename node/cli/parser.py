@@ -111,7 +111,10 @@ class Verbs:
     def add(self, name: str, run: str, text: str, **options: Any) -> Verb:
         verb = self.add_bare(name, run, text, **options)
         verb.places()
-        verb.add_argument("--json", dest="as_json", action="store_true", help="print JSON")
+        # Without a default, `--json` may also stand before a further verb, as in `releases --json check`.
+        verb.add_argument(
+            "--json", dest="as_json", action="store_true", default=argparse.SUPPRESS, help="print JSON"
+        )
         return verb
 
     def add_query(self, name: str, run: str, text: str, **options: Any) -> Verb:

@@ -19,6 +19,7 @@ from msgspec.structs import replace
 from aggregator import limits
 from aggregator.counts.affected import bit_of, pack
 from aggregator.counts.facets import Facet
+from aggregator.counts.history import KEPT_DAYS
 from aggregator.counts.tally import Total, counted_name
 from aggregator.issues.task import FilingSettings
 from aggregator.issues.text import render
@@ -123,6 +124,9 @@ def explain_detail(detail: Detail) -> Answer:
         steps = [("outage", detail.group), ("title", detail.title)]
         severity = heading_row(detail.errors).severity if detail.errors else ""
         explained = replace(explained, title=detail.title, steps=steps, severity=severity)
+    if detail.lifetime and not detail.errors:
+        state = f"It has not occurred for more than {KEPT_DAYS} days, so it has no sample."
+        explained = replace(explained, steps=[("error", detail.group), ("state", state)])
     explained = replace(explained, rules=detail.rules)
     return Answer(replace(explained, decision=detail.errors, pattern=detail.pattern), explained_text)
 

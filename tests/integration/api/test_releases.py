@@ -10,6 +10,7 @@ from node.api.schemas.errors import ErrorFilter
 from node.api.schemas.rules import RuleRequest
 from node.api.words.markdown import error_markdown
 from node.cli.errors.listing import detail_text
+from node.cli.errors.preview import explain_detail
 from tests.integration.counted import DAY, HOUR
 from tests.integration.deploys import Deploys
 from tests.integration.kit import FakeClock
@@ -78,6 +79,7 @@ async def test_a_quiet_error_shows_its_counts_and_its_issue(shop):
             assert "last on 4 October 2024" in text
             assert f"{REPOSITORY}/issues/1" in text
             assert "Oct 2024" in text
+        assert "has not occurred for more than 30 days" in explain_detail(detail).as_text()
 
 
 async def test_an_issue_that_is_older_than_the_counts_dates_its_error(shop):

@@ -21,6 +21,8 @@ _CUT_CHARS = 150  # A longer source line may have been cut.
 # Builds drop these directories from the path of a file.
 _SOURCE_ROOTS = frozenset({"src", "lib", "main", "java", "kotlin", "scala"})
 _INSTALLED = frozenset({"site-packages", "dist-packages", "node_modules"})
+# The name of a service and the name of its directory often differ in one of these words.
+_ROLES = frozenset({"api", "app", "backend", "consumer", "cron", "server", "service", "svc", "worker"})
 
 
 class Rank(NamedTuple):
@@ -55,26 +57,26 @@ def find_own_frames(record: ErrorRecord) -> list[Frame]:
     return list(lines.values())[:_FRAMES]
 
 
-def find_candidates(frame: Frame, service: str, paths: Iterable[str]) -> list[Candidate]:
-    """The files with the name of the frame's file, the most likely first."""
+def find_candidates(frame: Frame, directory: str, paths: Iterable[str]) -> list[Candidate]:
+    """The files with the name of the frame's file, the most likely first. See `find_directory` for `directory`."""
     parts = [part for part in frame.file.replace("\\", "/").split("/") if part not in ("", ".")]
     if not parts or frame.line <= 0:
         return []
     namesakes = [path for path in paths if path.rpartition("/")[2] == parts[-1]]
     found = [
-        Candidate(path, _rank(path.split("/"), parts, _simplify(service)))
+        Candidate(path, _rank(path.split("/"), parts, directory))
         for path in namesakes
         if len(path.encode(errors="replace")) <= _PATH_BYTES
     ]
     return sorted(found, key=lambda each: each.rank, reverse=True)
 
 
-def _rank(path: list[str], file: list[str], service: str) -> Rank:
+def _rank(path: list[str], file: list[str], directory: str) -> Rank:
     shared = 1
     while shared < min(len(path), len(file)) and path[-shared - 1] == file[-shared - 1]:
         shared += 1
     root = max(
-        (at + 1 for at, name in enumerate(path[:-1]) if service and _simplify(name) == service),
+        (at + 1 for at, name in enumerate(path[:-1]) if directory and _simplify(name) == directory),
         default=0,
     )
     # An equal file name alone counts only in the service's directory, and never for an installed package.
@@ -88,10 +90,20 @@ def _simplify(name: str) -> str:
     return re.sub(r"[\W_]", "", name.casefold())
 
 
-def has_directory(service: str, paths: Iterable[str]) -> bool:
-    """Whether a directory is named like the service."""
+def find_directory(service: str, paths: Iterable[str]) -> str:
+    """The simplified name of the service's directory, such as `orders` for `orders-api`. It is empty in doubt."""
     names = {name for path in paths for name in path.split("/")[:-1]}
-    return bool(_simplify(service)) and _simplify(service) in map(_simplify, names)
+    simple, stem = set(map(_simplify, names)), _drop_roles(service)
+    if exact := next((each for each in (_simplify(service), stem) if each and each in simple), ""):
+        return exact
+    # The directory `orders-api` may belong to the service `orders`, but not to `orders-worker`.
+    is_bare = stem and stem == _simplify(service)
+    similar = {_simplify(name) for name in names if is_bare and _drop_roles(name) == stem}
+    return similar.pop() if len(similar) == 1 else ""
+
+
+def _drop_roles(name: str) -> str:
+    return "".join(word for word in re.split(r"[\W_]", name.casefold()) if word not in _ROLES)
 
 
 def choose_line(
@@ -105,12 +117,15 @@ def choose_line(
         for each in candidates
         if frame.line in places.get(each.path, ()) or (each.rank.fitting and places.get(each.path))
     ]
+    if confirmed:
+        path = _choose_best(
+            {each.path: _weigh(each, frame.line in places[each.path]) for each in confirmed}
+        )
     # Otherwise the line has changed, or the frame has none. Then only the path can tell.
-    likely = confirmed or [each for each in candidates if each.rank.fitting]
-    if likely:
-        best = [each.path for each in likely if each.rank == likely[0].rank]
-        best = [path for path in best if frame.line in places.get(path, ())] or best
-        path = best[0] if len(best) == 1 else ""
+    elif fitting := [each for each in candidates if each.rank.fitting]:
+        path = _choose_best({each.path: each.rank for each in fitting})
+        own = [each.path for each in fitting if each.rank.is_in_service]
+        path = "" if own and path not in own else path  # The path and the service disagree.
     else:
         path = find_path(frame.file, (each.path for each in candidates)) if may_guess else ""
         path = "" if path in places else path  # Its text has contradicted the guess.
@@ -119,7 +134,22 @@ def choose_line(
     if path not in places:
         return FoundLine(path, frame.line, None)
     numbers = places[path]
-    return FoundLine(path, numbers[0] if len(numbers) == 1 else frame.line, frame.line in numbers)
+    line = numbers[0] if len(numbers) == 1 else frame.line
+    is_in_file = line <= len(texts[path].splitlines())
+    return FoundLine(path, line, frame.line in numbers) if is_in_file else None
+
+
+def _weigh(candidate: Candidate, has_number: bool) -> tuple[int, ...]:
+    """The evidence for a file that has the source line. `has_number` is false if the line has moved there."""
+    rank = candidate.rank
+    return (has_number + rank.is_in_service, rank.shared, rank.is_in_service, rank.fitting)
+
+
+def _choose_best(weights: Mapping[str, tuple[int, ...]]) -> str:
+    """The path with the highest weight. It is empty if several paths have that weight."""
+    highest = max(weights.values())
+    best = [path for path, weight in weights.items() if weight == highest]
+    return best[0] if len(best) == 1 else ""
 
 
 def _find_source(source: str, text: str) -> list[int]:

@@ -22,8 +22,8 @@ from aggregator.issues.code.files import (
     FoundLine,
     choose_line,
     find_candidates,
+    find_directory,
     find_own_frames,
-    has_directory,
 )
 from aggregator.issues.code.owners import LOCATIONS, find_owners
 from aggregator.issues.task import FilingSettings
@@ -54,8 +54,9 @@ def find_provenance(
     tree, service = Tree(), sample.service if sample else ""
     if sample and any(frame.file and frame.line > 0 for frame in frames):
         tree = (yield from _ask_or_none(ReadTree(repository, sample.release))) or tree
+    directory = yield from ask(Compute(partial(find_directory, service, tree.paths)))
     candidates = yield from ask(
-        Compute(lambda: [(frame, find_candidates(frame, service, tree.paths)) for frame in frames])
+        Compute(lambda: [(frame, find_candidates(frame, directory, tree.paths)) for frame in frames])
     )
 
     expressions = _list_files(tree, candidates)
@@ -65,7 +66,7 @@ def find_provenance(
     call = ReadObjects(repository, tuple(dict.fromkeys(expressions)))
     objects: Mapping[str, GitObject] = ((yield from _ask_or_none(call)) if expressions else None) or {}
 
-    lines = yield from ask(Compute(partial(_choose_lines, tree, service, candidates, objects)))
+    lines = yield from ask(Compute(partial(_choose_lines, tree, directory, candidates, objects)))
     found = Provenance()
     if failing := lines[0] if lines else None:
         owners = yield from ask(Compute(partial(_read_owners, objects, failing.path)))
@@ -97,12 +98,12 @@ def _list_files(tree: Tree, candidates: Sequence[tuple[Frame, list[Candidate]]])
 
 def _choose_lines(
     tree: Tree,
-    service: str,
+    directory: str,
     candidates: Sequence[tuple[Frame, list[Candidate]]],
     objects: Mapping[str, GitObject],
 ) -> list[FoundLine | None]:
     # If the service has a directory, a similar path outside it probably belongs to another service.
-    may_guess = not has_directory(service, tree.paths)
+    may_guess = not directory
     lines = list[FoundLine | None]()
     for frame, found in candidates:
         files = {each.path: objects.get(f"{tree.commit}:{each.path}") for each in found}

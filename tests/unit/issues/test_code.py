@@ -7,7 +7,7 @@ from hypothesis import given
 from msgspec.msgpack import encode
 
 from aggregator.cluster.replica import DECISION_BYTES
-from aggregator.issues.code.files import choose_line, find_candidates, find_own_frames, has_directory
+from aggregator.issues.code.files import choose_line, find_candidates, find_directory, find_own_frames
 from aggregator.issues.code.owners import find_owners
 from aggregator.issues.text.provenance_text import describe_changes
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
@@ -21,8 +21,8 @@ URL = "https://github.com/acme/shop"
 
 def find(file, files, service="billing", source="return 1 / 0"):
     frame = Frame("run", "", file, 2, True, source)
-    candidates = find_candidates(frame, service, files)
-    found = choose_line(frame, candidates, files, may_guess=not has_directory(service, files))
+    directory = find_directory(service, files)
+    found = choose_line(frame, find_candidates(frame, directory, files), files, may_guess=not directory)
     return found and tuple(found)
 
 
@@ -61,7 +61,21 @@ def find(file, files, service="billing", source="return 1 / 0"):
             {"billing/db.py": OTHER, "libs/common/db.py": LINE},
             ("libs/common/db.py", 2, True),
         ),
+        # The line at its number goes before the same line elsewhere in a file with a better path.
+        (
+            "/app/views.py",
+            {"app/views.py": MOVED, "billing/views.py": LINE},
+            ("billing/views.py", 2, True),
+        ),
+        ("/app/views.py", {"app/views.py": MOVED, "mail/views.py": LINE}, ("mail/views.py", 2, True)),
+        (
+            "/app/common/db.py",
+            {"billing/db.py": MOVED, "libs/common/db.py": LINE},
+            ("libs/common/db.py", 2, True),
+        ),
         # No link is better than a wrong one.
+        ("/app/tasks.py", {"app/tasks.py": OTHER, "billing/tasks.py": OTHER}, None),
+        ("/app/tasks.py", {"app/tasks.py": "pass\n"}, None),
         ("/app/tasks.py", {"tasks.py": OTHER}, None),
         ("/code/app/main.py", {"services/search/app/main.py": OTHER}, None),
         ("/app/tasks.py", {"mail/tasks.py": LINE, "search/tasks.py": LINE}, None),
@@ -72,6 +86,22 @@ def find(file, files, service="billing", source="return 1 / 0"):
 )
 def test_file_is_found_by_its_service_and_its_source_line(file, files, expected):
     assert find(file, files) == expected
+
+
+@pytest.mark.parametrize(
+    ("service", "directories", "expected"),
+    [
+        ("Orders-API", ["orders", "orders_api"], "ordersapi"),
+        ("orders-service", ["orders", "search"], "orders"),
+        ("orders", ["orders-service", "search-service"], "ordersservice"),
+        ("orders", ["orders-api", "orders-worker"], ""),
+        ("orders-worker", ["orders-api"], ""),
+        ("worker", ["api", "app"], ""),
+        ("", ["api"], ""),
+    ],
+)
+def test_directory_of_a_service_may_differ_in_a_word_for_its_role(service, directories, expected):
+    assert find_directory(service, [f"services/{each}/main.py" for each in directories]) == expected
 
 
 def test_frame_without_source_is_never_linked_to_another_service():

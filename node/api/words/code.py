@@ -1,12 +1,15 @@
 """The failing line of an error and its last changes, as named lines of text."""
 
+from collections.abc import Callable
+
 from node.api.schemas.code import CodeFacts, CommitRow
 
 
-def code_facts(code: CodeFacts) -> list[tuple[str, str]]:
+def code_facts(code: CodeFacts, quote: Callable[[str], str] = str) -> list[tuple[str, str]]:
+    """`quote` is applied to the untrusted text of each commit."""
     facts = [
         ("Source", code.url),
-        *(("Last change", _describe_commit(each)) for each in code.commits),
+        *(("Last change", quote(_describe_commit(each))) for each in code.commits),
         ("Comparison", code.comparison_url),
     ]
     return [(name, text) for name, text in facts if text]

@@ -108,7 +108,7 @@ def error_markdown(detail: Detail, *, sdk_variables: bool = True) -> str:
         ("Muted because", (reason := reason_of(detail.mute)) and exact_span(reason)),
         ("Assignee", ", ".join(map(exact_span, row.assignees))),
         ("Issue", ", ".join(issue.url for issue in row.issues)),
-        *((name, exact_span(text)) for name, text in code_facts(detail.code)),
+        *code_facts(detail.code, exact_span),
     ]
     parts = [
         f"## {exact_span(restore(row.title))}",

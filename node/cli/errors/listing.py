@@ -247,7 +247,7 @@ def detail_text(detail: Detail) -> str:
     else:
         parts = [error_text(row) for row in detail.errors]
     links = [
-        *code_facts(detail.code),
+        *wrap_fields(code_facts(detail.code)),
         *share_texts(detail.shares),
         *series_lines("By hour", detail.hours, "%H:%M"),
         *series_lines("By day", detail.days, "%d %b"),

@@ -111,13 +111,13 @@ def _plan_step(case: Case, issue: Issue, now: float) -> _Step | None:
     # CI failures and scheduled jobs close by their own rules.
     if find_kind(filed.shared, group).has_phases:
         return None
-    # The issue of a muted error is not updated, but its announcement must not stay.
-    is_muted = filed.shared.read(kinds.MUTE, group) or filed.suppressed(group)
-    if is_muted and not old.closes:
+    # A suppressed issue is not updated, but its announcement must not stay.
+    if filed.suppressed(group) and not old.closes:
         return None
+    is_muted = filed.shared.read(kinds.MUTE, group) or filed.suppressed(group)
     last = _find_last(filed, group, old.last)
-    # The error is active, so the ordinary updates keep its first line true.
-    if now - last < DAY and not is_muted:
+    # The error is active, so the ordinary updates replace an announcement, unless the error is muted.
+    if now - last < DAY and not (is_muted and old.closes):
         return None
     # The issue was created today for an error that was already quiet, so its first line is still true.
     if now - issue.created_at < DAY <= issue.created_at - last:

@@ -6,16 +6,19 @@ from aggregator.issues.text.render import IssueStatus, hide_status, replace_stat
 from aggregator.text import long_date, plural
 
 # The machines, services and releases in a first line, whether it is busy or quiet.
-_PLACES = re.compile(r"\d times?\b[^\n]{0,60}? (on [^\n]{1,2000}?), (?:since|at|last on) \d")
+_PLACES = re.compile(
+    r"\d times?\b[^\n]{0,60}? (on [^\n]{1,2000}?)(?:, (?:since|at|last on) \d|\. \*\*This issue|\. \Z)"
+)
 
 
 def with_quiet_line(body: str, status: IssueStatus, *, is_closed: bool = False) -> str:
     """`body` with the first line for this status. The places come from the old line, because counts expire."""
     old = body.partition("<!-- error-aggregator-status ")[0].rpartition("\n")[2].rpartition("-->")[2]
-    places = f" {found[1]}," if (found := _PLACES.search(old)) else ""
+    first, last = long_date(status.first), long_date(status.last)
+    places = f" {found[1]}" if (found := _PLACES.search(old)) else ""
+    since = "" if first == last else f"{',' if places else ''} since {first}"
     line = (
-        f"**Last seen on {long_date(status.last)}.** It occurred at least {plural(status.count, 'time')}"
-        f"{places} since {long_date(status.first)}."
+        f"**Last seen on {last}.** It occurred at least {plural(status.count, 'time')}{places}{since}."
     )
     if status.closes and not is_closed:
         line += (

@@ -26,7 +26,7 @@ from tests.unit.factories import name
 
 HOUR, DAY = 3600, 86_400
 APP = "acme/app"
-QUIET = "**Last seen on 15 January 2027.** It occurred at least 3 times on gpu1, shop 1.0, since 15 January 2027."
+QUIET = "**Last seen on 15 January 2027.** It occurred at least 3 times on gpu1, shop 1.0."
 
 
 @pytest.fixture
@@ -109,6 +109,7 @@ def test_last_time_comes_from_the_counts_and_they_do_not_rewrite_the_line(desk):
     assert "in 24 h" in line_after(desk, 0.9)
     quiet = line_after(desk, 0.2)
     assert quiet.startswith("**Last seen on 16 January 2027.**")
+    assert quiet.endswith(", since 15 January 2027.")
     desk.github.edit(1, issue(desk).body.replace("count=3", "count=0"))
     desk.rule("mute", name(1), None)  # A decision makes the filer look at the error.
     assert line_after(desk, 1) == quiet
@@ -158,6 +159,15 @@ def test_issue_stays_open_and_costs_no_further_request(desk, reason, is_announce
     line_after(desk, 31)
     assert (issue(desk).open, desk.github.calls) == (True, ["ListIssues"])
     assert "stale" not in issue(desk).labels
+
+
+def test_muted_issue_says_when_its_error_has_stopped(desk):
+    desk.rule("mute", name(1), FOREVER)
+    for _ in range(3):
+        desk.see()
+        assert "Last seen" not in line_after(desk, 0.5)
+    assert line_after(desk, 1).startswith("**Muted.** **Last seen on 16 January 2027.** It occurred")
+    assert "will close" not in line_after(desk, 40)
 
 
 def test_comments_and_assignments_of_the_fleet_and_of_apps_do_not_keep_it_open(desk):

@@ -36,6 +36,7 @@ from msgspec.structs import replace
 
 from aggregator import limits
 from aggregator.counts.affected import estimate, users
+from aggregator.counts.day import DAY
 from aggregator.counts.tally import MAX_COUNT, MAX_TIME, OTHER, Total
 from aggregator.issues.bundles import Bundle
 from aggregator.issues.creating.consent import is_fix_label, may_assign
@@ -181,7 +182,8 @@ def summary(bundle: Bundle, status: IssueStatus, repository_url: str = "") -> st
     """
     total, now = bundle.total, status.updated
     often = how_often(status.count, total.at_least)
-    if now - total.last < bundle.lookback:
+    # Old counts expire by whole days, and only while a node runs. So the total may be older than the lookback.
+    if now - total.last < bundle.lookback and now - total.first < bundle.lookback + DAY:
         hours = bundle.lookback / 3600
         often += f" in {hours:.3g} h" if hours < 48 else f" in {hours / 24:.3g} days"
     where = enumerated(count_machines(bundle.machines), bundle.further_machines)

@@ -44,6 +44,13 @@ def test_replacing_the_line_changes_no_other_byte(
     assert replace_status(body, line(new)) == f"{before}\n{line(new)}{after}"
 
 
+def test_count_has_no_period_if_it_includes_older_occurrences():
+    total = msgspec.structs.replace(TOTAL, first=NOW - 139 * 86_400)
+    bundle = msgspec.structs.replace(BUNDLE, total=total, lookback=30 * 86_400)
+    status = IssueStatus(count=4, first=int(total.first), last=TODAY, updated=TODAY)
+    assert line(status, bundle).startswith("**4 times** on")
+
+
 def test_line_shows_the_count_and_the_machines():
     status = IssueStatus(count=104, first=TODAY - 3600, last=TODAY - 60, updated=TODAY)
     text = line(status).partition(" <!--")[0]

@@ -51,7 +51,7 @@ def test_a_canary_on_a_light_node_fails_for_its_one_new_bug(tmp_path_factory):
             ("Not seen", 1),
         ]
         assert name(1)[:11] in groups[2]
-        assert releases(full).stdout.splitlines()[1].split()[:2] == ["shop", "shop@2.5.0"]
+        assert releases(full).stdout.splitlines()[1].split()[:2] == ["shop", "2.5.0"]
         assert not json.loads(releases(full, "--json", "--service", "web", "check", "2.5.0").stdout)[
             "services"
         ]

@@ -247,7 +247,7 @@ def test_heading_has_the_real_message_and_one_tab_says_why_there_is_no_issue(vis
     page.goto("/?state=new&service=router&since=90d")
     assert page.locator(".tabs [aria-current]").text_content() == "No issue"
     assert "threshold" in page.locator("li.row .what").text_content()
-    assert "kept for 30 days" in page.locator(".list").text_content()
+    assert "cover the last 30 days" in page.locator(".list").text_content()
     page.locator("li.row .title").click()
     assert message in page.locator("h1", has_text="no route").text_content()
 

@@ -33,7 +33,7 @@ class Provenance(msgspec.Struct, frozen=True, omit_defaults=True):
     """The filer records these facts when it writes them into an issue, so that every node can show them."""
 
     commit: CommitId = ""  # at which the paths and lines apply
-    path: str = ""  # of the failing line; empty if its file was not found
+    path: str = ""  # This file has the failing line. It is empty if the file was not found.
     line: int = 0
     changes: tuple[LastChange, ...] = ()
     comparison: ReleaseRange | None = None

@@ -45,7 +45,7 @@ class IssuePlan(NamedTuple):
     again: float = 0.0  # these three as in `Outcome`
     announce_as: Reason | None = None
     announce_title: str = ""
-    provenance: Provenance | None = None  # that the remark describes
+    provenance: Provenance | None = None  # The remark describes these facts.
 
     @property
     def is_edit(self) -> bool:

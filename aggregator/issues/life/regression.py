@@ -16,7 +16,7 @@ from aggregator.records.record import ErrorRecord
 from aggregator.state.closing import Closing
 from aggregator.state.provenance import Provenance
 
-_SAMPLES = 3  # Of the samples that the counts name, this many are tried.
+_SAMPLES = 3  # The node tries this many of the samples that the counts name.
 
 
 def explain_return(work: WorkView, plan: IssuePlan, closing: Closing) -> Steps[IssuePlan]:

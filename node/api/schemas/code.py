@@ -14,7 +14,7 @@ class CommitRow(msgspec.Struct, frozen=True, kw_only=True):
     at: str
     pull: int = 0
     pull_url: str = ""
-    release: str = ""  # that brought both the commit and the error; empty if the commit is older
+    release: str = ""  # This release brought the commit and the error. It is empty for an older commit.
 
 
 class CodeFacts(msgspec.Struct, frozen=True, kw_only=True):

@@ -9,7 +9,10 @@ with the name of a spool is removed. Users take turns, a few milliseconds each.
 A scheduled job has one file, which each run replaces. The node renames it before it reads it, so that it never removes
 a newer one.
 
-If a file kills the node twice, the node sets it aside. Therefore it always notes which file it reads.
+A file that crashes the node would do so again at every start. So the node notes which file it is reading, and sets that
+file aside if the reading raises an unexpected exception for the second time. A node that was killed does not know why:
+a busy node spends seconds on a harmless file, during which an operator or the kernel may kill it. So it takes `KILLS`
+kills in a row to set a file aside.
 """
 
 import contextlib
@@ -45,6 +48,7 @@ PAUSE_EVERY = 500  # names of a directory
 LONGEST_BEAT = 60.0  # seconds; a longer pause is kept in full, because the first beat may come at once
 AGAIN = 0.1  # seconds between two looks of a node that stops
 STUCK = 4096  # paths that could not be removed and are left alone; then all are tried again
+KILLS = 5  # A file is set aside after the node has ended this many times while reading it.
 SHARED = stat.S_IWGRP | stat.S_IWOTH
 NEVER = (errno.EACCES, errno.EPERM, errno.ELOOP, errno.ENXIO)  # the file cannot be opened now, nor later
 
@@ -67,7 +71,7 @@ class SpoolReader:
         self._batcher = batcher
         self._turn = trio.Lock()  # one file at a time, else the marker could name the wrong one
         self._users: set[int] = set()  # whose files are being read
-        self._suspect: Path | None = None  # was being read when the node was killed
+        self._deaths: Counter[Path] = Counter()  # how often the node has ended while reading a file
         self._stuck: set[Path] = set()  # could not be removed
         self._problems: dict[str, tuple[int, str]] = {}  # by log event: how many, and the first
 
@@ -185,30 +189,40 @@ class SpoolReader:
     @contextlib.asynccontextmanager
     async def _marked(self, path: Path) -> AsyncGenerator[None]:
         """Name `path` in the marker. The marker stays if the node is killed, or ends because of a bug."""
-        times = 2 if path == self._suspect else 1
-        # in a thread, because a busy disk takes up to half a second for this
-        await trio.to_thread.run_sync(self._marker.write_bytes, b"%d %s" % (times, os.fsencode(path)))
+        await self._write_marker(path, self._deaths[path] + 1)
         try:
             yield
         except (BadSpool, NotStored, StoreError, OSError, trio.Cancelled):
             await self._remove_marker()
             raise
+        except BaseException:
+            if self._deaths[path]:  # Unlike a kill, this exception certainly comes from the reading.
+                with trio.CancelScope(shield=True):
+                    await self._write_marker(path, KILLS)
+            raise
         await self._remove_marker()
+
+    async def _write_marker(self, path: Path, deaths: int) -> None:
+        """Write in a thread, because a busy disk takes up to half a second for this."""
+        await trio.to_thread.run_sync(self._marker.write_bytes, b"%d %s" % (deaths, os.fsencode(path)))
 
     async def _remove_marker(self) -> None:
         with trio.CancelScope(shield=True):
             await trio.to_thread.run_sync(self._marker.unlink)
 
     def _read_marker(self) -> None:
-        """Set a file aside that was being read both times when the node was killed."""
+        """Set the file in the marker aside if the node has ended too often while reading it."""
         try:
-            times, _, name = self._marker.read_bytes().partition(b" ")
+            deaths, _, name = self._marker.read_bytes().partition(b" ")
         except FileNotFoundError:
             return
-        path = Path(os.fsdecode(name))
-        if times != b"2":
-            self._suspect = path
+        if not deaths.isdigit():  # The node was killed while it wrote the marker.
             return
+        path = Path(os.fsdecode(name))
+        if int(deaths) < KILLS:
+            self._deaths[path] = int(deaths)
+            return
+        self._marker.unlink()  # Otherwise the next start would blame a file that was renamed back.
         aside = path.with_suffix(".aside")
         try:
             path.rename(aside)
@@ -217,9 +231,8 @@ class SpoolReader:
             log.error("could not set a spool file aside", place=str(path), reason=error.strerror)
             return
         remedy = f"delete it, or rename it to {path.name} so that the node reads it again"
-        log.error(
-            "spool file set aside", place=str(aside), reason="it crashed the node twice", remedy=remedy
-        )
+        reason = "the node crashed or was killed repeatedly while reading it"
+        log.error("spool file set aside", place=str(aside), reason=reason, remedy=remedy)
 
 
 def find_spools(directories: Sequence[Path]) -> dict[int, list[Path]]:

@@ -305,15 +305,39 @@ async def test_only_the_file_that_crashes_the_node_twice_is_set_aside(
         assert node.counts() == {title(1): 1, title(2): 1, "Error: poison": 1}
 
 
-async def test_a_file_that_was_being_read_when_the_node_was_killed_is_read_again(tmp_path: Path) -> None:
+@pytest.mark.parametrize(("kills", "counts"), [(1, {title(1): 3}), (4, {title(1): 3}), (5, {})])
+async def test_a_file_is_read_again_unless_the_node_was_killed_five_times_while_reading_it(
+    tmp_path, monkeypatch, kills, counts
+):
     path = spool(tmp_path, numbered([error(1)] * 3))
-    (tmp_path / "state").mkdir()
     marker = tmp_path / "state" / "spool-reading"
-    marker.write_text(f"1 {path}")
+    for _ in range(kills):
+        reading = trio.Event()
+
+        async def hang(*_, reading=reading):
+            reading.set()
+            await trio.sleep_forever()
+
+        with monkeypatch.context() as patched:
+            patched.setattr(spools.SpoolReader, "_take_turn", hang)
+            async with ingesting(tmp_path, ingest__spool_interval=0.01):
+                await reading.wait()
+                left_by_a_kill = marker.read_bytes()
+        marker.write_bytes(left_by_a_kill)
     async with ingesting(tmp_path, ingest__spool_interval=0.01) as node:
         await drained(node)
-        assert node.counts() == {title(1): 3}
-        assert not marker.exists()
+        assert node.counts() == counts
+    assert list(path.parent.iterdir()) == ([] if counts else [path.with_suffix(".aside")])
+    assert not marker.exists()
+
+
+async def test_a_marker_that_a_kill_left_empty_is_ignored(tmp_path):
+    spool(tmp_path, numbered([error(1)]))
+    (tmp_path / "state").mkdir()
+    (tmp_path / "state" / "spool-reading").touch()
+    async with ingesting(tmp_path, ingest__spool_interval=0.01) as node:
+        await drained(node)
+        assert node.counts() == {title(1): 1}
 
 
 async def test_slow_disk_does_not_block_the_node_while_it_notes_a_file(

@@ -287,7 +287,7 @@ def open_spool(path: Path, user: int, oldest: float) -> FileIO:
             raise BadSpool(f"it cannot be opened ({error.strerror})") from None
         raise
     try:
-        found = os.fstat(handle)
+        found = _stat_unless_deleted(handle)
         if not stat.S_ISREG(found.st_mode) or found.st_nlink != 1:
             raise BadSpool("it is not a regular file, or it has a second hard link")
         if user_behind(found.st_uid) != user:
@@ -299,7 +299,16 @@ def open_spool(path: Path, user: int, oldest: float) -> FileIO:
         if found.st_ctime < oldest:  # its owner cannot choose this time
             raise BadSpool("it is too old to check whether its errors were already counted")
         fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        _stat_unless_deleted(handle)  # A writer that deletes its file also releases the lock.
     except BaseException:
         os.close(handle)
         raise
     return FileIO(handle)
+
+
+def _stat_unless_deleted(handle: int) -> os.stat_result:
+    """The writer may reuse the name of a deleted file for later records, so the node must not remove that name."""
+    found = os.fstat(handle)
+    if not found.st_nlink:
+        raise FileNotFoundError("its writer has deleted it")
+    return found

@@ -270,6 +270,29 @@ async def test_invalid_entries_are_removed_and_logged(tmp_path: Path) -> None:
     assert +logged == {"spool files not removed": 1, "spool files removed": 31}
 
 
+@pytest.mark.parametrize("step", ["os.fstat", "fcntl.flock"])
+async def test_the_next_spool_of_a_session_survives_if_the_writer_replaces_the_one_being_opened(
+    tmp_path, monkeypatch, step
+):
+    first, second = numbered([error(1), error(2)])
+    path = spool(tmp_path, [first])
+    function = {"os.fstat": os.fstat, "fcntl.flock": fcntl.flock}[step]
+
+    def replace_and_call(handle, *rest):
+        if isinstance(handle, int) and Path(f"/proc/self/fd/{handle}").readlink() == path:
+            monkeypatch.setattr(step, function)
+            path.unlink()
+            spool(tmp_path, [second])
+        return function(handle, *rest)
+
+    monkeypatch.setattr(step, replace_and_call)
+    async with ingesting(tmp_path, ingest__spool_interval=0.01) as node:
+        await drained(node)
+        await drained(node)
+        assert node.counts()[title(2)] == 1
+        assert "spool_files_refused" not in node.ingest.statistics()
+
+
 class NodeKilled(BaseException):
     """Ends the node in the middle of its work."""
 

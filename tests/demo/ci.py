@@ -8,12 +8,11 @@ from ruff import find_ruff_bin
 
 from tests.demo.cast import NODES
 from tests.demo.hub import Hub, Issue
-from tests.demo.process import Broken, wait_until
+from tests.demo.process import CHECKING, Broken, wait_until
 from tests.demo.stage import Stage
 from tests.fleet.workflows import failing, job_log
 
 REPOSITORY = "acme/site"
-CHECKING = 180.0  # seconds that the demo waits for a fix
 FILE, TIDY, UNTIDY = "prices.py", 'PRICES = {"tea": 3}\n', "PRICES = {'tea':3,  'cake':4}\n"
 WORKFLOW = f"""\
 name: CI

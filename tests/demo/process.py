@@ -14,7 +14,9 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
-PATIENCE = 60.0  # seconds until the demo gives up waiting
+# These timeouts only end a demo that hangs. Beside the other tests, a step can take five times as long as alone.
+PATIENCE = 180.0  # seconds until the demo gives up waiting
+CHECKING = 600.0  # seconds that the demo waits for a fix, whose check installs packages twice
 LOOK_AGAIN = 0.02  # seconds between two checks
 LAST_LINES = 8  # of the output, shown with an error
 

@@ -10,12 +10,11 @@ from aggregator.text import plural
 from node import sandbox
 from tests.demo import cast, ci, planted, watch
 from tests.demo.cast import NODES
-from tests.demo.process import Broken, wait_until
+from tests.demo.process import CHECKING, Broken, wait_until
 from tests.demo.stage import SHOP, Stage
 
 HANG = 40.0  # seconds that a broken request hangs; long enough to kill its sender
 REQUIREMENTS = "Flask==3.1.0\n"
-CHECKING = 180.0  # seconds that the demo waits for a check, which installs packages twice
 QUIET_TICKS = 2  # bundles after the last issue; a duplicate would appear in them
 
 

@@ -23,7 +23,7 @@ from tests.needs import needs_sandbox
 pytestmark = pytest.mark.long
 
 ROOT = Path(__file__).parents[2]
-PATIENCE = 480  # seconds until the test ends a demo that hangs
+PATIENCE = 1800  # seconds until the test ends a demo that hangs; each step also has its own timeout
 DEMO = (sys.executable, "-m", "tests.demo")
 EXPECTS_WRONG = """\
 import sys
@@ -85,7 +85,8 @@ def finished(process: subprocess.Popen[str], place: Path) -> Demo:
         out, stderr = process.communicate(timeout=PATIENCE)
     except subprocess.TimeoutExpired:
         process.send_signal(signal.SIGINT)  # the demo then cleans up
-        out, stderr = process.communicate()
+        _, stderr = process.communicate()
+        pytest.fail(f"the demo did not end within {PATIENCE} s:\n{stderr}")
     return Demo(process.returncode, json.loads(out or "{}"), stderr, left_in(place))
 
 

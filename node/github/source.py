@@ -22,7 +22,7 @@ class WireEntry(msgspec.Struct, frozen=True):
 
 
 async def read_tree(session: Session, call: ReadTree) -> Tree:
-    """Two requests, and up to two more for a release."""
+    """Two requests, and up to three more for a release."""
     repository = await session.readable(call.repository)
     now, key = session.clock.elapsed(), (repository.id, call.release)
     if (known := session.trees.get(key)) and now - known[1] < TREE_AGE:

@@ -8,6 +8,7 @@ from aggregator.github import Call
 from aggregator.upgrade.names import serve_old_names
 
 _REF = re.compile(r"[0-9A-Za-z][0-9A-Za-z_.+/\-]{0,100}")
+_PACKAGE = re.compile(f"@?{_REF.pattern}")  # npm's scopes begin with `@`.
 _COMMIT = re.compile(r"[0-9a-f]{7,40}")
 
 
@@ -29,12 +30,16 @@ class ReadTree(Call[Tree], frozen=True):
 
 def list_refs(release: str) -> list[str]:
     """What a release may be called in git. A branch is none of them, because it moves."""
-    version = release.rpartition("@")[2]
+    package, _, version = release.rpartition("@")
     if not _REF.fullmatch(version) or ".." in version:
         return []
     if _COMMIT.fullmatch(version):
         return [version]
-    return [f"tags/{version}", *([f"tags/v{version}"] if version[0].isdigit() else [])]
+    tags = [version, f"v{version}"] if version[0].isdigit() else [version]
+    # A monorepo tags each package separately. There, a tag without the name belongs to something else.
+    if _PACKAGE.fullmatch(package) and ".." not in package:
+        tags.insert(0, release)
+    return [f"tags/{tag}" for tag in tags]
 
 
 def find_path(file: str, paths: Iterable[str]) -> str:

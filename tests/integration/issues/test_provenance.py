@@ -135,6 +135,20 @@ async def test_commit_of_the_new_release_comes_first_and_only_its_pull_request_i
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("package", ["shop@", "@acme/shop@", "shop/v"])
+async def test_tags_of_a_package_in_a_monorepo_go_before_tags_without_its_name(shop, package):
+    await shop.api("git/refs", ref=f"refs/tags/{package}0.9", sha=shop.old)
+    await shop.api("git/refs", ref=f"refs/tags/{package}1.0", sha=shop.new)  # `v1.0` is the old commit.
+    await shop.deploy(f"{package}0.9", 2, -3600)
+    await shop.deploy(f"{package}1.0", 1, 0)
+    body = (await shop.world.issues())[-1]["body"]
+    assert f"/blob/{shop.new}/shop/cart.py#L2" in body
+    assert f"/compare/{shop.old}...{shop.new})" in body
+    assert "part of release" in list_changes(body)[0]
+    assert not re.search(r"(?<![\w`])@acme", body)
+
+
+@pytest.mark.long
 @pytest.mark.parametrize("other", ["1.1", "0.9", "1.2"])
 async def test_no_comparison_without_an_earlier_release_that_git_knows(shop, other):
     await shop.deploy(other, 2, -3600)

@@ -12,8 +12,10 @@ from aggregator.issues.life.quiet import PER_HOUR
 from aggregator.issues.life.returns import find_progress
 from aggregator.issues.task import Caps
 from aggregator.issues.triage.orders import FOREVER
+from aggregator.patterns.members import record_pattern
 from aggregator.reason import Reason
-from aggregator.state import kinds
+from aggregator.state import kinds, merge_subject
+from aggregator.state.patterns import Pattern
 from aggregator.state.provenance import Provenance
 from aggregator.state.pull import PullRecord
 from aggregator.state.rules import Rule
@@ -220,6 +222,48 @@ def test_new_issue_of_an_error_that_was_already_quiet_is_left_alone_for_a_day():
     assert first.startswith("**3 times** on")
     assert line_after(desk, 0.9) == first
     assert line_after(desk, 0.2).startswith("**Last seen on")
+
+
+def test_issue_of_an_outage_closes_and_only_the_next_outage_reopens_it():
+    desk = Desk(github())
+
+    def strike(numbers, count=3):
+        for number in numbers:
+            desk.see(number, count, cause="db" * 8)
+        line_after(desk, 0)
+
+    strike(range(6))
+    assert line_after(desk, 1.1).startswith("**Last seen on")
+    close(desk)
+    assert (issue(desk).open, issue(desk).labels[-1]) == (False, "stale")
+    desk.world.now += DAY
+    strike([0], count=1)
+    assert not issue(desk).open
+    desk.world.now += 2 * HOUR
+    strike(range(6))
+    assert (issue(desk).open, len(desk.github.issues)) == (True, 1)
+    assert "in 24 h" in line_after(desk, 0)
+    assert "stale" not in issue(desk).labels
+
+
+@pytest.mark.parametrize("is_pattern", [False, True])
+def test_issue_of_merged_errors_stays_open_until_all_are_quiet_and_each_reopens_it(desk, is_pattern):
+    desk.see(2)
+    desk.tick()
+    if is_pattern:
+        pattern = Pattern("declined for user *", "Error: declined for user *", values=("ann", "bo"))
+        desk.known.shared.put_decision(record_pattern(pattern))
+        desk.rule("merge", merge_subject(pattern.name, name(1)), True)
+    desk.rule("merge", merge_subject(name(1), name(2)), True)
+    for _ in range(40):
+        desk.see(2, count=1)
+        assert "Last seen" not in line_after(desk, 0.99)
+    close(desk)
+    assert desk.github.open_issues() == []
+    desk.world.now += DAY
+    desk.see(2, count=1)
+    assert "in 24 h" in line_after(desk, 0)
+    assert [each.number for each in desk.github.open_issues()] == [1]
 
 
 def test_setting_changes_the_days(desk):

@@ -222,7 +222,6 @@ class SpoolReader:
         if int(deaths) < KILLS:
             self._deaths[path] = int(deaths)
             return
-        self._marker.unlink()  # Otherwise the next start would blame a file that was renamed back.
         aside = path.with_suffix(".aside")
         try:
             path.rename(aside)
@@ -230,6 +229,7 @@ class SpoolReader:
             self._stuck.add(path)
             log.error("could not set a spool file aside", place=str(path), reason=error.strerror)
             return
+        self._marker.unlink()  # Otherwise the next start would blame a file that was renamed back.
         remedy = f"delete it, or rename it to {path.name} so that the node reads it again"
         reason = "the node crashed or was killed repeatedly while reading it"
         log.error("spool file set aside", place=str(aside), reason=reason, remedy=remedy)

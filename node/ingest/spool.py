@@ -10,9 +10,9 @@ A scheduled job has one file, which each run replaces. The node renames it befor
 a newer one.
 
 A file that crashes the node would do so again at every start. So the node notes which file it is reading, and sets that
-file aside if the reading raises an unexpected exception for the second time. A node that was killed does not know why:
-a busy node spends seconds on a harmless file, during which an operator or the kernel may kill it. So it takes `KILLS`
-kills in a row to set a file aside.
+file aside if the reading raises an unexpected exception for the second time. A kill proves less than an exception,
+because an operator or the kernel may kill a busy node while it reads a harmless file. So the node sets a file aside
+only after `KILLS` kills in a row.
 """
 
 import contextlib

@@ -33,7 +33,7 @@ class Remark(NamedTuple):
 
 
 class IssuePlan(NamedTuple):
-    """What should happen to an issue, and why. None leaves that part as it is."""
+    """The planned changes to an issue, with their reason. A field that is None leaves its part unchanged."""
 
     reason: Reason
     open: bool | None = None
@@ -69,7 +69,7 @@ class IssueKind(Protocol):
     # What does it say?
 
     def total_without_counts(self) -> Total | None:
-        """What is left to say when all counts have expired."""
+        """Return the total that the issue shows after all counts have expired."""
         ...
 
     def collect(self, bundle: Bundle, known: Knowledge, counts: ServiceFilter) -> Slowly[Bundle]:

@@ -22,21 +22,21 @@ class Tree(NamedTuple):
 
 
 class ReadTree(Call[Tree], frozen=True):
-    """The files of the default branch, some minutes ago. Of a huge repository, GitHub lists only a part."""
+    """Read the files of the default branch. The list may be some minutes old, or partial for a huge repository."""
 
     repository: str
     release: str = ""  # if it is a commit or a tag, the files of that
 
 
 def list_refs(release: str) -> list[str]:
-    """What a release may be called in git. A branch is none of them, because it moves."""
+    """List the commit or the tags that a release may name. Branches are left out, because they move."""
     package, _, version = release.rpartition("@")
     if not _REF.fullmatch(version) or ".." in version:
         return []
     if _COMMIT.fullmatch(version):
         return [version]
     tags = [version, f"v{version}"] if version[0].isdigit() else [version]
-    # A monorepo tags each package separately. There, a tag without the name belongs to something else.
+    # A monorepo tags each package separately. Its tags without a package name may belong to another package.
     if _PACKAGE.fullmatch(package) and ".." not in package:
         tags.insert(0, release)
     return [f"tags/{tag}" for tag in tags]

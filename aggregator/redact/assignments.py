@@ -11,7 +11,7 @@ In doubt the value is hidden. But a plain word stays after an everyday word such
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from functools import lru_cache
 from itertools import chain
 
@@ -70,6 +70,12 @@ def is_secret_variable(name: str) -> bool:
     """Whether an environment variable may never leave the process. In doubt it is one: nobody misses a variable."""
     lowered = _STRICT().sub("", name.lower())
     return any(word in lowered for word in (*WORDS, "aggregator_notify")) or is_secret_name(name)
+
+
+def is_secret_entry(fields: Mapping[str, object]) -> bool:
+    """Whether a map is like `{"name": "DB_PASSWORD", "value": …}`. Its value is hidden only if it follows the name."""
+    names = (fields.get(field) for field in ("name", "Name", "key", "Key", "ParameterKey"))
+    return any(isinstance(name, str) and is_secret_name(name[:200]) for name in names)
 
 
 def is_quantity(name: str) -> bool:
@@ -225,12 +231,18 @@ _QUANTITIES = set(
     timeout version index rate usage
     """.split()  # noqa: SIM905
 )
+_SOURCE_FILE = lazy_pattern(
+    r"\w\.(?:pyi?|[cm]?[jt]sx?|vue|svelte|go|rs|rb|php|java|kt|scala|swift|cs|c|cc|cpp|h|hpp|exs?|lua|sh|ya?ml):\Z"
+)
+_POSITION = lazy_pattern(r"\d{1,5}(?::\d{1,7})?(?::in|\)?[:.]?)")  # Ruby writes `tokens.rb:2:in 'read'`.
 _AFTER_FLAG = lazy_pattern(
     r"\A(?i:(?:to|or|and|is|for|with|in|on|option|flag|argument|if|was|when|must|has|requires?|instead|not|from|as|a|an|the)[.,]?)\Z"
 )
 
 
-def hide_assigned(text: str, keep_complaints: bool = True) -> Slowly[str]:
+def hide_assigned(
+    text: str, keep_complaints: bool = True, keep_line_numbers: bool = False
+) -> Slowly[str]:
     """`text` without the values of secret names."""
     # All read the original text, because one may hide a name that another needs.
     spans = yield from _find_assigned(text)
@@ -242,7 +254,8 @@ def hide_assigned(text: str, keep_complaints: bool = True) -> Slowly[str]:
     parts: list[str] = []
     end = 0
     for start, stop in sorted(spans):
-        if keep_complaints and explains(text, start, stop):
+        is_kept = keep_line_numbers and _is_line_number(text, start, stop)
+        if is_kept or (keep_complaints and explains(text, start, stop)):
             yield
             continue
         if start >= end:
@@ -256,6 +269,12 @@ def hide_assigned(text: str, keep_complaints: bool = True) -> Slowly[str]:
     if '">' in text:
         text = _PROPERTY().sub(_replace_after_name, text)
     return _XML().sub(_replace_element, text) if "</" in text else text
+
+
+def _is_line_number(text: str, start: int, end: int) -> bool:
+    """Whether the supposed secret is a position in a source file with a secret name, as in `tokens.py:2`."""
+    is_position = _POSITION().fullmatch(text, start, end)
+    return bool(is_position and _SOURCE_FILE().search(text, max(0, start - 8), start))
 
 
 def _find_assigned(text: str) -> Slowly[list[Span]]:

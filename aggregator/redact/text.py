@@ -47,10 +47,20 @@ def redact_for_signature(text: str) -> str:
 
 def redact_public(text: str) -> str:
     """`text` for readers outside the fleet: without its secrets and personal data."""
-    return hide_personal(redact_text(text))
+    return hide_personal(redact_output(text))
 
 
-def redact_text_in_steps(text: str, keep_complaints: bool = True) -> Slowly[str]:
+def redact_output(text: str) -> str:
+    """`redact_text`, except that `tokens.py:2` keeps its line number.
+
+    Use it only for text that names no error, because a line number may change how a stack trace is read.
+    """
+    return text if is_plain(text) else finish(redact_text_in_steps(text, keep_line_numbers=True))
+
+
+def redact_text_in_steps(
+    text: str, keep_complaints: bool = True, keep_line_numbers: bool = False
+) -> Slowly[str]:
     if is_plain(text):
         return text
     if "\x1b" in text:  # loggers put colours between a name and its value
@@ -69,7 +79,7 @@ def redact_text_in_steps(text: str, keep_complaints: bool = True) -> Slowly[str]
         text = hide_shapes(text, shapes)
         yield
         if named:
-            text = yield from hide_assigned(text, keep_complaints)
+            text = yield from hide_assigned(text, keep_complaints, keep_line_numbers)
         if shows_command:
             text = hide_in_lists(text)
             yield

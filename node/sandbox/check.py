@@ -34,7 +34,7 @@ from aggregator.pulls.fix import (
     is_about_packages,
 )
 from aggregator.pulls.fixers.engine import ENGINE
-from aggregator.redact import REDACTED, redact_lines, redact_value
+from aggregator.redact import REDACTED, hide_multiline, redact_output, redact_value
 from aggregator.upgrade.names import serve_old_names
 from node.sandbox.connection import MAX_ANSWER, MIB, Connection, is_safe
 from node.sandbox.connection import read_answer as read_answer
@@ -239,7 +239,8 @@ def private(checked: Checked, environment: Mapping[str, str]) -> Checked:
 
 def redact(text: str, environment: Mapping[str, str]) -> str:
     """The end of `text`, without secrets."""
-    return "\n".join(redact_lines(hide(text, environment).splitlines()))[-OUTPUT_CHARS:]
+    lines = hide_multiline(hide(text, environment).splitlines())
+    return "\n".join(map(redact_output, lines))[-OUTPUT_CHARS:]
 
 
 def hide(text: str, environment: Mapping[str, str]) -> str:

@@ -7,13 +7,13 @@ source lines, redaction and encoding, happens later in the sender thread.
 from __future__ import annotations
 
 import os
-import reprlib
 import sys
 import threading
 from types import FunctionType, ModuleType
 
 from aggregator import limits
 from aggregator.client.own_code import FOLDERS, is_installed_own
+from aggregator.client.short_repr import ShortRepr
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -104,7 +104,7 @@ class ExceptionSnapshot:
             module = frame.f_globals.get("__name__")
             variables = NO_VARIABLES
             if node in chosen:
-                variables = _show_variables(frame)
+                variables = _show_variables(frame, node.tb_lineno)
                 self.chars += sum(map(len, variables.values()))
             self.frames.append((frame.f_code, node.tb_lineno, module, variables))
 
@@ -118,12 +118,11 @@ def _choose_frames(nodes: list[TracebackType]) -> list[TracebackType]:
 
 def read_variables(frame: FrameType) -> dict[str, str]:
     """The local variables of a function of the program. The texts are longer than what is sent, like messages."""
-    return {} if is_library(frame.f_code.co_filename) else _show_variables(frame)
+    return {} if is_library(frame.f_code.co_filename) else _show_variables(frame, frame.f_lineno)
 
 
-def _show_variables(frame: FrameType) -> dict[str, str]:
-    show = reprlib.Repr()
-    show.maxstring = show.maxother = show.maxlong = VARIABLE_CHARS
+def _show_variables(frame: FrameType, line: int) -> dict[str, str]:
+    show = ShortRepr(frame, line, VARIABLE_CHARS)
     variables: dict[str, str] = {}
     for name, value in list(frame.f_locals.items()):
         if name.startswith("__") or isinstance(value, (ModuleType, FunctionType, type)):

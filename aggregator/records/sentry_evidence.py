@@ -12,6 +12,7 @@ from aggregator.records.fields import Map, as_list, as_long_text, as_map, as_tex
 from aggregator.records.record import MESSAGE, ErrorRecord, Frame
 from aggregator.records.sentry_message import read_message
 from aggregator.redact import hide_queries
+from aggregator.redact.assignments import is_secret_entry
 
 VARIABLES = 10  # of a frame; SDKs send no more
 VARIABLE_CHARS = 200
@@ -22,6 +23,7 @@ PACKAGES = 20
 BROWSERS = {"Edg": "Edge", "OPR": "Opera", "Firefox": "Firefox", "Chrome": "Chrome", "Version": "Safari"}
 
 _BROWSER = re.compile(rf"({'|'.join(BROWSERS)})/(\d{{1,4}})")
+_WORD = re.compile(r"[\w-]+")
 _NODE_PACKAGE = re.compile(r"node_modules/((?:@[\w.\-]{1,100}+/)?[\w.\-]{1,100}+)")
 
 
@@ -45,24 +47,32 @@ def add_variables(frames: list[Frame], sent: list[Map], is_python: bool) -> None
     own = [at for at in functions if sent[at].get("in_app") is True]
     for at in own or functions[-INNERMOST:]:
         variables = islice(as_map(sent[at].get("vars")).items(), VARIABLES)
+        used = frozenset(_WORD.findall(frames[at].source))
         shown = {
-            as_text(name): as_long_text(_show(value, is_python), VARIABLE_CHARS)
+            as_text(name): as_long_text(_show(value, is_python, used), VARIABLE_CHARS)
             for name, value in variables
         }
         frames[at] = replace(frames[at], variables=shown)
 
 
-def _show(value: Any, is_python: bool, depth: int = DEPTH) -> str:
-    """Python's SDK keeps lists and maps, and sends the `repr` of each item. JSON would quote those again."""
+def _show(value: Any, is_python: bool, used: frozenset[str], depth: int = DEPTH) -> str:
+    """Python's SDK keeps lists and maps, and sends the `repr` of each item. JSON would quote those again.
+
+    `used` has the words of the failing line. Those keys come first, so that they remain when the text is shortened.
+    """
     if isinstance(value, str):
         return value
     fields, items = as_map(value), as_list(value)
+    if not is_secret_entry(fields):
+        fields = {key: fields[key] for key in sorted(used) if key in fields} | fields
     is_python = is_python or any(as_text(each).startswith("'") for each in items[:1])
     if not is_python or not (fields or items):
-        return msgspec.json.encode(value).decode()
+        return msgspec.json.encode(fields or value).decode()
     most = ITEMS if depth else 0
-    parts = [f"{name!r}: {_show(each, True, depth - 1)}" for name, each in islice(fields.items(), most)]
-    parts += [_show(each, True, depth - 1) for each in items[:most]]
+    parts = [
+        f"{name!r}: {_show(each, True, used, depth - 1)}" for name, each in islice(fields.items(), most)
+    ]
+    parts += [_show(each, True, used, depth - 1) for each in items[:most]]
     text = ", ".join([*parts, "…"] if len(value) > most else parts)
     return f"{{{text}}}" if fields else f"[{text}]"
 

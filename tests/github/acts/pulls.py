@@ -107,10 +107,12 @@ async def follow(world: World, repository: Repository, actor: User, now: float, 
             pull.head_sha = change.new
             moved(world, issue, actor, now)
         elif pull.base == branch and change.new is not None:
-            pull.base_sha = change.new
             pull.forget_mergeable()
             if await repository.git.is_ancestor(pull.head_sha, change.new):
+                # GitHub keeps the old base, so a merged pull request still lists its commits and files.
                 merged(world, issue, actor, now, change.new)
+            else:
+                pull.base_sha = change.new
 
 
 def moved(world: World, issue: Issue, actor: User, now: float) -> None:

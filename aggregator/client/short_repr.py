@@ -6,8 +6,6 @@ import functools
 import reprlib
 from itertools import islice
 
-from aggregator.redact.assignments import is_secret_entry
-
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from types import CodeType, FrameType
@@ -34,6 +32,8 @@ class ShortRepr(reprlib.Repr):
         return list(dict.fromkeys(each for each in values if type(each) in _KEY_TYPES))
 
     def repr_dict(self, x: dict[Any, Any], level: int) -> str:
+        from aggregator.redact.assignments import is_secret_entry  # It would slow down every start.
+
         if self._operands is None:
             self._operands = self._find_operands()
         used = [key for key in self._operands if key in x][:_MOST_USED_KEYS]

@@ -94,6 +94,9 @@ class Reported(msgspec.Struct, frozen=True):
     tests: tuple[str, ...] = ()  # as the log of CI names them
     crashes: tuple[Crash, ...] = ()  # the raised one first, then its causes
     from_ci: bool = False
+    # The repository's files in the stack trace, the innermost first, each with its line. A line that has moved is 0.
+    places: tuple[tuple[str, int], ...] = ()
+    commit: str = ""  # on which CI failed
 
 
 class Fix(msgspec.Struct, frozen=True, kw_only=True):
@@ -137,6 +140,19 @@ class Comparison(msgspec.Struct, frozen=True):
     rewritten: tuple[str, ...] = ()  # passed before, and now pass only because the change edits them
 
 
+class Proof(msgspec.Struct, frozen=True):
+    """The failure that an engine's change repairs."""
+
+    sentence: (
+        str  # Markdown, such as "Without the change, `test_empty` fails with the reported `KeyError`."
+    )
+    failure: str  # the message of that test, or else the part of the output that shows the error
+    test: str = ""  # the test that the sentence names
+    passed: int = (
+        0  # the number of tests that pass with the change; 0 for a runner whose results we cannot read
+    )
+
+
 class Checked(msgspec.Struct, frozen=True):
     """The result of a check."""
 
@@ -163,6 +179,7 @@ class Checked(msgspec.Struct, frozen=True):
     tests_run: int = 0  # on the unchanged files, without skipped ones
     doubts: tuple[str, ...] = ()  # reasons for an approval besides those in `comparison`, as Markdown
     never_run: tuple[str, ...] = ()  # paths of the changed tests, if no check runs them
+    proof: Proof | None = None  # of an engine's fix that passed its check
 
 
 def hash_blob(content: bytes) -> str:

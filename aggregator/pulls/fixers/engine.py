@@ -5,7 +5,7 @@ It has to write a test too. The test must fail without the rest of the change, s
 
 import json
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple, cast
 
 from aggregator.ci.logs.facts import read_facts
@@ -13,17 +13,19 @@ from aggregator.ci.logs.record import failed_job_of, key_line_of
 from aggregator.commands import Command, show
 from aggregator.github import Issue
 from aggregator.issues.text.render import LOG_LINES
+from aggregator.pulls.agent.guides import describe_guides
 from aggregator.pulls.checks.comparison import TEST_PATH
 from aggregator.pulls.checks.crash import list_crashes
 from aggregator.pulls.failed_job import describe_job, find_program_errors
-from aggregator.pulls.fix import Fix, Reported
-from aggregator.records.record import ErrorRecord
+from aggregator.pulls.fix import Fix, Reported, find_files
+from aggregator.records.record import ErrorRecord, Frame
 from aggregator.records.traceback_text import request_and_task
 from aggregator.redact import REDACTED, redact_strictly
 from aggregator.signature import sign
 from aggregator.text import truncate
 
 ENGINE = "engine"  # in place of the name of a fixer
+UNREVIEWED = "A coding agent or a script wrote this change, and no person has reviewed it."
 _TASK = """\
 # Repair an error
 
@@ -37,8 +39,17 @@ Its dependencies are installed, unless this error prevents it.
 3. Add a test that fails without your change, unless a test already fails with this error.
    If the error has a stack trace, the test must fail on the old code with the same type and message.
    So call the code that crashed, and import nothing into that test's file that only your change adds.
+   The test must assert the right result. A test that only shows that nothing crashes is not enough.
    This command runs the tests: {test}
-4. Explain the cause and your change in two sentences. Write them to the file `$TMPDIR/explanation`.
+4. Write the file `$TMPDIR/explanation` for the person who reviews the pull request, with these lines:
+
+   Title: the change in the imperative, as the subject of a commit, in at most 70 characters
+   Cause: one or two sentences on why the error occurs
+   Change: one or two sentences on what the code does now
+
+   Only if your change leaves a part of the bug unrepaired, add a fourth line. The issue then stays open.
+
+   Partial: what remains to be done
 
 Every file that you change or add here becomes part of a pull request. Keep other files in `$TMPDIR`.
 Do not skip, weaken or remove a test.
@@ -62,6 +73,7 @@ _RUNS = "This command runs the tests: "
 _RED = "\nThese tests fail before your change. Leave them alone unless this error is their cause:\n\n```json\n{}\n```\n"
 _NAMES = 20  # of red tests in the task, and of lines of an issue that may be its error
 _SHORTEST, _LONGEST = 12, 80  # characters by which an error is recognised
+_COMMIT = re.compile(r"[0-9a-f]{7,64}")
 _EXCEPTION = re.compile(r"\b\w{0,60}(?:Error|Exception): [^`\r\n]+")
 
 
@@ -74,30 +86,37 @@ class Evidence(NamedTuple):
 
 
 def engine_fix(
-    command: Command, test: Command, record: ErrorRecord | Evidence, quoted: Iterable[ErrorRecord] = ()
+    command: Command,
+    test: Command,
+    record: ErrorRecord | Evidence,
+    quoted: Iterable[ErrorRecord] = (),
+    files: Mapping[str, str] | None = None,
 ) -> Fix:
     """A fix that `command` will make. It gets the path of a description of the error as its last argument.
 
     `test` runs the tests of the project. `quoted`: the errors in the issue, which count if there is no record.
+    `files` has the texts of the repository. `adopt_explanation` replaces the title when the change is known.
     """
     evidence = record if isinstance(record, Evidence) else Evidence(record)
     title = f"Fix {sign(evidence.record).title}" if evidence.record else ""
     if not title and evidence.issue:
         title = f"Fix: {evidence.issue.title}"
+    reported = _find_signs(evidence, quoted, files or {})
     return Fix(
         fixer=ENGINE,
         title=redact_strictly(title),
-        reason="A coding agent or a script wrote this change, and no person has reviewed it.",
+        reason=UNREVIEWED,
         edit=(("sh", "-ec", _RUN_ENGINE, "sh", *command),),
-        task=describe(record, test),
+        task=describe(record, test)
+        + describe_guides(files or (), (path for path, _ in reported.places)),
         check=(test,),
         tests=TEST_PATH.pattern,
-        reported=_find_signs(evidence, quoted),
+        reported=reported,
         network=True,
     )
 
 
-def _find_signs(evidence: Evidence, errors: Iterable[ErrorRecord]) -> Reported:
+def _find_signs(evidence: Evidence, errors: Iterable[ErrorRecord], files: Mapping[str, str]) -> Reported:
     record, issue, _ = evidence
     job = failed_job_of(record) if record else None
     lines = list[str]()
@@ -112,12 +131,32 @@ def _find_signs(evidence: Evidence, errors: Iterable[ErrorRecord]) -> Reported:
         ]
     elif issue:
         lines = _EXCEPTION.findall(f"{issue.title}\n{issue.body}")
+    errors = list(errors)
     return Reported(
         lines=tuple(line[:_LONGEST] for line in lines[:_NAMES]),
         tests=job.tests if job else (),
         crashes=list_crashes(errors)[:_NAMES],
         from_ci=job is not None,
+        places=_find_places(errors, files),
+        commit=job.commit if job and _COMMIT.fullmatch(job.commit) else "",
     )
+
+
+def _find_places(errors: Iterable[ErrorRecord], files: Mapping[str, str]) -> tuple[tuple[str, int], ...]:
+    """The value of `Reported.places`."""
+    frames = [
+        frame for error in errors for each in error.exceptions for frame in each.frames[::-1][:_FRAMES]
+    ]
+    paths = find_files((frame.file for frame in frames), files)
+    found = [(path, frame) for path, frame in zip(paths, frames, strict=True) if path][:_NAMES]
+
+    def confirm_line(path: str, frame: Frame) -> int:
+        lines = files[path].split("\n")
+        text = lines[frame.line - 1].strip() if 0 < frame.line <= len(lines) else ""
+        # The source of a frame may be missing, or have all lines of its statement.
+        return frame.line if text and (not frame.source or text[:_LONGEST] in frame.source) else 0
+
+    return tuple(dict.fromkeys((path, confirm_line(path, frame)) for path, frame in found))
 
 
 def complete_task(fix: Fix, check: Sequence[Command], red: Sequence[str]) -> str:
@@ -148,15 +187,17 @@ def _describe_record(record: ErrorRecord) -> dict[str, Any]:
                 f"{frame.file}:{frame.line} in {frame.function}: {frame.source}"
                 for frame in exception.frames[-_FRAMES:]
             ],
-            "variables": exception.frames[-1].variables if exception.frames else {},
+            "variables": next((each.variables for each in exception.frames[::-1] if each.variables), {}),
         }
         for index, exception in enumerate(record.exceptions)
     ]
+    command = record.context.get("command")  # `select_public` has removed it unless the issue shows it.
     error: dict[str, Any] = {
         "type": record.type_name,
         "message": record.message,
         **({"release": record.release} if record.release else {}),
         **request_and_task(record),
+        **({"command": command} if isinstance(command, str) and command else {}),
         "exceptions": exceptions,
         "logs": "\n".join(record.logs[-LOG_LINES:])[-_LOG_CHARS:].splitlines(),
     }

@@ -1,6 +1,8 @@
 """The task that an engine gets."""
 
-from aggregator.pulls.fixers.engine import describe
+import json
+
+from aggregator.pulls.fixers.engine import describe, engine_fix
 from aggregator.records.record import ErrorRecord, ExceptionInfo, Frame
 
 RECORD = ErrorRecord(
@@ -39,3 +41,48 @@ def test_engine_does_not_see_a_generated_password() -> None:
     secret = "ZqvTxmKp9Lw2xRbj"
     record = ErrorRecord(message=f"Duplicate entry {secret}", logs=[f"row: {secret}"])
     assert secret not in describe(record, RUN_TESTS)
+
+
+def test_task_has_line_numbers_the_command_and_the_innermost_variables():
+    frames = [Frame(file="tokens.py", line=2, variables={"text": "'3'"}), Frame(file="json.py", line=9)]
+    record = ErrorRecord(
+        message="bad",
+        exceptions=[ExceptionInfo("E", frames=frames)],
+        context={"command": "python till.py 3"},
+    )
+    task = describe(record, RUN_TESTS)
+    for expected in ("tokens.py:2 in", '"command": "python till.py 3"', '''"text": "'3'"'''):
+        assert expected in task
+
+
+def test_task_names_the_guides_that_apply_to_the_failing_file():
+    guides = [
+        "AGENTS.md",
+        "Contributing.rst",
+        ".claude/CLAUDE.md",
+        ".github/CONTRIBUTING.md",
+        "shop/AGENTS.md",
+    ]
+    others = [
+        "shop/mean.py",
+        "README.md",
+        "web/AGENTS.md",
+        "vendor/x/CONTRIBUTING.md",
+        "docs/contributing.png",
+    ]
+    task = engine_fix(("true",), RUN_TESTS, RECORD, files=dict.fromkeys(others + guides, "")).task
+    assert f"read these files: {json.dumps(guides)[1:-1]}.\n" in task
+    assert "rules" not in engine_fix(("true",), RUN_TESTS, RECORD, files=dict.fromkeys(others, "")).task
+
+
+def test_line_that_has_moved_since_the_error_is_not_blamed():
+    frame = Frame(file="/srv/mean.py", line=2, source="return total / count")
+    record = ErrorRecord(message="bad", exceptions=[ExceptionInfo("E", frames=[frame])])
+    for text, line in (
+        ("def mean():\n    return total / count\n", 2),
+        ("import os\ndef mean():\n", 0),
+        ("", 0),
+    ):
+        assert engine_fix(("true",), RUN_TESTS, record, files={"mean.py": text}).reported.places == (
+            ("mean.py", line),
+        )

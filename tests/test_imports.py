@@ -75,7 +75,7 @@ PURE = {
     "difflib", "ruamel.yaml",
     "datetime", "enum", "fnmatch", "functools", "hashlib", "heapq", "hmac", "itertools", "json", "math", "msgspec",
     "re", "regex", "shlex", "statistics", "tomllib", "types", "typing", "unicodedata", "urllib.parse", "zlib",
-    "codeowners", "cronsim", "packaging", "zoneinfo",
+    "codeowners", "cronsim", "packaging", "textwrap", "zoneinfo",
 }  # fmt: skip
 CLIENT_USES = {
     "aggregator.client",

@@ -95,6 +95,7 @@ MOVED: dict[str, list[str]] = {
     "pulls.diff": ["pulls.files.diff"],
     "pulls.figures": ["pulls.causes.figures"],
     "pulls.fix": ["commands"],
+    "pulls.proposing.proposal": ["pulls.proposing.description"],
     "pulls.fixers.code_style": ["pulls.fixers.ci.code_style"],
     "pulls.fixers.distributions": ["pulls.fixers.python.distributions"],
     "pulls.fixers.import_names": ["pulls.fixers.python.import_names"],

@@ -25,6 +25,7 @@ SECONDS = 18 * 60  # the sandbox must have time left for two runs of the tests
 COMMAND_SECONDS = 300
 GRACE = 30  # seconds after the end, for an answer that is on its way
 SHORTEST_KEY = 8  # characters; a shorter one is a placeholder
+EXPLANATION_CHARS = 3_500  # The node cuts a longer file, which would lose the line that names the model.
 TRIAL = "Call the tool `bash` with the command `echo ready`."
 HOSTS = {"anthropic": "api.anthropic.com", "openai": "api.openai.com"}
 REMEDIES = {  # by the status of the answer
@@ -159,7 +160,8 @@ def write_results(meter: Meter, author: str, is_finished: bool) -> None:
     if text or is_finished:
         price = f"{'' if meter.is_exact else 'at least '}${meter.dollars:.2f}"
         price = price if meter.is_exact or meter.dollars else "price unknown"
-        explanation.write_text(f"{text} ({author}, {price})", errors="replace")
+        text = f"{text[:EXPLANATION_CHARS]}\nModel: {author}, {price}"
+        explanation.write_text(text.lstrip(), errors="replace")
 
 
 def find_cost(response, model: Model) -> float | None:

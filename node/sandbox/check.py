@@ -30,6 +30,7 @@ from aggregator.pulls.fix import (
     Comparison,
     Fix,
     NoFix,
+    Proof,
     hash_blob,
     is_about_packages,
 )
@@ -224,6 +225,7 @@ def private(checked: Checked, environment: Mapping[str, str]) -> Checked:
         checked,
         comparison=checked.comparison
         and Comparison(*map(clean, msgspec.structs.astuple(checked.comparison))),
+        proof=checked.proof and _hide_in_proof(checked.proof, environment),
         left_out=clean(checked.left_out),
         never_run=clean(checked.never_run),
         doubts=clean(checked.doubts),
@@ -235,6 +237,11 @@ def private(checked: Checked, environment: Mapping[str, str]) -> Checked:
         output_before=redact(checked.output_before, environment),
         explanation=redact(checked.explanation, environment),
     )
+
+
+def _hide_in_proof(proof: Proof, environment: Mapping[str, str]) -> Proof:
+    sentence, test = hide(proof.sentence, environment), hide(proof.test, environment)
+    return replace(proof, sentence=sentence, test=test, failure=redact(proof.failure, environment))
 
 
 def redact(text: str, environment: Mapping[str, str]) -> str:

@@ -2,7 +2,7 @@
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from typing import Literal, NamedTuple
 
 import msgspec
@@ -21,6 +21,7 @@ _PROBLEM = re.compile(r"(?i)error|not found|no such|no module|cannot|could not|m
 _NOISE = re.compile(r"complete log of this run|^note:|^hint:|^make.*Error \d|^npm (?:error|ERR!)$")
 _FAILED = re.compile(r"\bFAIL|\bnot ok\b|✖")
 _SAYS_NOTHING = re.compile(r"(?i)(?:error|\W)*")
+_REPEAT = re.compile(r" \(\d+\)$")
 _VARYING = re.compile(r"(?<![\w./-])[\w./-]*/|0x[\da-f]+|\d+|\s+")  # folders, numbers and spaces
 
 
@@ -57,6 +58,12 @@ class CheckRun(msgspec.Struct, frozen=True):
 
 def is_test(path: str, text: str) -> bool:
     return bool(TEST_PATH.search(path) and _TEST_CODE.search(text))
+
+
+def list_once(tests: Collection[str]) -> list[str]:
+    """The names without repeats. If one check runs a test twice, the sandbox calls the second run `test_a (2)`."""
+    known = set(tests)
+    return [each for each in tests if not _REPEAT.search(each) or _REPEAT.sub("", each) not in known]
 
 
 def why_cannot_run(run: CheckRun, reported: Reported, files: Mapping[str, str]) -> str:

@@ -3,21 +3,24 @@
 import re
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
+from itertools import chain
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from aggregator.pulls.checks.assertions import find_empty_tests
 from aggregator.pulls.checks.comparison import (
     CheckRun,
     alters_lines,
     find_reported,
     find_rewritten,
+    list_once,
     shows_reported,
 )
-from aggregator.pulls.checks.crash import count_crash
+from aggregator.pulls.checks.crash import choose_keyword, count_crash
 from aggregator.pulls.checks.handlers import find_silencing
 from aggregator.pulls.checks.judge import describe_edit, list_names
-from aggregator.pulls.fix import Change, Checked, Crash, Reported
+from aggregator.pulls.fix import Change, Checked, Crash, Proof, Reported
 
 _TITLE = re.compile(
     r"""^[ \t]*+(?:(?:await )?(?:t\.)?(?:it|test)\(\s*+(['"`])((?>(?:(?!\1).)+))\1(?!, *\{ *(?:skip|todo))"""
@@ -27,6 +30,9 @@ _TITLE = re.compile(
 _COMMENTED = re.compile(r"(?ms)^[ \t]*+/\*.*?(?:\*/|\Z)")
 _MISSING_NAME = re.compile(r"^.*?\b(?:no attribute|name) '(\w+)'.*", re.MULTILINE)
 _DEFINITION = re.compile(r"\b(?:def|class) (\w+)")
+_PASSED = re.compile(r"\s*+(?:ok \d|# Subtest|[✔✓])")  # The title of a test may quote the error.
+_FAILED = re.compile(r"\bFAIL|\bnot ok\b|✖|\bFailures?:")
+_LINES_BEFORE, _LINES_AFTER = 6, 6  # of the output around a failure
 
 
 class Runs(NamedTuple):
@@ -38,26 +44,69 @@ class Runs(NamedTuple):
 def weigh_proof(checked: Checked, runs: Runs, reported: Reported, files: Mapping[str, str]) -> Checked:
     """Add to a fix that passed its check what that proves, or why a person must approve it."""
     doubts = list(checked.doubts)
-    proof = _find_crash(checked, runs, reported) or _find_ci_failure(checked, runs, reported)
-    if not proof and (reported.crashes or reported.tests):
+    sentence, test = (
+        _find_crash(checked, runs, reported) or _find_ci_failure(checked, runs, reported) or ("", "")
+    )
+    if not sentence and (reported.crashes or reported.tests):
         error = list_names([reported.crashes[0].type]) if reported.crashes else "error"
         doubts.append(f"no test failed with the reported {error} before the change")
     if paths := find_silencing(checked.changes, files):
         doubts.append(
             f"it may hide the error: a new handler in {list_names(paths, 1)} only passes, logs or returns a constant"
         )
-    return replace(checked, doubts=tuple(doubts), notes=(proof,) if proof else ())
+    if names := find_empty_tests(checked.changes, files):
+        subject = "tests" if len(names) > 1 else "test"
+        doubts.append(
+            f"its new {subject} {list_names(names, 1)} check{'s' * (len(names) == 1)} no result"
+        )
+    if not sentence:
+        test = next(iter(_list_repaired(checked)), "")
+        sentence = f"Without the change, {_name_test(test)} fails."
+    proof = Proof(
+        sentence, _quote_failure(test, runs, reported), test, len(list_once(runs.after.select("passed")))
+    )
+    return replace(checked, doubts=tuple(doubts), proof=proof)
 
 
-def _find_crash(checked: Checked, runs: Runs, reported: Reported) -> str:
+def _list_repaired(checked: Checked) -> tuple[str, ...]:
+    return checked.comparison.repaired if checked.comparison else ()
+
+
+def _name_test(test: str) -> str:
+    return list_names([test]) if test else "the check"
+
+
+def _quote_failure(test: str, runs: Runs, reported: Reported) -> str:
+    """The message with which `test` failed. Without one: the lines of the output around the error."""
+    for run in (runs.before, runs.baseline):
+        unloaded = (message for name, message in run.select("unloaded").items() if test.startswith(name))
+        if message := run.red.get(test) or next(unloaded, ""):
+            return message
+    run = runs.baseline if runs.before.succeeded else runs.before
+    lines = run.searched.strip().splitlines()
+    keywords = [*map(choose_keyword, reported.crashes), *reported.lines, *reported.tests]
+    showing = (
+        at
+        for word in keywords
+        for at, line in enumerate(lines)
+        if word in line and not _PASSED.match(line)
+    )
+    failing = (at for at, line in enumerate(lines) if _FAILED.search(line))
+    at = next(chain(showing, failing), len(lines) - _LINES_AFTER)
+    return "\n".join(lines[max(0, at - _LINES_BEFORE) : at + _LINES_AFTER])
+
+
+def _find_crash(checked: Checked, runs: Runs, reported: Reported) -> tuple[str, str] | None:
+    """A sentence, and the test that it names."""
     for crash in reported.crashes:
-        if witness := _find_witness(checked, runs, crash):
-            return f"Without the change, {witness} fails with the reported {list_names([crash.type])}."
-    return ""
+        if (test := _find_witness(checked, runs, crash)) is not None:
+            error = list_names([crash.type])
+            return f"Without the change, {_name_test(test)} fails with the reported {error}.", test
+    return None
 
 
-def _find_witness(checked: Checked, runs: Runs, crash: Crash) -> str:
-    """Words for the test that the change rids of this exception; empty if there is none."""
+def _find_witness(checked: Checked, runs: Runs, crash: Crash) -> str | None:
+    """The test that failed with this exception before the change. It is empty if only the output shows the failure."""
     _, before, after = runs
     new_names = {name for each in checked.changes for name in _DEFINITION.findall(each.text)}
     new_names -= set(re.findall(r"\w+", crash.message))
@@ -67,34 +116,34 @@ def _find_witness(checked: Checked, runs: Runs, crash: Crash) -> str:
         text = _MISSING_NAME.sub(lambda line: "" if line[1] in new_names else line[0], text)
         return count_crash(crash, text, any_runner)
 
-    repaired = checked.comparison.repaired if checked.comparison else ()
+    repaired = _list_repaired(checked)
     crashed = [name for name, message in before.red.items() if count(message)]
     unloaded = tuple(before.select("unloaded").keys() & crashed)
     if names := [name for name in repaired if name in crashed or name.startswith(unloaded)]:
-        return list_names(names[:1])
+        return names[0]
     if not before.succeeded:
         is_gone = count(before.searched, True) > count(after.searched, True)
-        return "the check" if is_gone else ""
+        return "" if is_gone else None
     # A web framework logs the exception, and the test only sees the status 500.
-    is_logged = not crashed and not before.select("failed", "error").keys().isdisjoint(repaired)
-    return "a test" if is_logged and count(before.searched) > count(after.searched) else ""
+    failed = sorted(before.select("failed", "error").keys() & repaired)
+    is_logged = not crashed and failed and count(before.searched) > count(after.searched)
+    return failed[0] if is_logged else None
 
 
-def _find_ci_failure(checked: Checked, runs: Runs, reported: Reported) -> str:
+def _find_ci_failure(checked: Checked, runs: Runs, reported: Reported) -> tuple[str, str] | None:
+    """A sentence, and the test that it names."""
     if not reported.from_ci:
-        return ""
-    repaired = checked.comparison.repaired if checked.comparison else ()
+        return None
     for run in (runs.baseline, runs.before):
         named = find_reported(run, reported)
         unloaded = tuple(named & run.select("unloaded").keys())
-        if any(name in named or name.startswith(unloaded) for name in repaired):
-            return "Without the change, a test fails as it did in CI."
+        for test in _list_repaired(checked):
+            if test in named or test.startswith(unloaded):
+                return f"Without the change, {_name_test(test)} fails as it did in CI.", test
     # A runner may also print the names of green tests, so only the unchanged files can tell.
-    return (
-        "Without the change, the check fails as in CI."
-        if shows_reported(runs.baseline, reported)
-        else ""
-    )
+    if shows_reported(runs.baseline, reported):
+        return "Without the change, the check fails as in CI.", ""
+    return None
 
 
 def is_watched(path: str, run: CheckRun) -> bool:

@@ -24,6 +24,7 @@ from aggregator.github import (
 )
 from aggregator.issues.listing import comment_once
 from aggregator.issues.task import FilingSettings, FilingTask, Outcome
+from aggregator.pulls.agent.explanation import adopt_explanation
 from aggregator.pulls.comments.shown_diff import show_changes
 from aggregator.pulls.files.workflow_file import diff_workflows
 from aggregator.pulls.fix import Checked, Checkout, Fix
@@ -50,6 +51,7 @@ def make_proposal(
     """`checkout` has the changed files as they were before. Large files take seconds."""
     workflows = diff_workflows(checked.changes, checkout.files)
     shown = show_changes(checked, checkout, fix.fixer != ENGINE)
+    fix = adopt_explanation(fix, checked, checkout.files)
     return Proposal(task, fix, checked, head, extra, workflows, shown=shown)
 
 

@@ -7,6 +7,7 @@ branch. So if an answer is lost, the next run finds the pull request, or does al
 
 import re
 from collections.abc import Iterable
+from textwrap import fill
 
 from msgspec.structs import replace
 
@@ -42,8 +43,8 @@ from aggregator.pulls.comments.requests import name_for_people
 from aggregator.pulls.comments.shown_diff import WORKFLOW_ROOM
 from aggregator.pulls.fix import Checked
 from aggregator.pulls.fixers.engine import ENGINE
+from aggregator.pulls.proposing.description import FILES, explain_in_commit
 from aggregator.pulls.proposing.proposal import (
-    FILES,
     PATH_CHARS,
     TITLE_CHARS,
     Proposal,
@@ -69,6 +70,7 @@ NO_SAMPLE = "no reachable machine has the details of the error"
 FIXER = re.compile(r"\nFixer: ([\w-]{1,40})$")  # the last line of our commit messages
 RACES = 3  # pull requests of strangers that are closed for one fix
 DIAGNOSIS_BYTES = 4_000
+_COMMIT_WIDTH = 72  # columns
 
 
 def settle(
@@ -230,7 +232,7 @@ def why_unwanted(
     for other in others:
         if other.state == "rejected" and other.title == title(proposal) and set(other.files) == files:
             return f"somebody closed the same fix in #{other.number}"
-    for other in of_job:  # the title of an engine's fix names the error, not the change
+    for other in of_job:  # An engine words the title of the same change differently each time.
         is_alike = other.title == title(proposal) or other.fixer == proposal.fix.fixer == ENGINE
         if other.state in ("rejected", "ignored") and is_alike and set(other.files) == files:
             return f"#{other.number} changed the same files for this job, and was closed"
@@ -296,14 +298,23 @@ def create_draft(proposal: Proposal, login: str) -> Steps[Pull]:
 def commit_of(proposal: Proposal, previous: str = "") -> PushCommit:
     """`previous`: our commit on the branch, whose checks on GitHub failed."""
     task = proposal.task
-    reason = plain(redact_public(proposal.fix.reason.replace("`", "")))
+    explained = explain_in_commit(proposal.fix, proposal.checked)
+    paragraphs = [keep_checks(plain(each.replace("`", ""))) for each in explained]
+    if (
+        proposal.fix.fixer == ENGINE
+    ):  # A fixer's message stays as it is, so that older nodes make the same commit.
+        paragraphs = [
+            fill(each, _COMMIT_WIDTH, break_long_words=False, break_on_hyphens=False)
+            for each in paragraphs
+        ]
+    reason = "\n\n".join(paragraphs)
     return PushCommit(
         repository=task.repository,
         branch=branch_of(task.group, task.round),
         base=proposal.head.sha,
         previous=previous,
         changes=proposal.checked.changes,
-        message=f"{title(proposal)}\n\n{keep_checks(reason)}\n\nFixer: {proposal.fix.fixer}\n",
+        message=f"{title(proposal)}\n\n{reason}\n\nFixer: {proposal.fix.fixer}\n",
         # all nodes know this moment, so all of them would make the same commit
         at=int(task.bundle.since),
         originals=tuple(proposal.checked.originals.items()),

@@ -68,7 +68,7 @@ def why_reverted(proposal: Proposal, shared: SharedState) -> str:
             continue
         if fix and canonical(shared, fix.group) == task.group:
             is_repeat = task.request <= after.revert.fix_requests
-        elif fix and fix.fixer == fixer == ENGINE:  # its title names the error, not the change
+        elif fix and fix.fixer == fixer == ENGINE:  # An engine words each title differently.
             is_repeat = not task.request and paths.issuperset(revert.files)
         else:
             is_repeat = after.title == hash_title(title(proposal))

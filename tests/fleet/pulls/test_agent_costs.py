@@ -132,7 +132,7 @@ def test_doctor_knows_the_models_of_the_pinned_table_which_does_not_retire_the_e
 def test_example_has_a_price_and_its_commands_run_in_bash_with_the_path_of_the_project(attempt):
     done = attempt(("", '[[ 1 ]] && cat <<<"it\'s ${PATH%%:*}" >$TMPDIR/explanation'), ("Done.", FINISH))
     assert (done.gave_up, done.cents) == ("", "60")
-    assert done.explanation == f"it's /project/bin ({EXAMPLE}, 2 steps, $0.60)"
+    assert done.explanation == f"it's /project/bin\nModel: {EXAMPLE}, 2 steps, $0.60"
 
 
 @pytest.mark.parametrize("name", [EXAMPLE, UNKNOWN])

@@ -108,7 +108,7 @@ async def test_only_a_writer_gets_a_draft_for_any_issue_and_only_one(node, actio
     await node.act("comment", body="/fix")
     await node.act("comment", 2, body="/fix")
     (draft,), (fix,) = await node.drafts(), node.checked
-    assert (draft["title"], draft["body"][:9]) == ("Fix: Empty carts crash", "Fixes #1\n")
+    assert (draft["title"], draft["body"][:9]) == ("Fix fix1.py", "Fixes #1\n")
     assert "The mean is wrong." in fix.task
     assert "#2" in (await node.answers())[-1]
 

@@ -18,6 +18,9 @@ pytestmark = pytest.mark.long
 PYTEST = "pip install -q pytest==8.3.5; python -m pytest -q"
 PLAIN = """for each in test_*.py; do python -c "from ${each%.py} import *; 'T' in dir() and T().test_it()"; done"""
 UNPROVEN = "no test failed with the reported `%s` before the change"
+EMPTY = (
+    "its new test `no items` checks no result"  # It is the only doubt, so the test has shown the error.
+)
 SHOP = {
     "size.js": "exports.size = (cart) => cart.items.length;\n",
     "a.test.js": 'const test = require("node:test"), assert = require("assert"), shop = require("./size");\n'
@@ -41,7 +44,7 @@ def add_test(body="assert.equal(shop.size({}), 0)", title="no items"):
 async def find_doubt(fix, files):
     checked = await check_fix(fix, files)
     assert why_wrong(checked) == ""
-    assert why_doubt(checked) or "Without the change" in checked.notes[0]
+    assert why_doubt(checked) or "Without the change" in checked.proof.sentence
     return why_doubt(checked)
 
 
@@ -61,7 +64,9 @@ async def find_doubt(fix, files):
     ids=["raised", "chained", "group", "logged", "import"],
 )
 async def test_python_test_must_show_the_error(check, body, is_proof):
-    test = "from mean import mean\n" + CASE % f"\n{body}".replace("\n", "\n        ")
+    test = "from mean import mean\n" + CASE % f"\n{body}\nassert mean([]) == 0".replace(
+        "\n", "\n        "
+    )
     fix = plan(check, REPAIR, "echo NEW = 1 >>mean.py", append("test_new.py", test))
     assert await find_doubt(fix, PROJECT) == ("" if is_proof else UNPROVEN % "ZeroDivisionError")
 
@@ -71,7 +76,7 @@ async def test_python_test_must_show_the_error(check, body, is_proof):
     ("lines", "doubt"),
     [
         ([add_test()], ""),
-        ([add_test("assert.doesNotThrow(() => shop.size({}))")], ""),
+        ([add_test("assert.doesNotThrow(() => shop.size({}))")], EMPTY),
         (
             [
                 add_test(),
@@ -82,7 +87,7 @@ async def test_python_test_must_show_the_error(check, body, is_proof):
         (
             [
                 "echo 'exports.a = () => 1' >>size.js",
-                add_test("shop.a()", f"TypeError: {NO_ITEMS.message}"),
+                add_test("assert.equal(shop.a(), 1)", f"TypeError: {NO_ITEMS.message}"),
             ],
             UNPROVEN % "TypeError",
         ),
@@ -107,7 +112,7 @@ async def test_jest_and_vitest_show_the_error(packages, command, body):
     files = {"package.json": json.dumps({"devDependencies": packages}), "size.js": SHOP["size.js"]}
     test = append("a.test.js", 'const shop = require("./size.js");'), add_test(f"void {body}")
     check = f"npm install --prefer-offline --no-audit && npx {command}"
-    assert await find_doubt(plan(check, GUARD, *test, record=NO_ITEMS), files) == ""
+    assert await find_doubt(plan(check, GUARD, *test, record=NO_ITEMS), files) == EMPTY
 
 
 async def test_test_that_ci_named_counts_with_an_unknown_runner():

@@ -98,9 +98,10 @@ async def test_pull_request_shows_the_explanation_and_both_runs_of_the_tests() -
     proposal = await run_engine(SMALL_ENGINE, REPAIR, PROVE, EXPLAIN)
     assert set(changed_files(proposal.checked)) == {"mean.py", "test_empty.py"}
     before, _, after = body(proposal).partition("**passes**")
-    for shown in ("> The list can be empty.", "python3 -m unittest", "test_empty", "ZeroDivisionError"):
-        assert shown in before
-    assert after.count("Ran 2 tests") == 1
+    assert before.startswith("The list can be empty.")
+    assert "test_empty` fails with the reported `ZeroDivisionError`" in before
+    assert after.startswith(", and so does 1 other test.")
+    assert "python3 -m unittest" in after
 
 
 @pytest.mark.long
@@ -122,9 +123,12 @@ async def test_engine_has_to_prove_its_change_with_a_test() -> None:
 @pytest.mark.long
 async def test_pull_request_does_not_show_the_key_of_the_model() -> None:
     explain = 'echo "I used $OPENAI_API_KEY" >"$TMPDIR/explanation"'
-    show = """echo 'import os; print("I used", os.environ["OPENAI_API_KEY"])' >>test_empty.py"""
-    text = body(await run_engine(SMALL_ENGINE, REPAIR, PROVE, explain, show))
-    assert text.count("I used") == 3
+    prove = PROVE.replace(
+        "self.assertEqual(mean([]), 0)",
+        'assert "or 1" in open("mean.py").read(), "I used $OPENAI_API_KEY"',
+    )
+    text = body(await run_engine(SMALL_ENGINE, REPAIR, prove, explain))
+    assert text.count("I used") == 2
     assert KEY not in text
 
 
